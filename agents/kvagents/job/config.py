@@ -26,7 +26,7 @@ class Spec:
     program: str
     args: tuple[str, ...]
     where: str
-    at: tuple[Moment, ...]
+    at: tuple[tuple[str, Moment], ...]
     interval_s: float
     when: Path | None
     is_service: bool
@@ -50,7 +50,7 @@ def read_job(config: Config, path: Path) -> Spec | None:
     attributes = config.inherited(path)
     if not _FILE_NAME.fullmatch(attributes["program"]):
         raise AttributeProblem("program", "expected a file name in the --programs folder, without a path or arguments")
-    at = tuple(moment for _, moment in read_times(attributes, "at"))
+    at = tuple(read_times(attributes, "at"))
     is_service = attributes.get("service", False)
     spec = Spec(
         program=attributes["program"],
@@ -68,7 +68,7 @@ def read_job(config: Config, path: Path) -> Spec | None:
     )
     if any("\0" in word for word in spec.args):
         raise AttributeProblem("args", "an argument cannot contain a NUL character")
-    if any(moment.needs_sun for moment in at):
+    if any(moment.needs_sun for _, moment in at):
         raise AttributeProblem("at", "expected a fixed time; for the sun, let a rule send an event and use when")
     if "interval" in attributes and spec.interval_s < 1:
         raise AttributeProblem("interval", "must be at least 1 s")

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Any, Final
 
@@ -35,7 +35,7 @@ class Record:
     """The history and schedule of a job.
 
     `attempts` counts the retries since the last trigger, and `restarts` all retries. The times of ``at`` up to
-    `checked` have been handled.
+    `checked` have been handled; `schedule` has these times with their zone.
     """
 
     host: str = ""
@@ -51,6 +51,7 @@ class Record:
     retry: datetime | None = None
     next: datetime | None = None
     last: Outcome | None = None
+    schedule: list[str] = field(default_factory=list)
 
     @staticmethod
     def from_value(value: Any) -> Record:
@@ -69,22 +70,22 @@ class Record:
         if not spec.at or self.checked is None or self.checked > now + timedelta(days=1):  # new, or the clock was wrong
             self.checked = now if spec.at else None
             return None
-        latest = max(filter(None, (moment.last(now, spec.place) for moment in spec.at)), default=now)
+        latest = max(filter(None, (moment.last(now, spec.place) for _, moment in spec.at)), default=now)
         if latest > self.checked and (now - latest).total_seconds() > max(spec.late_s, ON_TIME_S):
             self.checked = now
             return latest
         return None
 
-    def mark_checked(self, spec: Spec, now: datetime) -> None:
-        """Advance `checked` unless a time of ``at`` is pending, so that an edited schedule applies from `now` on."""
-        if self.checked is not None:
-            times = (moment.next(self.checked, spec.place) for moment in spec.at)
-            if all(time is None or time > now for time in times):
-                self.checked = max(self.checked, now)
+    def adopt_schedule(self, spec: Spec, now: datetime) -> None:
+        """Skip the past of the times that an edit has added to ``at``: they were not missed."""
+        schedule = {f"{text} {spec.place.zone}": moment for text, moment in spec.at}
+        added = (moment.last(now, spec.place) for key, moment in schedule.items() if key not in self.schedule)
+        self.checked = max(filter(None, (self.checked, *added)), default=None)
+        self.schedule = list(schedule)
 
     def due(self, spec: Spec, now: datetime) -> tuple[datetime | None, str]:
         """Return the time and the cause of the next run."""
-        times = [(moment.next(self.checked or now, spec.place), "at") for moment in spec.at]
+        times = [(moment.next(self.checked or now, spec.place), "at") for _, moment in spec.at]
         if self.started is not None and self.started > now:  # the clock was set back
             self.started, self.retry = now, self.retry and now
         if spec.interval_s:

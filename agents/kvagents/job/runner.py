@@ -64,9 +64,9 @@ class _Runner:
         link, record = self._link, self._record
         if record.running:  # the agent, or its host, died during the run
             record.end(self._spec, Outcome(INTERRUPTED), link.wall())
+        record.adopt_schedule(self._spec, link.wall())
         self._report()
         with ExitStack() as stack:
-            stack.callback(self._prepare_for_edit)
             stack.callback(lambda: self._ended.set())  # the event is replaced after each run
             stack.enter_context(link.answering(f"run {self._name}", self._run_by_hand))
             stack.callback(link.subscribe(self._state.path, self._hear_record))
@@ -76,11 +76,6 @@ class _Runner:
                 tasks.start_soon(self._check_periodically)
                 while True:
                     await self._run_once(await self._wait())
-
-    def _prepare_for_edit(self) -> None:
-        if not self._link.is_needed:
-            self._record.mark_checked(self._spec, self._link.wall())
-            self._state.save(self._record.value())
 
     def _hear_trigger(self, item: WatchItem) -> None:
         if isinstance(item, Uptodate):

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import AsyncGenerator
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
-from datetime import datetime
 from functools import partial
 from typing import ClassVar, Final
 
@@ -34,10 +33,6 @@ class Rules(AgentKind[Rule]):
     schema: ClassVar[str | None] = SCHEMA
     reads: ClassVar[tuple[str, ...]] = ("@.sources.#",)
 
-    def __init__(self) -> None:
-        self._handled: Final[dict[Path, datetime]] = {}
-        """Kept here because the engine restarts when all of its rules are edited."""
-
     def plan(self, config: Config) -> Plan[Rule]:
         """One binding for each valid rule."""
         return read_plan(config)
@@ -48,7 +43,7 @@ class Rules(AgentKind[Rule]):
 
     def open(self, connection: Connection) -> AbstractAsyncContextManager[House]:
         """Start the engine."""
-        return _open(House(self._handled))
+        return _open(House())
 
     async def run(self, path: Path, spec: Rule, link: Link) -> None:
         """Run one rule. With ``alone``, run it only while this instance holds its claim."""

@@ -58,6 +58,7 @@ class Engine:
     def add(self, rule: Rule, state: State | None, now: datetime) -> None:
         """Add a rule, after its inputs have been passed to :meth:`hear`. `state` is None for a new rule."""
         running = Running(rule, State(done=now) if state is None else state, is_new=state is None)
+        running.adopt_schedule(now)
         self._rules[rule.path] = running
         for what in (*rule.inputs.values(), rule.when):
             if what is not None:
@@ -106,12 +107,6 @@ class Engine:
     def is_dirty(self, path: Path) -> bool:
         """Return whether an input of the rule has changed since its last evaluation."""
         return self._rules[path].is_dirty
-
-    def is_time_pending(self, path: Path, now: datetime) -> bool:
-        """Return whether a time of the rule's ``at`` has passed and has not been handled yet."""
-        running = self._rules[path]
-        time = running.next_time(running.state.done or now)
-        return time is not None and time <= now
 
     def __contains__(self, path: object) -> bool:
         return path in self._rules

@@ -6,7 +6,6 @@ import logging
 from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import AsyncExitStack
 from dataclasses import dataclass, field
-from datetime import datetime
 from functools import partial
 from typing import Any, Final
 
@@ -70,9 +69,7 @@ def state_of(rule: Path) -> Path:
 class House:
     """Runs all rules of an agent on one shared engine."""
 
-    def __init__(self, handled: dict[Path, datetime]) -> None:
-        self._handled: Final = handled
-        """When each rule stopped with no time of ``at`` pending. An edited schedule applies from then on."""
+    def __init__(self) -> None:
         self._engine: Final = Engine()
         self._members: Final[dict[Path, _Member]] = {}
         self._heard: Final[dict[Path, object]] = {}
@@ -120,9 +117,6 @@ class House:
 
     def _join(self, rule: Rule, state: State | None, link: Link) -> None:
         self._members[rule.path] = _Member(rule, link)
-        handled = self._handled.pop(rule.path, None)
-        if state is not None and handled is not None:
-            state.done = max(state.done or handled, handled)
         self._engine.add(rule, state, link.wall())
 
     async def _leave(self, rule: Rule, link: Link) -> None:
@@ -130,8 +124,6 @@ class House:
         now = link.wall()
         if rule.alone:
             self._engine.give_up(rule.path, now)
-        if not self._engine.is_time_pending(rule.path, now):
-            self._handled[rule.path] = now
         state = self._engine.state(rule.path)
         acts = self._engine.remove(rule.path, now)
         member = self._members.pop(rule.path)
@@ -190,7 +182,6 @@ class House:
         for path, value in states.items():
             if path[2:] not in entries:
                 link.tell(path, ABSENT)
-                self._handled.pop(Path((*agent[:2], *path[2:])), None)
                 if (state := State.from_value(value)) is not None:
                     self._engine.forget(state, link.wall())
                     self._wake.set()

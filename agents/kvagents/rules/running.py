@@ -78,6 +78,14 @@ class Running:
         """Return the next time of ``at``."""
         return min(filter(None, (moment.next(now, self.rule.place) for _, moment in self.rule.at)), default=None)
 
+    def adopt_schedule(self, now: datetime) -> None:
+        """Skip the past of the times that an edit has added to ``at``: they were not missed."""
+        state, place = self.state, self.rule.place
+        schedule = {f"{text} {place.zone}": moment for text, moment in self.rule.at}
+        added = (moment.last(now, place) for key, moment in schedule.items() if key not in state.schedule)
+        state.done = max(filter(None, (state.done, *added)), default=None)
+        state.schedule = list(schedule)
+
     def names(self) -> Sequence[str]:
         """Return the names that the rule's expressions use."""
         return sorted({name for one in self.rule.expressions for name in one.used})

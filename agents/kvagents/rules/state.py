@@ -69,6 +69,8 @@ class State:
     """When the condition began to differ from `active`. ``for`` and ``linger`` count from here."""
     done: datetime | None = None
     """The times of ``at`` up to here have been handled."""
+    schedule: list[str] = field(default_factory=list)
+    """The times of ``at``, with their zone, that `done` refers to."""
     stopped: datetime | None = None
     """The end of a suspension after a loop."""
     wants: dict[Path, Want] = field(default_factory=dict)
@@ -85,7 +87,8 @@ class State:
             for path, want in self.wants.items()
         }
         finish = {str(path): value for path, value in self.finish.items()}
-        more = {"wants": wants, "finish": finish, "runs": [run.value() for run in self.runs]}
+        runs = [run.value() for run in self.runs]
+        more = {"schedule": self.schedule, "wants": wants, "finish": finish, "runs": runs}
         return {
             "active": self.active,
             **{key: value for key, value in (times | more).items() if value},
@@ -105,6 +108,7 @@ class State:
                 since=times["since"],
                 waits=times["waits"],
                 done=times["done"],
+                schedule=list(value.get("schedule", ())),
                 stopped=times["stopped"],
                 wants=wants,
                 finish=_paths(value.get("finish")),

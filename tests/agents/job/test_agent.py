@@ -200,3 +200,19 @@ async def test_an_edit_keeps_a_time_that_passed_during_a_run(hosts: Hosts):
         hosts.job(at=["12:01", "12:02"], args=["-v"])
         await anyio.sleep(60)
     assert len(hosts.runs) == 2
+
+
+@pytest.mark.parametrize(
+    ("edit", "runs"),
+    [({"at": "12:01"}, 0), ({"at": "12:09"}, 0), ({"zone": "Etc/GMT-1"}, 0), ({"at": ["12:08", "19:00"]}, 1)],
+)
+async def test_an_edit_while_the_agent_is_stopped_makes_up_only_for_times_that_it_kept(hosts: Hosts, edit, runs):
+    job = {"at": ["12:08", "13:09"], "late": "5min"}
+    hosts.job(**job)
+    async with hosts.agent("a"):
+        pass
+    await anyio.sleep(600)
+    hosts.job(**job | edit)
+    async with hosts.agent("a"):
+        await anyio.sleep(60)
+        assert (len(hosts.runs), hosts.tree.error("job.house.a.one")) == (runs, None)

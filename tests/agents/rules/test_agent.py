@@ -176,3 +176,19 @@ async def test_a_lower_rank_returns_when_a_rule_is_deleted_but_not_when_it_is_ed
         await anyio.sleep(10)
     assert tree.written("home.lamp") == [30, 100, 30]
     assert "held" not in tree.at("@.rules.house.two")["wants"]["home.lamp"]
+
+
+@pytest.mark.parametrize(
+    ("edit", "written"),
+    [({"at": "12:01"}, []), ({"at": "12:09"}, []), ({"zone": "Etc/GMT-1"}, []), ({"at": ["12:08", "19:00"]}, [1])],
+)
+async def test_an_edit_while_the_agent_is_stopped_makes_up_only_for_times_that_it_kept(edit: dict, written: list[int]):
+    rule = {"at": ["12:08", "13:09"], "zone": "UTC", "late": "5 min", "do": {"home.blind": 1}}
+    tree = Tree({RULE: rule})
+    async with running(Rules(), tree):
+        pass
+    await anyio.sleep(600)
+    tree.put(RULE, rule | edit)
+    async with running(Rules(), tree):
+        await anyio.sleep(60)
+        assert (tree.written("home.blind"), tree.written("@.errors.rules.house.one")) == (written, [])
