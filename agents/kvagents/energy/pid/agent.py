@@ -44,12 +44,14 @@ class Pid(AgentKind[Loop]):
             try:
                 await _control(spec, controller, inputs, link)
             finally:
-                link.tell(spec.inputs["saved"], controller.pid.saved())
+                link.tell(spec.inputs["saved"], controller.saved())
 
 
 async def _control(loop: Loop, controller: Controller, inputs: Inputs, link: Link) -> None:
     lease_s = max(SHORTEST_LEASE_S, 3 * loop.interval_s)
     saved_at = stepped_at = anyio.current_time() - loop.interval_s
+    if controller.goal_change:  # save at once, or a crash would apply the change again
+        saved_at -= SAVE_EVERY_S
     is_driving = False
     while True:
         now, image = anyio.current_time(), inputs.image({"input": loop.max_age_s})
@@ -66,5 +68,5 @@ async def _control(loop: Loop, controller: Controller, inputs: Inputs, link: Lin
             is_driving = True
         if is_driving and now >= saved_at + SAVE_EVERY_S:
             saved_at = now
-            link.tell(loop.inputs["saved"], controller.pid.saved())
+            link.tell(loop.inputs["saved"], controller.saved())
         await anyio.sleep_until(now + loop.interval_s)

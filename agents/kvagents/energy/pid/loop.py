@@ -66,26 +66,35 @@ class Controller:
     def __init__(self, loop: Loop, image: Image) -> None:
         self._loop: Final = loop
         self.pid: Final = Pid(loop.gains, loop.low, loop.high)
-        self._resumes = self.pid.restore(image.value("saved"))
+        saved = image.value("saved")
+        self._resumes = self.pid.restore(saved)
+        former = finite(saved.get("goal")) if self._resumes else None
+        self.goal_change = 0.0 if former is None or loop.goal is None else loop.goal - former
+        """How far an edit has moved the goal. The bumpless restart must not hide that."""
         if (standing := image.number("output", loop.low, loop.high)) is not None:
             self.pid.output, self._resumes = standing, True
         if not loop.gains.ki:
             self.pid.integral = clamp(0.0, loop.low, loop.high)
+
+    def saved(self) -> dict[str, float | None]:
+        """The state that outlives a restart."""
+        goal = self._loop.goal
+        return self.pid.saved() | {"goal": None if goal is None else goal - self.goal_change}
 
     def step(self, image: Image, dt_s: float) -> float:
         """The output. Raises :class:`Failed` if an input is unknown and the loop is not under manual control."""
         loop, pid = self._loop, self.pid
         manual = pid.output if image.value("manual") is True else image.number("manual")
         if manual is not None:
-            pid.output, self._resumes = clamp(manual, loop.low, loop.high), True
+            pid.output, self._resumes, self.goal_change = clamp(manual, loop.low, loop.high), True, 0.0
             return pid.output
         measured = self._number(image, "input")
         goal = self._number(image, "goal") if loop.goal is None else loop.goal
         feed_forward = self._number(image, "feed_forward") if "feed_forward" in loop.inputs else 0.0
         # Without integral action the offset of a bumpless transfer would stay for ever.
         if self._resumes and loop.gains.ki:
-            pid.take_over(pid.output, goal, measured, feed_forward)
-        self._resumes = False
+            pid.take_over(pid.output, goal - self.goal_change, measured, feed_forward)
+        self._resumes, self.goal_change = False, 0.0
         return pid.step(goal, measured, dt_s, feed_forward)
 
     def _number(self, image: Image, name: str) -> float:

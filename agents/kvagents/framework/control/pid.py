@@ -48,12 +48,19 @@ class Pid:
         """Continue from an output that something else has set, without a jump."""
         self._filtered, self._error = measured, goal - measured
         self.output = clamp(output, self.low, self.high)
-        self.integral = self.output - self.gains.kp * self._error - feed_forward
+        exact = self.output - self.gains.kp * self._error - feed_forward
+        # At a limit, any integral beyond the exact one gives the same output. Moving it back would cancel the error.
+        lowest, highest = exact if self.output > self.low else -math.inf, exact if self.output < self.high else math.inf
+        self.integral = clamp(self.integral, lowest, highest)
 
     def retune(self, gains: Gains) -> None:
-        """Change the gains without a jump."""
-        self.integral += (self.gains.kp - gains.kp) * self._error
-        self.gains = gains
+        """Change the gains without a jump, unless the output is at a limit."""
+        before, self.gains = self.gains, gains
+        self._compensate(before.kp)
+
+    def _compensate(self, former_kp: float) -> None:
+        if self.low < self.output < self.high:  # at a limit the error can be large, and would wind up the integral
+            self.integral += (former_kp - self.gains.kp) * self._error
 
     def saved(self) -> dict[str, float | None]:
         """The state, for :meth:`restore`."""
@@ -61,13 +68,14 @@ class Pid:
         return state | {"error": self._error, "kp": self.gains.kp}
 
     def restore(self, saved: object) -> bool:
-        """Continue from :meth:`saved`, without a jump even if the gains differ. False if `saved` is something else."""
+        """Continue from :meth:`saved`, with other gains as in :meth:`retune`. False if `saved` is something else."""
         if not isinstance(saved, dict):
             return False
         integral, output, error, kp = (finite(saved.get(key)) for key in ("integral", "output", "error", "kp"))
         if integral is None or output is None or error is None or kp is None:
             return False
-        self.integral = integral + (kp - self.gains.kp) * error
+        self.integral = integral
         self.output = clamp(output, self.low, self.high)
         self._filtered, self._error = finite(saved.get("filtered")), error
+        self._compensate(kp)
         return True

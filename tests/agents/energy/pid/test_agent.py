@@ -46,6 +46,37 @@ async def test_manual_control_and_new_gains_cause_no_jump():
         assert world.kv.at("valve") == 70 + 2 * STEP
 
 
+@pytest.mark.parametrize("event", ["restart", "hold", "retune"])
+@pytest.mark.parametrize(("far", "nearer", "output"), [(30, 24, 0), (12, 18, 100)])
+async def test_resuming_at_a_limit_does_not_wind_up_the_integral(event, far, nearer, output):
+    async with bath(kp=40) as world:
+        world.kv.put("temp", far)
+        agent = world.start(Pid())
+        await anyio.sleep(12)
+        if event == "restart":
+            await agent.stop()
+            world.start(Pid())
+        elif event == "hold":
+            world.kv.put("pid.home.bath.manual", True)
+            await anyio.sleep(10)
+            world.kv.put("pid.home.bath.manual", False)
+        else:
+            world.kv.put("agent.pid.home.bath", LOOP | {"kp": 80})
+        await anyio.sleep(12)
+        world.kv.put("temp", nearer)
+        await anyio.sleep(12)
+        assert world.kv.at("valve") == output
+
+
+async def test_an_edited_goal_acts_at_once():
+    async with bath(goal=20) as world:
+        world.start(Pid())
+        await anyio.sleep(12)
+        world.kv.put("agent.pid.home.bath", LOOP | {"goal": 22})
+        await anyio.sleep(2)
+        assert world.kv.at("valve") == 20 + STEP
+
+
 async def test_a_stale_input_releases_the_output_even_if_its_clock_was_ahead():
     async with bath(max_age="20s") as world:
         world.clock_offset_s -= 3600
