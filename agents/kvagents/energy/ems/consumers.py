@@ -83,7 +83,7 @@ class CarControl:
         self._wanted_phases = self._phases
         self._switched_at = -math.inf
         self._granted: float | None = None
-        self._on_surplus = False
+        self._on_surplus = self._are_phases_unknown = False
         self._surplus_timer, self._phases_timer = _Timer(), _Timer()
 
     def power(self, image: Image) -> float:
@@ -93,10 +93,7 @@ class CarControl:
     def decide(self, now: Situation, budget: Budget) -> Order:
         """Choose current and phases. `budget` does not count what any car draws at present."""
         part, image = self.part, now.image
-        if self._granted is None and self.power(image) > CHARGING_W:  # a restart in the middle of a session
-            self._on_surplus = True
-            if self.power(image) > 1.05 * part.power_range(1)[1]:
-                self._phases = self._wanted_phases = part.phases
+        self._resume(now)
         given = image.value(part.key("mode"))
         mode = part.mode if given is None else str(given or "off").lower()
         is_connected = image.flag(part.key("connected")) is not False
@@ -105,6 +102,8 @@ class CarControl:
             return self._order(0, f"unknown mode {shown(given)}; use {', '.join(CAR_MODES)}", problem=True)
         if mode == "off" or not is_connected:
             return self._order(0, "mode off" if is_connected else "no car")
+        if self._are_phases_unknown:
+            return self._order(0, "switching phases")
         if now.demand is None:
             wish, reason = part.power_range(self._phases)[0], f"minimum current: {now.blind}"
         else:
@@ -118,6 +117,19 @@ class CarControl:
             power, reason = budget.room if budget.room >= lowest else 0, "limited by import limit"
         budget.take(power)
         return self._order(power, reason)
+
+    def _resume(self, now: Situation) -> None:
+        """Continue a session after a restart. If its power fits either number of phases, set them during a pause."""
+        part, power = self.part, self.power(now.image)
+        if self._granted is None and power > CHARGING_W:
+            self._on_surplus = True
+            fits_one = power <= 1.05 * part.power_range(1)[1]
+            fits_all = power >= 0.95 * part.power_range(part.phases)[0]
+            if fits_all or not fits_one:
+                self._are_phases_unknown = fits_one and self._phases != part.phases
+                self._phases = self._wanted_phases = part.phases
+        elif self._are_phases_unknown and power < CHARGING_W:
+            self._are_phases_unknown, self._switched_at = False, now.now - PHASES_PAUSE_S / 2
 
     def _need(self, now: Situation) -> Need:
         part = self.part
@@ -164,7 +176,7 @@ class CarControl:
         part, self._granted = self.part, power
         current = math.floor(round(power / part.voltage / self._phases * 10, 6)) / 10
         setpoints = {part.paths["set.current"]: current}
-        if part.switch_phases:
+        if part.switch_phases and not self._are_phases_unknown:
             setpoints[part.paths["set.phases"]] = self._phases
         state = f"charging at {self._phases} x {current:g} A" if power else "paused"
         return Order(part, state, reason, setpoints, problem=problem)

@@ -145,6 +145,13 @@ def test_a_car_follows_the_surplus_and_switches_phases_slowly():
     assert rig.car({"car/mode": "off"}) == (1, 0)
 
 
+def test_after_a_restart_a_car_pauses_if_its_power_does_not_tell_the_phases():
+    rig = Rig(car=CAR | {"max_current": 32})
+    assert rig.car({"grid/power": 0, "car/power": 5520}, 60) == (None, 0)  # 1 x 24 A, or 3 x 8 A
+    assert rig.car({"grid/power": -5520, "car/power": 0}, 5) == (3, 0)
+    assert rig.car({}, 20) == (3, 8)
+
+
 def test_two_cars_share_the_fuse_and_leave_the_battery_alone():
     fast = {**CAR, "mode": "fast", "switch_phases": False}
     setpoints = Rig(car=fast, van={**fast, "at": "home.van"}).run({"grid/power": 12_040, "car/power": 11_040})
