@@ -1,5 +1,7 @@
 // For each site: where power flows now, what is planned, and why.
 
+import { Follower } from "../../follower.js"; // web/static; this file is served below pages/NAME
+
 const MODES = { auto: "Follow plan", self: "Self-consumption", charge: "Charge", hold: "Hold", sell: "Sell" };
 const ACTIONS = { charge: "Charge from the grid", sell: "Sell from the battery", hold: "Hold the charge", feed: "Feed in first" };
 const STALE_MS = 30_000;
@@ -36,43 +38,13 @@ function stretches(slots) {
 /** @param {import("../../web/static/kvnode.js").Kv} kv */
 export default function energy({ api, live, html, nothing, parts, changed }) {
   /** @type {any} */ let config;
-  /** @type {any} */ let state;
   /** @type {any} */ let timer;
-  let watched = "";
+  const state = new Follower();
 
   const sites = () =>
     [...config.rows.values()]
       .map((row) => ({ name: row.path.slice("agent.ems.".length), dest: row.value?.dest?.$path ?? row.value?.dest }))
       .filter(({ dest }) => typeof dest === "string");
-
-  /** @param {string[]} patterns */
-  function follow(patterns) {
-    if (String(patterns) === watched) return;
-    if (state) live.drop(state);
-    watched = String(patterns);
-    state = patterns.length ? live.watch({ patterns }) : null;
-  }
-
-  /** @type {Map<string, {row: Entry, value: any}>} */
-  const fetched = new Map();
-
-  /**
-   * The value at a path. Watches leave out large ones, such as a plan, so those are fetched when they change.
-   * @param {string} path
-   */
-  function whole(path) {
-    const row = live.get(path);
-    if (!row?.cut) return row?.value;
-    if (fetched.get(path)?.row !== row) {
-      const entry = { row, value: fetched.get(path)?.value };
-      fetched.set(path, entry);
-      parts.attempt(async () => {
-        entry.value = (await api.ask(`entries/${api.place(path)}`)).value;
-        changed();
-      });
-    }
-    return fetched.get(path)?.value;
-  }
 
   /** @param {Entry} now */
   function flows(now) {
@@ -89,7 +61,7 @@ export default function energy({ api, live, html, nothing, parts, changed }) {
 
   /** @param {string} dest */
   function modes(dest) {
-    const current = live.get(`${dest}.mode`)?.value ?? "auto";
+    const current = state.whole(`${dest}.mode`) ?? "auto";
     const choose = (/** @type {string} */ mode) =>
       parts.attempt(() => api.ask(`entries/${api.place(`${dest}.mode`)}`, { method: "PUT", body: mode, query: { ttl: "1h" } }));
     return html`<div class="actions modes">
@@ -144,13 +116,13 @@ export default function energy({ api, live, html, nothing, parts, changed }) {
 
   /** @param {{name: string, dest: string}} site */
   function section({ name, dest }) {
-    const why = whole(`${dest}.why`);
+    const why = state.whole(`${dest}.why`);
     const isLive = why?.flows && live.now() - ms(why.time) < STALE_MS;
     return html`<h2>${name}</h2>
       ${isLive
         ? html`${flows(why.flows)}<section class="card"><h3>Why</h3>${Object.entries(why.parts).map(reason)}${modes(dest)}</section>`
         : html`<p class="notice">No decision in the last 30 seconds. Check that the ems agent is running.</p>`}
-      <section class="card"><h3>Plan</h3>${outlook(whole(`${dest}.plan`))}</section>`;
+      <section class="card"><h3>Plan</h3>${outlook(state.whole(`${dest}.plan`))}</section>`;
   }
 
   return {
@@ -159,18 +131,18 @@ export default function energy({ api, live, html, nothing, parts, changed }) {
       timer ??= setInterval(changed, STALE_MS / 6); // a silent agent causes no redraw
     },
     close() {
-      follow([]);
+      state.follow([]);
       live.drop(config);
       clearInterval(timer);
       config = timer = null;
     },
     drawn() {
-      follow(sites().flatMap(({ dest }) => ["why", "plan", "mode"].map((name) => `${dest}.${name}`)));
+      state.follow(sites().flatMap(({ dest }) => ["why", "plan", "mode"].map((name) => `${dest}.${name}`)));
     },
     draw() {
       return html`<div class="stack">
         <div class="page-head"><h1>Energy</h1></div>
-        ${state?.isComplete ? sites().map(section) : nothing}
+        ${state.isComplete ? sites().map(section) : nothing}
         ${config.isComplete && !sites().length ? html`<p class="card">No site is configured. To see one, run <code>kv demo --energy --keep</code>.</p>` : nothing}
       </div>`;
     },

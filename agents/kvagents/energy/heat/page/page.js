@@ -1,5 +1,6 @@
 // Each heating plant: its diagram, why it does what it does, and its mode.
 
+import { Follower } from "../../follower.js"; // web/static; this file is served below pages/NAME
 import { degrees, drawing, stateOf } from "./drawing.js";
 
 const MODES = { auto: "Auto", day: "Day", night: "Night", away: "Away", off: "Off" };
@@ -7,35 +8,11 @@ const PREFIX = "agent.heat.";
 
 /** @param {import("../../../web/static/kvnode.js").Kv} kv */
 export default function heat(kv) {
-  const { api, live, changed, html, nothing, parts } = kv;
-  const large = new Map();
+  const { api, live, html, nothing, parts } = kv;
+  const values = new Follower();
   let agents = null;
-  let values = null;
-  let watched = "";
 
   const plants = () => [...agents.rows.values()].filter((row) => typeof row.value?.dest === "string");
-
-  function follow(patterns) {
-    if (patterns.join() === watched) return;
-    if (values) live.drop(values);
-    watched = patterns.join();
-    values = patterns.length ? live.watch({ patterns }) : null;
-  }
-
-  /** The value of a row. Streams leave out that of a large plant, so it is fetched. */
-  function whole(row) {
-    if (!row?.cut) return row?.value;
-    const known = large.get(row.path) ?? {};
-    large.set(row.path, known);
-    if (known.row !== row) {
-      known.row = row;
-      void parts.attempt(() => api.ask(`entries/${api.place(row.path)}`)).then((found) => {
-        known.value = found?.value;
-        changed();
-      });
-    }
-    return known.value;
-  }
 
   function modes(path) {
     const row = live.get(path);
@@ -63,13 +40,12 @@ export default function heat(kv) {
 
   function plant({ path, value }) {
     const name = path.slice(PREFIX.length);
-    const row = live.get(`${value.dest}.why`);
-    const why = row?.expired ? undefined : whole(row);
+    const why = values.whole(`${value.dest}.why`);
     const silent = html`<p class="notice">No decision in the last 30 seconds.
       Check the agent with <code>kv agent status</code>.</p>`;
     return html`<section class="card stack" aria-label=${name}>
       <h2><a href=${parts.href(path)}>${name}</a></h2>
-      ${Array.isArray(why?.parts) ? decision(why) : values?.isComplete ? silent : nothing}
+      ${Array.isArray(why?.parts) ? decision(why) : values.isComplete ? silent : nothing}
       ${modes(`${value.dest}.mode`)}
     </section>`;
   }
@@ -79,12 +55,12 @@ export default function heat(kv) {
       agents ??= live.watch({ patterns: [`${PREFIX}+`] });
     },
     close() {
-      follow([]);
+      values.follow([]);
       live.drop(agents);
       agents = null;
     },
     drawn() {
-      follow(plants().flatMap(({ value }) => [`${value.dest}.why`, `${value.dest}.mode`]));
+      values.follow(plants().flatMap(({ value }) => [`${value.dest}.why`, `${value.dest}.mode`]));
     },
     draw() {
       const none = parts.empty("thermometer", "No heating yet", "Describe a plant at agent.heat.NAME, or try kv demo --heat.");
