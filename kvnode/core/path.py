@@ -359,6 +359,8 @@ class Pattern:
         """Return whether the whole of `path` matches."""
         if not self.many:
             return len(path) == len(self.elements) and all(map(_fits, self.elements, path))
+        if self.many == 1 and self.elements[-1] is _MANY:  # the usual form of rights and views
+            return len(path) >= len(self.elements) - 1 and all(map(_fits, self.elements[:-1], path))
         return _match(self.elements, path)
 
     @property
