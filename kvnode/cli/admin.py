@@ -9,6 +9,8 @@ from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
 from typing import TYPE_CHECKING, Any, Final
 
+from kvnode.data.prompts import ask_secret
+
 from .errors import CliError, Exit
 from .key_files import admin_folder
 from .session import Session, open_session
@@ -53,12 +55,10 @@ def own_label() -> str:
 
 def read_secret(what: str, *, confirm: bool = False) -> str:
     """Ask for a secret at the terminal, or read one line from a pipe."""
-    from getpass import getpass
-
     if not sys.stdin.isatty():
         return sys.stdin.readline().rstrip("\r\n")
-    text = getpass(f"{what}: ")
-    if confirm and getpass("again: ") != text:
+    text = ask_secret(what)
+    if confirm and ask_secret("again") != text:
         raise CliError("the two entries do not match", Exit.USAGE)
     return text
 

@@ -14,6 +14,7 @@ import anyio
 import asyncclick as click
 
 from kvnode.data.private_files import new_file
+from kvnode.data.prompts import ask
 from kvnode.security.agent_rights import agent_rules
 from kvnode.security.certificates import dialler
 from kvnode.security.codes import JOIN_BYTES, RECOVERY_BYTES, CodeError, read, written
@@ -74,7 +75,7 @@ async def _show_recovery_code(text: str, sure: bool) -> None:
     if not sure and not sys.stdin.isatty():
         raise usage("confirming the recovery code needs a terminal; use --yes to just print it on standard error")
     click.echo(f"recovery code, shown once; write it down and keep it away from the hosts:\n\n    {text}\n", err=True)
-    while not sure and (await click.prompt("type its last group", err=True)).strip().upper() != text.rpartition("-")[2]:
+    while not sure and (await ask("type its last group")).strip().upper() != text.rpartition("-")[2]:
         click.echo("that does not match the end of the code", err=True)
 
 
@@ -112,7 +113,7 @@ async def write_invitation(admin: Admin, kind: str, name: str, file: Path) -> No
 async def read_code(given: str | None) -> bytes:
     """Decode a join code, prompting for it if none was given."""
     try:
-        return read(given if given is not None else await click.prompt("code", err=True))
+        return read(given if given is not None else await ask("code"))
     except CodeError as error:
         raise usage(str(error)) from None
 

@@ -5,10 +5,9 @@ from __future__ import annotations
 import sys
 from typing import TYPE_CHECKING, Final
 
-import asyncclick as click
-
 from kvnode.core.path import Path
 from kvnode.data.plural import counted
+from kvnode.data.prompts import confirm
 
 from .errors import CliError, Exit, usage
 from .progress import Progress
@@ -60,5 +59,5 @@ def _ask(path: Path, count: int) -> None:
     values = counted(count, "value")
     if not (sys.stdin is not None and sys.stdin.isatty() and sys.stderr.isatty()):
         raise usage(f"this would delete {values} at and below {path}; confirm with --yes")
-    if not click.confirm(f"Delete {values} at and below {path}?", err=True):
+    if not confirm(f"Delete {values} at and below {path}?"):
         raise CliError("nothing was deleted", Exit.NOT_FOUND)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import getpass
 import sys
 import uuid
 from collections.abc import Mapping, Sequence
@@ -30,6 +29,7 @@ from kvagents.framework.steps import Ack, Record
 from kvagents.framework.text import printable
 from kvnode.client import Del, Put
 from kvnode.core.path import Path
+from kvnode.data.prompts import ask_secret
 from kvnode.data.value_text import to_data
 
 
@@ -108,7 +108,7 @@ async def scan(console: Console, url: str, user: str | None, secrets: FilePath |
     if secrets is None:
         if user and not sys.stdin.isatty():
             raise click.UsageError("cannot ask for the password without a terminal; use --secrets FILE")
-        machine = _Prompted(FilePath(), None, options, host, getpass.getpass(f"Password for {host}: ") if user else "")
+        machine = _Prompted(FilePath(), None, options, host, ask_secret(f"Password for {host}") if user else "")
     try:
         async with HttpClient(machine) as http:
             found = await Server(http, url, user).calendars()

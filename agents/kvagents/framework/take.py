@@ -13,6 +13,7 @@ from kvagents.framework.console import command, console_of
 from kvagents.framework.home import place_of
 from kvagents.framework.reads import reading_at
 from kvnode.client import ABSENT
+from kvnode.data.prompts import confirm
 
 
 async def _take(ctx: click.Context, kind: str, name: str, sure: bool) -> None:
@@ -38,7 +39,7 @@ async def _confirm(agent: str, owner: str) -> None:
     """Ask for confirmation, because two agents on one device would undo each other's work."""
     if not sys.stdin.isatty():
         raise click.UsageError(f"{agent} runs at {owner}: make sure that it is off there, and add --yes")
-    if not click.confirm(f"{agent} runs at {owner}. Is it off there, and will it stay off?", err=True):
+    if not confirm(f"{agent} runs at {owner}. Is it off there, and will it stay off?"):
         raise click.Abort
 
 

@@ -10,7 +10,6 @@ import secrets
 import shlex
 import sys
 from functools import partial
-from getpass import getpass
 from pathlib import Path as FilePath
 from typing import Any, Final
 
@@ -24,6 +23,7 @@ from kvagents.satellite.install import install, store_key
 from kvagents.satellite.listener import host_and_port
 from kvagents.satellite.places import ENTRIES
 from kvnode.core.path import Path
+from kvnode.data.prompts import ask_secret
 
 PASSWORD_VARIABLE: Final = "KV_WIFI_PASSWORD"
 
@@ -69,7 +69,7 @@ def _identity(name: Path, agents: tuple[str, ...], wifi: str | None, encrypt: bo
         password = os.environ.get(PASSWORD_VARIABLE)
         if password is None and not sys.stdin.isatty():
             raise click.UsageError(f"set {PASSWORD_VARIABLE}, or run this in a terminal to type the password")
-        identity["wifi"] = [wifi, getpass(f"Password for {wifi}: ") if password is None else password]
+        identity["wifi"] = [wifi, ask_secret(f"Password for {wifi}") if password is None else password]
     return identity
 
 

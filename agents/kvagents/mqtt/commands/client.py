@@ -21,6 +21,7 @@ from kvagents.mqtt.formats import LETTERS, FormatError, check_format, formatted
 from kvagents.mqtt.io.client import ClientError, MqttClient, connected
 from kvagents.mqtt.ports import PORT, TLS_PORT
 from kvagents.mqtt.session.topics import FilterError, fits, parse_filter
+from kvnode.data.prompts import ask
 
 PASSWORD: Final = "KV_MQTT_PASSWORD"  # an environment variable
 KEEP_ALIVE_S: Final = 60
@@ -52,7 +53,7 @@ def _context(given: dict[str, Any]) -> ssl.SSLContext | None:
 async def _connect_packet(given: dict[str, Any]) -> Connect:
     user, password = given["user"], os.environ.get(PASSWORD)
     if user and password is None and sys.stdin.isatty():
-        password = await click.prompt(f"Password of {user}", hide_input=True, err=True)
+        password = await ask(f"Password of {user}", hidden=True)
     secret = None if password is None or not user else password.encode()
     return Connect(_VERSIONS[given["version"]], given["id"] or "", True, KEEP_ALIVE_S, user or None, secret)
 

@@ -20,6 +20,7 @@ from kvagents.mqtt.passwords import (
     password_file,
 )
 from kvnode.data.private_files import rewrite
+from kvnode.data.prompts import ask
 
 USERS: Final = click.Option(["--users"], metavar="FILE", required=True, help="The password file.")
 
@@ -49,7 +50,7 @@ async def _add(ctx: click.Context, name: str, users: str) -> None:
     path = FilePath(users)
     known = _read(path, missing_ok=True)
     if sys.stdin.isatty():
-        password = await click.prompt(f"Password of {name}", hide_input=True, confirmation_prompt=True, err=True)
+        password = await ask(f"Password of {name}", hidden=True, twice=True)
     else:
         password = sys.stdin.readline().rstrip("\r\n")
     if not password:
