@@ -77,7 +77,7 @@ class House:
         """The last change and the last event at each path, because several rules report the same one."""
         self._last_writer: Final[dict[Path, Path]] = {}
         self._is_node_away = False
-        self._starting = 0
+        self._starting = self._forgetting = 0
         self._wake = anyio.Event()
         self._to_write = anyio.Event()
         self._session = 0
@@ -172,7 +172,11 @@ class House:
 
     async def _forget(self, agent: tuple[Element, ...], link: Link) -> None:
         """Release the outputs and states of deleted rules, after a delay in which an edited rule restarts."""
+        self._forgetting += 1
         await anyio.sleep(FORGET_S)
+        self._forgetting -= 1
+        if self._forgetting:  # one edit can restart all rules; the last call covers them all
+            return
         try:
             entries = {path[2:] for path in await values_below(link.kv, Path(agent))}
             states = await values_below(link.kv, STATES / agent[2:])

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from typing import Any
+from unittest.mock import AsyncMock
 
 import anyio
 import pytest
 
 from kvagents.framework.context import Link
 from kvagents.framework.keeper import Process
+from kvagents.rules import house
 from kvagents.rules.agent import Rules
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
@@ -192,3 +194,13 @@ async def test_an_edit_while_the_agent_is_stopped_makes_up_only_for_times_that_i
     async with running(Rules(), tree):
         await anyio.sleep(60)
         assert (tree.written("home.blind"), tree.written("@.errors.rules.house.one")) == (written, [])
+
+
+async def test_an_edit_of_many_rules_looks_for_deleted_ones_only_once(monkeypatch: pytest.MonkeyPatch):
+    group = "agent.rules.house.lamps"
+    tree = Tree({RULE: FOLLOW, **{f"{group}.r{n}": FOLLOW | {"in": f"room{n}"} for n in range(10)}})
+    async with running(Rules(), tree):
+        await anyio.sleep(10)
+        monkeypatch.setattr(house, "values_below", reads := AsyncMock(wraps=house.values_below))
+        await change(tree, group, {"hands": 5}, 10)
+        assert reads.await_count == 2  # the entries and the states
