@@ -30,6 +30,7 @@ CONSTANTS: Final = {"true": True, "false": False, "null": None}
 OWN_NAMES: Final = ("value", "old", "hour", "day_of_week", "sun", *CONSTANTS)
 """Names that an expression may use without ``in`` or ``use``."""
 CAUSES: Final = ("while", "during", "when", "at")
+INHERITED: Final = ("in", "zone", "place", "hands", "late", "stale", "alone", "enabled")
 AGGREGATES: Final = ("any", "all", "count", "min", "max", "mean")
 
 NOWHERE: Final = Place()
@@ -141,8 +142,12 @@ def is_rule(entry: Mapping[str, Any]) -> bool:
 def read_rule(config: Config, path: Path) -> Rule | None:
     """Parse the rule at `path`; None for an entry that only holds shared attributes. Raises AttributeProblem."""
     own = config.own(path)
-    if path == config.root or not is_rule(own):
+    if not is_rule(own):
+        if key := next((key for key in own if key not in INHERITED), None):
+            raise AttributeProblem(key, "is not inherited, and this entry is not a rule: set it in each rule")
         return None
+    if path == config.root:
+        raise AttributeProblem(next(iter(own)), f"a rule needs its own entry, such as {path}.hall")
     return _Reader(config, path, own).read()
 
 

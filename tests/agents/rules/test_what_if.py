@@ -345,3 +345,8 @@ def test_the_very_first_press_of_a_button_counts():
 def test_the_check_refuses(rule: dict[str, object], complaint: str):
     (found,) = problems({"hall": HALL, "wrong": rule})
     assert complaint in found
+
+
+def test_attributes_that_no_rule_inherits_are_not_ignored():
+    assert "rank: is not inherited" in problems({"alarms": {"in": "home", "rank": 9}})[0]
+    assert "needs its own entry" in problems({}, house=HALL)[0]
