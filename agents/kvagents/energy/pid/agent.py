@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from typing import ClassVar, Final
 
 import anyio
 
 from kvagents.energy.pid.loop import Controller, Loop, read_loop
 from kvagents.framework.binding import plan_bindings
-from kvagents.framework.config import Config, Plan
+from kvagents.framework.config import Config, Plan, Problem
 from kvagents.framework.context import Link
 from kvagents.framework.errors import Failed
 from kvagents.framework.inputs import Inputs
@@ -34,7 +33,13 @@ class Pid(AgentKind[Loop]):
     def plan(self, config: Config) -> Plan[Loop]:
         """The configured loops. Their outputs are volatile."""
         plan = plan_bindings(config, checker_for(self.schema), read_loop, EXAMPLE)
-        return replace(plan, volatile=tuple(Pattern.exact(loop.output).text for loop in plan.bindings.values()))
+        owners: dict[Path, Path] = {}
+        problems = list(plan.problems)
+        for path, loop in plan.bindings.items():
+            if (owner := owners.setdefault(loop.output, path)) != path:
+                problems.append(Problem(path, f"{loop.output} is already the output of {owner}", "output"))
+        loops = {path: plan.bindings[path] for path in owners.values()}
+        return Plan(loops, tuple(problems), tuple(Pattern.exact(output).text for output in owners))
 
     async def run(self, path: Path, spec: Loop, link: Link) -> None:
         """Run one loop. Its last output outlives it by one lease, which bridges a restart."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Final
@@ -40,6 +41,8 @@ def read_loop(config: Config, path: Path) -> Loop | None:
     output, goal = path_of(config.own(path), "output"), finite(required(given, "goal"))
     inputs = {"input": path_of(given, "input"), "manual": at / "manual", "saved": at / "saved"}
     if goal is None:
+        if re.fullmatch(r"-?\d+([.,]\d+)?", str(given["goal"])):
+            raise AttributeProblem("goal", "write a number without quotes, such as 21.5")
         inputs["goal"] = path_of(given, "goal")
     if "feed_forward" in given:
         inputs["feed_forward"] = path_of(given, "feed_forward")

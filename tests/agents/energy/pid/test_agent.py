@@ -94,6 +94,7 @@ async def test_a_stale_input_releases_the_output_even_if_its_clock_was_ahead():
     ("changes", "message"),
     [
         ({"ki": -1}, "same sign"),
+        ({"goal": "21.5"}, "without quotes"),
         ({"max": 0}, "above min"),
         ({"output": "temp"}, "also an input"),
         ({"interval": 0}, "0.1 s"),
@@ -104,3 +105,12 @@ async def test_mistakes_are_reported(changes, message):
         world.start(Pid())
         await anyio.sleep(2)
         assert message in world.kv.errors()[0]
+
+
+async def test_two_loops_cannot_share_an_output():
+    async with bath() as world:
+        world.kv.put("agent.pid.home.copy", LOOP | {"goal": 30})
+        world.start(Pid())
+        await anyio.sleep(2)
+        assert world.kv.errors() == ["agent.pid.home.copy: output: valve is already the output of agent.pid.home.bath"]
+        assert world.kv.at("valve") == 20 + STEP
