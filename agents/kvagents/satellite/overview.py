@@ -10,6 +10,7 @@ from kvagents.framework.binding import read_path
 from kvagents.framework.config import Config
 from kvagents.framework.convert import AttributeProblem
 from kvagents.framework.named_entries import maps_below, open_errors
+from kvagents.framework.reads import values_below
 from kvagents.satellite.places import ENTRIES, STATUSES, status_of
 from kvnode.client import Client, KvError
 from kvnode.core.path import Path
@@ -36,7 +37,7 @@ async def read_boards(kv: Client) -> dict[Path, dict[str, Any]]:
 async def read_channels(kv: Client, name: Path) -> list[dict[str, Any]]:
     """The channels of a board, with the values that the user may read."""
     root, top = ENTRIES / name[:1], ENTRIES / name
-    config = Config(root, {root / path: entry for path, entry in (await maps_below(kv, root)).items()})
+    config = Config(root, await values_below(kv, root))
     rows = []
     for path in config:
         given = config.inherited(path)

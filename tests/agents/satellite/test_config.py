@@ -11,6 +11,7 @@ from kvagents.framework.config import Config
 from kvagents.satellite import layout, messages
 from kvagents.satellite.agent import Satellite
 from kvnode.core.path import Path
+from tests.cli.fake import reading
 
 TOP = Path.parse("agent.satellite.house.attic")
 KIND = Satellite()
@@ -103,3 +104,10 @@ def test_fuzzed_messages_decode_to_printable_fields_or_nothing(valid, at, field,
     for data in (changed, changed[:at] + noise):
         assert all(item.isprintable() for item in messages.decode(data) or () if isinstance(item, str))
         assert layout.decode(b"[0,0]\n" + data) == []
+
+
+def test_show_follows_a_dest_in_the_entry_of_the_agent(kv, fake):
+    fake.put(reading("agent.satellite.house", {"dest": "home"}), reading(str(TOP), {"port": "tcp"}))
+    fake.put(reading(f"{TOP}.temp", TEMP), reading("home.attic.temp", 21.5))
+    (channel,) = kv("satellite", "show", "house.attic", "--format", "json").json["channels"]
+    assert (channel["dest"], channel["value"]) == ("home.attic.temp", 21.5)
