@@ -14,7 +14,9 @@ import asyncclick as click
 
 from kvagents.framework.console import AgentGroup, Console, PathParam, Unreachable, ValueParam, command, console_of
 from kvagents.framework.reads import values_below
+from kvnode.client import Put
 from kvnode.core.path import Path
+from kvnode.data.encodings import decode_export
 
 if TYPE_CHECKING:
     from kvagents.knx.bus import Connection, Heard
@@ -23,6 +25,8 @@ if TYPE_CHECKING:
 
 ANSWER_S: Final = 3.0
 FIND_S: Final = 3
+BATCH: Final = 100
+"""Entries that an import writes at a time."""
 HOST: Final = click.Option(
     ["--host"], envvar="KV_KNX", metavar="HOST:PORT", help="The KNX/IP gateway (default: $KV_KNX, or else discovered)."
 )
@@ -173,7 +177,7 @@ async def _import(
     console, root = console_of(ctx), Path(("agent", "knx", agent))
 
     def read() -> list[Group]:
-        password = None if password_file is None else FilePath(password_file).read_text().rstrip("\r\n")
+        password = None if password_file is None else decode_export(FilePath(password_file).read_bytes()).rstrip("\r\n")
         return read_file(FilePath(file), password)
 
     try:
@@ -224,12 +228,13 @@ async def _label(
 
 
 async def _write_all(console: Console, values: dict[Path, Any]) -> None:
+    puts = [Put(path, value) for path, value in values.items()]
     async with console.session() as session:
         with console.progress(len(values)) as progress:
-            for done, (path, value) in enumerate(values.items()):
+            for done in range(0, len(puts), BATCH):
                 progress.show(f"{done} of {len(values)} written", done)
                 with session.limit():
-                    await session.client.set(path, value, timeout=console.timeout_s)
+                    await session.client.batch(puts[done : done + BATCH], timeout=console.timeout_s)
 
 
 def _text(value: Any) -> str:

@@ -10,7 +10,7 @@ import csv
 import io
 import re
 import unicodedata
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path as FilePath
@@ -22,7 +22,10 @@ from kvnode.data.encodings import decode_export
 
 MAX_BYTES: Final = 256 * 1024 * 1024
 MAX_ADDRESSES: Final = 65_536
-_STATE: Final = re.compile(r"[\s_/(-]*\b(?:status|state|r(?:ü|ue)ckmeldung|rm|feedback|fb)\b[\s_/)-]*", re.IGNORECASE)
+_STATE: Final = re.compile(
+    r"[\s_/(-]*(?<![^\W_])(?:status|state|r(?:ü|ue)ckmeldung|rm|feedback|fb)(?![^\W_])[\s_/)-]*", re.IGNORECASE
+)
+_ADDRESS: Final = re.compile(r"\d+(?:/(?:\d+|-)){1,2}")
 _COMMANDS: Final = ("1.", "2.", "3.", "5.001", "7.600", "9.001", "17.", "18.", "20.102", "232.600", "251.600")
 """Types that are typically commands. Most others belong to sensors."""
 _SENSORS: Final = ("1.002", "1.005", "1.011", "1.018", "1.019", "9.001")
@@ -85,7 +88,7 @@ def read_export(data: bytes) -> list[Group]:
     except (ValueError, csv.Error) as error:
         raise EtsError(str(error)) from None
     if not groups:
-        raise EtsError("there is no group address in it; export the group addresses in ETS as CSV or XML")
+        raise EtsError("there is no group address in it; export the group addresses in ETS as XML")
     if len(groups) > MAX_ADDRESSES:
         raise EtsError(f"there are more than {MAX_ADDRESSES} group addresses in it")
     return groups
@@ -128,7 +131,7 @@ def _is_state(group: Group) -> bool:
 
 
 def _bare(name: str) -> str:
-    return _STATE.sub(" ", name).strip().lower()
+    return _STATE.sub(" ", name).replace("_", " ").strip().lower()
 
 
 def _main(group: Group) -> str | None:
@@ -142,9 +145,11 @@ def _csv(text: str) -> Iterator[Group]:
     """Parse a CSV export. Names take one to three columns, left empty for levels other than the row's."""
     separator = max(";,\t", key=text[:4096].count)
     above: list[str] = ["", ""]
-    for row in csv.reader(io.StringIO(text, newline=""), delimiter=separator):
-        cells = [cell.strip() for cell in row]
-        at = next((at for at, cell in enumerate(cells) if re.fullmatch(r"\d+(?:/(?:\d+|-)){1,2}", cell)), None)
+    rows = [[cell.strip() for cell in row] for row in csv.reader(io.StringIO(text, newline=""), delimiter=separator)]
+    rows = _join_addresses(rows)
+    usual = Counter(at for cells in rows for at in _address_columns(cells))
+    for cells in rows:
+        at = max(_address_columns(cells), key=usual.__getitem__, default=None)  # a name may look like an address
         if at is None:
             continue  # a title, the headings, an empty row
         names = [cell for cell in cells[:at] if cell]
@@ -161,6 +166,18 @@ def _csv(text: str) -> Iterator[Group]:
         full = (*ranges, names[-1]) if len(names) == 1 else tuple(names)
         types = next((cell for cell in cells[at + 1 :] if re.match(r"DPS?T-\d", cell)), None)
         yield Group(address_number(cells[at]), full, _type(types))
+
+
+def _address_columns(cells: list[str]) -> list[int]:
+    return [at for at, cell in enumerate(cells) if _ADDRESS.fullmatch(cell)]
+
+
+def _join_addresses(rows: list[list[str]]) -> list[list[str]]:
+    """Join addresses that take three columns, as in the layouts that ETS calls 3/3 and 1/3."""
+    for at in (3, 1):
+        if any(sum(cell.isdecimal() for cell in row[at : at + 3]) == 3 for row in rows):
+            return [[*row[:at], "/".join(cell or "-" for cell in row[at : at + 3]), *row[at + 3 :]] for row in rows]
+    return rows
 
 
 def _type(text: str | None) -> str | None:

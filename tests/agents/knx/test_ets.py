@@ -122,3 +122,23 @@ def test_rearranged_columns_are_refused() -> None:
 def test_an_impossible_address_is_named() -> None:
     with pytest.raises(EtsError, match="not '1/9/3'"):
         read_export(CSV.replace("1/0/3", "1/9/3").encode())
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "Main;Middle;Sub;Main;Middle;Sub\nLights;;;1;;;\n;Hall;;1;0;;\n;;1/2;1;0;5;;;;DPST-1-1",
+        "Lights;1;;;\nHall;1;0;;\n1/2;1;0;5;;;;DPST-1-1",
+        "Lights;1/-/-\nHall;1/0/-\n1/2;1/0/5;;;;DPST-1-1",
+    ],
+    ids=["3/3", "1/3", "1/1"],
+)
+def test_each_csv_layout_with_a_name_that_looks_like_an_address(text: str) -> None:
+    assert read_export(text.encode()) == [Group(0x0805, ("Lights", "Hall", "1/2"), "1.001")]
+
+
+@pytest.mark.parametrize(
+    ("name", "state"), [("EG_Flur_Status", 2), ("RM_EG_Flur", 2), ("EG_RM_Flur", 2), ("EG_Flur_Alarm", None)]
+)
+def test_states_in_names_with_underscores(name: str, state: int | None) -> None:
+    assert with_states([Group(1, ("EG_Flur",), "1.001"), Group(2, (name,), "1.001")])[0].state == state

@@ -106,3 +106,20 @@ def test_a_damaged_project_is_named(tmp_path: FilePath) -> None:
     path = project(tmp_path / "house.knxproj", HOUSE[:1500])
     with pytest.raises(EtsError, match=r"house\.knxproj: it is not a project that can be read"):
         read_file(path)
+
+
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "cp1252"])
+def test_a_password_file_from_windows(tmp_path: FilePath, kv: Kv, monkeypatch: pytest.MonkeyPatch, encoding: str):
+    passwords, file = [], tmp_path / "password.txt"
+    file.write_bytes("Tür\r\n".encode(encoding))
+    monkeypatch.setattr("kvagents.knx.ets.read_file", lambda _, password: passwords.append(password) or [])
+    kv("knx", "import", "house.knxproj", "house", "--password-file", str(file))
+    assert passwords == ["Tür"]
+
+
+def test_a_large_import_takes_few_writes(tmp_path: FilePath, kv: Kv, fake: FakeClient):
+    file = tmp_path / "house.csv"
+    file.write_text("".join(f"Lamp {n};1/0/{n};DPST-1-1\n" for n in range(250)))
+    assert kv("knx", "import", str(file), "house").code == 0
+    assert len(fake.entries) == 250
+    assert len(fake.calls) < 10
