@@ -32,6 +32,7 @@ from kvagents.modbus.poll import Poller
 from kvagents.modbus.serve import Port, listening
 from kvagents.modbus.served import LISTEN, serve_unit
 from kvagents.modbus.served_config import Served
+from kvagents.modbus.shared import SharedLines
 from kvnode.core.path import Path
 from kvnode.data.host_port import split_host
 
@@ -71,6 +72,10 @@ class Modbus(AgentKind[Point | Served | Group]):
         """The flash write budgets, which outlive bindings and connections."""
         return {}
 
+    @cached_property
+    def _rtu_lines(self) -> SharedLines:
+        return SharedLines()
+
     def plan(self, config: Config) -> Plan[Point | Served | Group]:
         """Turn the configuration entries into bindings."""
         return read_plan(config, checker_for("agent-modbus"))
@@ -88,8 +93,8 @@ class Modbus(AgentKind[Point | Served | Group]):
 
     def open_with(self, connection: Connection, machine: Machine) -> AbstractAsyncContextManager[Any]:
         """Open a line and start polling it, or listen for other masters."""
-        if isinstance(connection.spec, Line):
-            return _open(connection.spec, machine)
+        if isinstance(line := connection.spec, Line):
+            return self._rtu_lines.use(line) if line.framing == "rtu" else _open(line, machine)
         return _listen(machine)
 
     async def run(self, path: Path, spec: Point | Served | Group, link: Link) -> None:

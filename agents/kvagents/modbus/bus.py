@@ -121,18 +121,33 @@ class Master:
         self._asking = anyio.CancelScope()
         self.requests = 0
         """The number of requests made."""
+        self.arrivals = 0
+        """How often bytes have arrived, valid or not."""
 
     # -- the connection ----------------------------------------------------------------------------------------
 
     async def renew(self) -> None:
         """Close the connection, if there is one, and open it. Raises :class:`Lost`."""
         async with self._lock:
-            self.close()
-            client = self._client = self._connect(self._hear, self._lose)
-            client.set_max_no_responses(NEVER)
-            self._is_lost = False
+            await self._renew()
+
+    async def open(self) -> None:
+        """Open the connection, unless it is open. Raises :class:`Lost`."""
+        async with self._lock:
+            if self._is_lost or self._client is None:
+                await self._renew()
+
+    async def _renew(self) -> None:
+        self.close()
+        client = self._client = self._connect(self._hear, self._lose)
+        client.set_max_no_responses(NEVER)
+        self._is_lost = False
+        try:
             await connect_client(client, self._line)
-            end_when_unheard(client)
+        except BaseException:
+            self.close()
+            raise
+        end_when_unheard(client)
 
     def close(self) -> None:
         """Close the connection."""
@@ -141,6 +156,7 @@ class Master:
             client.close()
 
     def _hear(self) -> None:
+        self.arrivals += 1
         self._heard_at = asyncio.get_running_loop().time()  # anyio cannot detect its backend in a loop callback
 
     def _lose(self) -> None:
@@ -238,8 +254,8 @@ class Master:
     async def _ask(self, request: ModbusPDU) -> ModbusPDU:
         answer: ModbusPDU | None = None
         self.requests += 1
-        if self._line.pause_s:
-            await anyio.sleep_until(self._heard_at + self._line.pause_s)
+        if self._line.silence_s:
+            await anyio.sleep_until(self._heard_at + self._line.silence_s)
         self._asked_at = anyio.current_time()
         if not self._is_lost and self._client is not None:
             with anyio.CancelScope() as self._asking:

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import errno
 import os
 import socket
 import ssl
+import termios
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 
@@ -18,6 +20,13 @@ from kvagents.framework.errors import Failed
 from kvagents.modbus.config import Line
 
 VANISHED_S: Final = 10.0
+_IN_USE: Final = "the port is in use, by another program (fuser -v shows it) or by an entry with other settings"
+_PORT_ERRORS: Final[Mapping[int | None, str]] = {
+    errno.EAGAIN: _IN_USE,
+    errno.EBUSY: _IN_USE,
+    errno.EACCES: "no permission to open the port; add this user to its group, usually dialout, and log in again",
+    None: "not a serial port; look for the port's name in /dev/serial/by-id",
+}
 
 
 def make_client(
@@ -89,13 +98,20 @@ async def connect_client(client: ModbusBaseClient, line: Line) -> None:
         nonlocal reason
         try:
             return await create()
-        except (OSError, ValueError) as error:  # ValueError: an unsupported baud rate
-            reason = _reason(error)
+        except (OSError, ValueError, termios.error) as error:
+            reason = _reason(error) if line.serial is None else _port_reason(error, line)
             raise OSError(reason) from error
 
     client.ctx.call_create = create_and_note
     if not await client.connect():
         raise Lost("unreachable", f"{line}: {reason}")
+
+
+def _port_reason(error: Exception, line: Line) -> str:
+    """Explain why a serial port cannot be opened."""
+    if isinstance(error, OSError):
+        return _PORT_ERRORS.get(error.errno) or _reason(error)
+    return f"the port does not support {line.baud} baud, 8{line.parity}{line.stop_bits}"
 
 
 def _reason(error: Exception) -> str:

@@ -22,6 +22,11 @@ DEFAULT_TLS_PORT: Final = 802
 DEFAULT_BAUD: Final = 19200
 DEFAULT_TIMEOUT_S: Final = 1.0
 DEFAULT_INTERVAL_S: Final = 5.0
+SLOW_BAUD: Final = 4800
+"""Below this speed the default timeout grows in proportion, so that the longest reply fits into it."""
+FRAME_GAP_BITS: Final = 3.5 * 11
+FRAME_GAP_MARGIN_S: Final = 0.003
+"""Covers the standard's minimum of 1.75 ms, on an event loop that counts whole milliseconds."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,6 +42,11 @@ class Line:
     stop_bits: int = 1
     timeout_s: float = DEFAULT_TIMEOUT_S
     pause_s: float = 0.0
+
+    @property
+    def silence_s(self) -> float:
+        """The wait between a reply and the next request. Units on a serial line need it to tell frames apart."""
+        return max(self.pause_s, 0.0 if self.serial is None else FRAME_GAP_BITS / self.baud + FRAME_GAP_MARGIN_S)
 
     def __str__(self) -> str:
         return self.serial or join_host(self.host or "", self.tcp_port)
@@ -132,10 +142,13 @@ def read_line(config: Config, path: Path) -> tuple[Path, Line]:
     attributes = config.inherited(giver)  # points share the connection, so they cannot override its settings
     timeout_s, pause_s = float(attributes.get("timeout", DEFAULT_TIMEOUT_S)), float(attributes.get("pause", 0.0))
     if key == "port":
+        baud = attributes.get("baud", DEFAULT_BAUD)
+        if "timeout" not in attributes:
+            timeout_s *= max(1, SLOW_BAUD / baud)
         return giver, Line(
             serial=attributes["port"],
             framing="rtu",
-            baud=attributes.get("baud", DEFAULT_BAUD),
+            baud=baud,
             parity=attributes.get("parity", "N")[0].upper(),
             stop_bits=attributes.get("stop_bits", 1),
             timeout_s=timeout_s,

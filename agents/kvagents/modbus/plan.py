@@ -7,13 +7,14 @@ are served to other masters (:mod:`.served_config`).
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import replace
 from typing import Any, Final
 
 from kvagents.framework.binding import plan_bindings
 from kvagents.framework.config import Config, Plan, Problem
 from kvagents.framework.convert import AttributeProblem
 from kvagents.framework.schema_check import Checker
-from kvagents.modbus.config import Point, read_point
+from kvagents.modbus.config import Line, Point, read_point
 from kvagents.modbus.descriptions import Description
 from kvagents.modbus.devices_below import device_parts, find_devices, unless_given
 from kvagents.modbus.group_config import Group, read_group
@@ -44,6 +45,7 @@ def read_plan(config: Config, checker: Checker) -> Plan[Point | Served | Group]:
             problems += found.problems
     groups = _groups(own, devices, problems)
     bindings |= groups
+    bindings |= _share_lines(bindings)
     for path in served:
         unit, wrong = read_served(config, path, devices.get(path), checker)
         problems += wrong
@@ -51,6 +53,23 @@ def read_plan(config: Config, checker: Checker) -> Plan[Point | Served | Group]:
             bindings[path] = unit
     fast = [one for group in groups.values() for one in (group.contested, *(input for input, _ in group.values)) if one]
     return Plan(bindings, tuple(dict.fromkeys(problems)), tuple(Pattern.exact(one.dest).text for one in fast))
+
+
+def _share_lines(bindings: Mapping[Path, Point | Served | Group]) -> dict[Path, Point | Group]:
+    """Give entries on one RTU line their longest timeout and pause, so that they can share it (:mod:`.shared`)."""
+    users: dict[Line, dict[Path, Point | Group]] = {}
+    for path, spec in bindings.items():
+        if not isinstance(spec, Served) and spec.line.framing == "rtu":
+            users.setdefault(replace(spec.line, timeout_s=0, pause_s=0), {})[path] = spec
+    shared: dict[Path, Point | Group] = {}
+    for settings, specs in users.items():
+        line = replace(
+            settings,
+            timeout_s=max(spec.line.timeout_s for spec in specs.values()),
+            pause_s=max(spec.line.pause_s for spec in specs.values()),
+        )
+        shared |= {path: replace(spec, line=line) for path, spec in specs.items()}
+    return shared
 
 
 def _groups(config: Config, devices: Mapping[Path, Description], problems: list[Problem]) -> dict[Path, Group]:

@@ -8,6 +8,8 @@ from typing import Any
 
 import anyio
 import pytest
+from pymodbus import FramerType
+from pymodbus.server import ModbusTcpServer
 
 from kvagents.framework.agent import Agent
 from kvagents.framework.machine import Machine
@@ -16,7 +18,8 @@ from kvagents.modbus.agent import Modbus
 from kvnode.client import Client, connect
 from kvnode.core.path import Path
 from kvnode.testing.processes import NodeProcess
-from tests.agents.modbus.counterparts import Server, Unit
+from tests.agents.modbus.counterparts import Server, Unit, on_line
+from tests.agents.modbus.lines import Line
 
 pytestmark = [pytest.mark.anyio, pytest.mark.integration]
 
@@ -121,3 +124,29 @@ async def test_repeat_renews_a_limit_that_the_device_forgets(node: NodeProcess):
             with anyio.fail_after(30):
                 while unit.holding[1] != 60:  # noqa: ASYNC110  # the device runs in another thread
                     await anyio.sleep(0.02)
+
+
+async def test_two_entries_name_the_same_serial_port(node: NodeProcess):
+    with Line() as line, on_line(line.device_port, Unit(1, holding={0: 11}), Unit(2, holding={0: 22})):
+        entries = {f"m{n}": {"port": line.port, "unit_id": n, "register": 0, "dest": f"shared.m{n}"} for n in (1, 2)}
+        async with running(node, "shared", entries) as kv:
+            await holds(kv, "shared.m1", 11)
+            await holds(kv, "shared.m2", 22)
+
+
+async def test_a_shared_line_fails_and_recovers_for_each_entry(node: NodeProcess):
+    units = Unit(1), Unit(2)
+    server = Server(
+        *units, make=lambda devices: ModbusTcpServer(devices, framer=FramerType.RTU, address=("127.0.0.1", server.port))
+    )
+    line = {"host": server.address, "framing": "rtu", "register": 0, "interval": 0.05}
+    with server:
+        async with running(node, "both", {f"m{n}": {**line, "unit_id": n, "dest": f"both.m{n}"} for n in (1, 2)}) as kv:
+            await holds(kv, "both.m2", 0)
+            await anyio.to_thread.run_sync(server.stop)
+            for unit in units:  # values count as lost only below an entry with an error
+                await until(kv, Path.parse(f"@.errors.modbus.both.m{unit.number}"), lambda one: isinstance(one, dict))
+                unit.holding[0] = 1
+            await anyio.to_thread.run_sync(server.start)
+            await holds(kv, "both.m1", 1)
+            await holds(kv, "both.m2", 1)

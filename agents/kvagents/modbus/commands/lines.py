@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 HERE: Final = Path(("agent", "modbus", "kv"))
 """The root of the in-memory configuration that commands build from their options."""
-LINE_KEYS: Final = ("framing", "baud", "parity", "wait")
+LINE_KEYS: Final = ("framing", "baud", "parity", "stop_bits", "wait")
 
 ADDRESS: Final = click.Argument(["address"])
 LINE: Final = (
@@ -26,6 +26,7 @@ LINE: Final = (
     click.Option(["--framing"], type=click.Choice(["tcp", "rtu", "tls"]), help="The network framing (default: tcp)."),
     click.Option(["--baud"], type=int, help="Speed of a serial line (default: 19200)."),
     click.Option(["--parity"], type=click.Choice(["N", "E", "O"], case_sensitive=False), help="Serial parity."),
+    click.Option(["--stop-bits"], type=int, metavar="1|2", help="Stop bits of a serial line (default: 1)."),
     click.Option(["--wait"], type=float, metavar="SECONDS", help="The reply timeout (default: 1)."),
 )
 VALUE: Final = (

@@ -24,39 +24,57 @@ COMMON: Final = (("vendor", 2, 16), ("model", 18, 16), ("options", 34, 8), ("rev
 
 async def _scan(ctx: click.Context, address: str, units: str, **given: Any) -> None:
     from kvagents.modbus.bus import NoAnswer, Refused
-    from kvagents.modbus.registers import Table
 
     first, _, last = units.partition("-")
-    if not first.isdecimal() or not (last or first).isdecimal() or int(last or first) > 255:
+    if not first.isdecimal() or not (last or first).isdecimal() or not int(first) <= int(last or first) <= 255:
         raise click.UsageError(f"--units: expected numbers such as 1-32, not {units!r}")
-    console, rows = console_of(ctx), []
+    console = console_of(ctx)
+    rows: list[tuple[tuple[str, str], dict[str, Any]]] = []
     numbers = range(int(first), int(last or first) + 1)
-    async with connected(line_of(address, {**given, "wait": given["wait"] or SCAN_WAIT_S})) as master:
-        with console.progress(len(numbers)) as progress:
-            for number in numbers:
-                progress.show(f"unit {number}", number - numbers[0])
-                try:
-                    await master.read(number, Table.HOLDING, 0, 1)
-                except NoAnswer:
-                    continue
-                except Refused as error:
-                    if error.is_from_gateway:
+    line = line_of(address, {**given, "wait": given["wait"] or SCAN_WAIT_S})
+    is_complete = is_garbled = False
+    try:
+        async with connected(line) as master:
+            with console.progress(len(numbers)) as progress:
+                for number in numbers:
+                    progress.show(f"unit {number}, {len(rows)} found", number - numbers[0])
+                    arrivals = master.arrivals
+                    try:
+                        await _knock(master, number)
+                    except (NoAnswer, Refused) as error:
+                        is_garbled |= isinstance(error, NoAnswer) and master.arrivals > arrivals
                         continue
-                about = await _about(master, number)
-                text = " ".join(about[key] for key in ("vendor", "product", "model") if key in about)
-                rows.append(((str(number), text or "-"), {"unit_id": number, **about}))
-    console.show(("UNIT", "DEVICE"), rows, empty="no unit answers")
+                    about = await _about(master, number)
+                    text = " ".join(about[key] for key in ("vendor", "product", "model") if key in about)
+                    rows.append(((str(number), text or "-"), {"unit_id": number, **about}))
+        is_complete = True
+    finally:
+        if rows or is_complete:  # a whole line takes over a minute, so people press Ctrl-C
+            console.show(("UNIT", "DEVICE"), rows, empty="no unit answers")
+        if is_garbled:
+            check = "--framing" if line.serial is None else "--baud, --parity, and that no two units share an ID"
+            click.echo(f"some replies were late or unreadable: raise --wait, or check {check}", err=True)
+
+
+async def _knock(master: Master, unit: int) -> None:
+    """Raise NoAnswer, or the gateway's Refused, if the unit is absent. Its own refusal shows that it is there."""
+    from kvagents.modbus.bus import Refused
+    from kvagents.modbus.registers import Table
+
+    try:
+        await master.read(unit, Table.HOLDING, 0, 1)
+    except Refused as error:
+        if error.is_from_gateway:
+            raise
 
 
 async def _identify(ctx: click.Context, address: str, **given: Any) -> None:
-    from kvagents.modbus.registers import Table
-
     unit = given["unit_id"] if given["unit_id"] is not None else 1
     async with connected(line_of(address, given)) as master:
         about: dict[str, Any] = await _about(master, unit)
         models = await _sunspec(master, unit)
         if not about and not models:
-            await master.read(unit, Table.HOLDING, 0, 1)  # raises if the unit does not answer at all
+            await _knock(master, unit)
     for model in models:
         about |= model.pop("about", {})
     if models:
@@ -118,12 +136,14 @@ async def _sunspec(master: Master, unit: int) -> list[dict[str, Any]]:
 scan: Final = command(
     "scan",
     _scan,
-    help="Find the units that answer at ADDRESS, a gateway or a serial line.",
+    help="Find the units that answer at ADDRESS, a gateway or a serial line. Each is asked for holding register 0. "
+    "Ctrl-C shows those found so far.",
     examples=("kv modbus scan /dev/ttyUSB0 --baud 9600", "kv modbus scan gateway.lan --units 1-32"),
     params=(
         ADDRESS,
         click.Option(["--units"], metavar="A-B", default="1-247", show_default=True, help="The unit IDs to try."),
-        *LINE[1:],
+        *LINE[1:-1],
+        click.Option(["--wait"], type=float, metavar="SECONDS", help=f"The reply timeout (default: {SCAN_WAIT_S})."),
     ),
 )
 identify: Final = command(
