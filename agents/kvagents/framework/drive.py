@@ -152,8 +152,9 @@ class _Driver:
             if self._heard is None or (item.deleted and self._heard.lease is None):
                 return
             over = item.deleted or item.expired
-            command, leased = Command(self._heard.value, self._heard.time, over=over), self._heard.lease is not None
-            self._control.hear(command, now, self._link.wall(), leased=leased)
+            command, lease = Command(self._heard.value, self._heard.time, over=over), self._heard.lease
+            ttl_s = math.inf if lease is None else lease.ttl_ms / 1000
+            self._control.hear(command, now, self._link.wall(), leased=lease is not None, ttl_s=ttl_s)
         self._wake.set()
 
     async def _next(self, cooldown_s: float) -> None:

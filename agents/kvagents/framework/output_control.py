@@ -5,6 +5,7 @@ it is too old, and a fail-safe value until it succeeds. In addition:
 
 * if an output was driven before but its command is gone or expired at startup, the lease ended while the agent was
   down, and the output is made safe. The same applies when a binding restarts after losing its device;
+* a value that no writer backs any more is made safe even if the command that should replace it fails;
 * with ``renew_within``, an output is made safe unless its command is renewed in time. This counts from the command's
   arrival, by the agent's own monotonic clock, so wrong clocks and late delivery do not matter;
 * with ``repeat``, the last value is sent again periodically, for devices that revert to a default. The value of
@@ -54,6 +55,10 @@ class Control:
         self._applied: Apply | None = None
         self._repeat_at = math.inf
         self._renew_by = math.inf
+        self._restore_until = math.inf
+        self._heard: Command | None = None
+        self._is_abandoned = False
+        """True if the output may hold a value that no writer backs."""
         self._refusal: Refuse | None = None
         self._heard_any = False
         self._heard_since_listen = False
@@ -85,14 +90,20 @@ class Control:
     def listen(self, *, resume: bool = False) -> None:
         """Start accepting commands, beginning with those already in the tree: see :meth:`found_all`.
 
-        With `resume`, the value still in force afterwards is applied again.
+        With `resume`, the value still in force afterwards is applied again. The tree counts as reachable until
+        :meth:`connection` says otherwise, because it may have come back while the binding was down.
         """
         self._resume = resume
+        self._connected = True
         self._heard_since_listen = False
 
-    def hear(self, command: Command, now: float, wall: datetime, *, leased: bool = False) -> None:
-        """Handle a command that is new, was found at startup, or has expired."""
+    def hear(
+        self, command: Command, now: float, wall: datetime, *, leased: bool = False, ttl_s: float = math.inf
+    ) -> None:
+        """Handle a command that is new, was found at startup, or has expired. `ttl_s` is the length of its lease."""
         self._heard_any = self._heard_since_listen = True
+        if self._lease is not None and not leased:
+            self._is_abandoned = True
         self._lease = command if leased and not command.over else None
         if command.over and self._command is not None:
             self._wanted, self._command, self._due = None, None, math.inf
@@ -100,14 +111,15 @@ class Control:
             self._repeat_at = math.inf
             if self._wanted is self._applied:
                 self._wanted, self._due = None, math.inf
-        if self._rules.renew_within_s is not None:
-            self._renew_by = math.inf if command.over else now + self._rules.renew_within_s
         what = self._commands.command(command, wall)
+        if command != self._heard:  # a binding that restarts hears its command again
+            self._heard, self._restore_until = command, now + ttl_s
+            self._renew(command, now, is_refused=isinstance(what, Refuse))
         if command.over or what is not None:
             self._in_force = None
         if isinstance(what, Refuse):
             self._refusal = what
-            if command.over and self._may_hold_lease:  # it may have been a renewal of that lease
+            if self._is_abandoned or (command.over and self._may_hold_lease):  # it may have renewed that lease
                 self.make_safe(now)
             return
         self._may_hold_lease = self._lease is not None
@@ -117,12 +129,19 @@ class Control:
                 left_s -= max((wall - command.written).total_seconds(), 0.0)
             self._want(what, now, None if what.is_fail_safe else command, left_s)
 
+    def _renew(self, command: Command, now: float, *, is_refused: bool) -> None:
+        """Set the ``renew_within`` deadline. A refused command does not extend it."""
+        if self._rules.renew_within_s is not None:
+            renew_by = math.inf if command.over else now + self._rules.renew_within_s
+            self._renew_by = min(self._renew_by, renew_by) if is_refused else renew_by
+
     def obey(self, value: Any, now: float) -> None:
         """Request a value regardless of its age, because it answers a valid turn."""
         self._want(Apply(value), now, None, math.inf)
 
     def make_safe(self, now: float) -> None:
         """Request the fail-safe value, because no writer backs the current one."""
+        self._commands.withdraw()
         what = self._commands.lost()
         if what is not None:
             self._want(what, now, None, math.inf)
@@ -147,7 +166,7 @@ class Control:
         if self._wanted is not what:
             return
         self._wanted, self._command, self._failures, self._due = None, None, 0, math.inf
-        self._in_force = what
+        self._in_force, self._is_abandoned = what, False
         if self._rules.repeat_s is not None:
             self._repeat_at = now + self._rules.repeat_s
 
@@ -164,6 +183,8 @@ class Control:
         if self._refusal is not None:
             refusal, self._refusal = self._refusal, None
             return refusal
+        if now >= self._restore_until:  # after an outage, news of the expiry arrives later than the connection
+            self._commands.withdraw()
         safe = self._commands.link(self._connected, now)
         if safe is not None:
             self._want(safe, now, None, math.inf)
@@ -177,6 +198,8 @@ class Control:
             return None
         if now >= self._give_up_at:
             self._wanted, self._command, self._due = None, None, math.inf
+            if self._is_abandoned:
+                self.make_safe(now)
             limit_s = self._rules.command_age_s
             return Refuse(f"the command could not be carried out within {limit_s:g} s: send it again")
         return self._wanted
@@ -194,3 +217,4 @@ class Control:
         self._wanted, self._command, self._in_force = what, command, None
         self._due, self._failures, self._repeat_at = now, 0, math.inf
         self._give_up_at = now + left_s
+        self._is_abandoned |= what.is_fail_safe

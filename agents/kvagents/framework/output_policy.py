@@ -108,6 +108,10 @@ class Commands:
             return None if self._is_safe else self.lost()
         return Refuse("a command whose lease has ended is not carried out")
 
+    def withdraw(self) -> None:
+        """Keep the last command from being restored."""
+        self._last = None
+
     def _was_carried_out_before(self, command: Command) -> bool:
         """Return whether an earlier run of the agent executed the command."""
         return self._executed is not None and command.written <= self._executed

@@ -347,3 +347,69 @@ async def test_a_lease_that_arrives_expired_does_not_undo_a_plain_command():
         pump.come_back()
         await anyio.sleep(10)
         assert (pump.raw, kv.at(ERROR)["code"]) == (1, "stale_command")
+
+
+async def test_restore_does_not_bring_back_a_command_that_was_not_renewed():
+    kv, pump = tree({"agent.pump.t": {**PUMP, "restore": True, "renew_within": 15}}), Pump()
+    async with running(kv, pump):
+        kv.put("set", "on")
+        await anyio.sleep(600)
+        assert pump.done == [1, 0]
+
+
+async def test_a_binding_that_restarts_does_not_renew_its_command():
+    kv, pump = tree({"agent.pump.t": {**PUMP, "renew_within": 60}}), Pump()
+    async with running(kv, pump):
+        kv.put("set", "on")
+        await anyio.sleep(40)
+        pump.go()
+        await anyio.sleep(1)
+        pump.come_back()
+        await anyio.sleep(20)
+        assert pump.done == [1, 0]
+
+
+@pytest.mark.parametrize("lease_ends_first", [True, False])
+async def test_a_leased_value_does_not_stay_because_the_next_command_failed(lease_ends_first: bool):
+    kv, pump = tree({"agent.pump.t": PUMP}), Pump()
+    async with running(kv, pump):
+        kv.put("set", "on", Lease("n", 30000))
+        await anyio.sleep(1)
+        pump.broken = True
+        if lease_ends_first:
+            kv.put("set", ABSENT)
+            await anyio.sleep(1)
+        kv.put("set", "off")
+        await anyio.sleep(300)
+        pump.broken = False
+        await anyio.sleep(300)
+        assert pump.done == [1, 0]
+
+
+async def test_an_output_obeys_after_the_node_came_back_before_the_device():
+    kv, pump = tree({"agent.pump.t": PUMP}), Pump()
+    async with running(kv, pump):
+        kv.away = True
+        await anyio.sleep(2)
+        pump.go()
+        await anyio.sleep(2)
+        kv.away = False
+        await anyio.sleep(2)
+        pump.come_back()
+        await anyio.sleep(100)
+        kv.put("set", "on")
+        await anyio.sleep(100)
+        assert pump.done == [1]
+
+
+@pytest.mark.parametrize(("ttl_ms", "done"), [(20_000, [1, 0]), (600_000, [1, 0, 1])])
+async def test_after_an_outage_a_lease_is_restored_only_if_it_may_still_run(ttl_ms: int, done: list[int]):
+    kv, pump = tree({"agent.pump.t": {**PUMP, "restore": True}}), Pump()
+    async with running(kv, pump):
+        kv.put("set", "on", Lease("n", ttl_ms))
+        await anyio.sleep(1)
+        kv.away = True
+        await anyio.sleep(35)
+        kv.away = False
+        await anyio.sleep(5)
+        assert pump.done == done

@@ -163,3 +163,26 @@ def test_an_expired_lease_is_not_repeated_so_that_the_device_can_time_out():
         inverter.stands(what, now)
     inverter.hear(Command(3000, at(0), over=True), 15, at(15), leased=True)
     assert inverter.next(20) is None
+
+
+def switched_on(*, leased: bool = False, **rules: Any) -> Control:
+    pump = control(**rules)
+    pump.hear(Command(True, at(0)), 0, at(0), leased=leased)
+    what = pump.next(0)
+    assert isinstance(what, Apply)
+    pump.stands(what, 0)
+    return pump
+
+
+def test_a_refused_command_does_not_renew_the_one_before():
+    pump = switched_on(renew_within_s=30, command_age_s=5)
+    pump.hear(Command(False, at(10)), 20, at(20))
+    assert isinstance(pump.next(20), Refuse)
+    assert pump.next(30) == SAFE
+
+
+def test_a_lease_that_a_refused_command_replaces_ends_safely():
+    pump = switched_on(leased=True, command_age_s=5)
+    pump.hear(Command(False, at(10)), 20, at(20))
+    assert isinstance(pump.next(20), Refuse)
+    assert pump.next(20) == SAFE
