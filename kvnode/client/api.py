@@ -14,14 +14,26 @@ import msgspec
 
 from kvnode.codec import client_messages as p
 from kvnode.codec.client import AnyRequest
-from kvnode.core.path import ROOT, Path, Pattern, typed
+from kvnode.core.path import ROOT, Path, Pattern
 from kvnode.core.ticks import Dot
 from kvnode.transport.address import Address
 from kvnode.transport.base import Transport
 from kvnode.transport.tasks import background_tasks
 from kvnode.transport.tcp import TcpTransport
 
-from .arguments import Expect, Patterns, address_of, expected, key_of, milliseconds, op_of, packed, path_of, scope_of
+from .arguments import (
+    Expect,
+    Patterns,
+    address_of,
+    expected,
+    key_of,
+    milliseconds,
+    op_of,
+    packed,
+    path_of,
+    patterns_of,
+    scope_of,
+)
 from .calls import done_value, unexpected
 from .changes import ChangesStream
 from .children import Child, children
@@ -239,7 +251,8 @@ class Client:
         Values are converted to `type`: a dataclass, a msgspec struct, ``float``, ``list[str]`` and so on. `types` maps
         path patterns to other types.
         """
-        patterns = {Pattern(typed(text)): found for text, found in (types or {}).items()}
+        types = types or {}
+        patterns = dict(zip(patterns_of(list(types)), types.values(), strict=True))
         return LiveMirror(self, self._session, scope_of(path, pattern, depth), type, patterns)
 
     async def conflicts(self, path: Path | str = ROOT) -> list[Reading]:

@@ -28,9 +28,9 @@ import anyio
 import msgspec
 
 from kvnode.codec.client import cost_of
-from kvnode.core.path import Path, Pattern, typed
+from kvnode.core.path import Path, PathError, Pattern, typed
 
-from .errors import UNKNOWN, KvError, refused, unavailable
+from .errors import UNKNOWN, KvError, Refused, refused, unavailable
 from .inbox import NewestInbox
 from .items import ABSENT, NO_DOT, Absent, Change, Gap, Uptodate, Written
 from .resume import Item
@@ -337,5 +337,12 @@ class _Below(dict[Any, Any]):
     """The children of a path, as opposed to a map stored as its value."""
 
 
+class _BadPath(Refused, PathError):
+    """An invalid path. Programs may catch it as either base class."""
+
+
 def _path_of(path: Path | str) -> Path:
-    return path if isinstance(path, Path) else Path.parse(typed(path))
+    try:
+        return path if isinstance(path, Path) else Path.parse(typed(path))
+    except PathError as err:
+        raise _BadPath("bad_path", str(err)) from None

@@ -13,7 +13,7 @@ import pytest
 
 from kvnode.client import ABSENT, Client, Closed, Put, Refused, Unavailable, Unfit, connect
 from kvnode.codec import client_messages as p
-from kvnode.core.path import Path
+from kvnode.core.path import Path, PathError
 from kvnode.testing.inprocess import eventually, running_node
 from kvnode.testing.served import FAST, ScriptedNode, ServedNode, scripted, served_client
 from kvnode.transport.memory import MemoryTransport
@@ -264,3 +264,14 @@ async def test_a_delete_waits_until_the_mirror_shows_it() -> None:
         assert mirror["x"] == 7
         await mirror.delete("x")
         assert "x" not in mirror
+
+
+async def test_an_invalid_path_is_refused_as_by_the_client() -> None:
+    async with served_client() as (_, kv), kv.mirror("home") as home:
+        with pytest.raises(Refused) as caught:
+            await home.set("home..x", 1)
+        assert caught.value.code == "bad_path"
+        with pytest.raises(PathError, match="empty element"):
+            home.get("home..x")
+        with pytest.raises(Refused, match="empty element"):
+            kv.mirror("home", types={"home..x": int})
