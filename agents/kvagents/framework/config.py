@@ -9,8 +9,9 @@ own. Shared settings are therefore written once::
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from functools import cached_property
 from typing import Any, Final, Generic, TypeVar
 
 from kvnode.core.path import Path
@@ -103,7 +104,19 @@ class Config:
 
     def has_below(self, path: Path) -> bool:
         """Whether there are entries below `path`."""
-        return any(p != path and p.is_below(path) for p in self._entries)
+        return path in self._below
+
+    def below(self, path: Path) -> Sequence[Path]:
+        """Return the paths below `path` that have an entry, in path order."""
+        return self._below.get(path, ())
+
+    @cached_property
+    def _below(self) -> Mapping[Path, Sequence[Path]]:
+        found: dict[Path, list[Path]] = {}
+        for path in self._entries:
+            for size in range(len(path)):
+                found.setdefault(_path(Path, path[:size]), []).append(path)
+        return found
 
 
 @dataclass(frozen=True, slots=True)

@@ -244,7 +244,7 @@ class _Planner:
 
     def _quantities(self, path: Path, family: Family, name: str | None) -> Iterable[Quantity]:
         if name is None:
-            named = {family.quantity(self._config.own(p).get("attr", "")) for p in self._config if p.is_below(path)}
+            named = {family.quantity(self._config.own(p).get("attr", "")) for p in self._config.below(path)}
             return [q for q in family.quantities if q not in named]
         found = family.quantity(name)
         if found is None:

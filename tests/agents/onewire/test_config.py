@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import cProfile
 from typing import Any
 
 import pytest
@@ -247,3 +248,12 @@ def test_the_schema_gives_the_defaults_that_the_code_uses():
     for name, rules in shared.items():
         assert rules["description"].endswith("."), name
         assert rules["x-expected"], name
+
+
+def test_planning_takes_linear_work():
+    def calls(devices: int) -> int:
+        with cProfile.Profile() as profile:
+            planned({f"28:.{n:012X}": {"dest": f"home.t{n}"} for n in range(devices)})
+        return sum(entry.callcount for entry in profile.getstats())
+
+    assert calls(400) < 5 * calls(100)
