@@ -6,6 +6,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from typing import Any, ClassVar
+from unittest.mock import patch
 
 import anyio
 import pytest
@@ -18,6 +19,7 @@ from kvagents.framework.connection import Connection, Lost
 from kvagents.framework.context import Link
 from kvagents.framework.drive import drive
 from kvagents.framework.errors import Failed
+from kvagents.framework.output_control import Control
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
 from tests.unit.kvagents.fake_kv import FakeKv
@@ -182,3 +184,14 @@ async def test_the_record_of_a_command_stays_while_another_output_obeys_it():
             kv.put(f"agent.lamps.t.{lamp}", ABSENT)
             await anyio.sleep(1)
             assert bool(kv.at("@.commands.lamps.t.set")) is is_recorded
+
+
+async def test_outputs_at_rest_do_not_wake_up():
+    kv, kind = house(fail_safe=False), Lamps()
+    with patch.object(Control, "next", autospec=True, side_effect=Control.next) as woke:
+        async with running(kv, kind):  # type: ignore[arg-type]  # any kind will do
+            kv.put("set.l0", True)
+            await anyio.sleep(1)
+            before = woke.call_count
+            await anyio.sleep(600)
+            assert woke.call_count == before > 0
