@@ -1,9 +1,9 @@
-"""A bridge whose remote broker refuses messages or falls silent, in virtual time."""
+"""A bridge whose remote broker is busy, refuses messages, disconnects or falls silent, in virtual time."""
 
 from __future__ import annotations
 
 import math
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
 from datetime import UTC, datetime, timedelta
 from typing import Any
@@ -15,11 +15,27 @@ from trio.testing import MockClock
 
 from kvagents.framework.config import Config
 from kvagents.framework.errors import Failed
+from kvagents.framework.retry import RetryPolicy
 from kvagents.mqtt.agent import Mqtt
-from kvagents.mqtt.codec import Connack, Connect, Decoder, Pingreq, Pingresp, Property, Puback, Publish, Reason, encode
+from kvagents.mqtt.codec import (
+    Connack,
+    Connect,
+    Decoder,
+    Pingreq,
+    Pingresp,
+    Property,
+    Puback,
+    Publish,
+    Reason,
+    Suback,
+    Subscribe,
+    encode,
+)
 from kvagents.mqtt.io import client
 from kvagents.mqtt.io.bridge import KEEP_ALIVE_S, _Bridge
-from kvnode.client import EventItem
+from kvnode.client import Change, EventItem, Uptodate
+from kvnode.client.errors import error
+from kvnode.codec.peer import MAX_FRAME_BYTES
 from kvnode.core.path import Path
 from kvnode.transport.base import Connection, running
 from kvnode.transport.stream import StreamConnection
@@ -41,10 +57,15 @@ class Remote:
         self.refusals: dict[str, int] = {}
         self.cut = datetime.max.replace(tzinfo=UTC)
         self.topics: list[str] = []
+        self.fatal: set[str] = set()
+        """A message to one of these topics ends the connection."""
+        self.retained: dict[str, bytes] = {}
+        self.limits: dict[int, Any] = {Property.MAXIMUM_PACKET_SIZE: 100}
 
     @asynccontextmanager
     async def dial(self, *args: object) -> AsyncIterator[Connection]:
         self._decoder = Decoder(5)
+        self._is_open = True
         self._answers, self._unread = anyio.create_memory_object_stream[bytes](math.inf)
         with self._answers, self._unread:
             async with running(StreamConnection(self, "remote")) as wire:
@@ -52,13 +73,30 @@ class Remote:
 
     async def send(self, data: bytes) -> None:
         for packet in self._decoder.feed(data) if wall() < self.cut else ():
-            if isinstance(packet, Connect):
-                self._answers.send_nowait(encode(Connack(False, 0, {Property.MAXIMUM_PACKET_SIZE: 100}), 5))
-            elif isinstance(packet, Pingreq):
-                self._answers.send_nowait(encode(Pingresp(), 5))
-            elif isinstance(packet, Publish):
-                self.topics.append(packet.topic)
-                self._answers.send_nowait(encode(Puback(packet.packet_id, self.refusals.get(packet.topic, 0)), 5))
+            if self._is_open:
+                self._answer(packet)
+
+    def _answer(self, packet: object) -> None:
+        if isinstance(packet, Connect):
+            self.say(Connack(False, 0, self.limits))
+        elif isinstance(packet, Pingreq):
+            self.say(Pingresp())
+        elif isinstance(packet, Subscribe):
+            messages = (Publish(topic, payload, 0, True) for topic, payload in self.retained.items())
+            self.say(Suback(packet.packet_id, (0,)), *messages)
+        elif isinstance(packet, Publish):
+            self.topics.append(packet.topic)
+            if packet.topic in self.fatal or packet.qos > self.limits.get(Property.MAXIMUM_QOS, 2):
+                self._is_open = False
+                self._answers.close()
+                return
+            if packet.retain:
+                self.retained[packet.topic] = packet.payload
+            if packet.qos:
+                self.say(Puback(packet.packet_id, self.refusals.get(packet.topic, 0)))
+
+    def say(self, *packets: Any) -> None:
+        self._answers.send_nowait(b"".join(encode(packet, 5) for packet in packets))
 
     async def receive(self, size: int) -> bytes:
         return await self._unread.receive()
@@ -77,16 +115,28 @@ def remote(monkeypatch: pytest.MonkeyPatch) -> Remote:
     return remote
 
 
-def bridge_with(*messages: tuple[str, str]) -> tuple[_Bridge, Mock]:
+def bridge_with(
+    *messages: tuple[str, str], topics: str = "# out 1", seen: datetime | None = None, snapshot: Sequence[Change] = ()
+) -> tuple[_Bridge, Mock]:
     """Return a bridge with these topics and payloads queued, and its link."""
-    link = Mock(path=ENTRY, wall=wall)
-    link.kv.get = AsyncMock(return_value=Mock(value={"id": "cluster"}))
+    link = Mock(path=ENTRY, wall=wall, policy=RetryPolicy())
+    stored = {"id": "cluster", "seen": seen}
+    link.kv = AsyncMock()
+    link.kv.get.return_value = Mock(value=stored)
+    link.tell.side_effect = lambda _, value: stored.update(value)
     link.machine.secret.return_value = {}
-    plan = Mqtt().plan(Config(ENTRY, {ENTRY: {"bridge": "remote.invalid", "topics": ["# out 1"]}}))
-    bridge = _Bridge(ENTRY, plan.bindings[ENTRY], link, 0)
+    plan = Mqtt().plan(Config(ENTRY, {ENTRY: {"bridge": "remote.invalid", "topics": [topics]}}))
+    bridge = _Bridge(ENTRY, plan.bindings[ENTRY], link, 1)
+    for item in (*snapshot, Uptodate()):
+        bridge.hear(item)
     for topic, payload in messages:
         bridge.hear(Mock(EventItem, path=Path(("mqtt", topic)), value=payload, author="test"))
     return bridge, link
+
+
+def change(topic: str, age_s: float = 0) -> Change:
+    time = wall() - timedelta(seconds=age_s)
+    return Mock(Change, path=Path(("mqtt", topic)), value="here", author="test", time=time, deleted=False)
 
 
 async def failure_of(bridge: _Bridge) -> str:
@@ -131,3 +181,88 @@ async def test_a_pulled_cable_ends_the_connection(remote: Remote) -> None:
     bridge, link = bridge_with()
     assert "does not answer" in await failure_of(bridge)
     assert link.tell.call_args.args[1]["seen"] < remote.cut, "changes since the cut must win when reconciling"
+
+
+async def test_a_live_message_that_keeps_ending_the_connection_is_dropped(remote: Remote) -> None:
+    remote.fatal.add("bad")
+    bridge, link = bridge_with(("bad", "1"), ("next", "2"), ("bad", "3"), ("last", "4"))
+    assert not [await failure_of(bridge) for _ in range(5)][-1]
+    assert remote.topics == ["bad", "bad", "bad", "next", "bad", "last"]
+    assert "message to bad" in link.failed.call_args.args[2]
+
+
+@pytest.mark.parametrize("topics", ["# both 0", "# both 1", "# out 0"])
+async def test_a_retained_message_that_keeps_ending_the_connection_is_dropped(remote: Remote, topics: str) -> None:
+    remote.fatal.add("bad")
+    bridge, link = bridge_with(topics=topics, snapshot=[change("a"), change("bad"), change("z")])
+    assert [await failure_of(bridge) for _ in range(6)][-2:] == ["", ""]
+    assert list(remote.retained) == ["a", "z"]
+    link.failed.reset_mock()
+    assert not await failure_of(bridge)
+    assert "message to bad" in link.failed.call_args.args[2], "the error stays open"
+    remote.fatal.clear()
+    bridge.hear(change("bad"))
+    assert not await failure_of(bridge)
+    assert "bad" in remote.retained
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+@pytest.mark.parametrize("topics", ["# both 0", "# both 1", "# out 1"])
+async def test_a_queued_change_survives_a_dropped_connection(remote: Remote, topics: str, restarts: bool) -> None:
+    remote.retained = {"old": b"there", "new": b"there"}
+    remote.fatal.add("new")
+    snapshot = [change("old", age_s=30), change("new", age_s=10)]
+    bridge, link = bridge_with(topics=topics, seen=wall() - timedelta(seconds=20), snapshot=snapshot)
+    assert await failure_of(bridge)
+    remote.fatal.clear()
+    if restarts:
+        bridge, _ = bridge_with(topics=topics, seen=link.tell.call_args.args[1]["seen"], snapshot=snapshot)
+    assert not await failure_of(bridge)
+    assert remote.retained == {"old": b"there", "new": b"here"}
+
+
+async def test_a_change_that_replicates_late_is_sent(remote: Remote) -> None:
+    bridge, _ = bridge_with(seen=wall())
+    bridge.hear(change("late", age_s=100))
+    assert not await failure_of(bridge)
+    assert remote.topics == ["late"]
+
+
+async def test_the_brokers_highest_qos_and_lack_of_retain_are_respected(remote: Remote) -> None:
+    remote.limits = {Property.MAXIMUM_QOS: 0, Property.RETAIN_AVAILABLE: 0}
+    bridge, link = bridge_with(("live", "1"), snapshot=[change("kept")])
+    assert not await failure_of(bridge)
+    assert remote.topics == ["live"]
+    assert link.failed.call_args.args[2].endswith("kept: retain not supported")
+
+
+@pytest.mark.parametrize("retain", [False, True])
+async def test_a_broker_that_is_never_quiet_is_bridged(remote: Remote, retain: bool) -> None:
+    remote.retained["there"] = b"1"
+    bridge, link = bridge_with(("here", "2"), topics="# both 0")
+    async with anyio.create_task_group() as tasks:
+        tasks.start_soon(bridge.serve)
+        for _ in range(10):
+            await anyio.sleep(0.3)
+            remote.say(Publish("power", b"3", 0, retain))
+        tasks.cancel_scope.cancel()
+    assert remote.topics == ["here"]
+    link.kv.batch.assert_called()
+
+
+@pytest.mark.parametrize(("count", "size"), [(10_001, 1), (20, 500_000)])
+async def test_many_retained_messages_are_written_within_the_nodes_limits(
+    remote: Remote, count: int, size: int
+) -> None:
+    remote.retained = {"huge": b"x" * MAX_FRAME_BYTES} | {str(number): b"x" * size for number in range(count)}
+    bridge, link = bridge_with(topics="# in 0")
+    written = []
+
+    def batch(writes: list[Any], **_: object) -> None:
+        if len(writes) > 10_000 or sum(len(put.value) for put in writes) >= MAX_FRAME_BYTES:
+            raise error("too_large", "too large")
+        written.extend(writes)
+
+    link.kv.batch.side_effect = batch
+    assert not await failure_of(bridge)
+    assert len(written) == count

@@ -5,7 +5,7 @@ not to send back what it publishes. Outgoing messages carry the cluster's id in 
 messages with that id are dropped, which also prevents loops in a ring of brokers.
 
 The two sides are reconciled on every connect. A retained message is sent if it has changed locally since the bridge
-was last connected, or is missing remotely. For all others the remote broker wins.
+was last connected, is still queued, or is missing remotely. For all others the remote broker wins.
 """
 
 from __future__ import annotations
@@ -13,10 +13,9 @@ from __future__ import annotations
 import logging
 import secrets
 import ssl
-from collections import deque
 from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime, timedelta
-from typing import Any, Final, NamedTuple
+from typing import Final
 
 import anyio
 
@@ -25,10 +24,11 @@ from kvagents.framework.errors import Failed
 from kvagents.framework.kv import WatchItem
 from kvagents.framework.reads import value_at
 from kvagents.framework.supervise import first_error
-from kvagents.mqtt.codec import Connect, Property, Publish, Reason, Subscription
+from kvagents.mqtt.codec import Connect, Property, Publish, Subscription
 from kvagents.mqtt.codec.properties import PASSED_ON, property_bytes
 from kvagents.mqtt.config import Bridge, Exchange
-from kvagents.mqtt.io.client import ClientError, MessageRefused, MqttClient, VersionRefused, connected
+from kvagents.mqtt.io.bridge_outbox import Outbox
+from kvagents.mqtt.io.client import ClientError, MqttClient, VersionRefused, connected
 from kvagents.mqtt.session import Message
 from kvagents.mqtt.tree.paths import EXACT, TYPED, TopicError, path_of, topic_of
 from kvagents.mqtt.tree.payloads import exact_value, payload_of
@@ -45,21 +45,12 @@ MARK: Final = "kvnode"
 KEEP_ALIVE_S: Final = 60
 SEEN_EVERY_S: Final = 60.0
 QUIET_S: Final = 1.0
-"""After subscribing, this much silence marks the end of the retained messages."""
-MOST_WAITING: Final = 10_000
-"""Maximum number of live messages queued for the remote broker. The oldest are dropped first."""
+"""After subscribing, this much time without a new retained topic marks the end of the retained messages."""
+LONGEST_RECONCILE_S: Final = 60.0
 AT_ONCE: Final = 500
-"""Maximum number of messages read for one batch of writes."""
-
-
-class _Out(NamedTuple):
-    """An outgoing message."""
-
-    topic: str
-    payload: bytes
-    qos: int
-    retain: bool
-    properties: bytes
+"""Maximum number of messages in one batch of writes."""
+BATCH_BYTES: Final = 1 << 20
+"""The size at which a batch is written. Larger messages are skipped, as the broker could not deliver them."""
 
 
 async def run_bridge(path: Path, spec: Bridge, link: Link) -> None:
@@ -94,13 +85,9 @@ class _Bridge:
         self._place: Final = BRIDGES / path[2:]
         self._here: dict[str, Change] = {}
         """Local retained messages on exported topics."""
-        self._changed: dict[str, None] = {}
-        """Topics whose retained message has yet to be sent."""
-        self._live: deque[_Out] = deque(maxlen=MOST_WAITING)
-        self._wake = anyio.Event()
+        self._outbox: Final = Outbox(self._report)
+        self._problem: str | None = None
         self._mark = ""
-        self._refused: str | None = None
-        """The remote topic of the last refused message, until a message to it is accepted."""
         self._incomplete = parts
         """The number of subtrees whose snapshot is still arriving."""
         self._is_complete: Final = anyio.Event()
@@ -117,20 +104,39 @@ class _Bridge:
                 self._is_complete.set()
         if not isinstance(item, (Change, EventItem)) or (topic := topic_of(item.path)) is None:
             return
-        exchange = self._exchange_of(topic)
-        if exchange is None:
-            return
-        if isinstance(item, Change):
+        if isinstance(item, EventItem):
+            if item.author != self._author and (packet := self._packet(event_message(topic, item.value))):
+                self._outbox.add_live(packet)
+        elif any(exchange.to_there(topic) for exchange in self._spec.exchanges):
             self._here[topic] = item
-            if item.author != self._author:
-                self._changed[topic] = None
-        elif item.author != self._author:
-            message = event_message(topic, item.value)
-            self._live.append(_Out(topic, message.payload, exchange.qos, False, message.properties))
-        self._wake.set()
+            if not self._incomplete and (item.author != self._author or self._outbox.holds(topic)):
+                self._queue(topic)
 
-    def _exchange_of(self, topic: str) -> Exchange | None:
-        return next((e for e in self._spec.exchanges if e.to_there(topic) is not None), None)
+    def _queue(self, topic: str) -> None:
+        change = self._here[topic]
+        if packet := self._packet(Message(topic, payload_of(change.value), retain=True)):
+            self._outbox.add_retained(topic, packet, change)
+
+    def _packet(self, message: Message) -> Publish | None:
+        """Return a local message as the remote broker gets it, or None if its topic is not exported."""
+        for exchange in self._spec.exchanges:
+            if there := exchange.to_there(message.topic):
+                more = parsed(message.properties)
+                return Publish(there, message.payload, exchange.qos, message.retain, properties=more)
+        return None
+
+    def _report(self, problem: str | None) -> None:
+        self._problem = problem
+        if problem is None:
+            self._link.works(self._link.path)
+        else:
+            self._link.failed(self._link.path, "broker", f"{self._spec.address}: {problem}")
+
+    async def _report_again(self) -> None:
+        """Reopen the error for a dropped message, which the supervisor resolves once a connection has lasted."""
+        await anyio.sleep(2 * self._link.policy.working_after_s)
+        if self._problem is not None:
+            self._report(self._problem)
 
     # -- the other broker --------------------------------------------------------------------------------------
 
@@ -138,6 +144,7 @@ class _Bridge:
         """Run one connection to the remote broker. Raises :class:`Failed`."""
         await self._is_complete.wait()
         self._mark = self._mark or await self._cluster_mark()
+        self._outbox.mark = (MARK, self._mark)
         seen = await self._last_seen()
         try:
             try:
@@ -163,8 +170,9 @@ class _Bridge:
             await self._subscribe(client)
             await self._reconcile(client, seen)
             async with anyio.create_task_group() as tasks:
-                tasks.start_soon(self._send_all, client)
-                tasks.start_soon(self._record_seen, client)
+                tasks.start_soon(self._outbox.run, client)
+                tasks.start_soon(self._record_seen, client, seen)
+                tasks.start_soon(self._report_again)
                 while True:
                     await self._take(await self._next(client))
 
@@ -195,19 +203,28 @@ class _Bridge:
         """Read the remote retained messages and decide, for each topic, which side wins."""
         there: dict[str, Publish] = {}
         live: list[Publish] = []
-        while any(e.direction != "out" for e in self._spec.exchanges):
-            with anyio.move_on_after(QUIET_S) as scope:
+        for message in await self._first_messages(client):
+            topic = self._topic_here(message)
+            if topic is not None and message.retain:
+                there[topic] = message
+            elif topic is not None:
+                live.append(message)
+        for topic in reconciled(self._here, there, seen, self._author, self._is_known_there):
+            self._queue(topic)
+        await self._take([message for topic, message in there.items() if not self._outbox.holds(topic)] + live)
+
+    async def _first_messages(self, client: MqttClient) -> list[Publish]:
+        """Read until the retained messages have arrived. MQTT does not mark their end, and other traffic goes on."""
+        found: list[Publish] = []
+        retained: set[str] = set()
+        with anyio.move_on_after(LONGEST_RECONCILE_S), anyio.move_on_after(QUIET_S) as quiet:
+            while any(e.direction != "out" for e in self._spec.exchanges):
                 for message in await self._next(client):
-                    topic = self._topic_here(message)
-                    if topic is not None and message.retain:
-                        there[topic] = message
-                    elif topic is not None:
-                        live.append(message)
-            if scope.cancelled_caught:
-                break
-        goes_out = reconciled(self._here, there, seen, self._author, self._is_known_there)
-        self._changed = dict.fromkeys(goes_out)
-        await self._take([message for topic, message in there.items() if topic not in goes_out] + live)
+                    found.append(message)
+                    if message.retain and message.topic not in retained:
+                        retained.add(message.topic)
+                        quiet.deadline = anyio.current_time() + QUIET_S
+        return found
 
     def _is_known_there(self, topic: str) -> bool:
         """Return True if the remote broker reports its state for this topic."""
@@ -222,6 +239,7 @@ class _Bridge:
     async def _take(self, messages: Sequence[Publish]) -> None:
         """Write messages from the remote broker to the tree."""
         writes: dict[Path, Put | Del] = {}
+        size = 0
         for packet in messages:
             topic = self._topic_here(packet)
             if topic is None or topic.startswith(TYPED):
@@ -233,8 +251,15 @@ class _Bridge:
             except TopicError as error:
                 log.warning("a message was skipped: %s", error, extra={"topic": topic[:200]})
                 continue
-            if not packet.retain:
+            length = len(topic) + len(packet.payload) + len(more)
+            if length > BATCH_BYTES:
+                log.warning("a message was skipped: it is too large", extra={"topic": topic[:200]})
+                continue
+            if not packet.retain or len(writes) >= AT_ONCE or size >= BATCH_BYTES:
                 await self._write(writes)
+                size = 0
+            size += length
+            if not packet.retain:
                 await self._link.kv.send(path, event_value(message), author=self._author)
             elif packet.payload:
                 if meta := meta_of(message):
@@ -261,54 +286,6 @@ class _Bridge:
                 break
         writes.clear()
 
-    # -- outgoing ----------------------------------------------------------------------------------------------
-
-    async def _send_all(self, client: MqttClient) -> None:
-        while True:
-            while self._changed or self._live:
-                if self._changed:
-                    topic = next(iter(self._changed))
-                    del self._changed[topic]
-                    out = self._retained(topic)
-                else:
-                    out = self._live.popleft()
-                try:
-                    await self._send(client, out)
-                except BaseException:
-                    if out.retain:
-                        self._changed.setdefault(out.topic)
-                    else:
-                        self._live.appendleft(out)
-                    raise
-            self._wake = anyio.Event()
-            await self._wake.wait()
-
-    def _retained(self, topic: str) -> _Out:
-        exchange = self._exchange_of(topic)
-        payload = payload_of(self._here[topic].value)
-        return _Out(topic, payload, exchange.qos if exchange else 0, True, b"")
-
-    async def _send(self, client: MqttClient, out: _Out) -> None:
-        """Send a message. If it is refused for good, report and drop it, so that it does not block the queue."""
-        exchange = self._exchange_of(out.topic)
-        there = exchange.to_there(out.topic) if exchange is not None else None
-        if there is None:
-            return
-        more: dict[int, Any] = dict(parsed(out.properties)) if client.level == 5 else {}
-        if client.level == 5:
-            more[Property.USER_PROPERTY] = (*more.get(Property.USER_PROPERTY, ()), (MARK, self._mark))
-        try:
-            await client.publish(Publish(there, out.payload, out.qos, out.retain, properties=more))
-        except MessageRefused as error:
-            if error.reason == Reason.QUOTA_EXCEEDED:
-                raise
-            self._refused = there
-            self._link.failed(self._link.path, "broker", f"{self._spec.address}: {error}")
-        else:
-            if there == self._refused:
-                self._refused = None
-                self._link.works(self._link.path)
-
     # -- state stored in the tree ------------------------------------------------------------------------------
 
     async def _cluster_mark(self) -> str:
@@ -331,10 +308,14 @@ class _Bridge:
         seen = found.get("seen") if isinstance(found, dict) else None
         return seen if isinstance(seen, datetime) else None
 
-    async def _record_seen(self, client: MqttClient) -> None:
-        """Record when the broker was last heard. Later changes may have been sent into a dead connection."""
+    async def _record_seen(self, client: MqttClient, before: datetime | None) -> None:
+        """Record up to when local changes have reached the broker, so that later ones win after a restart."""
         while True:
-            self._link.tell(self._place, {"seen": self._link.wall() - timedelta(seconds=client.silent_s)})
+            seen = self._link.wall() - timedelta(seconds=client.silent_s)
+            if (oldest := self._outbox.oldest()) is not None:
+                oldest -= timedelta(milliseconds=1)
+                seen = min(seen, max(oldest, before or oldest))
+            self._link.tell(self._place, {"seen": seen})
             await anyio.sleep(SEEN_EVERY_S)
 
 
@@ -344,15 +325,15 @@ def reconciled(
     seen: datetime | None,
     author: str,
     is_known_there: Callable[[str], bool],
-) -> set[str]:
+) -> list[str]:
     """Return the topics whose retained messages must be sent after a disconnection.
 
     `seen` is when the bridge was last connected, or None for a new bridge.
     """
-    goes_out = set()
+    goes_out = []
     for topic, change in here.items():
         is_newer = seen is not None and change.time > seen and change.author != author
         is_missing = topic not in there and (seen is None or is_known_there(topic))
         if is_newer or (is_missing and not change.deleted):
-            goes_out.add(topic)
+            goes_out.append(topic)
     return goes_out

@@ -17,6 +17,7 @@ from kvagents.mqtt.codec import (
     Disconnect,
     Packet,
     Pingreq,
+    Pingresp,
     Property,
     Puback,
     Pubcomp,
@@ -77,12 +78,17 @@ class MqttClient:
         self._heard = anyio.current_time()
         self._read_timeout_s: float | None = None
         self._max_packet = 0
+        self._can_retain = True
+        self.max_qos = 2
+        """The highest QoS that the broker accepts."""
         self._messages, self.messages = anyio.create_memory_object_stream[Publish](UNREAD)
 
     # -- requests ----------------------------------------------------------------------------------------------
 
     async def publish(self, message: Publish) -> None:
         """Publish a message and wait for any acknowledgement that its QoS requires. Raises ClientError."""
+        if message.retain and not self._can_retain:
+            raise MessageRefused(message.topic, Reason.RETAIN_NOT_SUPPORTED)  # the broker would disconnect
         if not message.qos:
             await self._send(message)
             return
@@ -104,6 +110,10 @@ class MqttClient:
         for one, reason in zip(wanted, answer.reasons, strict=False):
             if reason >= FAILURES:
                 raise ClientError(f"the broker refused the subscription to {one.filter}: {text_of(reason)}")
+
+    async def ping(self) -> None:
+        """Send a ping and wait for the next response. For one task at a time. Raises ClientError."""
+        await self._ask(Pingreq(), Pingresp, 0)
 
     async def _ask(self, packet: Packet, kind: type[P], number: int) -> P:
         key, event = (kind, number), anyio.Event()
@@ -148,6 +158,8 @@ class MqttClient:
             raise ClientError(f"the broker refused the connection: {text_of(answer.reason)}")
         self._read_timeout_s = packet.keep_alive * SILENT_INTERVALS or None
         self._max_packet = answer.properties.get(Property.MAXIMUM_PACKET_SIZE, 0)
+        self._can_retain = bool(answer.properties.get(Property.RETAIN_AVAILABLE, 1))
+        self.max_qos = answer.properties.get(Property.MAXIMUM_QOS, 2)
         for more in found[1:]:
             await self._take(more)
 
@@ -187,10 +199,15 @@ class MqttClient:
         elif isinstance(packet, Disconnect):
             self._gone = f"the broker ended the connection: {text_of(packet.reason)}"
         elif isinstance(packet, (Puback, Pubrec, Pubcomp, Suback)):
-            event = self._open.pop((type(packet), packet.packet_id), None)
-            if event is not None:
-                self._answers[type(packet), packet.packet_id] = packet
-                event.set()
+            self._answered(packet, packet.packet_id)
+        elif isinstance(packet, Pingresp):
+            self._answered(packet, 0)
+
+    def _answered(self, packet: Packet, number: int) -> None:
+        event = self._open.pop((type(packet), number), None)
+        if event is not None:
+            self._answers[type(packet), number] = packet
+            event.set()
 
     async def _deliver(self, packet: Publish) -> None:
         """Deliver a message, then acknowledge it."""
