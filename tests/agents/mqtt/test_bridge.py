@@ -136,7 +136,7 @@ def bridge_with(
 
 def change(topic: str, age_s: float = 0) -> Change:
     time = wall() - timedelta(seconds=age_s)
-    return Mock(Change, path=Path(("mqtt", topic)), value="here", author="test", time=time, deleted=False)
+    return Mock(Change, path=Path(("mqtt", topic)), value="here", author="test", time=time, dot=object(), deleted=False)
 
 
 async def failure_of(bridge: _Bridge) -> str:
@@ -226,6 +226,14 @@ async def test_a_change_that_replicates_late_is_sent(remote: Remote) -> None:
     bridge.hear(change("late", age_s=100))
     assert not await failure_of(bridge)
     assert remote.topics == ["late"]
+
+
+async def test_a_repeated_snapshot_is_not_sent(remote: Remote) -> None:
+    old = change("old", age_s=100)
+    bridge, _ = bridge_with(seen=wall(), snapshot=[old])
+    bridge.hear(old)
+    assert not await failure_of(bridge)
+    assert remote.topics == []
 
 
 async def test_the_brokers_highest_qos_and_lack_of_retain_are_respected(remote: Remote) -> None:

@@ -108,6 +108,8 @@ class _Bridge:
             if item.author != self._author and (packet := self._packet(event_message(topic, item.value))):
                 self._outbox.add_live(packet)
         elif any(exchange.to_there(topic) for exchange in self._spec.exchanges):
+            if topic in self._here and self._here[topic].dot == item.dot:
+                return  # a repeated snapshot
             self._here[topic] = item
             if not self._incomplete and (item.author != self._author or self._outbox.holds(topic)):
                 self._queue(topic)
