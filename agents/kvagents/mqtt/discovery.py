@@ -22,6 +22,7 @@ ABBREVIATIONS: Final = {
     "bri_cmd_t": "brightness_command_topic",
     "bri_scl": "brightness_scale",
     "cmd_t": "command_topic",
+    "cmd_tpl": "command_template",
     "cmps": "components",
     "dev": "device",
     "dev_cla": "device_class",
@@ -29,13 +30,22 @@ ABBREVIATIONS: Final = {
     "o": "origin",
     "obj_id": "object_id",
     "p": "platform",
+    "pl_lock": "payload_lock",
     "pl_off": "payload_off",
     "pl_on": "payload_on",
+    "pl_unlk": "payload_unlock",
+    "pos_clsd": "position_closed",
+    "pos_open": "position_open",
     "pos_t": "position_topic",
+    "pos_tpl": "position_template",
     "set_pos_t": "set_position_topic",
+    "set_pos_tpl": "set_position_template",
+    "stat_locked": "state_locked",
     "stat_off": "state_off",
     "stat_on": "state_on",
     "stat_t": "state_topic",
+    "stat_unlocked": "state_unlocked",
+    "stat_val_tpl": "state_value_template",
     "t": "topic",
     "uniq_id": "unique_id",
     "unit_of_meas": "unit_of_measurement",
@@ -54,6 +64,9 @@ _SCALES: Final = {
 _TEMPLATE: Final = re.compile(r"\{\{\s*value(?P<json>_json(?P<path>[^|}]*))?\s*(?P<filters>(?:\|[^|}]*)*)\}\}")
 _STEP: Final = re.compile(r"\.(\w+)|\[\s*'([^']*)'\s*\]|\[\s*\"([^\"]*)\"\s*\]|\[\s*(\d+)\s*\]")
 _FILTER: Final = re.compile(r"\|\s*(?:float|int|round)\s*(?:\([^()]*\)\s*)?")
+_VALUE: Final = r"\{\{\s*(?:value|position)\s*\}\}"
+_IN_FIELD: Final = re.compile(rf'\{{\s*"([^"]+)"\s*:\s*("?){_VALUE}\2\s*\}}')
+_BINARY: Final = frozenset({"binary_sensor", "switch", "light", "fan", "lock"})
 _WRITTEN: Final = frozenset({"switch", "light", "fan", "lock", "number", "select", "cover"})
 _READ: Final = frozenset({"sensor", "binary_sensor"})
 
@@ -153,29 +166,57 @@ def binding_of(entity: Entity, dest: Path, src: Path) -> dict[str, Any]:
         raise NotUnderstood("it has no state topic")
     binding: dict[str, Any] = {"topic": state, "dest": str(dest)}
     is_json = settings.get("schema") == "json"
-    field = ["state"] if is_json else _field(settings.get("value_template"))
+    template = settings.get("position_template" if is_cover else "state_value_template")
+    field = ["state"] if is_json else _field(template or settings.get("value_template"))
     if field:
         binding["field"] = field[0] if len(field) == 1 and "." not in str(field[0]) else field
     binding |= _meaning(entity)
-    command = settings.get("set_position_topic" if is_cover else "command_topic")
-    if entity.component in _WRITTEN and isinstance(command, str):
-        binding |= {"command_topic": command, "src": str(src)}
-        if is_json:
-            binding["command_field"] = "state"
+    if command := _command(entity):
+        binding |= {**command, "src": str(src)}
     if available := _available(settings):
         binding["available"] = available
     return binding
+
+
+def is_control(entity: Entity) -> bool:
+    """Return True if the entity is of a component that takes commands."""
+    return entity.component in _WRITTEN
+
+
+def _command(entity: Entity) -> dict[str, str]:
+    """Return the attributes for commands; none if a binding cannot produce the payload that the device expects."""
+    settings, name = entity.settings, "set_position" if entity.component == "cover" else "command"
+    topic, template = settings.get(f"{name}_topic"), str(settings.get(f"{name}_template") or "").strip()
+    states, commands = _words(entity)
+    if not is_control(entity) or not isinstance(topic, str) or states != commands:
+        return {}
+    if settings.get("schema") == "json":
+        return {"command_topic": topic, "command_field": "state"}
+    if found := _IN_FIELD.fullmatch(template):
+        return {"command_topic": topic, "command_field": found[1]}
+    return {"command_topic": topic} if not template or re.fullmatch(_VALUE, template) else {}
+
+
+def _words(entity: Entity) -> tuple[list[str], list[str]]:
+    """Return the words for true and false in states, and those in commands."""
+    settings, is_lock = entity.settings, entity.component == "lock"
+    verbs = ("lock", "unlock") if is_lock else ("on", "off")
+    commands = [_word(settings.get(f"payload_{verb}", verb.upper())) for verb in verbs]
+    defaults = {"locked": "LOCKED", "unlocked": "UNLOCKED"} if is_lock else dict(zip(verbs, commands, strict=True))
+    return [_word(settings.get(f"state_{name}", word)) for name, word in defaults.items()], commands
 
 
 def _meaning(entity: Entity) -> dict[str, Any]:
     """Return the attributes for an entity's kind, conversion and table."""
     settings, found = entity.settings, _kind(entity)
     meaning: dict[str, Any] = {} if found is None else {"kind": found.name}
-    if entity.component in ("binary_sensor", "switch", "light", "fan", "lock"):
-        on, off = (
-            settings.get(f"state_{word}", settings.get(f"payload_{word}", word.upper())) for word in ("on", "off")
-        )
-        return {**meaning, "table": {_word(on): True, _word(off): False}}
+    if entity.component in _BINARY:
+        (on, off), _ = _words(entity)
+        return {**meaning, "table": {on: True, off: False}}
+    closed, opened = settings.get("position_closed", 0), settings.get("position_open", 100)
+    if isinstance(closed, int) and isinstance(opened, int) and (closed, opened) != (0, 100):
+        meaning["expr"] = f"round((value - {closed}) * 100 / {opened - closed})"
+        meaning["inverse"] = f"round({closed} + value * {opened - closed} / 100)"
     unit = settings.get("unit_of_measurement")
     if not isinstance(unit, str) or (found is not None and found.unit == unit):
         return meaning

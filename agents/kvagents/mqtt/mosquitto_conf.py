@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import shlex
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final
 
+from kvagents.mqtt.ports import PORT
 from kvnode.data.encodings import encoding_of
 from kvnode.transport.address import Address
 
@@ -14,15 +16,13 @@ NOT_NEEDED: Final = frozenset(
         "allow_anonymous", "allow_zero_length_clientid", "autosave_interval", "autosave_on_changes",
         "bridge_attempt_unsubscribe", "bridge_outgoing_retain", "bridge_protocol_version", "cleansession",
         "connection_messages", "idle_timeout", "keepalive_interval", "local_clientid", "log_dest", "log_timestamp",
-        "log_timestamp_format", "log_type", "max_inflight_bytes", "max_inflight_messages", "max_keepalive",
-        "max_packet_size", "max_queued_bytes", "max_queued_messages", "memory_limit", "message_size_limit",
-        "notification_topic", "notifications", "notifications_local_only", "persistence", "persistence_file",
-        "persistent_client_expiration", "pid_file", "protocol", "restart_timeout", "retain_available",
-        "set_tcp_nodelay", "socket_domain", "start_type", "sys_interval", "threshold", "try_private",
-        "upgrade_outgoing_qos", "use_username_as_clientid", "user"
+        "log_timestamp_format", "log_type", "max_inflight_bytes", "max_inflight_messages", "notification_topic",
+        "notifications", "notifications_local_only", "persistence", "persistence_file", "pid_file", "protocol",
+        "restart_timeout", "retain_available", "set_tcp_nodelay", "socket_domain", "start_type", "sys_interval",
+        "threshold", "try_private", "upgrade_outgoing_qos", "use_username_as_clientid", "user"
     }
 )  # fmt: skip
-"""Settings that are ignored, because this broker does not need them or has fixed limits instead."""
+"""Settings that are ignored, because this broker does not need them."""
 _LOGIN: Final = "login"
 """Holds a bridge's login during parsing, because its address may come later in the file."""
 
@@ -35,11 +35,13 @@ class Listener:
     address: str = ""
     websocket: bool = False
     tls: dict[str, str] = field(default_factory=dict)
+    requires_certificate: bool = False
 
     def options(self) -> list[str]:
         """Return the equivalent ``kv mqtt serve`` options."""
         way = f"--{'tls-' * bool(self.tls.get('certfile'))}{'websocket' if self.websocket else 'listen'}"
-        more = [word for key, value in self.tls.items() for word in (f"--{key}", value)]
+        files = {key: value for key, value in self.tls.items() if key != "cafile" or self.requires_certificate}
+        more = [word for key, value in files.items() for word in (f"--{key}", value)]
         address = self.address or "0.0.0.0"  # noqa: S104  # mosquitto's default
         return [way, f"[{address}]:{self.port}" if ":" in address else f"{address}:{self.port}", *more]
 
@@ -54,33 +56,68 @@ class Imported:
     """Entries below the agent, by name."""
     secrets: dict[str, dict[str, str]] = field(default_factory=dict)
     """Users and passwords for remote brokers, for the secrets file."""
+    acl_files: list[str] = field(default_factory=list)
     not_taken: list[tuple[int, str, str]] = field(default_factory=list)
     """The line number, name and reason for each setting that was not imported."""
 
 
-def read_conf(data: bytes) -> Imported:
-    """Parse a configuration file. Raises ValueError if it is not text."""
+Folder = Callable[[str], Mapping[str, bytes]]
+"""Returns the configuration files in a folder by name. Raises OSError."""
+
+
+def text_of(data: bytes) -> str:
+    """Decode a file. Raises ValueError if it is not text."""
     try:
-        text = data.decode(encoding_of(data))
+        return data.decode(encoding_of(data))
     except UnicodeDecodeError:
         raise ValueError("the file is not UTF-8 text") from None
-    found = Imported()
-    listeners: list[Listener] = []
-    bridge: dict[str, Any] | None = None
-    for number, line in enumerate(text.splitlines(), 1):
-        key, _, value = line.strip().partition(" ")
+
+
+def _settings(
+    data: bytes, found: Imported, folder: Folder | None, where: str = ""
+) -> Iterator[tuple[int, str, str, str]]:
+    """Yield the line number, label, key and value of each setting, with included files in their place."""
+    for number, line in enumerate(text_of(data).splitlines(), 1):
+        key, _, value = line.replace("\t", " ").strip().partition(" ")
         value = value.strip()
         if not key or key.startswith("#"):
             continue
+        if not value:
+            found.not_taken.append((number, key + where, "it has no value"))
+        elif key == "include_dir" and folder is not None:
+            try:
+                for name, included in sorted(folder(value).items(), key=lambda file: file[0].lower()):
+                    yield from _settings(included, found, None, f" in {name}")
+            except OSError as error:
+                found.not_taken.append((number, key, f"{error.filename}: {error.strerror}"))
+        else:
+            yield number, key + where, key, value
+
+
+def read_conf(data: bytes, folder: Folder | None = None) -> Imported:
+    """Parse a configuration file and those that it includes. Raises ValueError if one is not text."""
+    found = Imported()
+    listeners: list[Listener] = []
+    listener = default = Listener(str(PORT))
+    bridge: dict[str, Any] | None = None
+    for number, label, key, value in _settings(data, found, folder):
         if key == "connection":
             bridge = found.bridges[value] = {"topics": []}
         elif bridge is not None and _of_bridge(bridge, found, key, value):
             continue
-        elif key in ("listener", "port"):
+        elif key in ("port", "bind_address"):
+            default.port, default.address = (value, default.address) if key == "port" else (default.port, value)
+            if default not in listeners:
+                listeners.append(default)
+        elif key == "listener":
             port, _, address = value.partition(" ")
-            listeners.append(Listener(port, address.strip()))
-        elif not (listeners and _of_listener(listeners[-1], key, value)) and not _of_broker(found, key, value):
-            found.not_taken.append((number, key, _why(key)))
+            listener = Listener(port, address.strip())
+            if port == "0":
+                found.not_taken.append((number, label, "Unix sockets are not supported"))
+            else:
+                listeners.append(listener)
+        elif not _of_listener(listener, key, value) and not _of_broker(found, key, value):
+            found.not_taken.append((number, label, _why(key)))
     if "--insecure" in found.serve and all(Address("tcp", one.address).is_loopback for one in listeners):
         found.serve = [word for word in found.serve if word != "--insecure"]
         found.not_taken.append((0, "allow_anonymous", "on loopback, only a secured cluster needs --insecure for it"))
@@ -110,6 +147,7 @@ def _of_bridge(bridge: dict[str, Any], found: Imported, key: str, value: str) ->
         secret["user" if key.endswith("username") else "password"] = value
     elif key in ("bridge_cafile", "bridge_capath"):
         bridge["tls"] = True
+        found.not_taken.append((0, key, "a bridge trusts the system's certificate authorities"))
     else:
         return False
     return True
@@ -119,11 +157,11 @@ def _of_listener(listener: Listener, key: str, value: str) -> bool:
     """Apply a listener setting. Return False if `key` is not one."""
     if key == "protocol":
         listener.websocket = value == "websockets"
-    elif key in ("certfile", "keyfile"):
+    elif key in ("certfile", "keyfile", "cafile"):
         listener.tls[key] = value
-    elif key == "bind_address":
-        listener.address = value
-    elif key != "cafile":  # it has no effect on clients without require_certificate
+    elif key == "require_certificate":
+        listener.requires_certificate = value == "true"
+    else:
         return False
     return True
 
@@ -134,6 +172,8 @@ def _of_broker(found: Imported, key: str, value: str) -> bool:
         found.serve += ["--users", value]
     elif key == "persistence_location":
         found.serve += ["--data", value.rstrip("/") + "/kvnode"]
+    elif key == "acl_file":
+        found.acl_files.append(value)
     elif key == "allow_anonymous" and value == "true":
         found.serve.append("--insecure")
     return key in ("password_file", "persistence_location") or key in NOT_NEEDED
@@ -144,10 +184,14 @@ def _why(key: str) -> str:
         return "plug-ins are not supported"
     if key.startswith("psk"):
         return "TLS works with certificates only"
-    if key in ("acl_file", "per_listener_settings"):
-        return "every user may read and write all topics"
+    if key.startswith("max_") or key.endswith(("_limit", "_expiration")):
+        return "this broker's limits are fixed"
+    if key == "acl_file":
+        return "users of a password file may read and write all topics; rights need --cluster-users"
+    if key == "per_listener_settings":
+        return "all listeners have the same users"
     if key == "include_dir":
-        return "import the files there one by one"
+        return "only the main file can include others"
     return "unknown setting"
 
 

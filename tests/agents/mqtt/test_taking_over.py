@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 import json
+from pathlib import Path as FilePath
 from typing import Any
 
 import pytest
 
 from kvagents.framework.config import Config
 from kvagents.mqtt.agent import Mqtt
+from kvagents.mqtt.commands.adopt import _planned
 from kvagents.mqtt.discovery import NotUnderstood, binding_of, entities, is_meant, place_of
 from kvagents.mqtt.mosquitto_conf import command_line, read_conf
+from kvnode.cli.main import main
 from kvnode.core.path import Path
 
 Z2M = {
@@ -97,6 +100,41 @@ def test_what_is_not_understood_is_said(topic: str, said: dict[str, Any], why: s
         binding_of(entity, Path(("a",)), Path(("b",)))
 
 
+COVER = {"pos_t": "a", "set_pos_t": "a/set", "pos_tpl": "{{ value_json.position }}"}
+
+
+@pytest.mark.parametrize(
+    ("component", "said", "expected"),
+    [
+        (
+            "cover",
+            {**COVER, "set_pos_tpl": '{ "position": {{ position }} }', "val_tpl": "{{ value_json.state }}"},
+            {"field": "position", "command_field": "position", "expr": None},
+        ),
+        ("cover", {**COVER, "pos_open": 0, "pos_clsd": 255}, {"inverse": "round(255 + value * -255 / 100)"}),
+        ("fan", {"stat_val_tpl": "{{ value_json.fan_state }}"}, {"field": "fan_state"}),
+        (
+            "lock",
+            {"stat_locked": "LOCK", "stat_unlocked": "UNLOCK"},
+            {"table": {"LOCK": True, "UNLOCK": False}, "command_topic": "a/set"},
+        ),
+        ("lock", {}, {"table": {"LOCKED": True, "UNLOCKED": False}, "command_topic": None}),
+        ("select", {"cmd_tpl": '{"mode": "{{ value }}"}'}, {"command_field": "mode"}),
+        ("number", {"cmd_tpl": "{{ value * 10 }}"}, {"command_topic": None}),
+    ],
+)
+def test_templates_and_words_of_controls(component: str, said: dict[str, Any], expected: dict[str, Any]) -> None:
+    (entry,) = adopted(f"homeassistant/{component}/a/config", {"stat_t": "a", "cmd_t": "a/set", **said}).values()
+    assert {key: entry.get(key) for key in expected} == expected
+
+
+def test_devices_of_one_name_do_not_replace_each_other() -> None:
+    said = {"dev": {"name": "Plug"}, "name": "Power"}
+    announced = [(Path.parse(f"mqtt.ha.sensor.{one}.config"), json.dumps({**said, "stat_t": one})) for one in "ab"]
+    planned = _planned(announced, Path(("agent",)), Path(("home",)), ("#",), "ha")
+    assert [entry["dest"] for _, entry, _ in planned] == ["home.plug.power", "home.plug.power_2"]
+
+
 def test_what_is_not_for_us() -> None:
     assert list(entities("homeassistant/status", "online")) == []
     own = {"dev": {"name": "x"}, "o": {"name": "kvnode"}, "cmps": {"a": {"p": "sensor", "stat_t": "kv/a"}}}
@@ -151,6 +189,8 @@ def test_the_login_of_a_bridge_may_precede_its_address() -> None:
         ("", False),
         ("listener 1883 127.0.0.1\nlistener 1883 ::1", False),
         ("port 1883\nbind_address localhost", False),
+        ("bind_address localhost\nport 1883", False),
+        ("listener\t1883\t127.0.0.1", False),
         ("listener 1883 127.0.0.1\nlistener 1884", True),
     ],
 )
@@ -158,3 +198,49 @@ def test_insecure_is_suggested_only_if_other_machines_can_connect(listeners: str
     found = read_conf(f"allow_anonymous true\n{listeners}".encode())
     assert ("--insecure" in found.serve) is is_open
     assert [key for _, key, _ in found.not_taken] == ([] if is_open else ["allow_anonymous"])
+
+
+def test_client_certificates_stay_required() -> None:
+    found = read_conf(b"allow_anonymous true\nlistener 8883\nrequire_certificate true\ncafile ca.pem\ncertfile a.pem")
+    assert "--cafile ca.pem" in command_line(found)
+
+
+def test_settings_that_would_make_a_difference_are_listed() -> None:
+    found = read_conf(
+        b"max_queued_messages 5\nlistener 0 /run/mqtt\nconnection a\naddress a\ntopic #\nbridge_cafile ca"
+    )
+    assert [key for _, key, _ in found.not_taken] == ["max_queued_messages", "listener", "bridge_cafile"]
+    assert not found.serve
+
+
+ACL = """\
+topic read public/#
+user anna
+topic living room/+/v1.0
+topic deny living room/safe/#
+topic read $SYS/#
+user plug
+topic write kv/home/plug
+pattern read cmnd/%u/#
+pattern write tele/%c/#
+"""
+
+
+def test_included_files_and_the_acl_are_imported(tmp_path: FilePath, capsys: pytest.CaptureFixture[str]) -> None:
+    (tmp_path / "conf.d").mkdir()
+    (tmp_path / "acl").write_text(ACL)
+    (tmp_path / "conf.d/README").write_text("listener 1")
+    (tmp_path / "conf.d/local.conf").write_text(f"listener 1884\nacl_file {tmp_path}/acl\ninclude_dir {tmp_path}")
+    (tmp_path / "main.conf").write_text(f"include_dir {tmp_path}/conf.d\ninclude_dir {tmp_path}/missing")
+    assert main(["mqtt", "import", str(tmp_path / "main.conf"), "--dry-run", "--format", "jsonl"]) == 0
+    rows = [json.loads(line) for line in capsys.readouterr().out.splitlines()]
+    assert rows[0]["text"] == "kv mqtt serve --listen 0.0.0.0:1884"
+    room, safe = "mqtt.living:_room.+.v1:.0", "--except 'mqtt.living:_room.safe.#'"
+    assert [row["text"] for row in rows if row["what"] == "rights"] == [
+        f"kv grant anna read {room} 'mqtt.cmnd.anna.#' {safe}",
+        f"kv grant anna write {room} {safe}",
+        "kv grant plug read 'mqtt.cmnd.plug.#'",
+        "kv grant plug write home.plug",
+    ]
+    left = "\n".join(row["text"] for row in rows if row["what"] == "not taken")
+    assert all(word in left for word in ("public/#", "$SYS", "%c", "missing", "line 3, include_dir in local.conf"))

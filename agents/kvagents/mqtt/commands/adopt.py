@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from typing import Any, Final
 
 import asyncclick as click
@@ -11,6 +12,7 @@ from kvagents.framework.reads import values_below
 from kvnode.core.path import Path
 
 DISCOVERY: Final = "homeassistant"
+READ_ONLY: Final = "read-only: its commands are not understood"
 
 
 async def _adopt(ctx: click.Context, agent: str, filter: str, dest: Path, prefix: str, dry_run: bool) -> None:
@@ -32,7 +34,7 @@ async def _adopt(ctx: click.Context, agent: str, filter: str, dest: Path, prefix
                     continue
                 if entry and not dry_run:
                     await session.client.set(path, entry, timeout=console.timeout_s)
-                text = str(entry["dest"]) if entry else f"not understood: {why}"
+                text = f"{entry['dest']}  {why}".rstrip() if entry else f"not understood: {why}"
                 rows.append(((str(path), text), {"path": str(path), "entry": entry, "problem": why or None}))
     console.show(("ENTRY", "VALUE AT"), rows, empty="nothing new was announced at these topics")
 
@@ -48,19 +50,24 @@ def _is_read(entry: dict[str, Any], known: dict[Path, Any]) -> bool:
 def _planned(
     announced: list[tuple[Path, Any]], root: Path, dest: Path, levels: tuple[str, ...], prefix: str
 ) -> list[tuple[Path, dict[str, Any] | None, str]]:
-    """Return the path of each announced value's binding, with its entry or the reason why it has none."""
-    from kvagents.mqtt.discovery import NotUnderstood, binding_of, entities, is_meant, place_of
+    """Return the path of each announced value's binding, its entry if any, and what was not understood."""
+    from kvagents.mqtt.discovery import NotUnderstood, binding_of, entities, is_control, is_meant, place_of
 
     found: list[tuple[Path, dict[str, Any] | None, str]] = []
+    places: Counter[tuple[str, str]] = Counter()
     for path, payload in announced:
         topic = "/".join(map(str, path[1:]))
         try:
             for entity in entities(topic, str(payload), len(prefix.split("/"))):
                 if is_meant(entity, levels):
                     device, name = place_of(entity)
+                    places[device, name] += 1
+                    if (count := places[device, name]) > 1:
+                        name = f"{name}_{count}"
                     try:
                         binding = binding_of(entity, dest / (device, name), dest / (device, "set", name))
-                        found.append((root / (device, name), binding, ""))
+                        note = READ_ONLY if is_control(entity) and "src" not in binding else ""
+                        found.append((root / (device, name), binding, note))
                     except NotUnderstood as error:
                         found.append((root / (device, name), None, str(error)))
         except NotUnderstood as error:

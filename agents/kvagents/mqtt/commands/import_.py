@@ -16,7 +16,7 @@ async def _import(ctx: click.Context, file: str, agent: str, dry_run: bool) -> N
     from kvagents.mqtt.mosquitto_conf import command_line, read_conf
 
     try:
-        found = read_conf(await to_thread.run_sync(FilePath(file).read_bytes))
+        found = await to_thread.run_sync(lambda: read_conf(FilePath(file).read_bytes(), _included))
     except (OSError, ValueError) as error:
         raise click.UsageError(f"{file}: {error.strerror if isinstance(error, OSError) else error}") from None
     console, root = console_of(ctx), Path(("agent", "mqtt", agent))
@@ -35,9 +35,28 @@ async def _import(ctx: click.Context, file: str, agent: str, dry_run: bool) -> N
         say("bridge", f"{root / name}: {entry['bridge']}, {', '.join(entry['topics'])}")
     for name in found.secrets:
         say("secret", f"add the user and password for {name} to the agent's secrets file")
+    for name in found.acl_files:
+        for what, text in await to_thread.run_sync(_rights, name):
+            say(what, text)
     for number, key, why in found.not_taken:
         say("not taken", f"line {number}, {key}: {why}" if number else f"{key}: {why}")
     console.show(("WHAT", ""), rows)
+
+
+def _included(folder: str) -> dict[str, bytes]:
+    return {file.name: file.read_bytes() for file in FilePath(folder).iterdir() if file.suffix == ".conf"}
+
+
+def _rights(file: str) -> list[tuple[str, str]]:
+    """Return the output rows for an ACL file."""
+    from kvagents.mqtt.mosquitto_acl import read_acl
+    from kvagents.mqtt.mosquitto_conf import text_of
+
+    try:
+        commands, left = read_acl(text_of(FilePath(file).read_bytes()))
+    except (OSError, ValueError) as error:
+        return [("not taken", f"{file}: {error.strerror if isinstance(error, OSError) else error}")]
+    return [("rights", text) for text in commands] + [("not taken", f"{line}: {why}") for line, why in left]
 
 
 import_: Final = command(
