@@ -111,6 +111,15 @@ def test_an_agents_form_shows_what_is_inherited_and_is_checked_before_saving(tab
     web.wait_for(entry, HOUSE[entry] | {"interval": 30})
 
 
+def test_an_agent_with_instances_is_listed_by_them(tab, web):
+    web.write({"agent.each.house": {}, "@.status.agent.each.house.attic": {"agent": "each/house/attic"}})
+    page = tab.open("#/agents/each/house")
+    expect(page.get_by_role("heading", name="Configuration")).to_be_visible()
+    expect(page.get_by_role("link", name="each/house/attic")).to_be_visible()
+    assert page.get_by_role("link", name="each/house").count() == 1
+    expect(page.get_by_text("Start it on the host")).to_have_count(0)
+
+
 def test_the_tree_draws_only_visible_rows_once_a_frame(tab, web, node):
     page = tab.open("#/tree")
     expect(page.get_by_role("treeitem", name="21.5 °C")).to_be_visible()

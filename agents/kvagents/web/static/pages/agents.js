@@ -53,7 +53,7 @@ export default function agents(kv) {
   /** The configuration path of the agent `KIND/NAME`. */
   const rootOf = (/** @type {string} */ agent) => `agent.${agent.split("/").slice(0, 2).map(paths.escape).join(".")}`;
 
-  /** All agents that have a status or a configuration. */
+  /** All agents that have a status or a configuration. One that runs on each host is listed by its instances. */
   function all() {
     /** @type {Map<string, any>} */
     const found = new Map();
@@ -62,6 +62,7 @@ export default function agents(kv) {
       if (name) found.set(`${paths.shown(kind)}/${paths.shown(name)}`, null);
     }
     for (const row of live.house.rows.values()) if (row.path.startsWith(STATUS) && typeof row.value?.agent === "string") found.set(row.value.agent, row.value);
+    for (const [agent, status] of found) if (!status && [...found.keys()].some((other) => other.startsWith(`${agent}/`))) found.delete(agent);
     return [...found].sort(([a], [b]) => (a < b ? -1 : 1));
   }
 
@@ -176,7 +177,7 @@ export default function agents(kv) {
 
   /** @param {string} agent */
   function details(agent) {
-    const status = new Map(all()).get(agent);
+    const status = all().find(([name]) => name === agent || name.startsWith(`${agent}/`))?.[1];
     const errors = values.openErrors().filter((error) => error.value.subsystem === agent);
     const facts = [
       ["State", status ? values.stateOf(status, live.now()) : "not running"],
