@@ -263,6 +263,16 @@ def test_a_subscription_to_much_that_is_retained_comes_in_portions() -> None:
     assert len(peer.messages()) == 1_000
 
 
+def test_large_retained_messages_do_not_overflow_a_subscribers_queue() -> None:
+    broker, _ = memory_broker(Limits(window=20, queued_bytes=1_000))
+    peer = Peer(broker)
+    peer.connect()
+    for number in range(40):
+        peer.publish(f"camera/{number}", "x" * 100, qos=1, retain=True)
+    peer.subscribe("#", qos=1)
+    assert len(peer.messages()) == 40
+
+
 def test_a_connection_that_starts_twice() -> None:
     broker, _ = memory_broker()
     peer = Peer(broker)

@@ -88,6 +88,15 @@ def test_topics_without_a_path(topic: str) -> None:
         path_of(topic)
 
 
+@pytest.mark.parametrize("char", ["\r", "\x7f", "\x85", "\ufdd0", "\U0001ffff"])
+def test_characters_that_disconnect_subscribers_are_in_no_topic(char: str) -> None:
+    with pytest.raises(TopicError):
+        path_of(f"a/b{char}")
+    assert topic_of(Path(("mqtt", "a", f"b{char}"))) is None
+    typed = Path(("home", char))
+    assert path_of(topic_of(typed)) == typed
+
+
 @given(st.binary(max_size=20))
 def test_an_exact_payload_comes_back_as_it_was(payload: bytes) -> None:
     assert payload_of(exact_value(payload)) == payload

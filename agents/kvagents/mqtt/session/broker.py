@@ -296,6 +296,8 @@ class Broker:
         session = connection.session
         assert session is not None
         while connection.replays and not connection.congested and len(session.queue) < connection.window:
+            if 2 * session.queued_bytes > self.limits.queued_bytes:
+                break  # acknowledgements resume the replay
             if not left:
                 self.replaying[connection] = None
                 return 0

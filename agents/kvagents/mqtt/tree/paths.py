@@ -39,6 +39,8 @@ def path_of(topic: str) -> Path:
 def _path_of(topic: str) -> Path:
     if topic.startswith("$"):
         raise TopicError("topics that begin with $ are reserved for the broker")
+    if _upsets_clients(topic) and not topic.startswith(TYPED):  # those are sent with escapes
+        raise TopicError("a topic must not contain control characters or Unicode noncharacters")
     levels = topic.split("/")
     try:
         if not topic.startswith(TYPED):
@@ -71,7 +73,15 @@ def topic_of(path: Path) -> str | None:
         return None
     if topic.count("/") != len(path) - 2 or "+" in topic or "#" in topic or topic.startswith(("$", TYPED)):
         return None
-    return topic or None
+    return topic if topic and not _upsets_clients(topic) else None
+
+
+def _upsets_clients(topic: str) -> bool:
+    """Return True if a subscriber may disconnect on receiving this topic (MQTT 5, section 1.5.4)."""
+    return not topic.isprintable() and any(
+        code < 0x20 or 0x7F <= code <= 0x9F or 0xFDD0 <= code <= 0xFDEF or code & 0xFFFE == 0xFFFE
+        for code in map(ord, topic)
+    )
 
 
 def _level(element: str | int) -> str:
