@@ -179,8 +179,8 @@ def binding_of(entity: Entity, dest: Path, src: Path) -> dict[str, Any]:
 
 
 def is_control(entity: Entity) -> bool:
-    """Return True if the entity is of a component that takes commands."""
-    return entity.component in _WRITTEN
+    """Return True if the entity takes commands."""
+    return entity.component in _WRITTEN and bool(entity.settings.keys() & {"command_topic", "set_position_topic"})
 
 
 def _command(entity: Entity) -> dict[str, str]:
