@@ -20,6 +20,7 @@ from kvagents.framework.kv import WatchItem
 from kvagents.framework.schema_check import checker_for
 from kvagents.mqtt.config import Bridge, Command, Reading, Spec, read_spec
 from kvagents.mqtt.fields import NOTHING, command_payload, is_available, message_of, value_in
+from kvagents.mqtt.own_events import OwnEvents
 from kvnode.client import Change, EventItem, KvError
 from kvnode.core.path import Path
 
@@ -33,6 +34,9 @@ class Mqtt(AgentKind[Spec]):
     summary: ClassVar[str] = "values in MQTT messages, and bridges to other brokers"
     schema: ClassVar[str] = "agent-mqtt"
 
+    def __init__(self) -> None:
+        self._events = OwnEvents()
+
     def plan(self, config: Config) -> Plan[Spec]:
         """Turn the configuration entries into bindings."""
         return plan_bindings(config, checker_for(self.schema), read_spec, _HINT)
@@ -42,21 +46,21 @@ class Mqtt(AgentKind[Spec]):
         if isinstance(spec, Bridge):
             from kvagents.mqtt.io.bridge import run_bridge
 
-            await run_bridge(path, spec, link)
+            await run_bridge(path, spec, link, self._events)
         else:
-            await _serve(path, spec, link)
+            await _serve(path, spec, link, self._events)
 
 
-async def _serve(path: Path, spec: Reading, link: Link) -> None:
+async def _serve(path: Path, spec: Reading, link: Link, events: OwnEvents) -> None:
     ends = []
     if spec.input is not None and spec.path is not None:
-        ends.append(link.subscribe(spec.path, partial(_hear, path, spec, link, Feed(link, spec.input))))
+        ends.append(events.subscribe(link, spec.path, partial(_hear, path, spec, link, Feed(link, spec.input))))
     if spec.available is not None:
-        ends.append(link.subscribe(spec.available, partial(_hear_available, path, spec.available, link)))
+        ends.append(events.subscribe(link, spec.available, partial(_hear_available, path, spec.available, link)))
     link.up()
     try:
         if spec.output is not None and spec.command is not None:
-            await drive(link, spec.output, partial(_publish, link, spec.command))
+            await drive(link, spec.output, partial(_publish, link, events, spec.command))
         await anyio.sleep_forever()
     finally:
         for end in ends:
@@ -91,7 +95,7 @@ def _payload(item: WatchItem) -> Any:
     return item.value if isinstance(item, Change) and not item.deleted else None
 
 
-async def _publish(link: Link, command: Command, value: Any) -> None:
+async def _publish(link: Link, events: OwnEvents, command: Command, value: Any) -> None:
     """Publish a command. The device reports the outcome in its own messages."""
     payload = command_payload(value, command.field)
     if command.retain:
@@ -99,6 +103,6 @@ async def _publish(link: Link, command: Command, value: Any) -> None:
             raise Failed("no_node", "cannot publish the command: no node is reachable")
         return
     try:
-        await link.kv.send(command.path, payload)
+        await events.send(link, command.path, payload)
     except KvError as error:
         raise Failed(error.code, f"cannot publish the command: {error}") from None

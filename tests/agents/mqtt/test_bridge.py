@@ -33,6 +33,7 @@ from kvagents.mqtt.codec import (
 )
 from kvagents.mqtt.io import client
 from kvagents.mqtt.io.bridge import KEEP_ALIVE_S, _Bridge
+from kvagents.mqtt.own_events import OwnEvents
 from kvnode.client import Change, EventItem, Uptodate
 from kvnode.client.errors import error
 from kvnode.codec.peer import MAX_FRAME_BYTES
@@ -126,7 +127,7 @@ def bridge_with(
     link.tell.side_effect = lambda _, value: stored.update(value)
     link.machine.secret.return_value = {}
     plan = Mqtt().plan(Config(ENTRY, {ENTRY: {"bridge": "remote.invalid", "topics": [topics]}}))
-    bridge = _Bridge(ENTRY, plan.bindings[ENTRY], link, 1)
+    bridge = _Bridge(ENTRY, plan.bindings[ENTRY], link, OwnEvents(), 1)
     for item in (*snapshot, Uptodate()):
         bridge.hear(item)
     for topic, payload in messages:

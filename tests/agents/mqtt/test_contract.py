@@ -13,7 +13,9 @@ from kvagents.framework.agent import Agent
 from kvagents.framework.reads import reading_at
 from kvagents.framework.testing.contract import CONTRACT, QUICK, of_two_agents_on_one_bus_one_drives
 from kvagents.mqtt.agent import Mqtt
-from kvnode.client import Client, EventItem, connect, sync
+from kvagents.mqtt.codec import Connect, Subscription
+from kvagents.mqtt.io.client import connected
+from kvnode.client import Address, Client, EventItem, connect, sync
 from kvnode.core.path import Path
 from kvnode.testing.processes import NodeProcess
 from tests.agents.mqtt.other_broker import OtherBroker
@@ -84,6 +86,8 @@ class TestContract(AgentContract):
                 await kv.set("mqtt.bridge.here", "y")
                 bridge = {"bridge": f"127.0.0.1:{broker.port}", "topics": ["bridge/# both 1"]}
                 await kv.set("agent.mqtt.bridge", bridge)
+                plug = {"topic": "bridge/live", "dest": "home.plug", "command_topic": "bridge/set", "src": "home.set"}
+                await kv.set("agent.mqtt.bridge.plug", plug)
                 async with connect(node.address, author="agent") as own:
                     tasks.start_soon(Agent(Mqtt(), "bridge", own, policy=QUICK).run)
                     await _exchanged(kv, broker)
@@ -148,6 +152,12 @@ async def _exchanged(kv: Client, broker: OtherBroker) -> None:
     async with kv.events("mqtt.bridge") as events:
         broker.publish("bridge/live", "1", retain=False)
         assert (await anext(events)).value == "1"
+    await until(lambda: value_is(kv, "home.plug", 1))
+    async with connected(Address("tcp", "127.0.0.1", broker.port), Connect(5, "plug")) as plug:
+        await plug.subscribe([Subscription("bridge/set")])
+        await kv.set("home.set", 2)
+        with anyio.fail_after(30):
+            assert (await plug.messages.receive()).payload == b"2"
     await kv.delete("mqtt.bridge.here")
     await until(lambda: said(broker.retained("bridge/here") is None))
 

@@ -29,6 +29,7 @@ from kvagents.mqtt.codec.properties import PASSED_ON, property_bytes
 from kvagents.mqtt.config import Bridge, Exchange
 from kvagents.mqtt.io.bridge_outbox import Outbox
 from kvagents.mqtt.io.client import ClientError, MqttClient, VersionRefused, connected
+from kvagents.mqtt.own_events import OwnEvents
 from kvagents.mqtt.session import Message
 from kvagents.mqtt.tree.paths import EXACT, TYPED, TopicError, path_of, topic_of
 from kvagents.mqtt.tree.payloads import exact_value, payload_of
@@ -53,11 +54,11 @@ BATCH_BYTES: Final = 1 << 20
 """The size at which a batch is written. Larger messages are skipped, as the broker could not deliver them."""
 
 
-async def run_bridge(path: Path, spec: Bridge, link: Link) -> None:
+async def run_bridge(path: Path, spec: Bridge, link: Link, events: OwnEvents) -> None:
     """Exchange messages until cancelled, queueing those that cannot be sent yet."""
     tops = _tops(spec.exchanges)
-    bridge = _Bridge(path, spec, link, len(tops))
-    ends = [link.subscribe(top, bridge.hear, below=True) for top in tops]
+    bridge = _Bridge(path, spec, link, events, len(tops))
+    ends = [events.subscribe(link, top, bridge.hear, below=True) for top in tops]
     link.up()
     try:
         await link.keep(path, bridge.serve)
@@ -78,9 +79,10 @@ def _tops(exchanges: Sequence[Exchange]) -> list[Path]:
 
 
 class _Bridge:
-    def __init__(self, path: Path, spec: Bridge, link: Link, parts: int) -> None:
+    def __init__(self, path: Path, spec: Bridge, link: Link, events: OwnEvents, parts: int) -> None:
         self._spec: Final = spec
         self._link: Final = link
+        self._events: Final = events
         self._author: Final = f"bridge/{'.'.join(map(str, path[2:]))}"
         self._place: Final = BRIDGES / path[2:]
         self._here: dict[str, Change] = {}
@@ -262,7 +264,7 @@ class _Bridge:
                 size = 0
             size += length
             if not packet.retain:
-                await self._link.kv.send(path, event_value(message), author=self._author)
+                await self._events.send(self._link, path, event_value(message), self._author)
             elif packet.payload:
                 if meta := meta_of(message):
                     writes[RETAINED / path[1:]] = Put(RETAINED / path[1:], meta, if_changed=True)

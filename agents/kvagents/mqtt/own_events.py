@@ -1,0 +1,42 @@
+"""Passes live messages between the bindings of one agent, because a node does not return events to their sender."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any, Final
+
+from kvagents.framework.context import Link
+from kvagents.framework.kv import WatchItem
+from kvnode.client import EventItem
+from kvnode.core.path import Path
+
+Hear = Callable[[WatchItem], None]
+
+
+class OwnEvents:
+    """Subscribes and sends like a :class:`Link`, but subscribers also hear what their own agent sends."""
+
+    def __init__(self) -> None:
+        self._subscribers: Final[dict[Path, list[tuple[Link, Hear, bool]]]] = {}
+
+    def subscribe(self, link: Link, path: Path, hear: Hear, *, below: bool = False) -> Callable[[], None]:
+        """Subscribe, and return a function to unsubscribe."""
+        unsubscribe = link.subscribe(path, hear, below=below)
+        subscribers = self._subscribers.setdefault(path, [])
+        subscribers.append((link, hear, below))
+
+        def end() -> None:
+            unsubscribe()
+            subscribers.remove((link, hear, below))
+            if not subscribers:
+                del self._subscribers[path]
+
+        return end
+
+    async def send(self, link: Link, path: Path, value: Any, author: str | None = None) -> None:
+        """Send an event to the node and to the agent's other bindings. Raises KvError."""
+        await link.kv.send(path, value, author=author)
+        for size in range(1, len(path) + 1):
+            for other, hear, below in self._subscribers.get(Path(path[:size]), ()):
+                if other is not link and other.kv is link.kv and (below or size == len(path)):
+                    hear(EventItem(path, value, author or "", "", 0))
