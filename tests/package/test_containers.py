@@ -30,6 +30,7 @@ def build_images(podman: Podman, compose: Callable[..., str]) -> dict[str, dict]
     return services
 
 
+@pytest.mark.needs("catatonit")  # Podman's program for `init: true`
 def test_compose_runs_open_and_then_secured(podman: Podman, tmp_path: Path) -> None:
     shutil.copytree(ROOT / "compose", tmp_path / "compose")
     shutil.copy(ROOT / "docker-compose.yml", tmp_path)
