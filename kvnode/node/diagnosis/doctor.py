@@ -168,7 +168,7 @@ def about() -> dict[str, Any]:
 def cleaner_of(config: NodeConfig) -> Redactor:
     """Build a redactor for those secrets in the configuration and environment that are recognisable by name."""
     names = frozenset(secret_keys(read_schema("node")))
-    values = [value for name, value in os.environ.items() if is_secret_name(name)]
+    values = [value for name, value in os.environ.items() if is_secret_name(name) and name != "PWD"]
     for key, value, _ in Settings(config, {}).rows():
         if key in names or is_secret_name(key):
             values += map(str, value) if isinstance(value, tuple) else [str(value)]

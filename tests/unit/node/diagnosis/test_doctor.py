@@ -18,7 +18,7 @@ from kvnode.core.effects import Now
 from kvnode.data.redact import Redactor
 from kvnode.node.config.model import NodeConfig
 from kvnode.node.diagnosis import facts, findings
-from kvnode.node.diagnosis.doctor import about, clean_line, config_of, examine_stopped
+from kvnode.node.diagnosis.doctor import about, clean_line, cleaner_of, config_of, examine_stopped
 from kvnode.node.driver import system_clock
 from kvnode.node.service import run_node
 from kvnode.store.lock import FileLock
@@ -227,6 +227,12 @@ def test_about_names_variables_and_not_their_values(monkeypatch: pytest.MonkeyPa
     monkeypatch.setenv("KVNODE_PASSWORD", "hunter2")
     assert "KVNODE_PASSWORD" in about()["variables"]
     assert "hunter2" not in repr(about())
+
+
+def test_the_working_directory_is_not_a_password(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("PWD", "/srv/house")
+    monkeypatch.setenv("MYSQL_PWD", "hunter2")
+    assert cleaner_of(config(tmp_path)).text("/srv/house hunter2") == "/srv/house ***"
 
 
 def test_settings_of_a_bundle(tmp_path: Path) -> None:
