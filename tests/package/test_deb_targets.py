@@ -20,6 +20,7 @@ from tests.package.podman import PROOF, Podman, eventually
 pytestmark = [*PROOF, pytest.mark.needs("qemu-aarch64-static")]
 
 SUITES = {"12": "bookworm", "13": "trixie"}
+CPUS = {"amd64": "max", "arm64": "cortex-a72"}  # that of the Raspberry Pi 4
 IMPORT_AGENTS = """
 import importlib, pkgutil, platform, kvagents
 for module in pkgutil.walk_packages(kvagents.__path__, "kvagents."):
@@ -42,7 +43,8 @@ def test_agents_load_and_nodes_replicate(podman: Podman, dist: Path, tmp_path: P
     target, (machine, _), root = Target(release, arch), MACHINES[arch], tmp_path / "root"
     unpack_system(build_deb(next(dist.glob("*.whl")), target, tmp_path, source_date(ROOT)), target, root)
     shutil.copy(shutil.which(f"qemu-{machine}-static"), root / "qemu")
-    python = ("/opt/kvnode/bin/python",) if machine == platform.machine() else ("/qemu", "/opt/kvnode/bin/python")
+    emulator = () if machine == platform.machine() else ("/qemu", "-cpu", CPUS[arch])
+    python = (*emulator, "/opt/kvnode/bin/python")
     node = (*python, "/usr/bin/kv", "node", "run")
     options = ("--detach", "--network=none", "--env=HOME=/tmp", "--rootfs")
     host = podman("run", *options, root, *node, "--name=attic", "--data=/tmp/attic")
