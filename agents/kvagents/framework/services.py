@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import grp
 import platform
 import re
 import sys
@@ -66,6 +65,8 @@ def folder_of(places: Places, kind: str, name: str) -> FilePath:
 
 def plan_service(places: Places, service: Service, *, start: bool, hints: Sequence[str] = ()) -> Plan:
     """Plan the installation of the service."""
+    import grp  # Windows lacks it, and other commands import this module
+
     folder = folder_of(places, service.kind, check_name(service.name))
     data = ["--data", str(folder)] if places.user or service.needs_data else []
     unit = AgentUnit(

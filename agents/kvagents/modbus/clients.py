@@ -6,7 +6,7 @@ import errno
 import os
 import socket
 import ssl
-import termios
+import sys
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 
@@ -18,6 +18,11 @@ from pymodbus.transport import CommParams, CommType
 from kvagents.framework.connection import Lost
 from kvagents.framework.errors import Failed
 from kvagents.modbus.config import Line
+
+if sys.platform == "win32":
+    _SettingsError = ValueError
+else:
+    from termios import error as _SettingsError
 
 VANISHED_S: Final = 10.0
 _IN_USE: Final = "the port is in use, by another program (fuser -v shows it) or by an entry with other settings"
@@ -98,7 +103,7 @@ async def connect_client(client: ModbusBaseClient, line: Line) -> None:
         nonlocal reason
         try:
             return await create()
-        except (OSError, ValueError, termios.error) as error:
+        except (OSError, ValueError, _SettingsError) as error:
             reason = _reason(error) if line.serial is None else _port_reason(error, line)
             raise OSError(reason) from error
 
