@@ -8,13 +8,13 @@ from typing import Any, ClassVar, Final
 
 import anyio
 
-from kvagents.energy.heat.config import SCHEMA, Plant, read_plant
+from kvagents.energy.heat.config import SCHEMA, Plant, is_still_wanted, read_plant
 from kvagents.energy.heat.controller import Controller
 from kvagents.energy.heat.inputs import Wiring
 from kvagents.energy.heat.saved import restore, save
 from kvagents.energy.heat.why import explain, level
 from kvagents.energy.outputs import Conditions, Leases
-from kvagents.framework.config import Config, Plan
+from kvagents.framework.config import Config, Plan, Problem
 from kvagents.framework.context import Link
 from kvagents.framework.control import Image
 from kvagents.framework.kind import AgentKind
@@ -31,17 +31,30 @@ class Heat(AgentKind[Plant]):
     summary: ClassVar[str] = "Heating: heat pumps, boilers, buffer, hot water and rooms"
     schema: ClassVar[str] = SCHEMA
 
+    def __init__(self) -> None:
+        self._last_good: Final[dict[Path, Plant]] = {}
+
     def plan(self, config: Config) -> Plan[Plant]:
-        """Read the plant. Its setpoints and reports are volatile."""
+        """Read the plant. Its setpoints and reports are volatile.
+
+        Unlike other plans, this one has a memory: a running plant outlives a mistake, so that the house stays warm.
+        """
         plant, problems = read_plant(config)
         if plant is None:
-            return Plan({}, tuple(problems))
+            plant = self._last_good.get(config.root)
+            if plant is None or not is_still_wanted(plant, config):
+                self._last_good.pop(config.root, None)
+                return Plan({}, tuple(problems))
+            # Below the root, because the root's error is resolved whenever the binding comes up.
+            message = f"the plant runs on its last good configuration until the agent restarts; fix {problems[0]}"
+            problems.append(Problem(config.root / "configuration", message))
         volatile = [plant.dest / name for name in ("why", "level", "test")]
         volatile += [path for part in plant.parts for path in part.writes.values()]
-        return Plan({config.root: plant}, volatile=tuple(Pattern.exact(path).text for path in volatile))
+        return Plan({config.root: plant}, tuple(problems), tuple(Pattern.exact(path).text for path in volatile))
 
     async def run(self, path: Path, spec: Plant, link: Link) -> None:
         """Control the plant until cancelled, then release its devices."""
+        self._last_good[path] = spec
         wiring, is_connected = Wiring(spec), True
 
         def note(connected: bool) -> None:

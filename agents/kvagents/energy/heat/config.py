@@ -118,7 +118,7 @@ class Plant:
 
 
 def read_plant(config: Config) -> tuple[Plant | None, list[Problem]]:
-    """Read a plant and list its problems. Any problem disables it all: the faulty part may be needed to shed heat."""
+    """Read a plant and list its problems. Any problem rejects it all: the faulty part may be needed to shed heat."""
     problems = checker_for(SCHEMA).problems(config)
     if problems or not config.own(config.root).get("enabled", True):
         return None, problems
@@ -133,6 +133,12 @@ def read_plant(config: Config) -> tuple[Plant | None, list[Problem]]:
         return _plant(config.own(path), parts), []
     except AttributeProblem as error:
         return None, [Problem(path, str(error), error.key)]
+
+
+def is_still_wanted(plant: Plant, config: Config) -> bool:
+    """Whether none of the entries that `plant` was read from has been deleted or disabled since."""
+    paths = (config.root, *(config.root / Path.parse(part.name) for part in plant.parts))
+    return all(path in config and config.inherited(path).get("enabled", True) is True for path in paths)
 
 
 def _part(name: str, given: Mapping[str, Any], has_buffer: bool) -> Part:

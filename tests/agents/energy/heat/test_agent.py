@@ -10,6 +10,7 @@ from kvagents.energy.heat.agent import Heat
 from kvagents.energy.heat.simulated.agent import HouseAgent
 from kvagents.energy.heat.simulated.house import House, home_entries, plant_of
 from kvagents.energy.simulated.faults import Fault
+from kvnode.client import ABSENT
 from tests.agents.energy.heat.rigs import winter
 from tests.agents.energy.world import open_world
 
@@ -105,3 +106,37 @@ async def test_switching_by_hand_releases_the_switch():
         await anyio.sleep(80)
         assert cellar.devices.setpoints["pump"] == {"pump": 100}
         assert "switched by hand" in cellar.world.kv.errors()[0]
+
+
+def edit(kv, part, changes):
+    path = f"agent.heat.home{part}"
+    kv.put(path, kv.at(path) | changes if isinstance(changes, dict) else changes)
+
+
+@pytest.mark.parametrize(("part", "typo"), [("", {"zone": "Mars"}), (".rooms", {"dya": 22}), (".pump", "{max: 60")])
+async def test_a_typo_does_not_interrupt_the_plant(part, typo):
+    async with open_cellar() as cellar:
+        kv, path = cellar.world.kv, f"agent.heat.home{part}"
+        good = kv.at(path)
+        edit(kv, part, typo)
+        await anyio.sleep(40)
+        assert any("last good configuration" in error for error in kv.errors())
+        kv.put(path, good)
+        await anyio.sleep(10)
+        assert cellar.pump.on_s > 50
+        assert not kv.errors()
+
+
+@pytest.mark.parametrize("part", ["", ".pump"])
+@pytest.mark.parametrize("stop", [ABSENT, {"enabled": False}, {"enabled": "no"}])
+async def test_deleting_or_disabling_stops_the_plant_despite_a_typo(part, stop):
+    async with open_cellar() as cellar:
+        kv, path = cellar.world.kv, f"agent.heat.home{part}"
+        good = kv.at(path)
+        edit(kv, ".rooms", {"dya": 22})
+        edit(kv, part, stop)
+        await anyio.sleep(2)
+        assert not any(cellar.devices.setpoints.values())
+        kv.put(path, good)
+        await anyio.sleep(10)
+        assert not any(cellar.devices.setpoints.values())
