@@ -17,6 +17,7 @@ from kvagents.framework.context import Link
 from kvagents.framework.inputs import Inputs
 from kvagents.framework.kind import AgentKind
 from kvagents.framework.schema_check import checker_for
+from kvnode.client import ABSENT
 from kvnode.core.path import Path, Pattern
 from kvnode.data.kinds import kind as find_kind
 
@@ -54,7 +55,7 @@ class Battery(AgentKind[Pack]):
         """Monitor one pack. The relay's lease survives a quick restart; if it expires, the relay opens."""
         for name, kind in KINDS.items():
             link.feeds(_outputs(spec)[name], path, LEASE_S, kind=kind, unit=find_kind(kind).unit if kind else None)
-        async with link.inputs({**spec.readings(), "saved": spec.at / "saved"}) as inputs:
+        async with link.inputs({**spec.readings(), "saved": spec.at / "saved", "unlock": spec.at / "unlock"}) as inputs:
             link.up()
             monitor = Monitor(spec, inputs.image().value("saved"), link.wall().timestamp())
             try:
@@ -72,12 +73,16 @@ async def _watch(pack: Pack, monitor: Monitor, inputs: Inputs, link: Link) -> No
     paths, max_ages = _outputs(pack), dict.fromkeys(pack.readings(), pack.max_age)
     saved_at, saved_soc = -math.inf, monitor.soc
     while True:
-        now = anyio.current_time()
-        values = monitor.step(inputs.image(max_ages), now)
+        now, image, trips = anyio.current_time(), inputs.image(max_ages), monitor.trips
+        if image.value("unlock") is True:
+            monitor.unlock()
+            link.tell(pack.at / "unlock", ABSENT)
+        values = monitor.step(image, now)
         await relay.set({paths[RELAY]: values.pop(RELAY)})
         await readings.set({paths[name]: value for name, value in values.items()})
         conditions.report("battery_alarm", monitor.alarm)
-        if now >= saved_at + SAVE_EVERY_S or abs(monitor.soc - saved_soc) >= SAVE_EVERY_PERCENT:
+        has_changed = monitor.trips != trips or abs(monitor.soc - saved_soc) >= SAVE_EVERY_PERCENT
+        if has_changed or now >= saved_at + SAVE_EVERY_S:
             saved_at, saved_soc = now, monitor.soc
             link.tell(pack.at / "saved", monitor.saved(link.wall().timestamp()))
         await anyio.sleep_until(now + CYCLE_S)

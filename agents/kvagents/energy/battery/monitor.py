@@ -7,12 +7,14 @@ from collections.abc import Iterator, Sequence
 from typing import Any, Final, NamedTuple
 
 from kvagents.energy.battery.config import Pack
-from kvagents.energy.times import HOUR_S, moment, timestamp
+from kvagents.energy.times import DAY_S, HOUR_S, moment, timestamp
 from kvagents.framework.control import Image, clamp, finite
 
 OPEN_AFTER_S: Final = 1.0
 """The delay between requesting zero current and opening the relay, to spare its contacts."""
 CLEAR_AFTER_S: Final = 60.0
+MAX_TRIPS: Final = 5
+"""After this many alarms the relay stays open until it is unlocked. A day without an alarm restarts the count."""
 OVERCURRENT: Final = 1.25
 TEMPERATURE_MARGIN: Final = 5.0
 TAIL_C: Final = 0.03
@@ -78,10 +80,15 @@ class Monitor:
         self._paths: Final = pack.readings()
         self.soc, self.soc_error = 50.0, UNKNOWN_ERROR
         self.alarm = ""
+        self.trips: tuple[str, ...] = ()
+        """The causes of the alarms that count towards :data:`MAX_TRIPS`."""
+        self._quiet_s = 0.0
         self._stepped_at: float | None = None
         self._alarm_since = self._alarm_seen = -math.inf
         self._is_closed = self._has_read = False
         if isinstance(saved, dict):
+            if isinstance(trips := saved.get("trips"), list):
+                self.trips = tuple(map(str, trips))
             soc, error, time = finite(saved.get("soc")), finite(saved.get("error")), timestamp(saved.get("time"))
             if soc is not None and error is not None and time is not None:
                 self.soc, self.soc_error = clamp(soc, 0, 100), error
@@ -89,13 +96,18 @@ class Monitor:
 
     def saved(self, wall: float) -> dict[str, Any]:
         """The state that outlives a restart."""
-        return {"soc": self.soc, "error": self.soc_error, "time": moment(wall)}
+        return {"soc": self.soc, "error": self.soc_error, "time": moment(wall), "trips": list(self.trips)}
+
+    def unlock(self) -> None:
+        """Forget past alarms. A current one still keeps the relay open."""
+        self.trips = ()
 
     def step(self, image: Image, now: float) -> dict[str, Any]:
         """The values to publish below ``at``, by name."""
         dt_s = 0 if self._stepped_at is None else now - self._stepped_at
         self._stepped_at = now
         self._drift(dt_s)
+        self._quiet_s += dt_s
         values: dict[str, Any] = {"limit.charge": 0, "limit.discharge": 0}
         readings = self._read(image)
         if isinstance(readings, str):
@@ -130,11 +142,18 @@ class Monitor:
         if cause:
             if not self.alarm:
                 self._alarm_since = now
+                if self._is_closed:
+                    self.trips += (cause,)
             if self._has_read:  # sensors that merely start later than the agent cause no waiting time
                 self._alarm_seen = now
-            self.alarm = cause
+            self.alarm, self._quiet_s = cause, 0.0
+        elif len(self.trips) >= MAX_TRIPS:
+            unlock = self._pack.at / "unlock"
+            self.alarm = f"locked after repeated alarms ({self.trips[-1]}); to unlock: kv set {unlock} true"
         elif now >= self._alarm_seen + CLEAR_AFTER_S:
             self.alarm = ""
+            if self._quiet_s >= DAY_S:
+                self.trips = ()
 
     def _percent(self, current: float, dt_s: float) -> float:
         return 100 * current * dt_s / HOUR_S / self._pack.amp_hours

@@ -117,3 +117,36 @@ def test_the_relay_closes_a_minute_after_the_cause_is_gone():
     good, monitor = image_of(steady_plant(is_open_pack=True)), Monitor(PACK, None, NOW)
     steps = ((Image({}), 0), (good, 1), (Image({}), 2), (good, 3), (good, 61), (good, 62))
     assert [monitor.step(*step)["set.relay"] for step in steps] == [False, True, True, False, False, True]
+
+
+@pytest.mark.parametrize(("every_s", "closings"), [(100, 5), (80_000, 5), (90_000, 10)])
+def test_a_recurring_alarm_locks_the_relay_open(every_s, closings):
+    good, monitor = image_of(steady_plant(is_open_pack=True)), Monitor(PACK, None, NOW)
+    steps = [(image, n * every_s + at) for n in range(10) for at, image in enumerate((good, Image({}), Image({})))]
+    assert sum([monitor.step(*step)["set.relay"] for step in steps][::3]) == closings
+
+
+@pytest.mark.anyio
+async def test_the_lock_survives_a_crash_and_ends_on_request(monkeypatch):
+    monkeypatch.setattr("kvagents.energy.battery.monitor.MAX_TRIPS", 1)
+    async with charging() as (home, agent):
+        kv = home.world.kv
+        await anyio.sleep(0.1)
+        kv.put("home.pack.current", 500)
+        await anyio.sleep(3)
+        await agent.kill()
+        home.world.start(Battery())
+        await anyio.sleep(65)
+        assert not home.plant.is_connected
+        assert "locked after repeated alarms (overcurrent); to unlock: kv set home.battery.unlock true" in kv.errors()
+        kv.put("home.battery.unlock", True)
+        await anyio.sleep(2)
+        assert (home.plant.is_connected, kv.at("home.battery.unlock")) == (True, None)
+
+
+@pytest.mark.anyio
+async def test_a_typo_opens_the_relay():
+    async with charging() as (home, _):
+        home.world.kv.put("agent.battery.home", ENTRY | {"cels": 16})
+        await anyio.sleep(16)
+        assert not home.plant.is_connected
