@@ -37,9 +37,9 @@ class Pid(AgentKind[Loop]):
         problems = list(plan.problems)
         for path, loop in plan.bindings.items():
             if (owner := owners.setdefault(loop.output, path)) != path:
-                problems.append(Problem(path, f"{loop.output} is already the output of {owner}", "output"))
-        loops = {path: plan.bindings[path] for path in owners.values()}
-        return Plan(loops, tuple(problems), tuple(Pattern.exact(output).text for output in owners))
+                # Both run, as they may take turns. An error at the loop's own path would be resolved once it is up.
+                problems.append(Problem(path / "output", f"{loop.output} is also the output of {owner}"))
+        return Plan(plan.bindings, tuple(problems), tuple(Pattern.exact(output).text for output in owners))
 
     async def run(self, path: Path, spec: Loop, link: Link) -> None:
         """Run one loop. Its last output outlives it by one lease, which bridges a restart."""

@@ -41,8 +41,6 @@ def read_loop(config: Config, path: Path) -> Loop | None:
     output, goal = path_of(config.own(path), "output"), finite(required(given, "goal"))
     inputs = {"input": path_of(given, "input"), "manual": at / "manual", "saved": at / "saved"}
     if goal is None:
-        if re.fullmatch(r"-?\d+([.,]\d+)?", str(given["goal"])):
-            raise AttributeProblem("goal", "write a number without quotes, such as 21.5")
         inputs["goal"] = path_of(given, "goal")
     if "feed_forward" in given:
         inputs["feed_forward"] = path_of(given, "feed_forward")
@@ -103,5 +101,9 @@ class Controller:
     def _number(self, image: Image, name: str) -> float:
         number = image.number(name)
         if number is None:
-            raise Failed("stale_input", f"{self._loop.inputs[name]} is {image.fault(name)}; the output is released")
+            path = self._loop.inputs[name]
+            message = f"{path} is {image.fault(name)}; the output is released"
+            if name == "goal" and re.fullmatch(r"-?\d+([.,]\d+)?", str(path)):
+                message += "; if the goal is a number, write it without quotes"
+            raise Failed("stale_input", message)
         return number

@@ -107,10 +107,18 @@ async def test_mistakes_are_reported(changes, message):
         assert message in world.kv.errors()[0]
 
 
-async def test_two_loops_cannot_share_an_output():
-    async with bath() as world:
-        world.kv.put("agent.pid.home.copy", LOOP | {"goal": 30})
+async def test_loops_that_share_an_output_are_reported_but_can_take_turns():
+    async with bath(goal="winter") as world:
+        world.kv.put("agent.pid.home.copy", LOOP)
+        world.start(Pid())
+        await anyio.sleep(20)
+        assert "agent.pid.home.copy.output: valve is also the output of agent.pid.home.bath" in world.kv.errors()
+        assert world.kv.at("valve") > 20
+
+
+async def test_a_goal_can_be_at_a_path_that_looks_like_a_number():
+    async with bath(goal="1.2") as world:
+        world.kv.put("1.2", 22)
         world.start(Pid())
         await anyio.sleep(2)
-        assert world.kv.errors() == ["agent.pid.home.copy: output: valve is already the output of agent.pid.home.bath"]
-        assert world.kv.at("valve") == 20 + STEP
+        assert (world.kv.at("valve"), world.kv.errors()) == (20 + STEP, [])
