@@ -10,10 +10,12 @@ from kvagents.framework.binding import plan_bindings
 from kvagents.framework.config import Config, Plan, Problem
 from kvagents.framework.expression import Expression
 from kvagents.framework.schema_check import checker_for
-from kvagents.rules.language import Aggregate, Rule, Send, read_rule
+from kvagents.rules.language import INHERITED, Aggregate, Rule, Send, is_rule, read_rule
 from kvnode.core.path import Path
 
 SCHEMA: Final = "agent-rules"
+IGNORED: Final = "ignored"
+"""The code of a problem that stops no rule."""
 HINT: Final = (
     '{"zone": "Europe/Berlin"}, and below it '
     '{"in": "home.hall", "while": "motion", "do": {"lamp": true}, "else": {"lamp": false}}'
@@ -23,12 +25,29 @@ HINT: Final = (
 def read_plan(config: Config) -> Plan[Rule]:
     """Parse and check all rules. A rule that conflicts with another is left out and reported."""
     plan = plan_bindings(config, checker_for(SCHEMA), read_rule, HINT)
-    problems = [*plan.problems]
+    problems = [*plan.problems, *_ignored(config, {problem.path for problem in plan.problems})]
     rules = dict(plan.bindings)
     for path, message in (*_equal_ranks(rules), *_loops(rules)):
         problems.append(Problem(path, message, None, "conflict"))
     bad = {problem.path for problem in problems if problem.code == "conflict"}
     return Plan({path: rule for path, rule in rules.items() if path not in bad}, tuple(problems))
+
+
+def _ignored(config: Config, faulty: set[Path]) -> Iterator[Problem]:
+    """Find attributes that have no effect.
+
+    Each is reported below its entry, because an error at a group counts as an error of all its rules.
+    """
+    for path in config:
+        own = config.own(path)
+        key = next((key for key in own if key not in INHERITED), None)
+        if key is None or path in faulty or not config.inherited(path).get("enabled", True):
+            continue
+        if not is_rule(own):
+            message = "is not inherited, and this entry is not a rule: set it in each rule"
+            yield Problem(path / key, message, code=IGNORED)
+        elif path == config.root:
+            yield Problem(path / key, f"a rule needs its own entry, such as {path}.hall", code=IGNORED)
 
 
 def _equal_ranks(rules: Mapping[Path, Rule]) -> Iterator[tuple[Path, str]]:

@@ -14,7 +14,7 @@ from kvagents.framework.config import Config, Problem
 from kvagents.framework.console import Console, command, console_of
 from kvagents.framework.errors import Failed
 from kvagents.framework.reads import values_below
-from kvagents.rules.checks import read_plan
+from kvagents.rules.checks import IGNORED, read_plan
 from kvagents.rules.files import MAX_BYTES, entries_of, merged, read_document
 from kvagents.rules.home_assistant import Entities, Translation, automations_in, translate
 from kvagents.rules.overview import RULES
@@ -132,6 +132,9 @@ async def _import(ctx: click.Context, file: str, name: str, dry_run: bool, print
         translations = _checked(translate(automations, entities), before, new) if automations else []
         new |= _entries(root, translations)
         problems, after = _new_problems(before, new), merged(old, new)
+        for ignored in [one for one in problems if one.code == IGNORED]:
+            click.echo(f"warning: {ignored}", err=True)
+            problems.remove(ignored)
         changed = [path for path in new if old.get(path, ABSENT) != after[path]]
         if not (problems or dry_run or prints):
             for at in range(0, len(changed), BATCH):

@@ -142,12 +142,8 @@ def is_rule(entry: Mapping[str, Any]) -> bool:
 def read_rule(config: Config, path: Path) -> Rule | None:
     """Parse the rule at `path`; None for an entry that only holds shared attributes. Raises AttributeProblem."""
     own = config.own(path)
-    if not is_rule(own):
-        if key := next((key for key in own if key not in INHERITED), None):
-            raise AttributeProblem(key, "is not inherited, and this entry is not a rule: set it in each rule")
+    if path == config.root or not is_rule(own):
         return None
-    if path == config.root:
-        raise AttributeProblem(next(iter(own)), f"a rule needs its own entry, such as {path}.hall")
     return _Reader(config, path, own).read()
 
 

@@ -10,6 +10,7 @@ import pytest
 
 from kvagents.framework.context import Link
 from kvagents.framework.keeper import Process
+from kvagents.framework.named_entries import open_errors
 from kvagents.rules import house
 from kvagents.rules.agent import Rules
 from kvnode.client import ABSENT
@@ -204,3 +205,15 @@ async def test_an_edit_of_many_rules_looks_for_deleted_ones_only_once(monkeypatc
         monkeypatch.setattr(house, "values_below", reads := AsyncMock(wraps=house.values_below))
         await change(tree, group, {"hands": 5}, 10)
         assert reads.await_count == 2  # the entries and the states
+
+
+@pytest.mark.parametrize("above", ["house", "house.group"])
+@pytest.mark.parametrize("stray", [{"rank": 1}, {"if": "false"}, {"linger": 5}, {"when": "home.go"}])
+async def test_rules_run_below_a_faulty_group_and_its_error_stays_open(above: str, stray: dict[str, Any]):
+    tree = Tree({f"agent.rules.{above}": stray, "agent.rules.house.group.one": FOLLOW, "home.motion": False})
+    async with running(Rules(), tree):
+        await change(tree, "home.motion", True, 20)
+        assert tree.at("home.lamp") is True
+        assert await open_errors(tree, "rules")
+        await change(tree, f"agent.rules.{above}", {})
+        assert not await open_errors(tree, "rules")

@@ -110,3 +110,12 @@ def test_the_check_knows_what_can_be_set(kv: Kv, house: FakeClient):
     done = kv("agent", "check", "rules", "house")
     assert done.code == 1
     assert "home.hall.lamp is a reading of onewire/house, which takes no commands for it" in done.out
+
+
+def test_an_ignored_attribute_does_not_prevent_an_import(kv: Kv, fake: FakeClient, tmp_path: FilePath):
+    file = tmp_path / "rules.yaml"
+    file.write_text(FILE + "alarms: {rank: 9}\n")
+    done = kv("rules", "import", str(file))
+    assert done.code == 0
+    assert "alarms.rank: is not inherited" in done.err
+    assert fake.entries[Path.parse("agent.rules.house.hall")].value == HALL
