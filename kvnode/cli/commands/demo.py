@@ -38,7 +38,8 @@ if TYPE_CHECKING:
 
     from .demo_parts import Child
 
-LIMIT_S: Final = 60.0
+LIMIT_S: Final = 240.0
+"""Only a hang should reach this. The energy demo starts six processes, and waits 30 s for a lease to expire."""
 ROOMS: Final = ("attic", "kitchen", "cellar")
 TARGET: Final = "home.heating.target"
 NOTE: Final = "home.note"

@@ -37,7 +37,7 @@ def test_the_entries_pass_the_check(guide):
 @pytest.mark.proof
 @pytest.mark.timeout(300)
 def test_the_demo_drives_the_plant_over_modbus(kv_here):
-    result = kv_here("demo", "--energy", "--limit", "240")
+    result = kv_here("demo", "--energy")
     assert "charge 5000 W" in result.out
     assert "the inverter is back to its own self-consumption" in result.out
 
