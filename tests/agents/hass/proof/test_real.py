@@ -111,6 +111,21 @@ def test_a_lamp_is_dimmed_and_coloured(house: House, hass: HomeAssistant):
     hass.says("home.den.lamp", brightness=102, color_temp_kelvin=4000)
 
 
+def test_a_fan_is_switched_and_its_speed_set(house: House, hass: HomeAssistant):
+    house.add("home.gym.fan", False, "fan", "home.gym.set.fan")
+    house.add("home.gym.fan.speed", 24.6, "percent", "home.gym.set.speed")
+    hass.says("home.gym.fan", percentage=25)
+    hass.shows({"home.gym.fan": "off"})
+    hass.call("fan.turn_on", "home.gym.fan", percentage=60)
+    house.wait_for("home.gym.set.fan", True)
+    house.wait_for("home.gym.set.speed", 60)
+    house.write({"home.gym.fan": True, "home.gym.fan.speed": 60})
+    hass.shows({"home.gym.fan": "on"})
+    hass.says("home.gym.fan", percentage=60)
+    hass.call("fan.turn_off", "home.gym.fan")
+    house.wait_for("home.gym.set.fan", False)
+
+
 def test_buttons_and_choices(house: House, hass: HomeAssistant):
     house.write({"@.about.home.desk.mode": {"options": ["eco", "comfort"]}})
     house.add("home.desk.mode", "eco", "choice", "home.desk.set.mode")
