@@ -13,6 +13,7 @@ import pytest
 
 from kvagents.mqtt.codec import Property, Publish
 from kvagents.mqtt.formats import FormatError, check_format, formatted
+from kvagents.mqtt.io.client import ClientError
 from kvagents.mqtt.passwords import Hash, PasswordFileError, parse_password_file
 from kvnode.cli.main import main
 from kvnode.client import sync
@@ -48,7 +49,7 @@ def test_pub_and_sub(node: NodeProcess, tmp_path: Path) -> None:
         with subprocess.Popen(command, stdout=subprocess.PIPE, text=True, env=environment()) as sub:
             assert sub.stdout is not None
             assert sub.stdout.readline() == "a/kept x\n"
-            assert main(["mqtt", "pub", *to, "-t", "a/no", "-m", "x"]) == 0
+            assert main(["mqtt", "pub", "-h", "127.0.0.1", "-p", str(broker.port), "-t", "a/no", "-m", "x"]) == 0
             run_kv("mqtt", "pub", *to, "-V", "3.1.1", "-q", "2", "-t", "a/lines", "-l", input="1\n2\n")
             assert main(["mqtt", "pub", *to, "-t", "a/kept", "-n", "-r", "-q", "1"]) == 0
             assert sub.stdout.read() == "a/lines 1\na/lines 2\na/kept \n"
@@ -65,6 +66,33 @@ def test_what_is_wrong_is_said_before_anything_is_sent(capsys: pytest.CaptureFix
     ):
         assert main(["mqtt", *wrong]) == 2
         assert said in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("command", ["pub -t a -n", "sub -t a"])
+@pytest.mark.parametrize(
+    ("options", "code", "said"),
+    [
+        ("-h attic", 3, "attic:1883"),
+        ("-h attic --tls", 3, "attic:8883"),
+        ("-p 1884", 3, "127.0.0.1:1884"),
+        ("-h ::1 -p 1884", 3, "[::1]:1884"),
+        ("-h attic --broker cellar", 2, "not both"),
+        ("--broker attic:1 -p 2", 2, "different port"),
+        ("-u anna -P sesame", 2, "KV_MQTT_PASSWORD"),
+        ("-P", 2, "KV_MQTT_PASSWORD"),
+        ("-h", 0, "Usage:"),
+    ],
+)
+def test_mosquittos_connection_options(command, options, code, said, monkeypatch, capsys) -> None:
+    def refuse(address, *_):
+        raise ClientError(str(address))
+
+    monkeypatch.setattr("kvagents.mqtt.commands.client.connected", refuse)
+    assert main(["mqtt", *command.split(), *options.split()]) == code
+    out, err = capsys.readouterr()
+    assert said in out + err
+    assert "sesame" not in err
+    assert err.count("\n") == bool(code)
 
 
 def test_formats_of_messages() -> None:

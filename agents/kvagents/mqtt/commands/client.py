@@ -21,10 +21,13 @@ from kvagents.mqtt.formats import LETTERS, FormatError, check_format, formatted
 from kvagents.mqtt.io.client import ClientError, MqttClient, connected
 from kvagents.mqtt.ports import PORT, TLS_PORT
 from kvagents.mqtt.session.topics import FilterError, fits, parse_filter
+from kvnode.client import Address
 from kvnode.data.prompts import ask
 
 PASSWORD: Final = "KV_MQTT_PASSWORD"  # an environment variable
 KEEP_ALIVE_S: Final = 60
+_BARE: Final = "\0"
+"""The value of an option that was given without one. No argument can contain it."""
 _VERSIONS: Final = {"3.1.1": 4, "mqttv311": 4, "311": 4, "5": 5, "mqttv5": 5}
 
 
@@ -32,12 +35,39 @@ _VERSIONS: Final = {"3.1.1": 4, "mqttv311": 4, "311": 4, "5": 5, "mqttv5": 5}
 async def _client(given: dict[str, Any]) -> AsyncIterator[MqttClient]:
     """Connect as the options specify. Errors from the broker are raised as Unreachable."""
     context = _context(given)
-    address = address_option("--broker", given["broker"], PORT if context is None else TLS_PORT)
+    address = _address(given, PORT if context is None else TLS_PORT)
     try:
         async with connected(address, await _connect_packet(given), context) as client:
             yield client
     except ClientError as error:
         raise Unreachable(str(error)) from None
+
+
+def _address(given: dict[str, Any], default_port: int) -> Address:
+    """Combine --broker, or mosquitto's -h, with -p."""
+    broker, host, port = given["broker"], given["host"], given["port"]
+    if host is None:
+        option, text = "--broker", "127.0.0.1" if broker is None else broker
+    elif broker is None:
+        option, text = "-h", f"[{host}]" if host.count(":") > 1 and "[" not in host else host
+    else:
+        raise click.UsageError("give -h or --broker, not both")
+    address = address_option(option, text, port or default_port)
+    if port and address.port != port:
+        raise click.UsageError(f"{option} and -p name different ports")
+    return address
+
+
+def _host_or_help(ctx: click.Context, param: click.Parameter, host: str | None) -> str | None:
+    if host == _BARE and not ctx.resilient_parsing:
+        click.echo(ctx.get_help())
+        raise click.exceptions.Exit
+    return host
+
+
+def _refuse_password(ctx: click.Context, param: click.Parameter, password: str | None) -> None:
+    if password is not None:
+        raise click.UsageError(f"-P shows the password in the process list: set ${PASSWORD}, or let -u prompt for it")
 
 
 def _context(given: dict[str, Any]) -> ssl.SSLContext | None:
@@ -118,8 +148,25 @@ async def _show(client: MqttClient, left_out: list[tuple[str, ...]], given: dict
 
 
 _SHARED: Final = (
+    click.Option(["--broker"], metavar="HOST:PORT", help=f"The broker (default 127.0.0.1:{PORT})."),
     click.Option(
-        ["--broker"], metavar="HOST:PORT", default="127.0.0.1", show_default=True, help=f"The broker (port {PORT})."
+        ["-h", "--host"],
+        metavar="HOST",
+        is_flag=False,
+        flag_value=_BARE,
+        is_eager=True,
+        callback=_host_or_help,
+        help="The broker's host. Without HOST, show the help.",
+    ),
+    click.Option(["-p", "--port"], type=click.IntRange(1, 65_535), metavar="PORT", help="The broker's port."),
+    click.Option(
+        ["-P", "--pw"],
+        is_flag=False,
+        flag_value=_BARE,
+        hidden=True,
+        expose_value=False,
+        callback=_refuse_password,
+        help="Explain how to give a password.",
     ),
     click.Option(
         ["-u", "--user"], metavar="NAME", help=f"Log in. The password is read from ${PASSWORD}, or prompted for."
