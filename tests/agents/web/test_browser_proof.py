@@ -11,11 +11,12 @@ from contextlib import suppress
 
 import pytest
 
+from kvagents.framework.past import Past
 from kvnode.security.statements import LOGIN
-from kvnode.testing.processes import NodeProcess
+from kvnode.testing.processes import NodeProcess, run_kv
 from tests.agents.web.house import HOUSE, button, fill
 from tests.agents.web.server import WebProcess, demo_house
-from tests.agents.web.users import Admin
+from tests.agents.web.users import Admin, at_node
 from tests.support.browser import expect, new_tab
 
 pytestmark = [pytest.mark.integration, pytest.mark.proof, pytest.mark.needs("chromium"), pytest.mark.timeout(400)]
@@ -200,6 +201,29 @@ def test_the_pages_work_below_a_sub_path(chromium, web):
                 expect(tab.open().get_by_text("21.5°C")).to_be_visible()
         finally:
             proxy.shutdown()
+
+
+def test_an_imported_series_is_plotted_without_a_current_value(chromium, node, web, tmp_path):
+    web.write({"agent.series.house": {"pattern": "plant.#"}})
+    command = [sys.executable, "-m", "kvnode", "agent", "run", "series", "house", "--node", node.address]
+    with subprocess.Popen([*command, "--data", tmp_path / "series"]) as agent, new_tab(chromium, web.url) as tab:
+        try:
+            while not at_node(node, lambda kv: Past(kv).agents()):
+                assert agent.poll() is None
+            for days, span in ((20, "Month"), (800, "Decade")):
+                rows = "".join(f"{int(time.time()) - (days - n) * 86_400},{n}\n" for n in range(10))
+                to = ("--to", f"plant.old{days}", "--node", node.address)
+                run_kv("series", "import", "-", *to, input=f"time,value\n{rows}")
+                page = tab.open(f"#/value/plant.old{days}")
+                expect(button(page, span)).to_have_attribute("aria-pressed", "true")
+                expect(page.locator(".plot canvas")).to_be_visible()
+            tab.check("imported")
+            with page.expect_response("**/series/plant?start=3653d"):
+                tab.open("#/value/plant")
+            tab.settle()
+            expect(page.get_by_role("group", name="Time span")).to_have_count(0)
+        finally:
+            agent.terminate()
 
 
 def test_a_restricted_user_gets_plots_from_the_series_agent(node, web, tmp_path):

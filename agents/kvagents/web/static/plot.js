@@ -46,10 +46,12 @@ class Chart {
   /**
    * @param {string[]} paths
    * @param {string} span
+   * @param {boolean} hasEnded
    */
-  constructor(paths, span) {
+  constructor(paths, span, hasEnded) {
     this.paths = paths;
     this.span = span;
+    this.hasEnded = hasEnded;
     /** @type {Points[] | null} */
     this.points = null;
     this.readAt = -Infinity;
@@ -137,7 +139,7 @@ class Chart {
         columns.push(/** @type {any} */ (points.high), /** @type {any} */ (points.low));
       }
       // Extend the last value to the present.
-      return isHistory ? columns.map((column, n) => [...column, n ? column[column.length - 1] : points.end]) : columns;
+      return isHistory && !this.hasEnded ? columns.map((column, n) => [...column, n ? column[column.length - 1] : points.end]) : columns;
     });
     const range = (/** @type {any} */ _, /** @type {number} */ low, /** @type {number} */ high) => (low === high ? [low - 1, high + 1] : UPlot.rangeNum(low, high, 0.1, true));
     const ticks = (/** @type {any} */ _, /** @type {number[]} */ found) => found.map((tick) => String(Number(tick.toPrecision(8))));
@@ -156,16 +158,17 @@ const MOST = 12;
 
 /**
  * Plot one value, or several with the same unit. `span` is a duration, such as `24h` or `7d`.
+ * With `hasEnded`, the last value is not extended to the present.
  * @param {string | string[]} paths
- * @param {{span?: string}} [options]
+ * @param {{span?: string, hasEnded?: boolean}} [options]
  */
-export function plot(paths, { span = "24h" } = {}) {
+export function plot(paths, { span = "24h", hasEnded = false } = {}) {
   const all = [paths].flat();
-  const key = JSON.stringify([all, span]);
+  const key = JSON.stringify([all, span, hasEnded]);
   let chart = charts.get(key);
   if (!chart) {
     if (charts.size >= MOST) for (const [old, one] of charts) if (!one.element) charts.delete(old);
-    chart = new Chart(all, span);
+    chart = new Chart(all, span, hasEnded);
     charts.set(key, chart);
   }
   chart.refresh();

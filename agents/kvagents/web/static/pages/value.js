@@ -2,7 +2,8 @@
 
 /** @typedef {{dot: string, value?: any, deleted?: boolean, time: string, node: string, author: string, after: Record<string, number>, replaced_by: string | null}} Version */
 
-const SPANS = /** @type {const} */ ([["Hour", "1h"], ["Day", "24h"], ["Week", "7d"], ["Month", "31d"], ["Year", "365d"]]);
+const SPANS = /** @type {const} */ ([["Hour", "1h"], ["Day", "24h"], ["Week", "7d"], ["Month", "31d"], ["Year", "365d"], ["Decade", "3653d"]]);
+const DEFAULT_SPAN = "24h";
 const VERSIONS = 20;
 const RELOAD_MS = 1000;
 const KEEP = { versions: 1000, days: 31 };
@@ -16,7 +17,9 @@ export default function value(kv) {
   let watch = null;
   /** @type {any} */
   let history = null;
-  let span = "24h";
+  let span = DEFAULT_SPAN;
+  /** Whether there are points to plot although the path has no value, as after an import. */
+  let hasSeries = false;
   let isEditing = false;
   let text = "";
   let dots = "";
@@ -30,6 +33,8 @@ export default function value(kv) {
     close();
     path = next || ":";
     history = null;
+    if (hasSeries) span = DEFAULT_SPAN;
+    hasSeries = false;
     isEditing = false;
     dots = "";
     loadedAt = -Infinity;
@@ -58,6 +63,19 @@ export default function value(kv) {
     if (found.path !== path) location.replace(parts.href(found.path)); // rows come in the canonical spelling
     history = found;
     changed();
+    if (!live.get(path) && !hasSeries) await findSeries();
+  }
+
+  /** Choose the shortest span, of a day or more, that has something to plot. */
+  async function findSeries() {
+    const asked = path;
+    for (const [, start] of SPANS.slice(1)) {
+      const found = await api.ask(`series/${api.place(asked)}`, { query: { start } }).catch(() => null);
+      if (asked !== path || !found) return;
+      if (found.mean.filter((/** @type {number | null} */ one) => one !== null).length < 2) continue;
+      [span, hasSeries] = [start, true];
+      return changed();
+    }
   }
 
   // -- editing ---------------------------------------------------------------------------------------------------
@@ -143,7 +161,7 @@ export default function value(kv) {
   }
 
   function past() {
-    if (!["number", "boolean"].includes(typeof live.get(path)?.value)) return nothing;
+    if (!hasSeries && !["number", "boolean"].includes(typeof live.get(path)?.value)) return nothing;
     return html`<section class="card">
       <h2>
         History<span class="fill"></span>
@@ -151,7 +169,7 @@ export default function value(kv) {
           ${SPANS.map(([name, length]) => html`<button aria-pressed=${span === length} @click=${() => ((span = length), changed())}>${name}</button>`)}
         </span>
       </h2>
-      ${parts.plot(path, { span })}
+      ${parts.plot(path, { span, hasEnded: !live.get(path) })}
     </section>`;
   }
 
