@@ -23,6 +23,7 @@ NOT_NEEDED: Final = frozenset(
     }
 )  # fmt: skip
 """Settings that are ignored, because this broker does not need them."""
+_BRIDGE_FILES: Final = {"bridge_cafile": "ca", "bridge_certfile": "certificate", "bridge_keyfile": "key"}
 _LOGIN: Final = "login"
 """Holds a bridge's login during parsing, because its address may come later in the file."""
 
@@ -55,7 +56,7 @@ class Imported:
     bridges: dict[str, dict[str, Any]] = field(default_factory=dict)
     """Entries below the agent, by name."""
     secrets: dict[str, dict[str, str]] = field(default_factory=dict)
-    """Users and passwords for remote brokers, for the secrets file."""
+    """Logins and certificate files for remote brokers, for the secrets file."""
     acl_files: list[str] = field(default_factory=list)
     not_taken: list[tuple[int, str, str]] = field(default_factory=list)
     """The line number, name and reason for each setting that was not imported."""
@@ -145,9 +146,12 @@ def _of_bridge(bridge: dict[str, Any], found: Imported, key: str, value: str) ->
     elif key in ("remote_username", "username", "remote_password", "password"):
         secret = bridge.setdefault(_LOGIN, {})
         secret["user" if key.endswith("username") else "password"] = value
-    elif key in ("bridge_cafile", "bridge_capath"):
+    elif key in _BRIDGE_FILES:
         bridge["tls"] = True
-        found.not_taken.append((0, key, "a bridge trusts the system's certificate authorities"))
+        bridge.setdefault(_LOGIN, {})[_BRIDGE_FILES[key]] = value
+    elif key == "bridge_capath":
+        bridge["tls"] = True
+        found.not_taken.append((0, key, "a bridge trusts the system's CAs, or the ca in the secrets file"))
     else:
         return False
     return True

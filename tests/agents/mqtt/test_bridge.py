@@ -58,6 +58,7 @@ class Remote:
         self.refusals: dict[str, int] = {}
         self.cut = datetime.max.replace(tzinfo=UTC)
         self.topics: list[str] = []
+        self.pings = 0
         self.fatal: set[str] = set()
         """A message to one of these topics ends the connection."""
         self.retained: dict[str, bytes] = {}
@@ -81,6 +82,7 @@ class Remote:
         if isinstance(packet, Connect):
             self.say(Connack(False, 0, self.limits))
         elif isinstance(packet, Pingreq):
+            self.pings += 1
             self.say(Pingresp())
         elif isinstance(packet, Subscribe):
             messages = (Publish(topic, payload, 0, True) for topic, payload in self.retained.items())
@@ -182,6 +184,20 @@ async def test_a_pulled_cable_ends_the_connection(remote: Remote) -> None:
     bridge, link = bridge_with()
     assert "does not answer" in await failure_of(bridge)
     assert link.tell.call_args.args[1]["seen"] < remote.cut, "changes since the cut must win when reconciling"
+
+
+@pytest.mark.parametrize(("announced", "longest"), [(10, 10), (0, KEEP_ALIVE_S), (3_600, KEEP_ALIVE_S)])
+async def test_the_brokers_keep_alive_is_respected(remote: Remote, announced: int, longest: int) -> None:
+    remote.limits = {Property.SERVER_KEEP_ALIVE: announced}
+    bridge, _ = bridge_with()
+    assert not await failure_of(bridge)
+    assert remote.pings >= LONG_S / longest
+
+
+async def test_a_secret_with_a_ca_is_never_sent_unencrypted(remote: Remote) -> None:
+    bridge, link = bridge_with()
+    link.machine.secret.return_value = {"password": "sesame", "ca": "ca.pem"}
+    assert "tls" in await failure_of(bridge)
 
 
 async def test_a_live_message_that_keeps_ending_the_connection_is_dropped(remote: Remote) -> None:

@@ -15,6 +15,7 @@ from kvagents.framework.testing.contract import CONTRACT, QUICK, of_two_agents_o
 from kvagents.mqtt.agent import Mqtt
 from kvagents.mqtt.codec import Connect, Subscription
 from kvagents.mqtt.io.client import connected
+from kvagents.mqtt.tree.records import named
 from kvnode.client import Address, Client, EventItem, connect, sync
 from kvnode.core.path import Path
 from kvnode.testing.processes import NodeProcess
@@ -83,6 +84,8 @@ class TestContract(AgentContract):
         try:
             async with connect(node.address, author="test") as kv, anyio.create_task_group() as tasks:
                 await kv.set("@.types.typed", {"pattern": "mqtt.bridge.typed", "max": 1})
+                meta = {"content_type": "text/plain", "user_properties": [["kvnode", "stale"], ["room", "attic"]]}
+                await kv.set("@.mqtt.retained.bridge.here", meta)
                 await kv.set("mqtt.bridge.here", "y")
                 bridge = {"bridge": f"127.0.0.1:{broker.port}", "topics": ["bridge/# both 1"]}
                 await kv.set("agent.mqtt.bridge", bridge)
@@ -143,12 +146,16 @@ async def _exchanged(kv: Client, broker: OtherBroker) -> None:
     await until(lambda: value_is(kv, "mqtt.bridge.there", "x"))
     await until(lambda: said(broker.retained("bridge/here") == "y"))
     await until(lambda: _is_reconciled(kv))
+    sent = named(broker.upstream.kept["bridge/here"].properties)
+    assert (sent.get("content_type"), list(sent["user_properties"][:-1])) == ("text/plain", [("room", "attic")])
     broker.stop()
+    await kv.delete("@.mqtt.retained.bridge.here")
     await kv.set("mqtt.bridge.here", "z")
     broker.publish("bridge/there", "w")
     broker.start()
     await until(lambda: value_is(kv, "mqtt.bridge.there", "w"))
     await until(lambda: said(broker.retained("bridge/here") == "z"))
+    assert "content_type" not in named(broker.upstream.kept["bridge/here"].properties)
     async with kv.events("mqtt.bridge") as events:
         broker.publish("bridge/live", "1", retain=False)
         assert (await anext(events)).value == "1"

@@ -178,6 +178,12 @@ def test_mosquitto_conf(encoding: str, newline: str) -> None:
     assert not Mqtt().plan(Config(root, {root / "garden": found.bridges["garden"]})).problems
 
 
+def test_the_certificates_of_a_bridge_stay_out_of_the_tree() -> None:
+    found = read_conf(b"connection a\naddress b\ntopic #\nbridge_cafile c\nbridge_certfile d\nbridge_keyfile e")
+    assert found.bridges == {"a": {"bridge": "b", "topics": ["#"], "tls": True}}
+    assert found.secrets == {"b": {"ca": "c", "certificate": "d", "key": "e"}}
+
+
 def test_the_login_of_a_bridge_may_precede_its_address() -> None:
     found = read_conf(b"connection garden\nremote_username bridge\naddress garden.lan\ntopic # in\n")
     assert found.secrets == {"garden.lan": {"user": "bridge"}}
@@ -207,9 +213,9 @@ def test_client_certificates_stay_required() -> None:
 
 def test_settings_that_would_make_a_difference_are_listed() -> None:
     found = read_conf(
-        b"max_queued_messages 5\nlistener 0 /run/mqtt\nconnection a\naddress a\ntopic #\nbridge_cafile ca"
+        b"max_queued_messages 5\nlistener 0 /run/mqtt\nconnection a\naddress a\ntopic #\nbridge_capath ca"
     )
-    assert [key for _, key, _ in found.not_taken] == ["max_queued_messages", "listener", "bridge_cafile"]
+    assert [key for _, key, _ in found.not_taken] == ["max_queued_messages", "listener", "bridge_capath"]
     assert not found.serve
 
 

@@ -33,8 +33,9 @@ async def _import(ctx: click.Context, file: str, agent: str, dry_run: bool) -> N
                     await session.client.set(root / name, entry, timeout=console.timeout_s)
     for name, entry in found.bridges.items():
         say("bridge", f"{root / name}: {entry['bridge']}, {', '.join(entry['topics'])}")
-    for name in found.secrets:
-        say("secret", f"add the user and password for {name} to the agent's secrets file")
+    for name, secret in found.secrets.items():
+        parts = (f"the {key}" if key in ("user", "password") else f"{key}: {file}" for key, file in secret.items())
+        say("secret", f"add {', '.join(parts)} for {name} to the agent's secrets file")
     for name in found.acl_files:
         for what, text in await to_thread.run_sync(_rights, name):
             say(what, text)

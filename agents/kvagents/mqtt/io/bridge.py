@@ -15,7 +15,7 @@ import secrets
 import ssl
 from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime, timedelta
-from typing import Final
+from typing import Any, Final
 
 import anyio
 
@@ -33,7 +33,7 @@ from kvagents.mqtt.own_events import OwnEvents
 from kvagents.mqtt.session import Message
 from kvagents.mqtt.tree.paths import EXACT, TYPED, TopicError, path_of, topic_of
 from kvagents.mqtt.tree.payloads import exact_value, payload_of
-from kvagents.mqtt.tree.records import event_message, event_value, meta_of, parsed
+from kvagents.mqtt.tree.records import event_message, event_value, meta_of, parsed, read_meta
 from kvagents.mqtt.tree.view import RETAINED
 from kvnode.client import AckTimeout, Change, Del, EventItem, KvError, NotFound, Put, Uptodate
 from kvnode.core.path import Path
@@ -56,7 +56,7 @@ BATCH_BYTES: Final = 1 << 20
 
 async def run_bridge(path: Path, spec: Bridge, link: Link, events: OwnEvents) -> None:
     """Exchange messages until cancelled, queueing those that cannot be sent yet."""
-    tops = _tops(spec.exchanges)
+    tops = [place for top in _tops(spec.exchanges) for place in (RETAINED / top[1:], top)]
     bridge = _Bridge(path, spec, link, events, len(tops))
     ends = [events.subscribe(link, top, bridge.hear, below=True) for top in tops]
     link.up()
@@ -78,6 +78,22 @@ def _tops(exchanges: Sequence[Exchange]) -> list[Path]:
     return [top for top in tops if not any(top != other and top.is_below(other) for other in tops)]
 
 
+def _tls_context(spec: Bridge, secret: Mapping[str, Any]) -> ssl.SSLContext | None:
+    """Load the certificates that the secrets file names. Raises :class:`Failed`."""
+    files = {key: str(secret[key]) for key in ("ca", "certificate", "key") if secret.get(key)}
+    if not spec.tls:
+        if files:
+            raise Failed("secrets", f"the secrets file names certificates for {spec.secrets}: set tls to true")
+        return None
+    try:
+        context = ssl.create_default_context(cafile=files.get("ca"))
+        if "certificate" in files:
+            context.load_cert_chain(files["certificate"], files.get("key"), password=lambda: "")
+    except (OSError, ValueError) as error:
+        raise Failed("secrets", f"the certificates for {spec.secrets} cannot be loaded: {error}") from None
+    return context
+
+
 class _Bridge:
     def __init__(self, path: Path, spec: Bridge, link: Link, events: OwnEvents, parts: int) -> None:
         self._spec: Final = spec
@@ -87,6 +103,8 @@ class _Bridge:
         self._place: Final = BRIDGES / path[2:]
         self._here: dict[str, Change] = {}
         """Local retained messages on exported topics."""
+        self._properties: dict[Path, bytes] = {}
+        """Their properties, by path below :data:`RETAINED`. These are written before the message."""
         self._outbox: Final = Outbox(self._report)
         self._problem: str | None = None
         self._mark = ""
@@ -104,6 +122,11 @@ class _Bridge:
             self._incomplete -= 1
             if not self._incomplete:
                 self._is_complete.set()
+        if isinstance(item, Change) and item.path.is_below(RETAINED):
+            self._properties.pop(item.path, None)
+            if more := _retained_properties(item.value):
+                self._properties[item.path] = more
+            return
         if not isinstance(item, (Change, EventItem)) or (topic := topic_of(item.path)) is None:
             return
         if isinstance(item, EventItem):
@@ -118,7 +141,8 @@ class _Bridge:
 
     def _queue(self, topic: str) -> None:
         change = self._here[topic]
-        if packet := self._packet(Message(topic, payload_of(change.value), retain=True)):
+        more = b"" if change.deleted else self._properties.get(RETAINED / change.path[1:], b"")
+        if packet := self._packet(Message(topic, payload_of(change.value), retain=True, properties=more)):
             self._outbox.add_retained(topic, packet, change)
 
     def _packet(self, message: Message) -> Publish | None:
@@ -169,8 +193,7 @@ class _Bridge:
             password=None if password is None else str(password).encode(),
             bridge=level == 4,
         )
-        context = ssl.create_default_context() if spec.tls else None
-        async with connected(spec.address, packet, context) as client:
+        async with connected(spec.address, packet, _tls_context(spec, secret)) as client:
             await self._subscribe(client)
             await self._reconcile(client, seen)
             async with anyio.create_task_group() as tasks:
@@ -321,6 +344,13 @@ class _Bridge:
                 seen = min(seen, max(oldest, before or oldest))
             self._link.tell(self._place, {"seen": seen})
             await anyio.sleep(SEEN_EVERY_S)
+
+
+def _retained_properties(meta: Any) -> bytes:
+    """Return stored properties without marks, which outlive their message and would get a later one dropped."""
+    found = parsed(read_meta(meta)[1])
+    pairs = [pair for pair in found.get(Property.USER_PROPERTY, ()) if pair[0] != MARK]
+    return property_bytes({**found, Property.USER_PROPERTY: pairs})
 
 
 def reconciled(

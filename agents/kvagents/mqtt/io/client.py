@@ -77,6 +77,7 @@ class MqttClient:
         self._gone = ""
         self._heard = anyio.current_time()
         self._read_timeout_s: float | None = None
+        self._keep_alive_s = 0
         self._max_packet = 0
         self._can_retain = True
         self.max_qos = 2
@@ -157,6 +158,8 @@ class MqttClient:
         if answer.reason:
             raise ClientError(f"the broker refused the connection: {text_of(answer.reason)}")
         self._read_timeout_s = packet.keep_alive * SILENT_INTERVALS or None
+        intervals = packet.keep_alive, answer.properties.get(Property.SERVER_KEEP_ALIVE, 0)
+        self._keep_alive_s = min(filter(None, intervals), default=0)
         self._max_packet = answer.properties.get(Property.MAXIMUM_PACKET_SIZE, 0)
         self._can_retain = bool(answer.properties.get(Property.RETAIN_AVAILABLE, 1))
         self.max_qos = answer.properties.get(Property.MAXIMUM_QOS, 2)
@@ -222,10 +225,10 @@ class MqttClient:
             self._held.add(packet.packet_id)
             await self._send(Pubrec(packet.packet_id))
 
-    async def keep_alive(self, every_s: float) -> None:
-        """Send keep-alive pings until cancelled."""
-        while True:
-            await anyio.sleep(every_s)
+    async def keep_alive(self) -> None:
+        """Send pings until cancelled, as often as the stricter side requires."""
+        while self._keep_alive_s:
+            await anyio.sleep(self._keep_alive_s / 2)
             await self._send(Pingreq())
 
     @property
@@ -251,8 +254,7 @@ async def connected(address: Address, packet: Connect, tls: ssl.SSLContext | Non
                 raise ClientError(f"{address}: the broker does not answer")
             async with client.messages, background_tasks() as tasks:
                 tasks.start_soon(client.run)
-                if packet.keep_alive:
-                    tasks.start_soon(_quietly, client.keep_alive, packet.keep_alive / 2)
+                tasks.start_soon(_quietly, client.keep_alive)
                 yield client
                 await _quietly(client._send, Disconnect())
                 await wire.finish()
