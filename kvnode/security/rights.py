@@ -2,7 +2,8 @@
 
 Rights are additive: grants only allow, never deny, and a rule's exceptions apply to that rule alone. A rule for ``#``
 does not cover the system tree below ``@``; one that names it, such as ``@.errors.#``, does. Rights on a value also
-apply to its metadata at ``@.sources.PATH`` and ``@.about.PATH``.
+apply to its metadata at ``@.sources.PATH`` and ``@.about.PATH``, and those on ``mqtt.TOPIC`` to
+``@.mqtt.retained.TOPIC``.
 """
 
 from __future__ import annotations
@@ -20,6 +21,7 @@ WRITE: Final = "write"
 MAX_REMEMBERED: Final = 4096
 _SYSTEM: Final = "@"
 _SAID_OF: Final = frozenset({"sources", "about"})
+_RETAINED: Final = (_SYSTEM, "mqtt", "retained")
 
 
 class Rule(NamedTuple):
@@ -67,6 +69,8 @@ class Rights:
                 return rule
         if len(path) > 2 and path[0] == _SYSTEM and path[1] in _SAID_OF:
             return self.rule_for(path[2:], mode)
+        if len(path) > 3 and path[:3] == _RETAINED:
+            return self.rule_for(("mqtt", *path[3:]), mode)
         return None
 
     def reads(self, path: tuple[str | int, ...]) -> bool:
