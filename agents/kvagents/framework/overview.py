@@ -27,7 +27,8 @@ class AgentState:
         """Return the human- and machine-readable forms."""
         state = state_of(self.status, now)
         seen, since, bindings = (self.status.get(key) for key in ("seen", "since", "bindings"))
-        cells = (self.name, state, _ago(seen, now), _ago(since, now), str(bindings), str(self.errors))
+        count = "-" if bindings is None else str(bindings)
+        cells = (self.name, state, _ago(seen, now), _ago(since, now), count, str(self.errors))
         row = {"agent": self.name, "state": state, "seen": seen, "since": since, "bindings": bindings}
         note = {"note": self.status["note"]} if isinstance(self.status.get("note"), str) else {}
         return cells, {**row, "errors": self.errors, **note}

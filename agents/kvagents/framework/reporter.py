@@ -76,12 +76,19 @@ class Reporter(Watcher):
         self._wake.set()
 
     def works(self, path: Path) -> None:
-        """Resolve the open record of `path`, if any. Remove the sources of values that are no longer fed."""
+        """Resolve the open record of `path`, if any. Remove the sources of values that are no longer fed.
+
+        If the entry at `path` has a configuration problem, the record stays open and shows that problem.
+        """
         for dest in [dest for dest in self._unconfirmed if self._sources[dest].config.is_below(path)]:
             self._unconfirmed.discard(dest)
             del self._sources[dest]
             self._wake.set()
-        if self.book.works(path, self._wall()):
+        problem = self._problems.get(path)
+        if problem is not None:
+            if path in self.book and self.book[path].code != problem.code:
+                self.failed(path, problem.code, str(problem))
+        elif self.book.works(path, self._wall()):
             log.info("works again", extra={"path": str(path)})
             self._wake.set()
 
@@ -112,9 +119,9 @@ class Reporter(Watcher):
         for path, problem in wrong.items():
             if self._problems.get(path) != problem:
                 self.failed(path, problem.code, str(problem))
-        for path in self._problems.keys() - wrong.keys():
+        fixed, self._problems = self._problems.keys() - wrong.keys(), wrong
+        for path in fixed:
             (self.works if path in config else self.dropped)(path)
-        self._problems = wrong
 
     def keep_only(self, place: Path, parts: Iterable[Path]) -> None:
         """Remove the records below `place`, except those for its `parts` or its configuration.
