@@ -191,6 +191,10 @@ class Link:
             tell(False)
         return self._services.follower.on_connection(tell)
 
+    def on_lag(self, tell: Callable[[bool], None]) -> Callable[[], None]:
+        """Call `tell` with True while subscriptions catch up after a reconnect, and with False otherwise."""
+        return self._services.follower.on_lag(tell)
+
     def answering(self, call: str, answer: Answer, *, public: bool = False) -> AbstractContextManager[None]:
         """Answer questions to this agent, see :mod:`.questions`, as long as the block lasts."""
         return self._services.questions.answering(call, answer, public=public)

@@ -106,6 +106,7 @@ class _Driver:
         self._control.listen(resume=resume)
         end = [
             self._link.on_connection(self._on_connection),
+            self._link.on_lag(self._on_lag),
             self._link.subscribe(self._output.src, self._hear, config=self._output.path),
         ]
         if self._turns is not None:
@@ -122,6 +123,10 @@ class _Driver:
 
     def _on_connection(self, is_up: bool) -> None:
         self._control.connection(is_up)
+        self._wake.set()
+
+    def _on_lag(self, lags: bool) -> None:
+        self._control.lag(lags)
         self._wake.set()
 
     def _make_safe(self) -> None:

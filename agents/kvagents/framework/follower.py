@@ -75,6 +75,9 @@ class Follower:
         self._tasks: TaskGroup | None = None
         self._connection_callbacks: set[Callable[[bool], None]] = set()
         self._is_connected = kv.is_connected
+        self._lag_callbacks: set[Callable[[bool], None]] = set()
+        self._lags = False
+        self._had_gap = False
         self._exact: dict[Path, _Place] = {}
         """Subscriptions to a single path."""
         self._subtrees: dict[Path, _Place] = {}
@@ -109,6 +112,12 @@ class Follower:
         self._connection_callbacks.add(tell)
         return lambda: self._connection_callbacks.discard(tell)
 
+    def on_lag(self, tell: Callable[[bool], None]) -> Callable[[], None]:
+        """Tell `tell`, now and on each change, whether changes missed during an outage are still to come."""
+        tell(self._lags)
+        self._lag_callbacks.add(tell)
+        return lambda: self._lag_callbacks.discard(tell)
+
     async def _track_connection(self) -> None:
         if hasattr(self._kv, "link_changes"):
             async for node in self._kv.link_changes():
@@ -122,6 +131,17 @@ class Follower:
             self._is_connected = is_up
             for tell in list(self._connection_callbacks):
                 tell(is_up)
+            if is_up and not self._singly:
+                self._set_lag(True)
+                if self._stream is not None:
+                    # A stream resumes silently. Adding its patterns again yields a marker once it has caught up.
+                    self._stream.add(*(place.pattern for place in self._places() if place.is_requested))
+
+    def _set_lag(self, lags: bool) -> None:
+        if lags != self._lags:
+            self._lags = lags
+            for tell in list(self._lag_callbacks):
+                tell(lags)
 
     # -- subscriptions -----------------------------------------------------------------------------------------
 
@@ -225,6 +245,7 @@ class Follower:
             if isinstance(error, Refused) and error.code == "too_old":
                 log.warning("the node is of an older version, which needs a stream for each path: %s", error)
                 self._singly = True
+                self._set_lag(False)
                 self._watch_singly()
                 return
             log.debug("cannot follow the tree: %s", error)
@@ -246,14 +267,18 @@ class Follower:
                 one.hear(item)
         elif isinstance(item, Uptodate):
             texts = set(item.patterns)
-            complete = [place for place in self._places() if place.pattern.text in texts]
+            waiting = (place for place in self._places() if self._had_gap or not place.is_complete)
+            complete = [place for place in waiting if place.pattern.text in texts]
+            self._had_gap = False
             for place in complete:
                 place.is_complete = True
             subscribers = [one for place in complete for one in place.subscribers]
             self._resolve_refusal(subscribers)
             for one in subscribers:
                 one.hear(Uptodate())
+            self._set_lag(False)
         elif isinstance(item, Gap):
+            self._had_gap = True
             for one in [one for place in self._places() for one in place.subscribers]:
                 one.hear(item)
 

@@ -46,6 +46,7 @@ class Control:
         self._random = random
         self._policy = policy
         self._connected = True
+        self._lags = False
         self._wanted: Apply | None = None
         self._command: Command | None = None
         """The command that `_wanted` comes from."""
@@ -160,6 +161,10 @@ class Control:
         """Record whether the tree is reachable."""
         self._connected = is_up
 
+    def lag(self, lags: bool) -> None:
+        """Record whether missed commands may still arrive. Until they have, the last one is not restored."""
+        self._lags = lags
+
     def stands(self, what: Apply, now: float) -> None:
         """Record that an action from :meth:`next` succeeded. A newer one may be pending by now."""
         self._applied = what
@@ -185,7 +190,7 @@ class Control:
             return refusal
         if now >= self._restore_until:  # after an outage, news of the expiry arrives later than the connection
             self._commands.withdraw()
-        safe = self._commands.link(self._connected, now)
+        safe = self._commands.link(self._connected, now, may_restore=not self._lags)
         if safe is not None:
             self._want(safe, now, None, math.inf)
         if now >= self._renew_by:

@@ -116,11 +116,11 @@ class Commands:
         """Return whether an earlier run of the agent executed the command."""
         return self._executed is not None and command.written <= self._executed
 
-    def link(self, connected: bool, now: float) -> Apply | None:
+    def link(self, connected: bool, now: float, *, may_restore: bool = True) -> Apply | None:
         """Update the connection state. Must be called at least at every :meth:`deadline`."""
         if connected:
             self._away_since = None
-            again = self._is_safe and self._rules.restore
+            again = may_restore and self._is_safe and self._rules.restore
             return self._apply(self._last) if again and self._last is not None else None
         if self._away_since is None:
             self._away_since = now

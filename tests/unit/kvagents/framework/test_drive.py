@@ -18,9 +18,9 @@ from kvagents.framework.config import Config, Plan
 from kvagents.framework.context import Link
 from kvagents.framework.drive import Feed, drive
 from kvagents.framework.errors import Failed
-from kvnode.client import ABSENT
+from kvnode.client import ABSENT, Uptodate
 from kvnode.core.entry import Lease
-from kvnode.core.path import Path
+from kvnode.core.path import Path, Pattern
 from tests.unit.kvagents.fake_kv import T0, FakeKv
 
 pytestmark = pytest.mark.anyio
@@ -412,4 +412,46 @@ async def test_after_an_outage_a_lease_is_restored_only_if_it_may_still_run(ttl_
         await anyio.sleep(35)
         kv.away = False
         await anyio.sleep(5)
+        assert pump.done == done
+
+
+class Lagging(FakeKv):
+    """Has a shared stream, which delivers nothing until :meth:`catch_up`."""
+
+    @asynccontextmanager
+    async def follow(self, patterns: list[Pattern]) -> AsyncIterator[Lagging]:
+        self._added, self._ready = list(patterns), anyio.Event()
+        yield self
+
+    def add(self, *patterns: Pattern) -> None:
+        self._added += patterns
+
+    async def catch_up(self) -> None:
+        async with self.watch(Path(("set",))) as items:
+            self._missed = [await anext(items)]
+        if self._added:
+            self._missed.append(Uptodate(tuple(pattern.text for pattern in self._added)))
+        self._added = []
+        self._ready.set()
+        await anyio.sleep(5)
+
+    async def take(self) -> list[Any]:
+        await self._ready.wait()
+        self._ready = anyio.Event()
+        return self._missed
+
+
+@pytest.mark.parametrize(("is_replaced", "done"), [(True, [1, 0, 0]), (False, [1, 0, 1])])
+async def test_after_an_outage_restore_waits_for_the_missed_commands(is_replaced: bool, done: list[int]):
+    kv, pump = Lagging({"agent.pump.t": {**PUMP, "restore": True}, "set": "on"}, wall=wall), Pump()
+    async with running(kv, pump):
+        await kv.catch_up()
+        kv.away = True
+        await anyio.sleep(35)
+        if is_replaced:
+            kv.put("set", "off")
+        kv.away = False
+        await anyio.sleep(5)
+        assert pump.done == [1, 0]
+        await kv.catch_up()
         assert pump.done == done
