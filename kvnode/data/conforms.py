@@ -21,14 +21,17 @@ def conforms(value: Any, schema: Schema) -> bool:
 
     A valid value also yields False if it relies on an unsupported keyword or form, such as an integer written as 1e3.
     """
-    return all(_meets(value, keyword, wanted, schema) for keyword, wanted in schema.items())
+    for keyword, wanted in schema.items():
+        if keyword in _CHECKS:
+            if not _CHECKS[keyword](value, wanted, schema):
+                return False
+        elif keyword not in _ANNOTATIONS and not keyword.startswith("x-"):
+            return False
+    return True
 
 
-def _meets(value: Any, keyword: str, wanted: Any, schema: Schema) -> bool:
-    if keyword in _ANNOTATIONS or keyword.startswith("x-"):
-        return True
-    check = _CHECKS.get(keyword)
-    return check is not None and check(value, wanted, schema)
+def _has_no_bounds(value: Any) -> bool:
+    return value is None or type(value) is bool
 
 
 def _is_number(value: Any) -> bool:
@@ -36,6 +39,8 @@ def _is_number(value: Any) -> bool:
 
 
 def _has_type(value: Any, wanted: Any, schema: Schema) -> bool:
+    if isinstance(wanted, list):
+        return any(_has_type(value, one, schema) for one in wanted)
     if wanted == "number":
         return _is_number(value)
     kind = _TYPES.get(wanted) if isinstance(wanted, str) else None
@@ -50,7 +55,7 @@ def _has_no_others(value: Any, wanted: Any, schema: Schema) -> bool:
     return wanted is False and type(value) is dict and value.keys() <= schema.get("properties", {}).keys()
 
 
-_TYPES: Final = {"object": dict, "array": list, "string": str, "integer": int, "boolean": bool}
+_TYPES: Final = {"object": dict, "array": list, "string": str, "integer": int, "boolean": bool, "null": type(None)}
 _CHECKS: Final[Mapping[str, Callable[[Any, Any, Schema], bool]]] = {
     "type": _has_type,
     "enum": lambda value, wanted, schema: type(value) is str and value in wanted,
@@ -59,8 +64,8 @@ _CHECKS: Final[Mapping[str, Callable[[Any, Any, Schema], bool]]] = {
     "maxLength": lambda value, wanted, schema: type(value) is str and len(value) <= wanted,
     "maxItems": lambda value, wanted, schema: type(value) is list and len(value) <= wanted,
     "items": lambda value, wanted, schema: type(value) is list and all(conforms(item, wanted) for item in value),
-    "minimum": lambda value, wanted, schema: _is_number(value) and value >= wanted,
-    "maximum": lambda value, wanted, schema: _is_number(value) and value <= wanted,
+    "minimum": lambda value, wanted, schema: value >= wanted if _is_number(value) else _has_no_bounds(value),
+    "maximum": lambda value, wanted, schema: value <= wanted if _is_number(value) else _has_no_bounds(value),
     "properties": _has_properties,
     "additionalProperties": _has_no_others,
 }

@@ -101,6 +101,8 @@ def read_output(config: Config, path: Path) -> Output | None:
 
 def read_filter(attributes: dict[str, Any]) -> Filter:
     """The filter for readings."""
+    if "delta" not in attributes and "heartbeat" not in attributes:
+        return DEFAULT_FILTER
     delta, heartbeat_s = attributes.get("delta", DEFAULT_FILTER.delta), attributes.get("heartbeat")
     return Filter(delta, DEFAULT_FILTER.heartbeat_s if heartbeat_s is None else heartbeat_s)
 
@@ -202,7 +204,7 @@ def read_bindings(
     bad = {problem.path for problem in problems}
     bindings: dict[Path, Spec] = {}
     for path in config:
-        if any(above in bad for above in config.chain(path)) or not config.inherited(path).get("enabled", True):
+        if (bad and not bad.isdisjoint(config.chain(path))) or not config.inherited(path).get("enabled", True):
             continue
         try:
             spec = read(config, path)

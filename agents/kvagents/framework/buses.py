@@ -16,6 +16,7 @@ import os
 import platform
 from collections.abc import Callable, Iterable
 from contextlib import suppress
+from functools import lru_cache
 from typing import Final
 
 import anyio
@@ -36,8 +37,13 @@ def network_bus(host: str, port: int) -> Path:
 
     A host given by name in one place and by address in another counts as two buses.
     """
+    return _network_bus(host, port, _this_machine())
+
+
+@lru_cache(256)
+def _network_bus(host: str, port: int, machine: str) -> Path:
     name = host.lower().rstrip(".")
-    return Path(("tcp", _this_machine() if _is_here(name) else name, port))
+    return Path(("tcp", machine if _is_loopback(name) else name, port))
 
 
 def local_bus(device: str) -> Path:
@@ -49,8 +55,8 @@ def _this_machine() -> str:
     return platform.node().lower()
 
 
-def _is_here(host: str) -> bool:
-    if host in ("localhost", _this_machine()):
+def _is_loopback(host: str) -> bool:
+    if host == "localhost":
         return True
     try:
         return ipaddress.ip_address(host).is_loopback

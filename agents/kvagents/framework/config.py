@@ -14,9 +14,10 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Any, Final, Generic, TypeVar
 
-from kvnode.core.path import Path
+from kvnode.core.path import Element, Path
 
 Spec = TypeVar("Spec")
+_Inheritance = tuple[Mapping[str, Any], Mapping[str, Path]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,7 +57,7 @@ class Config:
         self.root = root
         self.tree: Mapping[Path, Any] = dict(tree or {})
         self._entries = dict(sorted(entries.items(), key=lambda item: item[0].key))
-        self._effective: dict[Path, Mapping[str, tuple[Any, Path]]] = {}
+        self._inheritances: dict[tuple[Element, ...], _Inheritance] = {}
 
     @property
     def size(self) -> int:
@@ -85,21 +86,22 @@ class Config:
 
     def inherited(self, path: Path) -> dict[str, Any]:
         """Return the effective attributes at `path`, both its own and inherited ones."""
-        return {key: value for key, (value, _) in self._in_effect(path).items()}
+        return {**self._passed_down(path[:-1])[0], **self.own(path)}
 
     def above(self, path: Path, key: str) -> Path | None:
         """Find the nearest entry at or above `path` that sets `key`."""
-        found = self._in_effect(path).get(key)
-        return None if found is None else found[1]
+        return path if key in self.own(path) else self._passed_down(path[:-1])[1].get(key)
 
-    def _in_effect(self, path: Path) -> Mapping[str, tuple[Any, Path]]:
-        """Return the effective attributes with the entries that set them."""
-        known = self._effective.get(path)
+    def _passed_down(self, parent: tuple[Element, ...]) -> _Inheritance:
+        """Return the attributes that the children of `parent` inherit, and the entry that sets each."""
+        known = self._inheritances.get(parent)
         if known is None:
-            own = {key: (value, path) for key, value in self.own(path).items()}
-            is_top = len(path) <= len(self.root)
-            known = own if is_top else {**self._in_effect(_path(Path, path[:-1])), **own}
-            self._effective[path] = known
+            if len(parent) < len(self.root):
+                return {}, {}
+            values, givers = self._passed_down(parent[:-1]) if parent else ({}, {})
+            path = _path(Path, parent)
+            own = self.own(path)
+            known = self._inheritances[parent] = {**values, **own}, {**givers, **dict.fromkeys(own, path)}
         return known
 
     def has_below(self, path: Path) -> bool:

@@ -87,6 +87,7 @@ class Converter:
 
 
 IDENTITY: Final = Converter()
+_ATTRIBUTES: Final = frozenset({"table", "scale", "offset", "expr", "inverse", "digits"})
 
 
 def read_converter(attributes: Mapping[str, Any], *, both_ways: bool) -> Converter:
@@ -94,6 +95,8 @@ def read_converter(attributes: Mapping[str, Any], *, both_ways: bool) -> Convert
 
     The schema has already checked the types. Raises :class:`AttributeProblem` for other mistakes.
     """
+    if _ATTRIBUTES.isdisjoint(attributes):
+        return IDENTITY
     scale = float(attributes.get("scale", 1.0))
     if scale == 0.0:
         raise AttributeProblem("scale", "0 would make all values equal")
@@ -113,12 +116,14 @@ def _read_expression(attributes: Mapping[str, Any], key: str) -> Expression | No
 
 
 def _read_table(table: Any, both_ways: bool) -> tuple[tuple[tuple[str, Any], ...], Curve]:
+    if table is None:
+        return (), ()
     if isinstance(table, Mapping):
         pairs = tuple((str(key), value) for key, value in table.items())
         if both_ways and len({_key(value) for _, value in pairs}) < len(pairs):
             raise AttributeProblem("table", "values also go to the device, so no two entries may have the same value")
         return pairs, ()
-    curve = tuple((float(x), float(y)) for x, y in table or ())
+    curve = tuple((float(x), float(y)) for x, y in table)
     if any(b[0] <= a[0] for a, b in pairwise(curve)):
         raise AttributeProblem("table", "the first numbers of the pairs must rise from pair to pair")
     steps = {math.copysign(1, b[1] - a[1]) if b[1] != a[1] else 0.0 for a, b in pairwise(curve)}

@@ -22,6 +22,7 @@ from kvagents.framework.binding import (
 )
 from kvagents.framework.config import Config, Plan
 from kvagents.framework.convert import AttributeProblem
+from kvagents.framework.deadband import Filter
 from kvagents.framework.schema_check import Checker
 from kvagents.knx.datapoints import Datapoint, address_number, kind_of, type_number
 from kvnode.core.path import Path
@@ -113,8 +114,10 @@ def plan(config: Config, checker: Checker) -> Plan[Point | TelegramLog]:
         return not_configured(config, HINT)
     problems = checker.problems(config)
     bad = {problem.path for problem in problems}
-    entries = {path: config.value(path) for path in config if bad.isdisjoint(config.chain(path))}
-    good = Config(config.root, entries, config.tree)
+    good = config
+    if bad:
+        entries = {path: config.value(path) for path in config if bad.isdisjoint(config.chain(path))}
+        good = Config(config.root, entries, config.tree)
     points = read_bindings(_with_devices(good), read_point)
     logs = read_bindings(good, lambda config, path: _read_log(config, path, points.bindings))
     return Plan(
@@ -142,8 +145,11 @@ def _read_log(config: Config, path: Path, points: Mapping[Path, Point]) -> Teleg
 
 def _with_devices(config: Config) -> Config:
     """Expand lights and similar devices into one entry per address."""
+    devices = [path for path in config if not DEVICES.keys().isdisjoint(config.own(path))]
+    if not devices:
+        return config
     entries = {path: config.value(path) for path in config}
-    for path in config:
+    for path in devices:
         for device, parts in DEVICES.items():
             for name, attributes in _parts(config.own(path).get(device), parts):
                 entries[path / name] = {**attributes, **config.own(path / name)}
@@ -177,11 +183,11 @@ def read_point(config: Config, path: Path) -> Point | None:
     if input is None and output is None:
         raise AttributeProblem("address", "an address needs dest or src")
     if input is not None:
-        if input.kind is None and input.unit is None:
-            input = replace(input, kind=meaning)
+        filter = input.filter
         if datapoint.number.partition(".")[0] in BUTTON_TYPES and "heartbeat" not in attributes:
             # A repeated "on" is a new press: the lamp may have been switched off in between.
-            input = replace(input, filter=replace(input.filter, heartbeat_s=0.0))
+            filter = Filter(filter.delta, heartbeat_s=0.0)
+        input = replace(input, filter=filter, kind=meaning if input.kind is None and input.unit is None else input.kind)
     read = attributes.get("read", DEFAULT_READ_S)
     return Point(
         path=path,

@@ -53,7 +53,11 @@ def type_number(given: Any) -> str:
 
     A JSON number has lost its trailing zeros, so 5.01 means 5.010.
     """
-    text = f"{given:.3f}" if isinstance(given, float) else str(given).strip()
+    return _type_number(f"{given:.3f}" if isinstance(given, float) else str(given).strip())
+
+
+@lru_cache(512)
+def _type_number(text: str) -> str:
     found = _NUMBER.fullmatch(text)
     if found is None:
         named = DPTBase.parse_transcoder(text) or DPTBase.parse_transcoder(text.lower().replace(" ", "_"))

@@ -43,6 +43,9 @@ def bindings(servers: Mapping[Path, ServerPlan], entries: Iterable[Path]) -> dic
             entry = device.path
             while entry not in known:  # a quantity without an entry belongs to its device's
                 entry = Path(entry[:-1])
-            before = found.get(entry, Reads(path, polled))
-            found[entry] = replace(before, devices=(*before.devices, device))
+            before = found.get(entry)
+            if before is None:
+                found[entry] = Reads(path, polled, (device,))
+            else:
+                found[entry] = replace(before, devices=(*before.devices, device))
     return found

@@ -173,7 +173,7 @@ class _Planner:
 
     def _usable(self, path: Path) -> bool:
         """Return True if the entry and everything it inherits are valid."""
-        return not any(above in self._bad for above in self._config.chain(path))
+        return not self._bad or self._bad.isdisjoint(self._config.chain(path))
 
     def _reject(self, path: Path, message: str, key: str | None = None) -> None:
         self._problems.append(Problem(path, message, key or None))
@@ -258,14 +258,14 @@ class _Planner:
         attributes = self._config.inherited(path)
         has_name = "attr" in self._config.own(path)
         more = quantity.below if len(family.quantities) > 1 else Path()
-        here = path if has_name else path / more
+        here = path if has_name or not more else path / more
 
         def where(key: str) -> Path | None:
             giver = self._config.above(path, key)
             if giver is None:
                 return None
             base = attribute_path(key, self._config.own(giver)[key])
-            if giver == path and has_name:
+            if giver == path and (has_name or not more):
                 return base
             return base / more if giver in (path, entry) else base / str(rom) / more
 

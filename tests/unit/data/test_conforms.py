@@ -66,8 +66,13 @@ def test_what_is_wrong_does_not(wrong: Any) -> None:
 def test_what_it_does_not_know_it_leaves_to_the_validator() -> None:
     assert is_valid(1, {"multipleOf": 1})
     assert not conforms(1, {"multipleOf": 1})
-    assert is_valid("a", {"type": ["string", "null"]})
-    assert not conforms("a", {"type": ["string", "null"]})
+
+
+@pytest.mark.parametrize("types", [["number", "null"], ["integer", "boolean"]])
+@pytest.mark.parametrize("value", [None, True, False, 0, 2, 2.5, 10, "a", []])
+def test_a_list_of_types_is_judged_as_the_validator_does(types: list[str], value: Any) -> None:
+    schema = {"type": types, "minimum": 2, "maximum": 9}
+    assert conforms(value, schema) == is_valid(value, schema)
 
 
 _scalars = st.one_of(
