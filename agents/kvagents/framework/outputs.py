@@ -22,7 +22,7 @@ from kvagents.framework.reporter import is_below_any
 from kvagents.framework.retry import RetryPolicy
 from kvagents.framework.volatile import Volatile
 from kvagents.framework.writer import Writer
-from kvnode.client import ABSENT, KvError, NotFound
+from kvnode.client import ABSENT, KvError, NotFound, Refused
 from kvnode.core.path import Path
 
 COMMANDS: Final = Path(("@", "commands"))
@@ -84,7 +84,7 @@ class Outputs:
             try:
                 time = (await self._kv.get(state)).time
                 return time if time <= self._since else None  # a later one was not caused by an old command
-            except NotFound:
+            except (NotFound, Refused):  # the right to write it is enough
                 break
             except KvError:
                 await anyio.sleep(AGAIN_S)

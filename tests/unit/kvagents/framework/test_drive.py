@@ -19,6 +19,7 @@ from kvagents.framework.context import Link
 from kvagents.framework.drive import Feed, drive
 from kvagents.framework.errors import Failed
 from kvnode.client import ABSENT, Uptodate
+from kvnode.client.errors import refused
 from kvnode.core.entry import Lease
 from kvnode.core.path import Path, Pattern
 from tests.unit.kvagents.fake_kv import T0, FakeKv
@@ -455,3 +456,15 @@ async def test_after_an_outage_restore_waits_for_the_missed_commands(is_replaced
         assert pump.done == [1, 0]
         await kv.catch_up()
         assert pump.done == done
+
+
+async def test_an_output_works_without_the_right_to_read_its_state():
+    class WriteOnly(FakeKv):
+        async def get(self, path: Any) -> Any:
+            if str(path) == "is":
+                raise refused("denied", "you may not read is")
+            return await super().get(path)
+
+    kv, pump = WriteOnly({"agent.pump.t": PUMP, "set": "on"}, wall=wall), Pump()
+    async with running(kv, pump):
+        assert (pump.done, kv.at("is")) == ([1], "on")
