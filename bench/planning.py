@@ -24,9 +24,9 @@ KINDS: Final[Mapping[str, tuple[dict[str, Any], Callable[[int], dict[str, Any]]]
 
 
 def configuration(name: str) -> Config:
-    """Return points on one connection, each with a ``dest`` of its own."""
+    """Return points on one connection, each with a ``dest`` and a ``src`` of its own."""
     root, (connection, point) = Path(("agent", name, "house")), KINDS[name]
-    points = {root / f"p{n}": {**point(n), "dest": f"home.room{n // 10}.p{n}"} for n in range(ENTRIES)}
+    points = {root / f"p{n}": {**point(n), "dest": f"home.p{n}", "src": f"set.p{n}"} for n in range(ENTRIES)}
     return Config(root, {root: connection, **points})
 
 

@@ -25,9 +25,18 @@ def conforms(value: Any, schema: Schema) -> bool:
         if keyword in _CHECKS:
             if not _CHECKS[keyword](value, wanted, schema):
                 return False
-        elif keyword not in _ANNOTATIONS and not keyword.startswith("x-"):
+        elif not _is_annotation(keyword):
             return False
     return True
+
+
+def without_annotations(schema: Schema) -> Schema:
+    """Return an equivalent schema that is faster to check."""
+    return {keyword: wanted for keyword, wanted in schema.items() if not _is_annotation(keyword)}
+
+
+def _is_annotation(keyword: str) -> bool:
+    return keyword in _ANNOTATIONS or keyword.startswith("x-")
 
 
 def _has_no_bounds(value: Any) -> bool:

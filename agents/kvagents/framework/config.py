@@ -9,7 +9,7 @@ own. Shared settings are therefore written once::
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from typing import Any, Final, Generic, TypeVar
@@ -17,6 +17,7 @@ from typing import Any, Final, Generic, TypeVar
 from kvnode.core.path import Element, Path
 
 Spec = TypeVar("Spec")
+T = TypeVar("T")
 _Inheritance = tuple[Mapping[str, Any], Mapping[str, Path]]
 
 
@@ -58,6 +59,7 @@ class Config:
         self.tree: Mapping[Path, Any] = dict(tree or {})
         self._entries = dict(sorted(entries.items(), key=lambda item: item[0].key))
         self._inheritances: dict[tuple[Element, ...], _Inheritance] = {}
+        self._read: dict[tuple[object, Path], Any] = {}
 
     @property
     def size(self) -> int:
@@ -79,6 +81,10 @@ class Config:
         """Return the entry's own attributes; empty if it is not a map."""
         value = self._entries.get(path)
         return value if isinstance(value, dict) else {}
+
+    def parent(self, path: Path) -> Path:
+        """Like ``path.parent``, but without validating the elements again."""
+        return _path(Path, path[:-1])
 
     def chain(self, path: Path) -> list[Path]:
         """Return the paths from the root down to `path`, with or without entries."""
@@ -103,6 +109,13 @@ class Config:
             own = self.own(path)
             known = self._inheritances[parent] = {**values, **own}, {**givers, **dict.fromkeys(own, path)}
         return known
+
+    def read_once(self, read: Callable[[Config, Path], T], path: Path) -> T:
+        """Return ``read(self, path)``, cached. Use it for an entry that many bindings share, such as a connection."""
+        found: T | None = self._read.get((read, path))
+        if found is None:
+            found = self._read[read, path] = read(self, path)
+        return found
 
     def has_below(self, path: Path) -> bool:
         """Whether there are entries below `path`."""

@@ -15,7 +15,7 @@ from typing import Any
 from kvagents.framework.config import Config, Problem
 from kvagents.framework.errors import shown
 from kvnode.core.path import Path
-from kvnode.data.conforms import conforms
+from kvnode.data.conforms import conforms, without_annotations
 from kvnode.data.schemas import read_schema
 
 
@@ -28,6 +28,7 @@ class Checker:
 
         self._schema = resolved(read_schema(schema) if isinstance(schema, str) else schema)
         self._validator = Draft202012Validator(self._schema)
+        self._rules = {key: without_annotations(found) for key, found in self._schema["properties"].items()}
 
     def problems(self, config: Config) -> list[Problem]:
         """Return the problems of all entries, in path order."""
@@ -43,7 +44,7 @@ class Checker:
             if key not in properties:
                 yield Problem(path, f"unknown key; known are {', '.join(sorted(properties))}", str(key))
         plain = {key: _plain(item) for key, item in value.items() if key in properties}
-        if all(conforms(item, properties[key]) for key, item in plain.items()):
+        if all(conforms(item, self._rules[key]) for key, item in plain.items()):
             return  # the common case, twenty times as fast as the validator
         wrong = {error.absolute_path[0] for error in self._validator.iter_errors(plain) if error.absolute_path}
         # JSON has no NaN or infinity, so JSON Schema does not reject them.

@@ -119,7 +119,9 @@ def plan(config: Config, checker: Checker) -> Plan[Point | TelegramLog]:
         entries = {path: config.value(path) for path in config if bad.isdisjoint(config.chain(path))}
         good = Config(config.root, entries, config.tree)
     points = read_bindings(_with_devices(good), read_point)
-    logs = read_bindings(good, lambda config, path: _read_log(config, path, points.bindings))
+    logs: Plan[TelegramLog] = Plan({})
+    if any("log" in good.own(path) for path in good):
+        logs = read_bindings(good, lambda config, path: _read_log(config, path, points.bindings))
     return Plan(
         {**points.bindings, **logs.bindings},
         tuple(dict.fromkeys((*problems, *points.problems, *logs.problems))),
@@ -174,10 +176,11 @@ def read_point(config: Config, path: Path) -> Point | None:
     if "address" not in config.own(path):
         return None
     attributes = config.inherited(path)
-    bus_path, bus = read_bus(config, path)
+    own = config.own(path)
+    has_bus = "host" in own or "routing" in own
+    bus_path, bus = config.read_once(read_bus, path if has_bus else config.parent(path))
     datapoint, meaning = _read_type(attributes)
     address = _read_address(attributes, "address")
-    own = config.own(path)
     state = _read_address(own, "state_address") if own.get("state_address") is not None else address
     input, output = read_input(config, path, speaks=True), read_output(config, path)
     if input is None and output is None:

@@ -81,7 +81,8 @@ def read_point(config: Config, path: Path) -> Point | None:
     attributes = config.inherited(path)
     if "register" not in attributes:
         return None
-    line_path, line = read_line(config, path)
+    has_line = not config.own(path).keys().isdisjoint(("host", "port"))
+    line_path, line = config.read_once(read_line, path if has_line else config.parent(path))
     register = read_register(attributes)
     input, output = read_input(config, path), read_output(config, path) if register.table.is_writable else None
     if input is None and output is None:

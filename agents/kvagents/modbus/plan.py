@@ -34,7 +34,7 @@ def read_plan(config: Config, checker: Checker) -> Plan[Point | Served | Group]:
     for path, device in devices.items():
         if path in entries:
             entries[path] = {**unless_given(device.line, config, path), **config.own(path)}
-    own = Config(config.root, entries)
+    own = Config(config.root, entries) if served or devices else config
     found: Plan[Point] = plan_bindings(own, checker, read_point, HINT) if entries or not served else Plan({})
     bindings: dict[Path, Point | Served | Group] = dict(found.bindings)
     problems += found.problems
