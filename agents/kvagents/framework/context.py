@@ -195,6 +195,10 @@ class Link:
         """Call `tell` with True while subscriptions catch up after a reconnect, and with False otherwise."""
         return self._services.follower.on_lag(tell)
 
+    def on_rights(self, tell: Callable[[], None]) -> Callable[[], None]:
+        """Call `tell` when the agent's rights may have changed. Returns a function to unsubscribe."""
+        return self._services.grants.on_change(tell)
+
     def answering(self, call: str, answer: Answer, *, public: bool = False) -> AbstractContextManager[None]:
         """Answer questions to this agent, see :mod:`.questions`, as long as the block lasts."""
         return self._services.questions.answering(call, answer, public=public)

@@ -16,7 +16,7 @@ from kvagents.framework.deadband import Written
 from kvagents.framework.errors import Failed, shown
 from kvagents.framework.kv import WatchItem
 from kvagents.framework.output_control import Control
-from kvagents.framework.output_policy import Apply, Command, Refuse
+from kvagents.framework.output_policy import NOTHING, Apply, Command, Refuse
 from kvnode.client import Change, Uptodate
 from kvnode.data.errors import Severity
 
@@ -99,6 +99,7 @@ class _Driver:
         self._control = control
         self._turns = None if output.turn is None else link.turns_of_device(output.turn)
         self._heard: Change | None = None
+        self._read_back: Any = NOTHING
         self._has_recorded_lease = False
         self._wake = anyio.Event()
 
@@ -107,6 +108,7 @@ class _Driver:
         end = [
             self._link.on_connection(self._on_connection),
             self._link.on_lag(self._on_lag),
+            self._link.on_rights(self._on_rights),
             self._link.subscribe(self._output.src, self._hear, config=self._output.path),
         ]
         if self._turns is not None:
@@ -128,6 +130,15 @@ class _Driver:
     def _on_lag(self, lags: bool) -> None:
         self._control.lag(lags)
         self._wake.set()
+
+    def _on_rights(self) -> None:
+        """Retry a refused read-back, because the next command may be days away."""
+        if self._link.is_refused(self._output.path):
+            self._tell_read_back()
+
+    def _tell_read_back(self) -> None:
+        if self._output.state is not None and self._read_back is not NOTHING:
+            self._link.tell(self._output.state, self._read_back, config=self._output.path)
 
     def _make_safe(self) -> None:
         self._control.make_safe(anyio.current_time())
@@ -212,8 +223,8 @@ class _Driver:
             log.warning("set to its fail-safe value", extra={"path": str(self._output.path)})
         # A round trip through the converter may not yield exactly the same float.
         value = what.value if answer in (None, raw) else self._output.converter.to_tree(answer)
-        if self._output.state is not None:
-            self._link.tell(self._output.state, value, config=self._output.path)
+        self._read_back = value
+        self._tell_read_back()
         if value != what.value:
             raise Failed("read_back", f"{self._output.src}: was set to {shown(what.value)} but reports {shown(value)}")
 

@@ -7,7 +7,7 @@ that it follows and feeds.
 from __future__ import annotations
 
 import shlex
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, Any, Final
 
@@ -36,6 +36,12 @@ class Grants:
         self._declared: Final[list[Collection[Pattern]]] = []
         self._rights: Rights | None = None
         self._hash = b""
+        self._callbacks: Final[set[Callable[[], None]]] = set()
+
+    def on_change(self, tell: Callable[[], None]) -> Callable[[], None]:
+        """Call `tell` when the rights may have changed. Return a function to unsubscribe."""
+        self._callbacks.add(tell)
+        return lambda: self._callbacks.discard(tell)
 
     @contextmanager
     def reading(self, patterns: Collection[Pattern]) -> Iterator[None]:
@@ -59,6 +65,8 @@ class Grants:
                 group = "-".join(map(str, self._reporter.agent[:2]))
                 self._rights = await self._kv.trust.rights(user)
                 self._reporter.rights_changed(group if group in entry.get("groups", ()) else user)
+                for tell in list(self._callbacks):
+                    tell()
             self._hash = current
 
     async def run(self) -> None:
