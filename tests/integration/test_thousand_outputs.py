@@ -87,7 +87,7 @@ async def test_all_obey_with_few_writes_and_a_lost_connection_is_one_record(tmp_
             tasks.start_soon(agent.run)
             await until(lambda: all_read_back(kv))
             assert set(kind.lit.values()) == {True}
-            print(f"{MANY} outputs: {own.writes} writes at the start")
+            print(f"{MANY} outputs: {own.writes} writes at the start")  # noqa: T201  # the figure in the docs
             assert own.writes < 30
             kind.lose()
             await until(lambda: has_errors(kv))
