@@ -69,6 +69,8 @@ class RemoteChip:
                     self._answers[message["id"]] = message
                     self._waiting.pop(message["id"]).set()
         except BROKEN:
+            pass
+        finally:  # also when cancelled: nobody may go on waiting for an answer
             self._gone.set()
             for event in (*self._waiting.values(), *(line.news for line in self._lines.values())):
                 event.set()
