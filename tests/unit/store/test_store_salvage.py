@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import os
+import re
 import shutil
 import sqlite3
+import struct
 from collections.abc import Callable
 from contextlib import closing
 from pathlib import Path
@@ -100,7 +102,7 @@ def test_a_page_that_counts_as_free_though_it_holds_entries(filled: Path, everyt
     (filled / FILE_NAME).write_bytes(data)
     found = held(filled)
     assert (found.rows, found.known, found.meta) == (everything.rows, everything.known, everything.meta)
-    assert "was damaged (Main freelist: " in found.doubts[-1]
+    assert re.search(r"was damaged \((Main f|F)reelist: ", found.doubts[-1])
     answer(filled)
     assert held(filled).rows == everything.rows
 
@@ -109,7 +111,7 @@ def test_a_key_that_is_out_of_order_is_damage(filled: Path, everything: Held) ->
     """Left in the file, no statement would find it again."""
     data = bytearray((filled / FILE_NAME).read_bytes())
     page = leaves(data)[3]
-    at = data.index(b"\x02home\0", page)
+    at = min(key_offsets(data, page))
     key = next(key for key in everything.rows if data.startswith(key, at))
     data[at] = 3
     (filled / FILE_NAME).write_bytes(data)
@@ -148,6 +150,12 @@ def leaves(data: bytearray) -> list[int]:
     ]
 
 
+def key_offsets(data: bytearray, page: int) -> list[int]:
+    """Where the keys of a leaf's cells start. Some builds of SQLite leave old keys in a page's free space."""
+    (count,) = struct.unpack_from(">H", data, page + 3)
+    return [data.index(b"\x02home\0", page + cell) for cell in struct.unpack_from(f">{count}H", data, page + 8)]
+
+
 def test_unreadable_pages_cost_only_what_they_held(filled: Path, everything: Held) -> None:
     """Three broken pages with sound ones between them: both ends and both middles are saved."""
     data = bytearray((filled / FILE_NAME).read_bytes())
@@ -155,7 +163,7 @@ def test_unreadable_pages_cost_only_what_they_held(filled: Path, everything: Hel
     broken = [pages[len(pages) * part // 8] for part in (1, 4, 6)]
     lost = set()
     for at in broken:
-        lost |= {key for key in everything.rows if key in data[at : at + PAGE_BYTES]}
+        lost |= {key for key in everything.rows for start in key_offsets(data, at) if data.startswith(key, start)}
         data[at : at + PAGE_BYTES] = b"\xee" * PAGE_BYTES
     (filled / FILE_NAME).write_bytes(data)
     found = held(filled)
