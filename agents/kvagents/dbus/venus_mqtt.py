@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import json
 import math
-import ssl
 from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager, suppress
 from typing import Any, Final
@@ -21,6 +20,7 @@ from kvagents.dbus.values import from_dbus, to_variant
 from kvagents.dbus.venus import MAX_ITEMS, Venus
 from kvagents.framework.connection import Lost
 from kvagents.framework.errors import Failed, shown
+from kvagents.framework.tls import client_context
 
 TIMEOUT_S: Final = 10.0
 KEEPALIVE_S: Final = 15.0
@@ -125,7 +125,7 @@ class MqttVenus(Venus):
 def _client(address: Address, secret: Mapping[str, Any]) -> aiomqtt.Client:
     tls = None
     if address.transport == "mqtts":
-        tls = ssl.create_default_context(cafile=secret.get("ca"))
+        tls = client_context(secret.get("ca"))
         tls.check_hostname = secret.get("check_hostname") is not False
     has_login = "password" in secret
     return aiomqtt.Client(

@@ -37,6 +37,7 @@ from kvagents.framework.errors import Failed, shown
 from kvagents.framework.kind import Option
 from kvagents.framework.machine import Machine
 from kvagents.framework.text import one_line
+from kvagents.framework.tls import client_context
 from kvnode.data.versions import software
 
 TIMEOUT_S: Final = 30.0
@@ -268,9 +269,7 @@ class HttpClient:
         if (scheme, ca) not in self._pools:
             try:  # loading the system's certificates is slow, and plain HTTP needs none
                 plain = scheme == "http"
-                tls = (
-                    ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT) if plain else ssl.create_default_context(cafile=ca or None)
-                )
+                tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT) if plain else client_context(ca)
             except OSError as error:
                 raise HttpError("secrets", f"cannot load the certificate {ca}: {error.strerror}") from None
             # request() limits the total time.

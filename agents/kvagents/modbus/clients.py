@@ -17,6 +17,7 @@ from pymodbus.transport import CommParams, CommType
 
 from kvagents.framework.connection import Lost
 from kvagents.framework.errors import Failed
+from kvagents.framework.tls import client_context
 from kvagents.modbus.config import Line
 
 if sys.platform == "win32":
@@ -87,9 +88,7 @@ def tls_context(files: Mapping[str, Any]) -> ssl.SSLContext:
     `certificate` is a file with the client certificate and key. Raises :class:`Failed`.
     """
     try:
-        context = ssl.create_default_context(cafile=files.get("ca"))
-        if "certificate" in files:
-            context.load_cert_chain(files["certificate"], files.get("key"), password=lambda: "")
+        context = client_context(files.get("ca"), files.get("certificate"), files.get("key"))
     except (OSError, TypeError) as error:
         raise Failed("tls", f"the certificates of the secrets file cannot be used: {_reason(error)}") from None
     return context

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import platform
 import smtplib
-import ssl
 from collections.abc import Mapping
 from contextlib import closing, suppress
 from email.message import EmailMessage
@@ -13,6 +12,7 @@ from email.utils import format_datetime, make_msgid
 from typing import Any, Final
 
 from kvagents.framework.errors import Failed
+from kvagents.framework.tls import client_context
 from kvagents.notify.config import Mail
 from kvagents.notify.message import Message, Rejected, headline
 
@@ -60,7 +60,7 @@ def send_mail(mail: Mail, message: Message, secret: Mapping[str, Any]) -> None:
 
 def _submit(mail: Mail, email: EmailMessage, secret: Mapping[str, Any]) -> Mapping[str, tuple[int, bytes]]:
     address = mail.server.host, mail.server.port, platform.node()
-    tls = None if mail.security == "none" else ssl.create_default_context(cafile=secret.get("ca"))
+    tls = None if mail.security == "none" else client_context(secret.get("ca"))
     smtp: smtplib.SMTP
     if mail.security == "tls":
         smtp = smtplib.SMTP_SSL(*address, timeout=TIMEOUT_S, context=tls)

@@ -16,6 +16,7 @@ import asyncclick as click
 from anyio import to_thread
 
 from kvagents.framework.console import Unreachable, address_option, command
+from kvagents.framework.tls import client_context
 from kvagents.mqtt.codec import Connect, Publish, Subscription
 from kvagents.mqtt.formats import LETTERS, FormatError, check_format, formatted
 from kvagents.mqtt.io.client import ClientError, MqttClient, connected
@@ -75,7 +76,7 @@ def _context(given: dict[str, Any]) -> ssl.SSLContext | None:
     if not (given["tls"] or given["cafile"]):
         return None
     try:
-        return ssl.create_default_context(cafile=given["cafile"])
+        return client_context(given["cafile"])
     except OSError as error:
         raise click.UsageError(f"--cafile: {given['cafile']}: {error}") from None
 

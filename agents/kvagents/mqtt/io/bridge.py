@@ -24,6 +24,7 @@ from kvagents.framework.errors import Failed
 from kvagents.framework.kv import WatchItem
 from kvagents.framework.reads import value_at
 from kvagents.framework.supervise import first_error
+from kvagents.framework.tls import client_context
 from kvagents.mqtt.codec import Connect, Property, Publish, Subscription
 from kvagents.mqtt.codec.properties import PASSED_ON, property_bytes
 from kvagents.mqtt.config import Bridge, Exchange
@@ -86,9 +87,7 @@ def _tls_context(spec: Bridge, secret: Mapping[str, Any]) -> ssl.SSLContext | No
             raise Failed("secrets", f"the secrets file names certificates for {spec.secrets}: set tls to true")
         return None
     try:
-        context = ssl.create_default_context(cafile=files.get("ca"))
-        if "certificate" in files:
-            context.load_cert_chain(files["certificate"], files.get("key"), password=lambda: "")
+        context = client_context(files.get("ca"), files.get("certificate"), files.get("key"))
     except (OSError, ValueError) as error:
         raise Failed("secrets", f"the certificates for {spec.secrets} cannot be loaded: {error}") from None
     return context
