@@ -73,7 +73,9 @@ def test_a_path_keeps_as_many_as_asked(make: Make) -> None:
         commit(store, past(tick, keep=Keep(3)), past(tick, BELOW, Keep(2)))
     assert (ticks(store), ticks(store, BELOW)) == ([8, 7, 6], [8, 7])
     store.close()
-    assert make().load().doubts == ()
+    store = make()
+    assert store.load().doubts == ()
+    store.close()
 
 
 def test_a_path_keeps_as_long_as_asked(make: Make) -> None:
