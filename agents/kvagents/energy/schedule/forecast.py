@@ -25,10 +25,10 @@ PRICE_DAYS: Final = 7
 RECORDED: Final = ("pv", "load", "buy", "sell", "import")
 DEFAULT_LOAD: Final = 0.4
 DEFAULT_CLEARNESS: Final = 0.5
-WEATHER_ERROR: Final = 0.2
-"""The standard deviation of a PV forecast, as a share of the geometric mean of forecast and clear sky."""
-OFFLINE_ERROR: Final = 0.2
-"""The same without weather data, as a share of the clear sky."""
+PV_ERROR: Final = 0.2
+"""The standard deviation of a PV forecast, as a share of the clear sky. A forecast of a dull day is no more certain."""
+EMPTY_SHARE: Final = 0.25
+"""A house with less than this share of its usual activity seems empty."""
 _AHEAD_MIN: Final = 15 * np.arange(HORIZON) + 7.5
 LOAD_SMOOTHING: Final = np.array([1, 2, 3, 2, 1]) / 9
 LOAD_PERSISTENCE: Final = 0.6 * np.exp(-_AHEAD_MIN / 45)
@@ -60,13 +60,40 @@ def _clearness(pv: Array, clear: Array, prior: float, weight: float) -> float:
     return float((pv[known].sum() + prior * weight) / (clear[known].sum() + weight))
 
 
+def _habit_groups(local: Array) -> Array:
+    """Number the quarter hours of a working day, and then those of a day at the weekend."""
+    is_weekend = (local // DAY + 3) % 7 >= 5  # 1970 began on a Thursday
+    return np.asarray(local % DAY + DAY * is_weekend)
+
+
+def _base_load(groups: Array, load: Array) -> Array:
+    """The lowest known load in each group."""
+    lowest = np.full(2 * DAY, np.nan)
+    np.fmin.at(lowest, groups, load)
+    return lowest
+
+
+def _without_absences(load: Array, local: Array) -> Array:
+    """Blank the days on which the house was empty, unless it has been empty ever since."""
+    groups, days = _habit_groups(local), local // DAY - local[0] // DAY
+    activity = load - _base_load(groups, load)[groups]
+    usual = _means(groups, activity, np.zeros(2 * DAY))[groups]
+    seen, due = (np.bincount(days, np.where(np.isnan(load), 0, power)) for power in (activity, usual))
+    judged = np.flatnonzero(due[:-1] > 0)  # the last day may not be over
+    if not len(judged):
+        return load
+    shares = seen[judged] / due[judged]
+    is_empty = shares < EMPTY_SHARE * np.median(shares)
+    return np.where(np.isin(days, judged[is_empty]) & (days < judged[~is_empty][-1]), np.nan, load)
+
+
 def _occupancy(so_far: Array, usual: Array) -> float:
     """The share of a day's `usual` activity to expect. It falls once under a quarter of what was due has happened."""
     due = usual[: len(so_far)][~np.isnan(so_far)].sum()
     if due <= 0:
         return 1.0
-    confidence = clamp(4 * due / usual.sum() - 0.5, 0, 1)
-    return 1 - confidence * clamp(1 - 4 * np.nansum(so_far) / due, 0, 1)
+    confidence = clamp(8 * due / usual.sum() - 0.5, 0, 1)
+    return 1 - confidence * clamp(1 - np.nansum(so_far) / due / EMPTY_SHARE, 0, 1)
 
 
 def _pv_correction(actual: Array, assumed: Array, clear: Array, day_error: float) -> tuple[float, Array]:
@@ -123,13 +150,11 @@ class Forecaster:
         past, local = self.past("load", start, now), self.local(start, now + HORIZON)
         if np.isnan(past).all():
             return np.full(HORIZON, DEFAULT_LOAD)
-        is_weekend = (local // DAY + 3) % 7 >= 5  # 1970 began on a Thursday
-        groups = local % DAY + DAY * is_weekend
-        any_day = _means(local[:-HORIZON] % DAY, past, np.full(DAY, np.nanmean(past)))
-        means = _means(groups[:-HORIZON], past, np.tile(any_day, 2))
+        groups, at_home = _habit_groups(local), _without_absences(past, local[:-HORIZON])
+        any_day = _means(local[:-HORIZON] % DAY, at_home, np.full(DAY, np.nanmean(at_home)))
+        means = _means(groups[:-HORIZON], at_home, np.tile(any_day, 2))
         # The base load recurs every day. Activity on top of it varies in time, and stops when nobody is at home.
-        lowest = means.copy()
-        np.fmin.at(lowest, groups[:-HORIZON], past)
+        lowest = np.fmin(means, _base_load(groups[:-HORIZON], past))
         recent, is_today = groups[-HORIZON - DAY :], local[-HORIZON - DAY :] // DAY == local[-HORIZON] // DAY
         base, activity = lowest[recent], np.convolve((means - lowest)[recent], LOAD_SMOOTHING, "same")
         activity[is_today] *= _occupancy((past[-DAY:] - base[:DAY])[is_today[:DAY]], activity[is_today])
@@ -171,10 +196,9 @@ class Forecaster:
         reach = carried * is_offline if is_offline[0] else days_ahead == 0
         return np.asarray(np.clip(expected + clear * (lasting * reach + passing), 0, 1.2 * peak))
 
-    def pv_error(self, now: int, weather: Array) -> Array:
+    def pv_error(self, now: int) -> Array:
         """The standard deviation of :meth:`pv`."""
-        clear = self.clear(now, now + HORIZON)
-        return np.where(np.isnan(weather), OFFLINE_ERROR * clear, WEATHER_ERROR * np.sqrt(clear * weather.clip(0)))
+        return PV_ERROR * self.clear(now, now + HORIZON)
 
     def price(self, name: str, now: int, published: Array) -> Array:
         """The published prices, continued by a week's mean for that time of day. Raises :class:`Failed`."""

@@ -32,7 +32,7 @@ MORNING_H: Final = 1.5
 """The time constant with which the first daylight reveals a day's weather."""
 LOAD_NOISE: Final = np.array([-0.6, -0.6, -0.5, -0.4, 0.0, 2.1])
 """Equally likely load errors, in standard deviations. They are skewed, because appliances are mostly off."""
-CLOUD_NOISE: Final = np.array([0.5, -0.5, 0.3, -0.3, 0.0, 0.0])
+CLOUD_NOISE: Final = np.array([0.3, -0.3, 0.2, -0.2, 0.0, 0.0])
 """The PV errors that go with them, as shares of the PV power."""
 NOISE_H: Final = 0.5
 """How long such an error lasts. Noise is scaled so that it adds up to the same spread for any length of slot."""

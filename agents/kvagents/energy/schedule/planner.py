@@ -70,7 +70,7 @@ class Planner:
         buy, sell = (by_slot(forecaster.price(name, now, getattr(outlook, name))) for name in ("buy", "sell"))
         weather = forecaster.weather(now, outlook.pv)
         pv, load = by_slot(forecaster.pv(now, weather)), by_slot(forecaster.load(now))
-        errors = by_slot(forecaster.pv_error(now, weather)), by_slot(forecaster.load_error(now))
+        errors = by_slot(forecaster.pv_error(now)), by_slot(forecaster.load_error(now))
         end_value = float(buy.min() + sell.mean()) / 2 if self.end_value is None else self.end_value
         return Problem(self._hardware, now, QUARTERS / 4, pv, load, buy, sell, stored, end_value, *errors)
 

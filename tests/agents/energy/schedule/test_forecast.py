@@ -62,6 +62,23 @@ def test_an_empty_house_stays_at_its_base_load_until_midnight(today, evening):
     assert forecaster.load(tuesday + 48)[[32, 128]] == pytest.approx([evening, 0.8], abs=0.05)
 
 
+@pytest.mark.parametrize(
+    ("evenings", "expected"),
+    [
+        ([1.2] * 14 + [0.2] * 7 + [1.2] * 7, 1.2),
+        ([1.2] * 21 + [0.2] * 7, 0.95),
+        ([0.2] + [1.2] * 26 + [0.2], 1.15),
+        ([1.2] * 6 + [0.7] * 2 + [0.2] + [1.2] * 19, 1.15),
+    ],
+    ids=["back from a holiday", "still away", "away again", "quiet days at home"],
+)
+def test_an_absence_is_forgotten_once_it_is_over(evenings, expected):
+    forecaster, tuesday = Forecaster(home_site(), PLACE), NOW - 5 * 96
+    for n in range(28 * 96):
+        forecaster.record("load", tuesday - 28 * 96 + n, evenings[n // 96] if n % 96 >= 72 else 0.2)
+    assert forecaster.load(tuesday)[80] == pytest.approx(expected, abs=0.01)
+
+
 def test_a_weather_forecast_is_corrected_by_its_errors_and_not_by_its_shape():
     for share, is_lowered in ((1, False), (0.5, True)):
         forecaster = Forecaster(home_site(), PLACE)
