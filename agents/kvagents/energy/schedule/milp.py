@@ -20,6 +20,16 @@ TOLERANCE: Final = 1e-4
 RELATIVE_GAP: Final = 0.01
 OVERTIME: Final = 10
 """A search that finds no solution is repeated with its time limit multiplied by this factor."""
+OPTIONS: Final = {
+    "output_flag": False,
+    "threads": 1,
+    "mip_rel_gap": RELATIVE_GAP,
+    "mip_allow_restart": False,
+    # Keeping few cuts and skipping one heuristic leaves time for the heuristics that find good plans.
+    "mip_pool_soft_limit": 1,
+    "mip_lp_age_limit": 2,
+    "mip_heuristic_run_root_reduced_cost": False,
+}
 
 
 def earlier(columns: Array, coefficient: Numbers, by: int = 1) -> Term:
@@ -88,8 +98,7 @@ class Solver:
         self._binaries: dict[Hashable, float] = {}
         self._bases: dict[tuple[int, int], Any] = {}
         self._highs: Final[Any] = highspy.Highs()  # type: ignore[no-untyped-call]  # its stub lacks this
-        options = {"output_flag": False, "threads": 1, "mip_rel_gap": RELATIVE_GAP, "mip_allow_restart": False}
-        for option in options.items():
+        for option in OPTIONS.items():
             self._highs.setOptionValue(*option)
 
     def solve(self, model: Model) -> Result:
