@@ -39,7 +39,8 @@ NOISE_H: Final = 0.5
 _GOLDEN_RATIO: Final = (1 + 5**0.5) / 2
 
 # The Ehrenfest chain is a discrete process that reverts to its mean. With five states, its variance is 1.
-_RATES, _MODES = np.linalg.eig((np.diag([4, 3, 2, 1], 1) + np.diag([1, 2, 3, 4], -1) - 4 * np.eye(5)) / 2)
+_GENERATOR: Final = (np.diag([4, 3, 2, 1], 1) + np.diag([1, 2, 3, 4], -1) - 4 * np.eye(5)) / 2
+_RATES, _MODES = (part.real for part in np.linalg.eig(_GENERATOR))  # NumPy 2.5 returns them as complex numbers
 _INVERSE_MODES: Final = np.linalg.inv(_MODES)
 
 
@@ -58,7 +59,7 @@ def _transitions(problem: Problem) -> Array:
     total = np.cumsum(daylight)
     today = total - np.maximum.accumulate(np.where(daylight, 0, total))
     elapsed = daylight / WEATHER_MEMORY_H + np.exp((daylight - today) / MORNING_H) - np.exp(-today / MORNING_H)
-    return np.asarray((_MODES * np.exp(_RATES * elapsed[:, None, None]) @ _INVERSE_MODES).real)
+    return np.asarray(_MODES * np.exp(_RATES * elapsed[:, None, None]) @ _INVERSE_MODES)
 
 
 class Hedge:
