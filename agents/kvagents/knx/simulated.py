@@ -68,6 +68,7 @@ class Gateway:
         self.house: Final = house
         self._tunnels: Final[dict[int, _Tunnel]] = {}
         self._udp: UDPSocket | None = None
+        self._bus: Final = anyio.Lock()
 
     async def run(self, host: str, port: int, *, task_status: TaskStatus[int] = anyio.TASK_STATUS_IGNORED) -> None:
         """Serve until cancelled, reporting the port once started."""
@@ -79,10 +80,15 @@ class Gateway:
                     body = KNXIPFrame.from_knx(data)[0].body
                 except (XKNXException, ValueError, IndexError):
                     continue
-                await self._take(body, where, HPAI(host, own))
+                async with self._bus:
+                    await self._take(body, where, HPAI(host, own))
 
     async def say(self, address: int, payload: Payload) -> None:
         """Simulate a device's write to a group address."""
+        async with self._bus:
+            await self._say(address, payload)
+
+    async def _say(self, address: int, payload: Payload) -> None:
         self.house.values[address] = payload
         await self._broadcast(Telegram(GroupAddress(address), payload=GroupValueWrite(payload), source_address=DEVICE))
 
@@ -133,7 +139,7 @@ class Gateway:
             self.house.values[address.raw] = payload
             report = self.house.reports.get(address.raw)
             if report is not None:
-                await self.say(report, payload)
+                await self._say(report, payload)
 
     async def _broadcast(self, telegram: Telegram, besides: _Tunnel | None = None) -> None:
         data = CEMILData.init_from_telegram(telegram)
