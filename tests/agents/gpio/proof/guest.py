@@ -2,7 +2,7 @@
 
 Debian's kernels come without that module, but Debian has its source: it is built for Debian's own kernel, which qemu
 boots in software, so neither root nor KVM is needed. The guest sees the host's files, read-only, and runs the virtual
-environment as it is.
+environment as it is. Only /run is writable: /tmp may hold the checkout.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ mount -t proc proc /host/proc
 mount -t sysfs sys /host/sys
 mount -t configfs config /host/sys/kernel/config
 mount -t devtmpfs dev /host/dev
-mount -t tmpfs tmp /host/tmp
+mount -t tmpfs run /host/run
 ip link set lo up
 chroot /host /bin/bash -c "$(cat /command)"
 echo "{DONE}$?"

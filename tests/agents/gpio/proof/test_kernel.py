@@ -12,10 +12,11 @@ from tests.agents.gpio.proof import guest
 
 ENV = {
     GUEST: "1",
-    "HOME": "/tmp",
+    "HOME": "/run",
+    "TMPDIR": "/run",
     "PATH": "/usr/bin:/bin",
     "PYTHONDONTWRITEBYTECODE": "1",
-    "HYPOTHESIS_STORAGE_DIRECTORY": "/tmp/hypothesis",  # the checkout is read-only in the guest
+    "HYPOTHESIS_STORAGE_DIRECTORY": "/run/hypothesis",  # the checkout is read-only in the guest
 }
 
 
@@ -28,5 +29,5 @@ def test_gpio_sim(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     code, told = guest.run([sys.executable, "-m", "pytest", *options, tests], ENV, tmp_path, timeout_s=1100)
     with capsys.disabled():
         sys.stdout.write(f"\n{told}")
-    assert code == 0
+    assert code == 0, told
     assert "[KernelBoard" in told, "the guest must test the kernel, not our simulator"
