@@ -136,7 +136,7 @@ def read_plant(config: Config) -> tuple[Plant | None, list[Problem]]:
 
 
 def is_still_wanted(plant: Plant, config: Config) -> bool:
-    """Whether none of the entries that `plant` was read from has been deleted or disabled since."""
+    """Whether all of the entries of `plant` still exist and are enabled."""
     paths = (config.root, *(config.root / Path.parse(part.name) for part in plant.parts))
     return all(path in config and config.inherited(path).get("enabled", True) is True for path in paths)
 

@@ -26,7 +26,7 @@ RECORDED: Final = ("pv", "load", "buy", "sell", "import")
 DEFAULT_LOAD: Final = 0.4
 DEFAULT_CLEARNESS: Final = 0.5
 PV_ERROR: Final = 0.2
-"""The standard deviation of a PV forecast, as a share of the clear sky. A forecast of a dull day is no more certain."""
+"""The standard deviation of a PV forecast, as a share of the clear sky. It is the same for dull and sunny days."""
 EMPTY_SHARE: Final = 0.25
 """A house with less than this share of its usual activity seems empty."""
 _AHEAD_MIN: Final = 15 * np.arange(HORIZON) + 7.5
