@@ -18,9 +18,8 @@ PACKAGES: Final = {
     "tests": ROOT,
 }
 """The top-level packages, and the folder that holds each."""
-PAGES: Final = sorted(
-    page for page in ROOT.rglob("*.md") if not any(part.startswith(".") for part in page.relative_to(ROOT).parts)
-)
+_OWN_FOLDERS: Final = [folder for folder in ROOT.glob("[!.]*/") if folder.name not in ("build", "dist", "site")]
+PAGES: Final = sorted([*ROOT.glob("*.md"), *(page for folder in _OWN_FOLDERS for page in folder.rglob("*.md"))])
 SOURCES: Final = sorted(
     file
     for folder in ("kvnode", "agents", "firmware", "bench", "docs", "tests")
