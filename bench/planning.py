@@ -7,9 +7,9 @@ import time
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 
-from kvagents.framework import registry
-from kvagents.framework.bindings import planned
-from kvagents.framework.config import Config
+from kvagents.framework.planning.config import Config
+from kvagents.framework.running import registry
+from kvagents.framework.running.bindings import planned
 from kvnode.core.path import Path
 
 ENTRIES: Final = 10_000

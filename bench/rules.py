@@ -42,7 +42,7 @@ def changes(size: int) -> Iterator[tuple[str, int]]:
 
 def ours(size: int) -> float:
     """Microseconds for a change."""
-    from kvagents.framework.config import Config
+    from kvagents.framework.planning.config import Config
     from kvagents.rules.checks import read_plan
     from kvagents.rules.home_assistant import Entities, translate
     from kvagents.rules.virtual import VirtualHouse

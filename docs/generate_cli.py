@@ -15,7 +15,7 @@ from typing import Final
 
 import asyncclick as click
 
-from kvagents.framework import registry
+from kvagents.framework.running import registry
 from kvnode.cli.command import COMMON, adopted
 from kvnode.cli.commands.demo import AgentOption
 from kvnode.cli.errors import EXIT_MEANING

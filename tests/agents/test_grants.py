@@ -7,7 +7,7 @@ import shlex
 import anyio.to_thread
 import pytest
 
-from kvagents.framework import grants
+from kvagents.framework.tree import grants
 from kvagents.mqtt.agent import Mqtt
 from kvnode.core.path import Pattern
 from kvnode.security.rights import Rights, Rule

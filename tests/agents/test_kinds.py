@@ -15,7 +15,7 @@ from typing import Any
 import asyncclick as click
 import pytest
 
-from kvagents.framework import registry
+from kvagents.framework.running import registry
 from kvagents.framework.testing.contract import OUTPUT_CONTRACT, survives_a_loss_of_its_bus
 from kvnode.data.entry_points import COMMANDS, installed
 from kvnode.data.schemas import read_schema

@@ -11,8 +11,8 @@ from itertools import product
 from pathlib import Path as FilePath
 from typing import Any
 
-from kvagents.framework.agent import ROOT as AGENT
-from kvagents.framework.claim import Claim
+from kvagents.framework.claims.claim import Claim
+from kvagents.framework.running.agent import ROOT as AGENT
 from kvnode.core.history import Keep
 from kvnode.core.path import ROOT as TREE
 from kvnode.core.path import Pattern

@@ -6,8 +6,8 @@ import json
 import re
 from pathlib import Path
 
-from kvagents.framework import schedule
-from kvagents.framework.expression import FUNCTIONS, MAX_CHARS, MAX_NODES
+from kvagents.framework.planning.expression import FUNCTIONS, MAX_CHARS, MAX_NODES
+from kvagents.framework.readings import polling as schedule
 
 ROOT = Path(__file__).parents[2]
 PAGE = (ROOT / "docs" / "how-to" / "write-an-agent.md").read_text()

@@ -11,11 +11,11 @@ from typing import Any, ClassVar
 import anyio
 import pytest
 
-from kvagents.framework.agent import Agent, AgentKind
-from kvagents.framework.claim import Terms
-from kvagents.framework.config import Config, Plan
-from kvagents.framework.context import Link
-from kvagents.framework.keeper import Process
+from kvagents.framework.claims.claim import Terms
+from kvagents.framework.claims.keeper import Process
+from kvagents.framework.link import Link
+from kvagents.framework.planning.config import Config, Plan
+from kvagents.framework.running.agent import Agent, AgentKind
 from kvagents.framework.testing.contract import until
 from kvnode.cli.proxy import proxy
 from kvnode.client import connect

@@ -9,11 +9,11 @@ from typing import Any, ClassVar
 import anyio
 import pytest
 
-from kvagents.framework.agent import Agent, AgentKind
-from kvagents.framework.config import Config, Plan
-from kvagents.framework.context import Link
 from kvagents.framework.errors import Failed
-from kvagents.framework.questions import ask
+from kvagents.framework.link import Link
+from kvagents.framework.planning.config import Config, Plan
+from kvagents.framework.running.agent import Agent, AgentKind
+from kvagents.framework.tree.questions import ask
 from kvnode.client import connect
 from kvnode.core.path import Path
 from kvnode.testing.processes import NodeProcess

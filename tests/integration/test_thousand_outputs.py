@@ -10,11 +10,11 @@ from typing import Any
 import anyio
 import pytest
 
-from kvagents.framework.agent import Agent
+from kvagents.framework.running.agent import Agent
 from kvnode.client import Client, Put, connect
 from kvnode.data.errors import ErrorRecord
 from kvnode.testing.processes import NodeProcess
-from tests.unit.kvagents.framework.test_connection import Lamps
+from tests.unit.kvagents.framework.running.test_connection import Lamps
 
 pytestmark = [pytest.mark.anyio, pytest.mark.integration]
 

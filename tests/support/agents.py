@@ -13,8 +13,8 @@ from typing import Any, ClassVar, Self
 import anyio
 import pytest
 
-from kvagents.framework.agent import Agent, AgentKind
-from kvagents.framework.run import machine_of
+from kvagents.framework.running.agent import Agent, AgentKind
+from kvagents.framework.running.run import machine_of
 from kvagents.framework.testing.contract import CONTRACT, PATIENCE_S, QUICK, Check, until
 from kvnode.client import connect
 from kvnode.core.path import Path

@@ -10,8 +10,8 @@ from typing import Any
 
 import anyio
 
-from kvagents.framework.agent import Agent, AgentKind
-from kvagents.framework.run import machine_of
+from kvagents.framework.running.agent import Agent, AgentKind
+from kvagents.framework.running.run import machine_of
 from kvagents.framework.testing.contract import QUICK, until
 from kvnode.client import Client, connect
 from kvnode.core.path import Path

@@ -9,7 +9,7 @@ from typing import Any
 
 import anyio
 
-from kvagents.framework.agent import Agent, AgentKind
+from kvagents.framework.running.agent import Agent, AgentKind
 from tests.unit.kvagents.fake_kv import T0, FakeKv
 
 

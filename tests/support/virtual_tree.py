@@ -13,7 +13,7 @@ import pytest
 import trio.testing
 from anyio.streams.memory import MemoryObjectSendStream
 
-from kvagents.framework.agent import Agent, AgentKind
+from kvagents.framework.running.agent import Agent, AgentKind
 from kvnode.client import ABSENT, Change, Del, EventItem, Put, Refused, Uptodate, Written
 from kvnode.core.path import Path, Pattern
 from tests.unit.kvagents.fake_kv import T0, FakeKv

@@ -18,15 +18,15 @@ from kvagents.cal.caldav import Server
 from kvagents.cal.compose import compose, parse_start
 from kvagents.cal.config import Calendar
 from kvagents.cal.events import DAY, Event, effective, expand, localized
-from kvagents.framework.config import Config
-from kvagents.framework.console import Console, Session, Unreachable
+from kvagents.framework.cli.console import Console, Session, Unreachable
+from kvagents.framework.cli.named_entries import find_named, maps_below
 from kvagents.framework.errors import Failed, shown
-from kvagents.framework.http_client import ALLOW, HttpClient, Origin, parse_allowed
-from kvagents.framework.machine import Machine
-from kvagents.framework.mirror import batches
-from kvagents.framework.named_entries import find_named, maps_below
-from kvagents.framework.steps import Ack, Record
-from kvagents.framework.text import printable
+from kvagents.framework.planning.config import Config
+from kvagents.framework.running.machine import Machine
+from kvagents.framework.toolbox.http_client import ALLOW, HttpClient, Origin, parse_allowed
+from kvagents.framework.toolbox.mirror import batches
+from kvagents.framework.toolbox.steps import Ack, Record
+from kvagents.framework.toolbox.text import printable
 from kvnode.client import Del, Put
 from kvnode.core.path import Path
 from kvnode.data.prompts import ask_secret

@@ -6,11 +6,11 @@ from typing import ClassVar
 
 from kvagents.cal.config import Calendar, plan
 from kvagents.cal.runner import Runner
-from kvagents.framework.config import Config, Plan
-from kvagents.framework.context import Link
-from kvagents.framework.http_client import ALLOW
 from kvagents.framework.kind import AgentKind, Option
-from kvagents.framework.schema_check import checker_for
+from kvagents.framework.link import Link
+from kvagents.framework.planning.config import Config, Plan
+from kvagents.framework.planning.schema_check import checker_for
+from kvagents.framework.toolbox.http_client import ALLOW
 from kvnode.core.path import Path
 
 

@@ -12,7 +12,7 @@ from xml.sax.saxutils import escape
 
 from kvagents.cal import ics
 from kvagents.framework.errors import Failed, shown
-from kvagents.framework.http_client import HttpClient, HttpError, Origin, Reply
+from kvagents.framework.toolbox.http_client import HttpClient, HttpError, Origin, Reply
 
 MULTIGET: Final = 50
 MAX_PAGES: Final = 1000

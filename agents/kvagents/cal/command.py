@@ -8,7 +8,7 @@ from typing import Any, Final
 
 import asyncclick as click
 
-from kvagents.framework.console import AgentGroup, DurationParam, command, console_of, load_kind
+from kvagents.framework.cli.console import AgentGroup, DurationParam, command, console_of, load_kind
 
 
 def _action(name: str) -> Callable[..., Awaitable[Any]]:

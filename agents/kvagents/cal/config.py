@@ -12,13 +12,13 @@ from fnmatch import fnmatchcase
 from typing import Any, Final
 from zoneinfo import ZoneInfo
 
-from kvagents.framework.binding import plan_bindings, read_meaning, read_path
-from kvagents.framework.config import Config, Plan, Problem
-from kvagents.framework.convert import AttributeProblem
-from kvagents.framework.http_client import Origin
-from kvagents.framework.schema_check import Checker
-from kvagents.framework.steps import Step, read_steps
-from kvagents.framework.time_attributes import read_place, read_seconds
+from kvagents.framework.planning.attributes import plan_bindings, read_meaning, read_path
+from kvagents.framework.planning.config import Config, Plan, Problem
+from kvagents.framework.planning.convert import AttributeProblem
+from kvagents.framework.planning.schema_check import Checker
+from kvagents.framework.planning.time_attributes import read_place, read_seconds
+from kvagents.framework.toolbox.http_client import Origin
+from kvagents.framework.toolbox.steps import Step, read_steps
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import UTC, datetime
 
 from kvagents.cal.compose import compose
-from kvagents.framework.demo import Stage, agent_command, until_value
+from kvagents.framework.cli.demo import Stage, agent_command, until_value
 
 
 async def demo(stage: Stage) -> None:

@@ -15,7 +15,7 @@ from kvagents.cal.config import Calendar
 from kvagents.cal.ics import MAX_SOURCE, digest, summary_of
 from kvagents.cal.recurrence import check_rule
 from kvagents.framework.errors import shown
-from kvagents.framework.steps import Alarm
+from kvagents.framework.toolbox.steps import Alarm
 
 DAY: Final = timedelta(days=1)
 MAX_LEAD: Final = 366 * DAY

@@ -12,10 +12,10 @@ import anyio.lowlevel
 from kvagents.cal.config import Calendar
 from kvagents.cal.events import DAY, MAX_OCCURRENCES, Event, Expansion, effective, expand
 from kvagents.cal.sync import Sync
-from kvagents.framework.alarms import KEEP, Alarms
-from kvagents.framework.context import Link
 from kvagents.framework.errors import Failed
-from kvagents.framework.mirror import Mirror
+from kvagents.framework.link import Link
+from kvagents.framework.toolbox.alarms import KEEP, Alarms
+from kvagents.framework.toolbox.mirror import Mirror
 from kvnode.client import ABSENT
 from kvnode.data.errors import Severity
 

@@ -12,10 +12,10 @@ import anyio
 from kvagents.cal import ics
 from kvagents.cal.caldav import Collection, Server
 from kvagents.cal.config import Calendar
-from kvagents.framework.context import Link
 from kvagents.framework.errors import Failed, shown
-from kvagents.framework.http_client import HttpClient, HttpError
-from kvagents.framework.mirror import Mirror
+from kvagents.framework.link import Link
+from kvagents.framework.toolbox.http_client import HttpClient, HttpError
+from kvagents.framework.toolbox.mirror import Mirror
 from kvnode.client import ABSENT
 from kvnode.data.errors import Severity
 

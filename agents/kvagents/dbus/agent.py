@@ -14,13 +14,13 @@ from kvagents.dbus.venus import Venus
 from kvagents.dbus.venus_dbus import DbusVenus
 from kvagents.dbus.venus_mqtt import MqttVenus
 from kvagents.dbus.victron import run_device, run_item, run_mirror
-from kvagents.framework.buses import network_bus
-from kvagents.framework.config import Config, Plan
-from kvagents.framework.connection import Connection
-from kvagents.framework.context import Link
+from kvagents.framework.claims.buses import network_bus
 from kvagents.framework.kind import AgentKind, Option, path_text
-from kvagents.framework.machine import Machine
-from kvagents.framework.schema_check import checker_for
+from kvagents.framework.link import Link
+from kvagents.framework.planning.config import Config, Plan
+from kvagents.framework.planning.schema_check import checker_for
+from kvagents.framework.running.connection import Connection
+from kvagents.framework.running.machine import Machine
 from kvnode.core.path import Path
 
 

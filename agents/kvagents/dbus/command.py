@@ -10,8 +10,7 @@ from typing import Any, Final
 import asyncclick as click
 
 from kvagents.dbus.access import Address
-from kvagents.framework.config import Config
-from kvagents.framework.console import (
+from kvagents.framework.cli.console import (
     AgentGroup,
     DurationParam,
     PathParam,
@@ -22,9 +21,10 @@ from kvagents.framework.console import (
     load_kind,
 )
 from kvagents.framework.errors import Failed, shown
-from kvagents.framework.machine import Machine
-from kvagents.framework.reads import values_below
-from kvagents.framework.supervise import first_error
+from kvagents.framework.planning.config import Config
+from kvagents.framework.running.machine import Machine
+from kvagents.framework.running.supervise import first_error
+from kvagents.framework.tree.reads import values_below
 from kvnode.core.path import Path
 
 

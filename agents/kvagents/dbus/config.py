@@ -13,7 +13,8 @@ from dbus_fast import SignatureTree, is_bus_name_valid, is_interface_name_valid,
 from kvagents.dbus.access import Address
 from kvagents.dbus.export import OWN_PREFIX
 from kvagents.dbus.venus import ITEM
-from kvagents.framework.binding import (
+from kvagents.framework.errors import shown
+from kvagents.framework.planning.attributes import (
     Input,
     Output,
     attribute_path,
@@ -22,11 +23,10 @@ from kvagents.framework.binding import (
     read_output,
     read_path,
 )
-from kvagents.framework.config import Config, Plan
-from kvagents.framework.convert import AttributeProblem
-from kvagents.framework.errors import shown
-from kvagents.framework.schema_check import Checker
-from kvagents.framework.time_attributes import duration_of
+from kvagents.framework.planning.config import Config, Plan
+from kvagents.framework.planning.convert import AttributeProblem
+from kvagents.framework.planning.schema_check import Checker
+from kvagents.framework.planning.time_attributes import duration_of
 from kvnode.core.path import Path, Pattern
 
 HINT: Final = '{"bus": "mqtt:host=venus.local", "dest": "home.victron"}'

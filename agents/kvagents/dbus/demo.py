@@ -8,7 +8,7 @@ from functools import partial
 import asyncclick as click
 
 from kvagents.dbus.simulated import SETPOINT, private_daemon, simulated_gx
-from kvagents.framework.demo import Stage, agent_command
+from kvagents.framework.cli.demo import Stage, agent_command
 from kvagents.framework.testing.contract import until
 from kvnode.core.path import Path
 

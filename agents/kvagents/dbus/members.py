@@ -12,11 +12,11 @@ from dbus_fast import Message, Variant
 from kvagents.dbus.bus import DAEMON, PROPERTIES, Bus, owner_change
 from kvagents.dbus.config import SYSTEMD, Member
 from kvagents.dbus.values import from_dbus, to_arguments, to_variant
-from kvagents.framework.connection import Lost
-from kvagents.framework.context import Link
-from kvagents.framework.drive import Feed, drive
+from kvagents.framework.driving.drive import Feed, drive
 from kvagents.framework.errors import Failed, shown
-from kvagents.framework.writer import AWAY
+from kvagents.framework.link import Link
+from kvagents.framework.running.connection import Lost
+from kvagents.framework.tree.writer import AWAY
 from kvnode.client import KvError
 
 PLACEHOLDER: Final = "$value"

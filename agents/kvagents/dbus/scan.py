@@ -14,7 +14,7 @@ from kvagents.dbus.bus import DAEMON, PROPERTIES, Bus, connect
 from kvagents.dbus.config import default_object
 from kvagents.dbus.values import from_dbus, is_object_path
 from kvagents.framework.errors import Failed
-from kvagents.framework.machine import Machine
+from kvagents.framework.running.machine import Machine
 
 Row = dict[str, Any]
 

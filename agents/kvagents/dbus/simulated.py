@@ -17,7 +17,7 @@ from dbus_fast import Message
 from kvagents.dbus.access import VICTRON, Address
 from kvagents.dbus.bus import connect
 from kvagents.dbus.export import Export
-from kvagents.framework.simulator import announce
+from kvagents.framework.cli.simulator import announce
 
 SETPOINT: Final = "/Hub4/L1/AcPowerSetpoint"
 _RANGES: Final = {"/Mode": range(1, 5), SETPOINT: range(-32768, 32768)}

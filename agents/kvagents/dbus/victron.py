@@ -15,11 +15,11 @@ from kvagents.dbus.config import Device, Item, Mirror
 from kvagents.dbus.export import BUS_ITEM, Export
 from kvagents.dbus.values import to_arguments
 from kvagents.dbus.venus import Venus, kind_of
-from kvagents.framework.binding import read_meaning
-from kvagents.framework.context import Link
-from kvagents.framework.drive import Feed, drive
+from kvagents.framework.driving.drive import Feed, drive
 from kvagents.framework.errors import Failed, shown
-from kvagents.framework.writer import AWAY
+from kvagents.framework.link import Link
+from kvagents.framework.planning.attributes import read_meaning
+from kvagents.framework.tree.writer import AWAY
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
 from kvnode.data.sources import SOURCES, Source

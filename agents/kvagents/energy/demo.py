@@ -11,7 +11,7 @@ from kvagents.energy.ems.report import plan_lines, why_lines
 from kvagents.energy.simulated.agent import OUTLOOK
 from kvagents.energy.simulated.scenario import PLACE, home_entries
 from kvagents.energy.simulated.sunspec import REGISTERS, server_entries
-from kvagents.framework.demo import Process, Stage, until_value
+from kvagents.framework.cli.demo import Process, Stage, until_value
 from kvnode.client import Put
 
 

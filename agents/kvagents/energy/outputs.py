@@ -7,8 +7,8 @@ from typing import Any, Final
 
 import anyio
 
-from kvagents.framework.context import Link
-from kvagents.framework.turns import Turn
+from kvagents.framework.driving.turns import Turn
+from kvagents.framework.link import Link
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
 

@@ -7,9 +7,9 @@ from datetime import time
 from typing import Any
 from zoneinfo import ZoneInfo
 
-from kvagents.framework.binding import attribute_path
-from kvagents.framework.convert import AttributeProblem
-from kvagents.framework.time_attributes import duration_of, read_place
+from kvagents.framework.planning.attributes import attribute_path
+from kvagents.framework.planning.convert import AttributeProblem
+from kvagents.framework.planning.time_attributes import duration_of, read_place
 from kvnode.core.path import Path
 
 

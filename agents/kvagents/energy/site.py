@@ -14,10 +14,10 @@ from zoneinfo import ZoneInfo
 
 from kvagents.energy.plan import Losses
 from kvagents.energy.settings import clock_of, cycle_of, path_of, required, seconds_of, zone_of
-from kvagents.framework.config import Config, Problem
 from kvagents.framework.control import Image
-from kvagents.framework.convert import AttributeProblem
-from kvagents.framework.schema_check import checker_for
+from kvagents.framework.planning.config import Config, Problem
+from kvagents.framework.planning.convert import AttributeProblem
+from kvagents.framework.planning.schema_check import checker_for
 from kvnode.core.path import Path
 
 SCHEMA: Final = "agent-ems"

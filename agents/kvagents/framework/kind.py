@@ -8,11 +8,11 @@ from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass
 from typing import Any, ClassVar, Generic, Literal, TypeVar
 
-from kvagents.framework.claim import Terms
-from kvagents.framework.config import Config, Plan, Problem
-from kvagents.framework.connection import Connection
-from kvagents.framework.context import Link
-from kvagents.framework.machine import Machine
+from kvagents.framework.claims.claim import Terms
+from kvagents.framework.link import Link
+from kvagents.framework.planning.config import Config, Plan, Problem
+from kvagents.framework.running.connection import Connection
+from kvagents.framework.running.machine import Machine
 from kvnode.core.path import Path
 
 Spec = TypeVar("Spec")
@@ -69,7 +69,7 @@ class AgentKind(ABC, Generic[Spec]):
     def bus(self, spec: Spec) -> Path | None:
         """The path of the bus that a binding needs exclusively, or None if it needs none.
 
-        See :func:`kvagents.framework.buses.network_bus` for how to build one.
+        See :func:`kvagents.framework.claims.buses.network_bus` for how to build one.
         """
         return None
 

@@ -8,14 +8,14 @@ from typing import ClassVar
 
 import anyio
 
-from kvagents.framework.agent import AgentKind, Option
-from kvagents.framework.binding import plan_bindings
-from kvagents.framework.config import Config, Plan
-from kvagents.framework.connection import Connection
-from kvagents.framework.context import Link
-from kvagents.framework.counter import Totals
 from kvagents.framework.kind import path_text
-from kvagents.framework.schema_check import checker_for
+from kvagents.framework.link import Link
+from kvagents.framework.planning.attributes import plan_bindings
+from kvagents.framework.planning.config import Config, Plan
+from kvagents.framework.planning.schema_check import checker_for
+from kvagents.framework.readings.counter import Totals
+from kvagents.framework.running.agent import AgentKind, Option
+from kvagents.framework.running.connection import Connection
 from kvagents.gpio.backends import open_chip
 from kvagents.gpio.chip import Chip, Line, find, translating_errors
 from kvagents.gpio.config import Pin, read_pin

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import asyncclick as click
 
-from kvagents.framework.console import AgentGroup, DurationParam, Unreachable, command, console_of
+from kvagents.framework.cli.console import AgentGroup, DurationParam, Unreachable, command, console_of
 
 if TYPE_CHECKING:
     from kvagents.gpio.chip import Chip, Edge, Line, LineInfo, Settings
@@ -19,9 +19,9 @@ USER: Final = "kv gpio"
 @asynccontextmanager
 async def _opened(name: str) -> AsyncGenerator[Chip]:
     """Open a chip, turning failures into command errors."""
-    from kvagents.framework.connection import Lost
     from kvagents.framework.errors import Failed
-    from kvagents.framework.supervise import first_error
+    from kvagents.framework.running.connection import Lost
+    from kvagents.framework.running.supervise import first_error
     from kvagents.gpio.backends import open_chip
     from kvagents.gpio.chip import translating_errors
 

@@ -6,10 +6,10 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
-from kvagents.framework.binding import Input, Output, read_input, read_output
-from kvagents.framework.config import Config
-from kvagents.framework.convert import AttributeProblem
-from kvagents.framework.counter import check_reversible, read_rate
+from kvagents.framework.planning.attributes import Input, Output, read_input, read_output
+from kvagents.framework.planning.config import Config
+from kvagents.framework.planning.convert import AttributeProblem
+from kvagents.framework.readings.counter import check_reversible, read_rate
 from kvagents.gpio.chip import Settings
 from kvnode.core.path import Path
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from kvagents.framework.demo import Stage, agent_command, simulator_command, until_value
+from kvagents.framework.cli.demo import Stage, agent_command, simulator_command, until_value
 
 
 async def demo(stage: Stage) -> None:

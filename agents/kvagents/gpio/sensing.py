@@ -8,10 +8,10 @@ from typing import Final
 
 import anyio
 
-from kvagents.framework.context import Link
-from kvagents.framework.counter import Counter, Counting, Totals
-from kvagents.framework.drive import Feed
+from kvagents.framework.driving.drive import Feed
 from kvagents.framework.errors import Failed
+from kvagents.framework.link import Link
+from kvagents.framework.readings.counter import Counter, Counting, Totals
 from kvagents.gpio.button import Presses
 from kvagents.gpio.chip import Line
 from kvagents.gpio.config import Pin

@@ -20,8 +20,8 @@ import anyio
 from anyio.abc import ByteStream, SocketAttribute, TaskGroup
 from anyio.streams.buffered import BufferedByteReceiveStream
 
-from kvagents.framework.process import until_signal
-from kvagents.framework.simulator import announce, run_simulator, simulator_parser
+from kvagents.framework.cli.simulator import announce, run_simulator, simulator_parser
+from kvagents.framework.running.process import until_signal
 from kvagents.gpio.chip import Settings
 from kvagents.gpio.remote import BROKEN, MAX_LINE
 

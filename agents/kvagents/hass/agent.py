@@ -8,12 +8,12 @@ from typing import Any, ClassVar, Final
 
 import anyio
 
-from kvagents.framework.agent import AgentKind, Option
-from kvagents.framework.config import Config, Plan
-from kvagents.framework.context import Link
 from kvagents.framework.errors import Failed
-from kvagents.framework.reads import reading_at
-from kvagents.framework.supervise import first_error
+from kvagents.framework.link import Link
+from kvagents.framework.planning.config import Config, Plan
+from kvagents.framework.running.agent import AgentKind, Option
+from kvagents.framework.running.supervise import first_error
+from kvagents.framework.tree.reads import reading_at
 from kvagents.hass.config import SCHEMA, Spec, read_plan
 from kvagents.hass.removed import Sent
 from kvagents.hass.topics import message_path, value_topic

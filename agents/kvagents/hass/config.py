@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any, Final
 
-from kvagents.framework.config import Config, Plan, Problem
-from kvagents.framework.schema_check import checker_for
+from kvagents.framework.planning.config import Config, Plan, Problem
+from kvagents.framework.planning.schema_check import checker_for
 from kvnode.core.path import PathError, Pattern
 
 SCHEMA: Final = "agent-hass"

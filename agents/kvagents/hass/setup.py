@@ -18,8 +18,8 @@ from typing import Any, Final
 
 import asyncclick as click
 
-from kvagents.framework.console import Console, console_of
-from kvagents.framework.services import folder_of, is_secured
+from kvagents.framework.cli.console import Console, console_of
+from kvagents.framework.cli.systemd import folder_of, is_secured
 from kvnode.client import KvError
 from kvnode.service import install
 from kvnode.service.install import Places

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import ClassVar
 
-from kvagents.framework.config import Config, Plan
-from kvagents.framework.context import Link
-from kvagents.framework.http_client import ALLOW, HttpClient
 from kvagents.framework.kind import AgentKind, Option
-from kvagents.framework.schema_check import checker_for
+from kvagents.framework.link import Link
+from kvagents.framework.planning.config import Config, Plan
+from kvagents.framework.planning.schema_check import checker_for
+from kvagents.framework.toolbox.http_client import ALLOW, HttpClient
 from kvagents.http.config import Resource, plan
 from kvagents.http.poll import Poller
 from kvnode.core.path import Path

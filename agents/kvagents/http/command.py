@@ -10,10 +10,18 @@ from typing import TYPE_CHECKING, Any, Final
 
 import asyncclick as click
 
-from kvagents.framework.config import Config
-from kvagents.framework.console import AgentGroup, PathParam, Unreachable, ValueParam, command, console_of, load_kind
+from kvagents.framework.cli.console import (
+    AgentGroup,
+    PathParam,
+    Unreachable,
+    ValueParam,
+    command,
+    console_of,
+    load_kind,
+)
 from kvagents.framework.errors import Failed, shown
-from kvagents.framework.machine import Machine
+from kvagents.framework.planning.config import Config
+from kvagents.framework.running.machine import Machine
 from kvagents.http.chart import chart
 from kvagents.http.fields import leaves, parse_field
 from kvagents.http.forecast import Forecast
@@ -38,7 +46,7 @@ async def _list(ctx: click.Context) -> None:
 async def _fetch(entry: Any, secrets: FilePath | None) -> tuple[Resource, Any]:
     """Request what an entry describes. Its host is allowed, because it was given on the command line."""
     kind = load_kind("http")
-    from kvagents.framework.http_client import ALLOW, HttpClient, Origin, parse_allowed
+    from kvagents.framework.toolbox.http_client import ALLOW, HttpClient, Origin, parse_allowed
     from kvagents.http.poll import fetch
 
     entry = {"dest": "value", **entry, "enabled": True} if isinstance(entry, dict) else entry

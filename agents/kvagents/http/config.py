@@ -13,12 +13,19 @@ from datetime import UTC, datetime, timedelta, tzinfo
 from typing import Any, Final
 from zoneinfo import ZoneInfo
 
-from kvagents.framework.binding import STALE_HEARTBEATS, Input, plan_bindings, read_input, read_meaning, read_path
-from kvagents.framework.config import Config, Plan, Problem
-from kvagents.framework.convert import AttributeProblem
-from kvagents.framework.http_client import TIMEOUT_S, Origin
-from kvagents.framework.schema_check import Checker
-from kvagents.framework.time_attributes import duration_of, read_place
+from kvagents.framework.planning.attributes import (
+    STALE_HEARTBEATS,
+    Input,
+    plan_bindings,
+    read_input,
+    read_meaning,
+    read_path,
+)
+from kvagents.framework.planning.config import Config, Plan, Problem
+from kvagents.framework.planning.convert import AttributeProblem
+from kvagents.framework.planning.schema_check import Checker
+from kvagents.framework.planning.time_attributes import duration_of, read_place
+from kvagents.framework.toolbox.http_client import TIMEOUT_S, Origin
 from kvagents.http.fields import Field, Selector, parse_field
 from kvagents.http.services import HOUR, SERVICES, Quantity
 from kvnode.core.path import Path

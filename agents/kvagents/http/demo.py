@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from kvagents.framework.demo import Stage, agent_command
+from kvagents.framework.cli.demo import Stage, agent_command
 from kvagents.framework.testing.contract import until
 from kvagents.framework.testing.http_server import LocalServer
 from kvagents.http.simulated import Services

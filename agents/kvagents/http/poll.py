@@ -13,10 +13,10 @@ from typing import Any, Final
 import anyio
 import anyio.to_thread
 
-from kvagents.framework.context import Link
-from kvagents.framework.deadband import Written
 from kvagents.framework.errors import Failed
-from kvagents.framework.http_client import HttpClient, HttpError, Origin, Reply, excerpt
+from kvagents.framework.link import Link
+from kvagents.framework.readings.deadband import Written
+from kvagents.framework.toolbox.http_client import HttpClient, HttpError, Origin, Reply, excerpt
 from kvagents.http.config import Request, Resource, Value
 from kvagents.http.fields import select
 from kvagents.http.forecast import Forecast

@@ -11,7 +11,7 @@ from contextlib import suppress
 from datetime import UTC, datetime, timedelta, timezone
 from typing import Any, Final
 
-from kvagents.framework.simulator import announce
+from kvagents.framework.cli.simulator import announce
 from kvagents.framework.testing.http_server import LocalServer, Request, Response
 
 HOUR, DAY = 3600, 86_400

@@ -9,7 +9,7 @@ from typing import Final
 
 import asyncclick as click
 
-from kvagents.framework.console import AgentGroup, console_of
+from kvagents.framework.cli.console import AgentGroup, console_of
 from kvagents.inv import cabling, store, views
 from kvagents.inv.check import check
 from kvagents.inv.edit import Draft, existing

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from functools import partial
 
-from kvagents.framework.demo import Stage, until_value
+from kvagents.framework.cli.demo import Stage, until_value
 from kvagents.inv.check import check
 from kvagents.inv.edit import Draft
 from kvagents.inv.fields import Port

@@ -9,7 +9,7 @@ from typing import Any, Final
 
 import asyncclick as click
 
-from kvagents.framework.console import AgentGroup, command, console_of
+from kvagents.framework.cli.console import AgentGroup, command, console_of
 from kvagents.inv import fields, store, views
 from kvagents.inv.edit import Draft, existing
 from kvagents.inv.fields import INV, InventoryError, Port

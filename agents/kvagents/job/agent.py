@@ -9,13 +9,13 @@ from typing import ClassVar, Final
 
 import anyio
 
-from kvagents.framework.agent import AgentKind, Option
-from kvagents.framework.binding import plan_bindings
-from kvagents.framework.binding_claim import binding_claim
-from kvagents.framework.claim import WRITE_TIMEOUT_S, Terms
-from kvagents.framework.config import Config, Plan
-from kvagents.framework.context import Link
-from kvagents.framework.schema_check import checker_for
+from kvagents.framework.claims.binding_claim import binding_claim
+from kvagents.framework.claims.claim import WRITE_TIMEOUT_S, Terms
+from kvagents.framework.link import Link
+from kvagents.framework.planning.attributes import plan_bindings
+from kvagents.framework.planning.config import Config, Plan
+from kvagents.framework.planning.schema_check import checker_for
+from kvagents.framework.running.agent import AgentKind, Option
 from kvagents.job.config import EACH, Spec, read_job
 from kvagents.job.process import find_program
 from kvagents.job.runner import serve

@@ -7,11 +7,11 @@ import re
 from dataclasses import dataclass
 from typing import Final
 
-from kvagents.framework.binding import read_path
-from kvagents.framework.config import Config
-from kvagents.framework.convert import AttributeProblem
-from kvagents.framework.moments import Moment, Place
-from kvagents.framework.time_attributes import read_place, read_seconds, read_times
+from kvagents.framework.planning.attributes import read_path
+from kvagents.framework.planning.config import Config
+from kvagents.framework.planning.convert import AttributeProblem
+from kvagents.framework.planning.moments import Moment, Place
+from kvagents.framework.planning.time_attributes import read_place, read_seconds, read_times
 from kvnode.core.path import Path
 
 ANY: Final = "any"

@@ -10,11 +10,11 @@ from typing import Any, Final
 
 import anyio
 
-from kvagents.framework.binding_state import BindingState, binding_state
-from kvagents.framework.context import Link
 from kvagents.framework.errors import Failed
-from kvagents.framework.kv import WatchItem
-from kvagents.framework.text import printable
+from kvagents.framework.link import Link
+from kvagents.framework.running.binding_state import BindingState, binding_state
+from kvagents.framework.toolbox.text import printable
+from kvagents.framework.tree.kv import WatchItem
 from kvagents.job.config import EACH, Spec
 from kvagents.job.process import find_program, run_program
 from kvagents.job.record import INTERRUPTED, RECORDS, STEADY_S, Outcome, Record

@@ -6,14 +6,14 @@ from collections.abc import AsyncGenerator
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from typing import Any, ClassVar
 
-from kvagents.framework.agent import AgentKind, Option
-from kvagents.framework.buses import network_bus
-from kvagents.framework.claim import Terms
-from kvagents.framework.config import Config, Plan
-from kvagents.framework.connection import Connection
-from kvagents.framework.context import Link
-from kvagents.framework.machine import Machine
-from kvagents.framework.schema_check import checker_for
+from kvagents.framework.claims.buses import network_bus
+from kvagents.framework.claims.claim import Terms
+from kvagents.framework.link import Link
+from kvagents.framework.planning.config import Config, Plan
+from kvagents.framework.planning.schema_check import checker_for
+from kvagents.framework.running.agent import AgentKind, Option
+from kvagents.framework.running.connection import Connection
+from kvagents.framework.running.machine import Machine
 from kvagents.knx.bus import Connection as BusConnection
 from kvagents.knx.bus import connected
 from kvagents.knx.config import Bus, Point, TelegramLog, parse_host, plan

@@ -24,8 +24,8 @@ from xknx.io.request_response.connectionstate import ConnectionState
 from xknx.telegram import GroupAddress, Telegram
 from xknx.telegram.apci import GroupValueRead, GroupValueResponse, GroupValueWrite
 
-from kvagents.framework.connection import Lost
 from kvagents.framework.errors import Failed
+from kvagents.framework.running.connection import Lost
 from kvagents.knx.config import Bus
 from kvagents.knx.datapoints import Payload
 

@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
-from kvagents.framework.binding import (
+from kvagents.framework.planning.attributes import (
     Input,
     Output,
     not_configured,
@@ -20,10 +20,10 @@ from kvagents.framework.binding import (
     read_output,
     read_path,
 )
-from kvagents.framework.config import Config, Plan
-from kvagents.framework.convert import AttributeProblem
-from kvagents.framework.deadband import Filter
-from kvagents.framework.schema_check import Checker
+from kvagents.framework.planning.config import Config, Plan
+from kvagents.framework.planning.convert import AttributeProblem
+from kvagents.framework.planning.schema_check import Checker
+from kvagents.framework.readings.deadband import Filter
 from kvagents.knx.datapoints import Datapoint, address_number, kind_of, type_number
 from kvnode.core.path import Path
 from kvnode.data.host_port import split_host

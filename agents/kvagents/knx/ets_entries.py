@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from kvagents.framework.binding import read_path
-from kvagents.framework.config import Config
+from kvagents.framework.planning.attributes import read_path
+from kvagents.framework.planning.config import Config
 from kvagents.knx.datapoints import address_text
 from kvagents.knx.ets import Group
 from kvnode.core.path import Path

@@ -6,11 +6,11 @@ from typing import Any, Final
 
 import anyio
 
-from kvagents.framework.context import Link
-from kvagents.framework.convert import ConversionError
-from kvagents.framework.drive import Feed, drive
+from kvagents.framework.driving.drive import Feed, drive
 from kvagents.framework.errors import Failed
-from kvagents.framework.kv import WatchItem
+from kvagents.framework.link import Link
+from kvagents.framework.planning.convert import ConversionError
+from kvagents.framework.tree.kv import WatchItem
 from kvagents.knx.bus import Connection, Heard
 from kvagents.knx.config import Point
 from kvagents.knx.datapoints import Payload, address_text

@@ -35,8 +35,8 @@ from xknx.knxip.connect_response import ConnectResponseData
 from xknx.telegram import GroupAddress, IndividualAddress, Telegram
 from xknx.telegram.apci import GroupValueRead, GroupValueResponse, GroupValueWrite
 
-from kvagents.framework.process import until_signal
-from kvagents.framework.simulator import announce, run_simulator, simulator_parser
+from kvagents.framework.cli.simulator import announce, run_simulator, simulator_parser
+from kvagents.framework.running.process import until_signal
 from kvagents.knx.datapoints import Datapoint, Payload, address_number
 
 MAX_TUNNELS: Final = 16

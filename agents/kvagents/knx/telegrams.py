@@ -7,7 +7,7 @@ from typing import Any
 
 import anyio
 
-from kvagents.framework.context import Link
+from kvagents.framework.link import Link
 from kvagents.knx.bus import Connection, Heard
 from kvagents.knx.config import TelegramLog
 from kvagents.knx.datapoints import Datapoint, address_text

@@ -10,17 +10,17 @@ from typing import Any, ClassVar, Final
 
 import anyio
 
-from kvagents.framework.agent import AgentKind, Option
-from kvagents.framework.buses import local_bus, network_bus
-from kvagents.framework.claim import Terms
-from kvagents.framework.config import Config, Plan
-from kvagents.framework.connection import Connection
-from kvagents.framework.context import Link
-from kvagents.framework.drive import drive
+from kvagents.framework.claims.buses import local_bus, network_bus
+from kvagents.framework.claims.claim import Terms
+from kvagents.framework.driving.drive import drive
 from kvagents.framework.errors import Failed
 from kvagents.framework.kind import path_text
-from kvagents.framework.machine import Machine
-from kvagents.framework.schema_check import checker_for
+from kvagents.framework.link import Link
+from kvagents.framework.planning.config import Config, Plan
+from kvagents.framework.planning.schema_check import checker_for
+from kvagents.framework.running.agent import AgentKind, Option
+from kvagents.framework.running.connection import Connection
+from kvagents.framework.running.machine import Machine
 from kvagents.modbus.bus import open_master
 from kvagents.modbus.clients import tls_context
 from kvagents.modbus.config import DEFAULT_PORT, Line, Point

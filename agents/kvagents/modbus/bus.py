@@ -34,8 +34,8 @@ from pymodbus.pdu.register_message import (
     WriteSingleRegisterRequest,
 )
 
-from kvagents.framework.connection import Lost
 from kvagents.framework.errors import Failed
+from kvagents.framework.running.connection import Lost
 from kvagents.modbus.clients import connect_client, end_when_unheard, make_client
 from kvagents.modbus.config import Line
 from kvagents.modbus.late import Late, shape

@@ -15,9 +15,9 @@ from pymodbus.client import AsyncModbusSerialClient, AsyncModbusTcpClient
 from pymodbus.client.base import ModbusBaseClient
 from pymodbus.transport import CommParams, CommType
 
-from kvagents.framework.connection import Lost
 from kvagents.framework.errors import Failed
-from kvagents.framework.tls import client_context
+from kvagents.framework.running.connection import Lost
+from kvagents.framework.toolbox.tls import client_context
 from kvagents.modbus.config import Line
 
 if sys.platform == "win32":

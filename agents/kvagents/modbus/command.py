@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from kvagents.framework.console import AgentGroup
+from kvagents.framework.cli.console import AgentGroup
 from kvagents.modbus.commands.descriptions import bind, devices
 from kvagents.modbus.commands.looking import identify, scan
 from kvagents.modbus.commands.values import dump, read, write

@@ -9,9 +9,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
-from kvagents.framework.binding import Input, Output, read_input, read_output
-from kvagents.framework.config import Config
-from kvagents.framework.convert import AttributeProblem
+from kvagents.framework.planning.attributes import Input, Output, read_input, read_output
+from kvagents.framework.planning.config import Config
+from kvagents.framework.planning.convert import AttributeProblem
 from kvagents.modbus.reads import DEFAULT_GAP, MAX_REGISTERS, Limits
 from kvagents.modbus.registers import LAST_ADDRESS, Register, Table
 from kvnode.core.path import Path

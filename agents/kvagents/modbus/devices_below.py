@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
-from kvagents.framework.config import Config, Problem
+from kvagents.framework.planning.config import Config, Problem
 from kvagents.modbus.descriptions import VALUE, Description, DescriptionError, describe, named
 from kvnode.core.path import Path, PathError, Pattern
 

@@ -10,10 +10,10 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
-from kvagents.framework.binding import Input, Output, read_input, read_output
-from kvagents.framework.config import Config
-from kvagents.framework.convert import AttributeProblem
-from kvagents.framework.expression import Expression, ExpressionError
+from kvagents.framework.planning.attributes import Input, Output, read_input, read_output
+from kvagents.framework.planning.config import Config
+from kvagents.framework.planning.convert import AttributeProblem
+from kvagents.framework.planning.expression import Expression, ExpressionError
 from kvagents.modbus.config import Line, read_line, read_register
 from kvagents.modbus.reads import DEFAULT_GAP, MAX_REGISTERS, Limits
 from kvagents.modbus.registers import Register

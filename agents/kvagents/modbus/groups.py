@@ -9,12 +9,12 @@ from typing import Any, Final
 
 import anyio
 
-from kvagents.framework.connection import Lost
-from kvagents.framework.context import Link
 from kvagents.framework.control import finite
-from kvagents.framework.drive import Feed, drive
+from kvagents.framework.driving.drive import Feed, drive
 from kvagents.framework.errors import Failed, shown
-from kvagents.framework.expression import Expression, ExpressionError
+from kvagents.framework.link import Link
+from kvagents.framework.planning.expression import Expression, ExpressionError
+from kvagents.framework.running.connection import Lost
 from kvagents.modbus.bus import Master
 from kvagents.modbus.group_config import Group
 from kvagents.modbus.poll import GATHER_S, TRIES

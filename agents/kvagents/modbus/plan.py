@@ -10,10 +10,10 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any, Final
 
-from kvagents.framework.binding import plan_bindings
-from kvagents.framework.config import Config, Plan, Problem
-from kvagents.framework.convert import AttributeProblem
-from kvagents.framework.schema_check import Checker
+from kvagents.framework.planning.attributes import plan_bindings
+from kvagents.framework.planning.config import Config, Plan, Problem
+from kvagents.framework.planning.convert import AttributeProblem
+from kvagents.framework.planning.schema_check import Checker
 from kvagents.modbus.config import Line, Point, read_point
 from kvagents.modbus.descriptions import Description
 from kvagents.modbus.devices_below import device_parts, find_devices, unless_given

@@ -10,11 +10,11 @@ from typing import Any, Final
 
 import anyio
 
-from kvagents.framework.context import Link
-from kvagents.framework.drive import Feed
+from kvagents.framework.driving.drive import Feed
 from kvagents.framework.errors import Failed
-from kvagents.framework.retry import DEFAULT_POLICY, RetryPolicy
-from kvagents.framework.schedule import Schedule
+from kvagents.framework.link import Link
+from kvagents.framework.readings.polling import Schedule
+from kvagents.framework.running.retry import DEFAULT_POLICY, RetryPolicy
 from kvagents.modbus.bus import Master, NoAnswer, Refused
 from kvagents.modbus.config import Point
 from kvagents.modbus.flash import FlashBudget

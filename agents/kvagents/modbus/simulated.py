@@ -8,8 +8,8 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 from typing import Final
 
-from kvagents.framework.process import until_signal
-from kvagents.framework.simulator import announce, run_simulator, simulator_parser
+from kvagents.framework.cli.simulator import announce, run_simulator, simulator_parser
+from kvagents.framework.running.process import until_signal
 from kvagents.modbus.registers import Register, Table
 from kvagents.modbus.serve import NoSuchAddress, listening
 

@@ -6,8 +6,8 @@ from typing import Any, Final
 
 import anyio
 
+from kvagents.framework.driving.output_policy import NOTHING
 from kvagents.framework.errors import Failed, shown
-from kvagents.framework.output_policy import NOTHING
 from kvagents.modbus.bus import Master, Refused
 from kvagents.modbus.config import Point
 from kvagents.modbus.flash import FlashBudget

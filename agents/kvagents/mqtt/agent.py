@@ -10,14 +10,14 @@ from typing import Any, ClassVar
 
 import anyio
 
-from kvagents.framework.agent import AgentKind
-from kvagents.framework.binding import plan_bindings
-from kvagents.framework.config import Config, Plan
-from kvagents.framework.context import Link
-from kvagents.framework.drive import Feed, drive
+from kvagents.framework.driving.drive import Feed, drive
 from kvagents.framework.errors import Failed
-from kvagents.framework.kv import WatchItem
-from kvagents.framework.schema_check import checker_for
+from kvagents.framework.link import Link
+from kvagents.framework.planning.attributes import plan_bindings
+from kvagents.framework.planning.config import Config, Plan
+from kvagents.framework.planning.schema_check import checker_for
+from kvagents.framework.running.agent import AgentKind
+from kvagents.framework.tree.kv import WatchItem
 from kvagents.mqtt.config import Bridge, Command, Reading, Spec, read_spec
 from kvagents.mqtt.fields import NOTHING, command_payload, is_available, message_of, value_in
 from kvagents.mqtt.own_events import OwnEvents

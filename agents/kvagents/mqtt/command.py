@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from kvagents.framework.console import AgentGroup
+from kvagents.framework.cli.console import AgentGroup
 from kvagents.mqtt.commands.admin import clients, kick, sessions
 from kvagents.mqtt.commands.adopt import adopt
 from kvagents.mqtt.commands.client import pub, sub

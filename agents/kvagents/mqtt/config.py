@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any, Final, Literal
 
-from kvagents.framework.binding import Input, Output, read_input, read_output
-from kvagents.framework.config import Config
-from kvagents.framework.convert import AttributeProblem
+from kvagents.framework.planning.attributes import Input, Output, read_input, read_output
+from kvagents.framework.planning.config import Config
+from kvagents.framework.planning.convert import AttributeProblem
 from kvagents.mqtt.ports import PORT, TLS_PORT
 from kvagents.mqtt.session.topics import FilterError, fits, parse_filter
 from kvagents.mqtt.tree.paths import TYPED, TopicError, path_of

@@ -6,7 +6,7 @@ from typing import Final
 
 import anyio
 
-from kvagents.framework.demo import KV, Node, Process, Stage
+from kvagents.framework.cli.demo import KV, Node, Process, Stage
 from kvagents.mqtt.codec import Connect, Publish, Subscription, Will
 from kvagents.mqtt.io.client import ClientError, MqttClient, connected
 from kvnode.client import Address

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any, Final
 
-from kvagents.framework.context import Link
-from kvagents.framework.kv import WatchItem
+from kvagents.framework.link import Link
+from kvagents.framework.tree.kv import WatchItem
 from kvnode.client import EventItem
 from kvnode.core.path import Path
 

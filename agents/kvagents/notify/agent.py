@@ -10,15 +10,15 @@ from typing import Any, ClassVar, Final
 
 import anyio
 
-from kvagents.framework.agent import AgentKind, Option
-from kvagents.framework.binding import plan_bindings
-from kvagents.framework.binding_state import BindingState, binding_state
-from kvagents.framework.config import Config, Plan
-from kvagents.framework.context import Link
 from kvagents.framework.errors import Failed
-from kvagents.framework.http_client import ALLOW, HttpClient
-from kvagents.framework.kv import WatchItem
-from kvagents.framework.schema_check import checker_for
+from kvagents.framework.link import Link
+from kvagents.framework.planning.attributes import plan_bindings
+from kvagents.framework.planning.config import Config, Plan
+from kvagents.framework.planning.schema_check import checker_for
+from kvagents.framework.running.agent import AgentKind, Option
+from kvagents.framework.running.binding_state import BindingState, binding_state
+from kvagents.framework.toolbox.http_client import ALLOW, HttpClient
+from kvagents.framework.tree.kv import WatchItem
 from kvagents.notify.config import Channel, read_channel
 from kvagents.notify.delivery import check_allowed, deliver
 from kvagents.notify.message import STATES, Message, Rejected

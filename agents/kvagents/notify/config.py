@@ -8,13 +8,13 @@ from dataclasses import dataclass
 from typing import Any, Final
 from urllib.parse import urlsplit
 
-from kvagents.framework.binding import attribute_pattern
-from kvagents.framework.config import Config
-from kvagents.framework.convert import AttributeProblem
 from kvagents.framework.errors import shown
-from kvagents.framework.http_client import Origin
-from kvagents.framework.moments import Place, Span
-from kvagents.framework.time_attributes import read_place, read_seconds, read_span
+from kvagents.framework.planning.attributes import attribute_pattern
+from kvagents.framework.planning.config import Config
+from kvagents.framework.planning.convert import AttributeProblem
+from kvagents.framework.planning.moments import Place, Span
+from kvagents.framework.planning.time_attributes import read_place, read_seconds, read_span
+from kvagents.framework.toolbox.http_client import Origin
 from kvagents.notify.message import DEFAULT_EVENTS, METHODS
 from kvnode.core.path import Path
 from kvnode.data.errors import Severity

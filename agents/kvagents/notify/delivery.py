@@ -7,8 +7,8 @@ from typing import Any, Final
 import anyio.to_thread
 
 from kvagents.framework.errors import Failed
-from kvagents.framework.http_client import ALLOW, HttpClient, HttpError, Origin, is_allowed
-from kvagents.framework.machine import Machine
+from kvagents.framework.running.machine import Machine
+from kvagents.framework.toolbox.http_client import ALLOW, HttpClient, HttpError, Origin, is_allowed
 from kvagents.notify.config import Mail, Ntfy, Webhook
 from kvagents.notify.mail import send_mail
 from kvagents.notify.message import Message, Rejected

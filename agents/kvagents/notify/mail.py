@@ -12,7 +12,7 @@ from email.utils import format_datetime, make_msgid
 from typing import Any, Final
 
 from kvagents.framework.errors import Failed
-from kvagents.framework.tls import client_context
+from kvagents.framework.toolbox.tls import client_context
 from kvagents.notify.config import Mail
 from kvagents.notify.message import Message, Rejected, headline
 

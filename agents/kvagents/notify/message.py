@@ -8,7 +8,7 @@ from datetime import datetime
 from typing import Any, Final, Self
 
 from kvagents.framework.errors import Failed
-from kvagents.framework.text import one_line
+from kvagents.framework.toolbox.text import one_line
 from kvnode.core.path import Path
 from kvnode.data.value_text import to_data
 

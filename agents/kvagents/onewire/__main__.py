@@ -2,7 +2,7 @@
 
 import sys
 
-from kvagents.framework.run import main
+from kvagents.framework.running.run import main
 from kvagents.onewire.agent import OneWire
 
 if __name__ == "__main__":

@@ -14,7 +14,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
-from kvagents.framework.binding import (
+from kvagents.framework.planning.attributes import (
     STALE_HEARTBEATS,
     Input,
     Output,
@@ -26,10 +26,10 @@ from kvagents.framework.binding import (
     read_rules,
     read_turn,
 )
-from kvagents.framework.config import Config, Plan, Problem
-from kvagents.framework.convert import IDENTITY, AttributeProblem, Converter, read_converter
-from kvagents.framework.deadband import Filter
-from kvagents.framework.schema_check import Checker
+from kvagents.framework.planning.config import Config, Plan, Problem
+from kvagents.framework.planning.convert import IDENTITY, AttributeProblem, Converter, read_converter
+from kvagents.framework.planning.schema_check import Checker
+from kvagents.framework.readings.deadband import Filter
 from kvagents.onewire.model import FAMILIES, TEMPERATURE, Family, Quantity, Rom, RomError, family_of, is_readable
 from kvnode.core.path import Path, PathError
 from kvnode.data.host_port import split_host

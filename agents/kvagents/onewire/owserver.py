@@ -12,9 +12,9 @@ from typing import Any, Final, Self
 
 import anyio
 
-from kvagents.framework.context import Link
-from kvagents.framework.drive import Feed
+from kvagents.framework.driving.drive import Feed
 from kvagents.framework.errors import Failed, shown
+from kvagents.framework.link import Link
 from kvagents.onewire.bindings import Polled, Reads
 from kvagents.onewire.bus import ONLY_READ, READ_ONLY, DeviceError, Session, open_session
 from kvagents.onewire.config import DevicePlan, Key

@@ -11,7 +11,7 @@ A thermometer is converted individually if the simultaneous conversion does not 
 power, or refused by owserver), or if it returns its power-on value. This takes up to a second, so each cycle does
 only one, and the other devices need not wait for them all.
 
-A failing device does not hold up the others (see :mod:`kvagents.framework.schedule`). A device that is missing from
+A failing device does not hold up the others (see :mod:`kvagents.framework.readings.polling`). A device that is missing from
 a search counts as failed until it reappears.
 """
 
@@ -22,8 +22,8 @@ from collections.abc import Callable, Container, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
-from kvagents.framework.retry import DEFAULT_POLICY, RetryPolicy
-from kvagents.framework.schedule import Schedule
+from kvagents.framework.readings.polling import Schedule
+from kvagents.framework.running.retry import DEFAULT_POLICY, RetryPolicy
 from kvagents.onewire.bindings import Polled
 from kvagents.onewire.config import DevicePlan, Key
 from kvagents.onewire.model import CONVERSION_S, FAMILIES, ReadingError, Rom, is_power_on_value, parse_value

@@ -6,10 +6,10 @@ from collections.abc import Iterator, Mapping
 from itertools import combinations
 from typing import Any, Final
 
-from kvagents.framework.binding import plan_bindings
-from kvagents.framework.config import Config, Plan, Problem
-from kvagents.framework.expression import Expression
-from kvagents.framework.schema_check import checker_for
+from kvagents.framework.planning.attributes import plan_bindings
+from kvagents.framework.planning.config import Config, Plan, Problem
+from kvagents.framework.planning.expression import Expression
+from kvagents.framework.planning.schema_check import checker_for
 from kvagents.rules.language import INHERITED, Aggregate, Rule, Send, is_rule, read_rule
 from kvnode.core.path import Path
 

@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Final
 
-from kvagents.framework.expression import Expression, ExpressionError
-from kvagents.framework.moments import DAYS
+from kvagents.framework.planning.expression import Expression, ExpressionError
+from kvagents.framework.planning.moments import DAYS
 from kvagents.rules.language import CONSTANTS, Aggregate, Rule
 from kvnode.core.path import Path
 

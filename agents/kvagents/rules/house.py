@@ -12,14 +12,14 @@ from typing import Any, Final
 import anyio
 from anyio.abc import TaskGroup
 
-from kvagents.framework.binding import as_path
-from kvagents.framework.context import Link
 from kvagents.framework.errors import Failed
-from kvagents.framework.inputs import Inputs, Known
-from kvagents.framework.kv import WatchItem
-from kvagents.framework.questions import Question
-from kvagents.framework.reads import values_below
-from kvagents.framework.writer import AWAY
+from kvagents.framework.link import Link
+from kvagents.framework.planning.attributes import as_path
+from kvagents.framework.readings.inputs import Inputs, Known
+from kvagents.framework.tree.kv import WatchItem
+from kvagents.framework.tree.questions import Question
+from kvagents.framework.tree.reads import values_below
+from kvagents.framework.tree.writer import AWAY
 from kvagents.rules.engine import Act, Engine
 from kvagents.rules.facts import MISSING, Fact
 from kvagents.rules.language import Aggregate, Rule

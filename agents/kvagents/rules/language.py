@@ -11,12 +11,12 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, Final
 
-from kvagents.framework.binding import as_path, attribute_path, read_path
-from kvagents.framework.config import Config
-from kvagents.framework.convert import AttributeProblem
-from kvagents.framework.expression import FUNCTIONS, Expression, ExpressionError
-from kvagents.framework.moments import Moment, Place, Span
-from kvagents.framework.time_attributes import read_place, read_seconds, read_span, read_times
+from kvagents.framework.planning.attributes import as_path, attribute_path, read_path
+from kvagents.framework.planning.config import Config
+from kvagents.framework.planning.convert import AttributeProblem
+from kvagents.framework.planning.expression import FUNCTIONS, Expression, ExpressionError
+from kvagents.framework.planning.moments import Moment, Place, Span
+from kvagents.framework.planning.time_attributes import read_place, read_seconds, read_span, read_times
 from kvnode.core.path import Path, PathError, Pattern
 from kvnode.data.sources import SOURCES, Source
 from kvnode.data.times import aware_time

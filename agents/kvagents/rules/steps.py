@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Any, Final
 
-from kvagents.framework.expression import Expression
+from kvagents.framework.planning.expression import Expression
 from kvagents.rules.facts import Facts, Unknown
 from kvagents.rules.language import Rule, Send, Write
 from kvagents.rules.outputs import Outputs

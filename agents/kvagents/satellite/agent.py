@@ -6,13 +6,13 @@ from collections.abc import AsyncGenerator
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, closing
 from typing import Any, ClassVar
 
-from kvagents.framework.config import Config, Plan
-from kvagents.framework.connection import Connection
-from kvagents.framework.context import Link
 from kvagents.framework.errors import Failed
 from kvagents.framework.kind import AgentKind, Option, path_text
-from kvagents.framework.machine import Machine
-from kvagents.framework.schema_check import checker_for
+from kvagents.framework.link import Link
+from kvagents.framework.planning.config import Config, Plan
+from kvagents.framework.planning.schema_check import checker_for
+from kvagents.framework.running.connection import Connection
+from kvagents.framework.running.machine import Machine
 from kvagents.satellite.binding import Binding
 from kvagents.satellite.config import TCP, Board, plan_boards
 from kvagents.satellite.listener import PORT, host_and_port, listening

@@ -11,11 +11,11 @@ from typing import Any, Final
 
 import anyio
 
-from kvagents.framework.connection import Lost
-from kvagents.framework.context import Link
 from kvagents.framework.errors import Failed
-from kvagents.framework.questions import Question
-from kvagents.framework.supervise import first_error
+from kvagents.framework.link import Link
+from kvagents.framework.running.connection import Lost
+from kvagents.framework.running.supervise import first_error
+from kvagents.framework.tree.questions import Question
 from kvagents.satellite.config import TCP, Board
 from kvagents.satellite.online import UPDATE, Online
 from kvagents.satellite.places import CONSOLES, status_of

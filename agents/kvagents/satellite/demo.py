@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 
-from kvagents.framework.demo import Stage, agent_command, until_value
+from kvagents.framework.cli.demo import Stage, agent_command, until_value
 
 BOARD = "agent.satellite.house.attic"
 STATUS = "@.status.agent.satellite.house.attic"

@@ -8,10 +8,10 @@ from typing import Any, Final
 
 import anyio
 
-from kvagents.framework.context import Link
-from kvagents.framework.counter import stored_count
-from kvagents.framework.drive import Feed, drive
+from kvagents.framework.driving.drive import Feed, drive
 from kvagents.framework.errors import Failed
+from kvagents.framework.link import Link
+from kvagents.framework.readings.counter import stored_count
 from kvagents.satellite.config import Board, Channel, output_value
 from kvagents.satellite.layout import Wiring
 from kvagents.satellite.session import Session

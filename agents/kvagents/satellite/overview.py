@@ -6,11 +6,11 @@ from contextlib import suppress
 from datetime import UTC, datetime
 from typing import Any
 
-from kvagents.framework.binding import read_path
-from kvagents.framework.config import Config
-from kvagents.framework.convert import AttributeProblem
-from kvagents.framework.named_entries import maps_below, open_errors
-from kvagents.framework.reads import values_below
+from kvagents.framework.cli.named_entries import maps_below, open_errors
+from kvagents.framework.planning.attributes import read_path
+from kvagents.framework.planning.config import Config
+from kvagents.framework.planning.convert import AttributeProblem
+from kvagents.framework.tree.reads import values_below
 from kvagents.satellite.places import ENTRIES, STATUSES, status_of
 from kvnode.client import Client, KvError
 from kvnode.core.path import Path

@@ -13,7 +13,7 @@ from kvagents.framework.errors import Failed
 from kvagents.framework.past import wire
 from kvagents.framework.past.client import MOST_PATHS
 from kvagents.framework.past.track import Track, between, merged
-from kvagents.framework.questions import Question
+from kvagents.framework.tree.questions import Question
 from kvagents.series import edits
 from kvagents.series.answers import Answers, checked
 from kvagents.series.catalogue import recordable

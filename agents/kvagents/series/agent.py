@@ -13,15 +13,15 @@ from urllib.parse import quote
 
 import anyio
 
-from kvagents.framework.agent import AgentKind, Option
-from kvagents.framework.buses import network_bus
-from kvagents.framework.config import Config, Plan
-from kvagents.framework.connection import Connection
-from kvagents.framework.context import Link
+from kvagents.framework.claims.buses import network_bus
 from kvagents.framework.errors import Failed
-from kvagents.framework.http_client import ALLOW, HttpClient
-from kvagents.framework.machine import Machine
+from kvagents.framework.link import Link
 from kvagents.framework.past.track import DAY, SECOND
+from kvagents.framework.planning.config import Config, Plan
+from kvagents.framework.running.agent import AgentKind, Option
+from kvagents.framework.running.connection import Connection
+from kvagents.framework.running.machine import Machine
+from kvagents.framework.toolbox.http_client import ALLOW, HttpClient
 from kvagents.series.admin import Admin
 from kvagents.series.answers import Answers, Archive
 from kvagents.series.config import EMBEDDED, SCHEMA, Target, read_plan

@@ -10,7 +10,7 @@ from typing import Any, Final
 
 import asyncclick as click
 
-from kvagents.framework.console import AgentGroup, PathParam, command
+from kvagents.framework.cli.console import AgentGroup, PathParam, command
 from kvagents.series.when import before, moment
 
 STATISTICS: Final = ("mean", "low", "high", "last", "gain", "rate", "share")

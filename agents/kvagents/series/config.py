@@ -8,12 +8,12 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, Final
 
-from kvagents.framework.binding import attribute_pattern, plan_bindings, read_meaning
-from kvagents.framework.config import Config, Plan
-from kvagents.framework.convert import IDENTITY, AttributeProblem, read_converter
 from kvagents.framework.past.track import DAY, SECOND
-from kvagents.framework.schema_check import checker_for
-from kvagents.framework.time_attributes import duration_of
+from kvagents.framework.planning.attributes import attribute_pattern, plan_bindings, read_meaning
+from kvagents.framework.planning.config import Config, Plan
+from kvagents.framework.planning.convert import IDENTITY, AttributeProblem, read_converter
+from kvagents.framework.planning.schema_check import checker_for
+from kvagents.framework.planning.time_attributes import duration_of
 from kvagents.series.remote import Server, load
 from kvagents.series.remote.names import check_template
 from kvagents.series.rule import Rule

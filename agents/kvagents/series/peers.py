@@ -15,10 +15,10 @@ import anyio
 import msgspec
 
 from kvagents.framework.errors import Failed
-from kvagents.framework.kv import FullKv
 from kvagents.framework.past import Past, wire
 from kvagents.framework.past.track import DAY, SECOND, Track, between, merged, with_held
-from kvagents.framework.questions import Question, ask
+from kvagents.framework.tree.kv import FullKv
+from kvagents.framework.tree.questions import Question, ask
 from kvagents.series import edits
 from kvagents.series.codec import decode, encode
 from kvagents.series.file import File

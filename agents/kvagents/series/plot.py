@@ -14,7 +14,7 @@ from math import ceil
 from typing import Final
 
 from kvagents.framework.past.points import Points
-from kvagents.framework.text import printable
+from kvagents.framework.toolbox.text import printable
 from kvagents.series import scales
 
 _DOTS: Final = ((0x01, 0x08), (0x02, 0x10), (0x04, 0x20), (0x40, 0x80))

@@ -8,7 +8,7 @@ from html import escape
 from typing import Final
 
 from kvagents.framework.past.points import Points
-from kvagents.framework.text import printable
+from kvagents.framework.toolbox.text import printable
 from kvagents.series import scales
 from kvagents.series.plot import Line, newest, panels
 

@@ -8,16 +8,16 @@ from typing import ClassVar
 
 import anyio
 
-from kvagents.framework.agent import AgentKind, Option
-from kvagents.framework.binding import plan_bindings
-from kvagents.framework.buses import network_bus
-from kvagents.framework.config import Config, Plan
-from kvagents.framework.connection import Connection
-from kvagents.framework.context import Link
-from kvagents.framework.counter import Counter, Totals
-from kvagents.framework.drive import Feed
+from kvagents.framework.claims.buses import network_bus
+from kvagents.framework.driving.drive import Feed
 from kvagents.framework.kind import path_text
-from kvagents.framework.schema_check import checker_for
+from kvagents.framework.link import Link
+from kvagents.framework.planning.attributes import plan_bindings
+from kvagents.framework.planning.config import Config, Plan
+from kvagents.framework.planning.schema_check import checker_for
+from kvagents.framework.readings.counter import Counter, Totals
+from kvagents.framework.running.agent import AgentKind, Option
+from kvagents.framework.running.connection import Connection
 from kvagents.wago.bus import Controller, connect
 from kvagents.wago.config import Host, Metering, Point, Reading, read_point
 from kvagents.wago.outputs import Switch

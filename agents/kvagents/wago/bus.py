@@ -13,9 +13,9 @@ import anyio
 from anyio.abc import ByteStream
 from anyio.streams.buffered import BufferedByteReceiveStream
 
-from kvagents.framework.connection import Lost
 from kvagents.framework.errors import Failed, shown
-from kvagents.framework.supervise import first_error
+from kvagents.framework.running.connection import Lost
+from kvagents.framework.running.supervise import first_error
 from kvagents.wago.protocol import (
     MAX_LINE,
     MAX_TIME_S,

@@ -5,10 +5,10 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Final
 
-from kvagents.framework.binding import Input, Output, read_input, read_output
-from kvagents.framework.config import Config
-from kvagents.framework.convert import AttributeProblem
-from kvagents.framework.counter import Counting, check_reversible, read_rate
+from kvagents.framework.planning.attributes import Input, Output, read_input, read_output
+from kvagents.framework.planning.config import Config
+from kvagents.framework.planning.convert import AttributeProblem
+from kvagents.framework.readings.counter import Counting, check_reversible, read_rate
 from kvagents.wago.protocol import Channel, parse_host
 from kvnode.client import Address
 from kvnode.core.path import Path

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from functools import partial
 
-from kvagents.framework.demo import Stage, agent_command, simulator_command, until_value
+from kvagents.framework.cli.demo import Stage, agent_command, simulator_command, until_value
 from kvagents.wago.bus import connect
 from kvagents.wago.protocol import Channel
 

@@ -8,10 +8,10 @@ from typing import Any, Final
 
 import anyio
 
-from kvagents.framework.context import Link
-from kvagents.framework.convert import IDENTITY
-from kvagents.framework.drive import LAST_ACT_S, Feed, drive
+from kvagents.framework.driving.drive import LAST_ACT_S, Feed, drive
 from kvagents.framework.errors import Failed, shown
+from kvagents.framework.link import Link
+from kvagents.framework.planning.convert import IDENTITY
 from kvagents.wago.bus import Controller, Monitor
 from kvagents.wago.config import Point, Switching
 from kvagents.wago.protocol import MAX_TIME_S

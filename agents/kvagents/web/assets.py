@@ -19,7 +19,7 @@ from typing import Any, Final
 
 from aiohttp import web
 
-from kvagents.framework.page import MODULE, Page
+from kvagents.framework.cli.page import MODULE, Page
 from kvnode.data.entry_points import PAGES, complaint, installed
 
 log: Final = logging.getLogger(__name__)

@@ -9,9 +9,8 @@ from typing import Any, Final
 
 import asyncclick as click
 
-from kvagents.framework.console import LOG_LEVELS, AgentGroup, address_option, command, console_of
-from kvagents.framework.run import DEFAULT_NODE, NODE_VARIABLE
-from kvagents.framework.services import (
+from kvagents.framework.cli.console import LOG_LEVELS, AgentGroup, address_option, command, console_of
+from kvagents.framework.cli.systemd import (
     DRY_RUN,
     MODE,
     START,
@@ -21,6 +20,7 @@ from kvagents.framework.services import (
     remove_service,
     words_of,
 )
+from kvagents.framework.running.run import DEFAULT_NODE, NODE_VARIABLE
 from kvnode.data.after_loop import AfterLoop
 from kvnode.service.install import Places
 

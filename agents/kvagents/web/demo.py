@@ -9,8 +9,8 @@ from typing import Any, Final
 
 import anyio
 
-from kvagents.framework.console import Unreachable
-from kvagents.framework.demo import KV, Node, Stage, agent_command, simulator_command
+from kvagents.framework.cli.console import Unreachable
+from kvagents.framework.cli.demo import KV, Node, Stage, agent_command, simulator_command
 from kvagents.web import demo_house as house
 from kvnode.client import Put
 

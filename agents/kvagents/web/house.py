@@ -10,9 +10,9 @@ from typing import Any, Final
 import anyio.to_thread
 from aiohttp import web
 
-from kvagents.framework import registry
-from kvagents.framework.config import Config
-from kvagents.framework.schema_check import resolved
+from kvagents.framework.planning.config import Config
+from kvagents.framework.planning.schema_check import resolved
+from kvagents.framework.running import registry
 from kvagents.web.arguments import object_in, path_of, value_from
 from kvagents.web.problem import Problem, answer
 from kvagents.web.visitors import Visitor

@@ -1,6 +1,6 @@
 """The stage of a demo: prints its steps, and owns the nodes and programs that it starts.
 
-Demos in other packages may use only the interface :class:`kvagents.framework.demo.Stage`.
+Demos in other packages may use only the interface :class:`kvagents.framework.cli.demo.Stage`.
 """
 
 from __future__ import annotations

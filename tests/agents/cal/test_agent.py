@@ -7,7 +7,7 @@ import pytest
 from anyio import sleep_until
 
 from kvagents.cal.agent import Cal
-from kvagents.framework.config import Config
+from kvagents.framework.planning.config import Config
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
 from tests.agents.cal.samples import alarm, source

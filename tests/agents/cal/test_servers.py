@@ -8,9 +8,9 @@ from kvagents.cal import ics
 from kvagents.cal.agent import Cal
 from kvagents.cal.caldav import Collection, Server
 from kvagents.framework.errors import Failed
-from kvagents.framework.http_client import HttpClient, parse_allowed
-from kvagents.framework.machine import Machine
+from kvagents.framework.running.machine import Machine
 from kvagents.framework.testing.http_server import LocalServer, Response
+from kvagents.framework.toolbox.http_client import HttpClient, parse_allowed
 from kvnode.testing.inprocess import eventually
 from tests.agents.cal.samples import alarm, source
 from tests.agents.cal.servers import serving
@@ -58,7 +58,7 @@ async def test_sync_survives_a_concurrent_edit_and_an_expired_token(dav):
 
 
 async def test_alarms_ring_without_the_server_and_are_acknowledged_on_both_ends(dav, node, monkeypatch):
-    monkeypatch.setattr("kvagents.framework.mirror.MAX_WAIT_S", 0.1)
+    monkeypatch.setattr("kvagents.framework.toolbox.mirror.MAX_WAIT_S", 0.1)
     monkeypatch.setattr(Machine, "secret", lambda _, name: {"password": "s3cret"})
     base, due = f"p{dav.host[10:]}", datetime.now(UTC).replace(microsecond=0) - timedelta(minutes=1)
     now, pills = due - timedelta(minutes=1), source(f"DTSTART:{due:%Y%m%dT%H%M%SZ} RRULE:FREQ=DAILY" + alarm())

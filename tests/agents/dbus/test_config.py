@@ -9,8 +9,8 @@ from hypothesis import strategies as st
 
 from kvagents.dbus.agent import Dbus
 from kvagents.dbus.values import from_dbus, to_arguments, to_variant
-from kvagents.framework.config import Config
 from kvagents.framework.errors import Failed
+from kvagents.framework.planning.config import Config
 from kvnode.core.path import Path
 
 ROOT = Path(("gx",))

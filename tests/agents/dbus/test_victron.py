@@ -15,8 +15,8 @@ from kvagents.dbus.bus import connect
 from kvagents.dbus.export import BUS_ITEM, Export
 from kvagents.dbus.simulated import SETPOINT, private_daemon
 from kvagents.dbus.venus_mqtt import MqttVenus
-from kvagents.framework.connection import Lost
 from kvagents.framework.errors import Failed
+from kvagents.framework.running.connection import Lost
 from kvnode.testing.inprocess import eventually
 from kvnode.testing.processes import free_port, run_kv
 from tests.agents.dbus.counterparts import PORTAL, mosquitto

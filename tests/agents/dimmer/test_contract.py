@@ -12,10 +12,10 @@ from pathlib import Path as FilePath
 import anyio
 import pytest
 
-from kvagents.framework.agent import Agent
-from kvagents.framework.machine import Machine
-from kvagents.framework.questions import ask
+from kvagents.framework.running.agent import Agent
+from kvagents.framework.running.machine import Machine
 from kvagents.framework.testing.contract import CONTRACT, OUTPUT_CONTRACT, QUICK, Check, until
+from kvagents.framework.tree.questions import ask
 from kvnode.client import connect
 from kvnode.core.path import Path
 from kvnode.testing.processes import NodeProcess, environment

@@ -13,8 +13,8 @@ from typing import Any
 import anyio
 from anyio.abc import TaskGroup
 
-from kvagents.framework.agent import Agent, AgentKind
-from kvagents.framework.keeper import Process
+from kvagents.framework.claims.keeper import Process
+from kvagents.framework.running.agent import Agent, AgentKind
 from kvnode.client import ABSENT, Change, Del, Put, Unavailable, Uptodate
 from kvnode.core.entry import Lease
 from kvnode.core.path import Path, Pattern

@@ -12,8 +12,8 @@ import anyio
 import anyio.to_thread
 import pytest
 
-from kvagents.framework.agent import Agent
 from kvagents.framework.errors import Failed
+from kvagents.framework.running.agent import Agent
 from kvagents.framework.testing.contract import QUICK, until
 from kvagents.gpio.agent import Gpio
 from kvagents.gpio.backends import open_chip

@@ -9,8 +9,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kvagents.framework.config import Config
-from kvagents.framework.pulses import Rate
+from kvagents.framework.planning.config import Config
+from kvagents.framework.readings.pulses import Rate
 from kvagents.gpio.agent import Gpio
 from kvagents.gpio.button import Presses
 from kvagents.gpio.pattern import OFF, Pattern, share

@@ -10,7 +10,7 @@ from datetime import UTC, datetime
 import anyio
 import pytest
 
-from kvagents.framework.agent import Agent
+from kvagents.framework.running.agent import Agent
 from kvagents.framework.testing.contract import QUICK, until
 from kvagents.hass.agent import Hass
 from kvagents.hass.topics import message_path

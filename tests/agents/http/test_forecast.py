@@ -7,8 +7,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kvagents.framework.convert import IDENTITY
 from kvagents.framework.errors import Failed
+from kvagents.framework.planning.convert import IDENTITY
 from kvagents.http.chart import chart
 from kvagents.http.fields import Selector, parse_field, select
 from kvagents.http.forecast import Forecast, parse_times, resample

@@ -5,11 +5,11 @@ from datetime import UTC, datetime
 
 import pytest
 
-from kvagents.framework.config import Config
 from kvagents.framework.errors import Failed
-from kvagents.framework.http_client import HttpClient, HttpError
-from kvagents.framework.run import machine_of
+from kvagents.framework.planning.config import Config
+from kvagents.framework.running.run import machine_of
 from kvagents.framework.testing.http_server import Response
+from kvagents.framework.toolbox.http_client import HttpClient, HttpError
 from kvagents.http.agent import Http
 from kvagents.http.poll import fetch, retry_delay_s
 from kvagents.http.services import SERVICES

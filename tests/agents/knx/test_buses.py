@@ -7,7 +7,7 @@ from typing import Any
 import anyio
 import pytest
 
-from kvagents.framework.agent import Agent
+from kvagents.framework.running.agent import Agent
 from kvagents.framework.testing.contract import QUICK, until
 from kvagents.knx.agent import Knx
 from kvagents.knx.datapoints import Datapoint, address_number

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from kvagents.framework.config import Config
+from kvagents.framework.planning.config import Config
 from kvagents.knx.agent import Knx
 from kvagents.knx.config import Point
 from kvagents.knx.datapoints import address_text

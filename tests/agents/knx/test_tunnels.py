@@ -14,8 +14,8 @@ from xknx.knxip import HPAI, ConnectResponse, HostProtocol, KNXIPFrame
 from xknx.knxip.connect_response import ConnectResponseData
 from xknx.telegram import IndividualAddress
 
-from kvagents.framework.connection import Lost
 from kvagents.framework.errors import Failed
+from kvagents.framework.running.connection import Lost
 from kvagents.knx import bus
 from kvagents.knx.config import Bus
 from tests.agents.knx.counterparts import Simulated

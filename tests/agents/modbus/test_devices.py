@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from kvagents.framework.config import Config
-from kvagents.framework.schema_check import Checker
+from kvagents.framework.planning.config import Config
+from kvagents.framework.planning.schema_check import Checker
 from kvagents.modbus.config import Point
 from kvagents.modbus.descriptions import DescriptionError, describe, known, named, read_yaml
 from kvagents.modbus.plan import read_plan

@@ -6,8 +6,8 @@ from contextlib import asynccontextmanager
 import anyio
 import pytest
 
-from kvagents.framework.config import Config
-from kvagents.framework.turns import Turn
+from kvagents.framework.driving.turns import Turn
+from kvagents.framework.planning.config import Config
 from kvagents.modbus import agent
 from kvagents.modbus.descriptions import DescriptionError, describe
 from kvnode.client import ABSENT

@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 import serial
 
-from kvagents.framework.config import Config
-from kvagents.framework.connection import Lost
+from kvagents.framework.planning.config import Config
+from kvagents.framework.running.connection import Lost
 from kvagents.modbus.agent import Modbus
 from kvagents.modbus.bus import Master
 from kvagents.modbus.commands.lines import line_of

@@ -13,9 +13,9 @@ import anyio
 import pytest
 from trio.testing import MockClock
 
-from kvagents.framework.config import Config
 from kvagents.framework.errors import Failed
-from kvagents.framework.retry import RetryPolicy
+from kvagents.framework.planning.config import Config
+from kvagents.framework.running.retry import RetryPolicy
 from kvagents.mqtt.agent import Mqtt
 from kvagents.mqtt.codec import (
     Connack,

@@ -9,9 +9,9 @@ from contextlib import ExitStack
 import anyio
 import pytest
 
-from kvagents.framework.agent import Agent
-from kvagents.framework.reads import reading_at
+from kvagents.framework.running.agent import Agent
 from kvagents.framework.testing.contract import CONTRACT, QUICK, of_two_agents_on_one_bus_one_drives
+from kvagents.framework.tree.reads import reading_at
 from kvagents.mqtt.agent import Mqtt
 from kvagents.mqtt.codec import Connect, Subscription
 from kvagents.mqtt.io.client import connected

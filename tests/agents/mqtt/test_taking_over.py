@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from kvagents.framework.config import Config
+from kvagents.framework.planning.config import Config
 from kvagents.mqtt.agent import Mqtt
 from kvagents.mqtt.commands.adopt import _planned
 from kvagents.mqtt.discovery import NotUnderstood, binding_of, entities, is_meant, place_of

@@ -17,9 +17,9 @@ from aiosmtpd.controller import Controller
 from aiosmtpd.smtp import AuthResult
 
 from kvagents.framework.errors import Failed
-from kvagents.framework.http_client import HttpClient, parse_allowed
-from kvagents.framework.machine import Machine
+from kvagents.framework.running.machine import Machine
 from kvagents.framework.testing.http_server import LocalServer, Response
+from kvagents.framework.toolbox.http_client import HttpClient, parse_allowed
 from kvagents.notify.delivery import deliver
 from kvagents.notify.message import Message, Rejected
 from kvagents.web.certificate import OWN, context_of

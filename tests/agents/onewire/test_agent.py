@@ -11,8 +11,8 @@ from typing import Any
 import anyio
 import pytest
 
-from kvagents.framework.agent import Agent
-from kvagents.framework.retry import RetryPolicy
+from kvagents.framework.running.agent import Agent
+from kvagents.framework.running.retry import RetryPolicy
 from kvagents.onewire.agent import OneWire
 from kvagents.onewire.model import Rom
 from kvagents.onewire.simulated.chips import Sensor

@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
-from kvagents.framework.config import Config, Plan
-from kvagents.framework.deadband import Filter
-from kvagents.framework.schema_check import Checker, resolved
+from kvagents.framework.planning.config import Config, Plan
+from kvagents.framework.planning.schema_check import Checker, resolved
+from kvagents.framework.readings.deadband import Filter
 from kvagents.onewire.config import DevicePlan, ServerPlan, Settings, parse_server, plan
 from kvagents.onewire.model import Rom
 from kvnode.core.path import Path

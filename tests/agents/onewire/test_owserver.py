@@ -11,7 +11,7 @@ from typing import Any
 import anyio
 import pytest
 
-from kvagents.framework.agent import Agent
+from kvagents.framework.running.agent import Agent
 from kvagents.framework.testing.contract import QUICK, until
 from kvagents.onewire.agent import OneWire
 from kvagents.onewire.bus import open_session

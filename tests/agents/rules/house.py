@@ -7,7 +7,7 @@ from datetime import datetime
 from typing import Any
 from zoneinfo import ZoneInfo
 
-from kvagents.framework.config import Config, Plan
+from kvagents.framework.planning.config import Config, Plan
 from kvagents.rules.checks import read_plan
 from kvagents.rules.language import Rule
 from kvagents.rules.virtual import VirtualHouse

@@ -8,9 +8,9 @@ from unittest.mock import AsyncMock
 import anyio
 import pytest
 
-from kvagents.framework.context import Link
-from kvagents.framework.keeper import Process
-from kvagents.framework.named_entries import open_errors
+from kvagents.framework.claims.keeper import Process
+from kvagents.framework.cli.named_entries import open_errors
+from kvagents.framework.link import Link
 from kvagents.rules import house
 from kvagents.rules.agent import Rules
 from kvnode.client import ABSENT

@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kvagents.framework.config import Config
+from kvagents.framework.planning.config import Config
 from kvagents.satellite import layout, messages
 from kvagents.satellite.agent import Satellite
 from kvnode.core.path import Path

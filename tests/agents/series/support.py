@@ -12,13 +12,13 @@ from unittest.mock import patch
 
 import anyio
 
-from kvagents.framework.agent import Agent
-from kvagents.framework.claim import Terms
-from kvagents.framework.http_client import parse_allowed
-from kvagents.framework.machine import Machine
+from kvagents.framework.claims.claim import Terms
 from kvagents.framework.past import Past
 from kvagents.framework.past.track import SECOND, Track
-from kvagents.framework.retry import RetryPolicy
+from kvagents.framework.running.agent import Agent
+from kvagents.framework.running.machine import Machine
+from kvagents.framework.running.retry import RetryPolicy
+from kvagents.framework.toolbox.http_client import parse_allowed
 from kvagents.series.agent import Series, Timing
 from kvnode.client import Client, connect
 from kvnode.core.path import Path

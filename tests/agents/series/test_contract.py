@@ -16,12 +16,12 @@ import anyio
 from kvagents.framework.errors import Failed
 from kvagents.framework.past.track import HOUR, micros
 from kvagents.framework.past.wire import to_points
-from kvagents.framework.questions import ask
 from kvagents.framework.testing.contract import (
     ends_in_order_on_sigterm,
     is_told_of_a_bad_configuration_and_takes_a_good_one,
     survives_a_restart_of_its_node,
 )
+from kvagents.framework.tree.questions import ask
 from kvagents.series.agent import Series
 from kvnode.client import Client, KvError, connect
 from kvnode.core.path import Path

@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from kvagents.framework.config import Config
 from kvagents.framework.past.track import SECOND
+from kvagents.framework.planning.config import Config
 from kvagents.series.config import read_plan
 from kvagents.series.recording import Recording
 from kvagents.series.sampling import Point

@@ -14,12 +14,12 @@ import anyio
 import pytest
 from anyio.to_thread import run_sync
 
+from kvagents.framework.cli.overview import read_status
 from kvagents.framework.errors import Failed
-from kvagents.framework.http_client import HttpClient, parse_allowed
-from kvagents.framework.machine import Machine
-from kvagents.framework.overview import read_status
 from kvagents.framework.past.track import SECOND
+from kvagents.framework.running.machine import Machine
 from kvagents.framework.testing.http_server import LocalServer, Response
+from kvagents.framework.toolbox.http_client import HttpClient, parse_allowed
 from kvagents.series.akumuli.agent import Akumuli
 from kvagents.series.akumuli.simulated import SimulatedAkumuli
 from kvagents.series.remote import Remote, Sample, load

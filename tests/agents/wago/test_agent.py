@@ -261,7 +261,9 @@ async def test_a_wrong_entry_is_explained(entry: dict[str, Any], message: str):
 
 
 async def test_a_full_rail_shares_one_connection(rack: Rack, monkeypatch: pytest.MonkeyPatch):
-    monkeypatch.setattr("kvagents.framework.bindings.PLANNED_AT_ONCE", 1000)  # virtual time does not wait for threads
+    monkeypatch.setattr(
+        "kvagents.framework.running.bindings.PLANNED_AT_ONCE", 1000
+    )  # virtual time does not wait for threads
     rack.daemon = Daemon([(INPUT, 8)] * 64)
     points = {f"agent.wago.t.c{card}_{n}": {"card": card, "channel": n} for card, n in rack.daemon.levels}
     async with running(kv := FakeKv({"agent.wago.t": {"host": "rack", "dest": "v"}, **points}, wall)):

@@ -7,8 +7,8 @@ from typing import Any
 import anyio
 import pytest
 
-from kvagents.framework.connection import Lost
 from kvagents.framework.errors import Failed
+from kvagents.framework.running.connection import Lost
 from kvagents.wago.bus import connect
 from kvagents.wago.protocol import Channel
 from tests.agents.wago.counterparts import Rack

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from kvagents.framework.page import Page
+from kvagents.framework.cli.page import Page
 from kvagents.web.assets import STATIC, Assets
 
 TSC = str(Path(__file__).parents[3] / "build/npm/node_modules/.bin/tsc")

@@ -7,7 +7,7 @@ import json
 import asyncclick as click
 import pytest
 
-from kvagents.framework import console as expected
+from kvagents.framework.cli import console as expected
 from kvnode.cli.console import Console
 from kvnode.core.path import Path
 

@@ -7,8 +7,8 @@ from ipaddress import ip_address
 
 import pytest
 
-from kvagents.framework.config import Config
-from kvagents.framework.registry import load
+from kvagents.framework.planning.config import Config
+from kvagents.framework.running.registry import load
 from kvagents.inv.cabling import far_end
 from kvagents.inv.check import check
 from kvagents.inv.fields import Port

@@ -10,9 +10,9 @@ from typing import Any
 
 import anyio
 
-from kvagents.framework.agent import Agent, AgentKind
-from kvagents.framework.config import Config, Plan, Problem
-from kvagents.framework.context import Link
+from kvagents.framework.link import Link
+from kvagents.framework.planning.config import Config, Plan, Problem
+from kvagents.framework.running.agent import Agent, AgentKind
 from kvnode.core.path import Path
 from tests.unit.kvagents.fake_kv import T0, FakeKv
 

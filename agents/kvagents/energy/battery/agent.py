@@ -11,12 +11,12 @@ import anyio
 from kvagents.energy.battery.config import Pack, read_pack
 from kvagents.energy.battery.monitor import Monitor
 from kvagents.energy.outputs import Conditions, Leases
-from kvagents.framework.binding import plan_bindings
-from kvagents.framework.config import Config, Plan
-from kvagents.framework.context import Link
-from kvagents.framework.inputs import Inputs
 from kvagents.framework.kind import AgentKind
-from kvagents.framework.schema_check import checker_for
+from kvagents.framework.link import Link
+from kvagents.framework.planning.attributes import plan_bindings
+from kvagents.framework.planning.config import Config, Plan
+from kvagents.framework.planning.schema_check import checker_for
+from kvagents.framework.readings.inputs import Inputs
 from kvnode.client import ABSENT
 from kvnode.core.path import Path, Pattern
 from kvnode.data.kinds import kind as find_kind

@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from itertools import pairwise
 
 from kvagents.energy.settings import path_of, required, seconds_of
-from kvagents.framework.config import Config
-from kvagents.framework.convert import AttributeProblem
+from kvagents.framework.planning.config import Config
+from kvagents.framework.planning.convert import AttributeProblem
 from kvnode.core.path import Path
 
 

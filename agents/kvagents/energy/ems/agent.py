@@ -13,11 +13,11 @@ from kvagents.energy.ems.quarters import ENERGIES, PRICES
 from kvagents.energy.outputs import Conditions, Leases
 from kvagents.energy.site import SCHEMA, Site, read_site
 from kvagents.energy.times import QUARTER_S
-from kvagents.framework.config import Config, Plan, Problem
-from kvagents.framework.context import Link
 from kvagents.framework.control import Image
+from kvagents.framework.driving.turns import Turn
 from kvagents.framework.kind import AgentKind
-from kvagents.framework.turns import Turn
+from kvagents.framework.link import Link
+from kvagents.framework.planning.config import Config, Plan, Problem
 from kvnode.client import ABSENT
 from kvnode.core.path import Path, Pattern
 from kvnode.data.sources import Source, source_of

@@ -9,7 +9,7 @@ from typing import Any, Final
 import asyncclick as click
 
 from kvagents.energy.words import CAR_MODES, MODES, TARIFFS
-from kvagents.framework.console import AgentGroup, DurationParam, command, console_of
+from kvagents.framework.cli.console import AgentGroup, DurationParam, command, console_of
 
 
 def _run(module: str, name: str) -> Callable[..., Awaitable[Any]]:

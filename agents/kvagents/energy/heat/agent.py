@@ -14,11 +14,11 @@ from kvagents.energy.heat.inputs import Wiring
 from kvagents.energy.heat.saved import restore, save
 from kvagents.energy.heat.why import explain, level
 from kvagents.energy.outputs import Conditions, Leases
-from kvagents.framework.config import Config, Plan, Problem
-from kvagents.framework.context import Link
 from kvagents.framework.control import Image
+from kvagents.framework.driving.turns import Turn
 from kvagents.framework.kind import AgentKind
-from kvagents.framework.turns import Turn
+from kvagents.framework.link import Link
+from kvagents.framework.planning.config import Config, Plan, Problem
 from kvnode.core.path import Path, Pattern
 
 SAVE_EVERY_S: Final = 900

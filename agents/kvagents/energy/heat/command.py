@@ -7,7 +7,7 @@ from typing import Any, Final
 import asyncclick as click
 
 from kvagents.energy.heat import MODES
-from kvagents.framework.console import AgentGroup, DurationParam, command, console_of
+from kvagents.framework.cli.console import AgentGroup, DurationParam, command, console_of
 
 
 async def _run(ctx: click.Context, **given: Any) -> int:

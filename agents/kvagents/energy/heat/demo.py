@@ -12,7 +12,7 @@ from kvagents.energy.heat.simulated.run import Simulation
 from kvagents.energy.heat.simulated.winter import Winter
 from kvagents.energy.heat.why import explain
 from kvagents.energy.times import DAY_S, HOUR_S, moment
-from kvagents.framework.demo import Stage, until_value
+from kvagents.framework.cli.demo import Stage, until_value
 from kvnode.client import Put
 
 DAY: Final = 74

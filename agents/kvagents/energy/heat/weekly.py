@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import Final, Self
 
 from kvagents.energy.times import DAY_S, HOUR_S
-from kvagents.framework.moments import split_days
+from kvagents.framework.planning.moments import split_days
 
 WEEK_S: Final = 7 * DAY_S
 _FIRST_MONDAY: Final = 4 * DAY_S

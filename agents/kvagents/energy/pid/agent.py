@@ -7,14 +7,14 @@ from typing import ClassVar, Final
 import anyio
 
 from kvagents.energy.pid.loop import Controller, Loop, read_loop
-from kvagents.framework.binding import plan_bindings
-from kvagents.framework.config import Config, Plan, Problem
-from kvagents.framework.context import Link
+from kvagents.framework.driving.turns import Turn
 from kvagents.framework.errors import Failed
-from kvagents.framework.inputs import Inputs
 from kvagents.framework.kind import AgentKind
-from kvagents.framework.schema_check import checker_for
-from kvagents.framework.turns import Turn
+from kvagents.framework.link import Link
+from kvagents.framework.planning.attributes import plan_bindings
+from kvagents.framework.planning.config import Config, Plan, Problem
+from kvagents.framework.planning.schema_check import checker_for
+from kvagents.framework.readings.inputs import Inputs
 from kvnode.client import ABSENT
 from kvnode.core.path import Path, Pattern
 

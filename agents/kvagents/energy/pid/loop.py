@@ -9,10 +9,10 @@ from dataclasses import dataclass
 from typing import Final
 
 from kvagents.energy.settings import optional_path, path_of, required, seconds_of
-from kvagents.framework.config import Config
 from kvagents.framework.control import Gains, Image, Pid, clamp, finite
-from kvagents.framework.convert import AttributeProblem
 from kvagents.framework.errors import Failed
+from kvagents.framework.planning.config import Config
+from kvagents.framework.planning.convert import AttributeProblem
 from kvnode.core.path import Path
 
 

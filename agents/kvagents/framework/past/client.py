@@ -10,12 +10,12 @@ from heapq import heapify, heappop, heappush
 from typing import Any, Final, cast
 
 from kvagents.framework.errors import Failed
-from kvagents.framework.kv import FullKv
 from kvagents.framework.past import wire
 from kvagents.framework.past.from_node import meaning_of, paths_of, recorded
 from kvagents.framework.past.points import MOST, Points, points_of
 from kvagents.framework.past.track import HOUR, SECOND, By, Span, edges_of, micros, summarized, with_held
-from kvagents.framework.questions import ask
+from kvagents.framework.tree.kv import FullKv
+from kvagents.framework.tree.questions import ask
 from kvnode.client import Client, KvError
 from kvnode.core.path import Path, Pattern
 from kvnode.data.kinds import COUNTER, GAUGE, kinds

@@ -6,7 +6,7 @@ from datetime import UTC, datetime
 from typing import Any, Final
 
 from kvagents.framework.past.track import SECOND, Track, micros
-from kvagents.framework.reads import value_at
+from kvagents.framework.tree.reads import value_at
 from kvnode.client import ABSENT, Client
 from kvnode.core.path import Path
 from kvnode.data.about import ABOUT, About

@@ -17,13 +17,13 @@ from typing import Any, Final, Protocol
 
 import anyio
 
-from kvagents.framework import context
-from kvagents.framework.agent import ROOT, Agent, AgentKind
-from kvagents.framework.claim import CLAIMS, Claim
-from kvagents.framework.keeper import Process
-from kvagents.framework.reads import value_at
-from kvagents.framework.retry import RetryPolicy
-from kvagents.framework.run import machine_of
+from kvagents.framework import link as context
+from kvagents.framework.claims.claim import CLAIMS, Claim
+from kvagents.framework.claims.keeper import Process
+from kvagents.framework.running.agent import ROOT, Agent, AgentKind
+from kvagents.framework.running.retry import RetryPolicy
+from kvagents.framework.running.run import machine_of
+from kvagents.framework.tree.reads import value_at
 from kvnode.client import Change, Client, Uptodate, connect
 from kvnode.core.path import Path
 from kvnode.data.errors import ERRORS

@@ -1,5 +1,5 @@
 """The network as a diagram in the web interface."""
 
-from kvagents.framework.page import Page
+from kvagents.framework.cli.page import Page
 
 PAGE = Page("Network", __file__)

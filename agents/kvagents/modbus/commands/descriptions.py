@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import asyncclick as click
 
-from kvagents.framework.console import PathParam, command, console_of
+from kvagents.framework.cli.console import PathParam, command, console_of
 from kvagents.modbus.commands.lines import ADDRESS, LINE, address_of, attributes_of, device_of, points_of
 from kvnode.core.path import Path
 

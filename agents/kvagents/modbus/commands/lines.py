@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import asyncclick as click
 
-from kvagents.framework.console import Unreachable
+from kvagents.framework.cli.console import Unreachable
 from kvnode.core.path import Path
 
 if TYPE_CHECKING:
@@ -97,8 +97,8 @@ def points_of(address: str, registers: tuple[str, ...], given: Mapping[str, Any]
 
 
 def _planned(entries: dict[Path, Any]) -> dict[str, Point]:
-    from kvagents.framework.config import Config
-    from kvagents.framework.schema_check import checker_for
+    from kvagents.framework.planning.config import Config
+    from kvagents.framework.planning.schema_check import checker_for
     from kvagents.modbus.config import Point
     from kvagents.modbus.plan import read_plan
 
@@ -118,8 +118,8 @@ def line_of(address: str, given: Mapping[str, Any]) -> Line:
 @asynccontextmanager
 async def connected(line: Line) -> AsyncGenerator[Master]:
     """Connect to the units, turning failures into command errors."""
-    from kvagents.framework.connection import Lost
     from kvagents.framework.errors import Failed
+    from kvagents.framework.running.connection import Lost
     from kvagents.modbus.bus import NoAnswer, open_master
 
     try:

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import asyncclick as click
 
-from kvagents.framework.console import command, console_of
+from kvagents.framework.cli.console import command, console_of
 from kvagents.modbus.commands.lines import ADDRESS, LINE, connected, line_of
 
 if TYPE_CHECKING:

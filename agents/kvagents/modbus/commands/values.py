@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import asyncclick as click
 
-from kvagents.framework.console import ValueParam, command, console_of
+from kvagents.framework.cli.console import ValueParam, command, console_of
 from kvagents.modbus.commands.lines import ADDRESS, LINE, VALUE, connected, line_of, points_of
 
 if TYPE_CHECKING:

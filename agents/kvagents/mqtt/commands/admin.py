@@ -8,7 +8,7 @@ from typing import Any, Final
 import anyio
 import asyncclick as click
 
-from kvagents.framework.console import command, console_of
+from kvagents.framework.cli.console import command, console_of
 from kvnode.client import Client
 from kvnode.core.path import Path
 
@@ -19,7 +19,7 @@ WAIT_S: Final = 3.0
 async def _ask_all(kv: Client, call: str, arguments: Mapping[str, Any]) -> dict[str, list[Any]]:
     """Return each broker's reply by host. Brokers that do not reply are reported and omitted."""
     from kvagents.framework.errors import Failed
-    from kvagents.framework.questions import ask
+    from kvagents.framework.tree.questions import ask
 
     answers: dict[str, list[Any]] = {}
 

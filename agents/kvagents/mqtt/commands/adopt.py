@@ -7,8 +7,8 @@ from typing import Any, Final
 
 import asyncclick as click
 
-from kvagents.framework.console import PathParam, command, console_of
-from kvagents.framework.reads import values_below
+from kvagents.framework.cli.console import PathParam, command, console_of
+from kvagents.framework.tree.reads import values_below
 from kvnode.core.path import Path
 
 DISCOVERY: Final = "homeassistant"

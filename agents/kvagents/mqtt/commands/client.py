@@ -15,8 +15,8 @@ import anyio
 import asyncclick as click
 from anyio import to_thread
 
-from kvagents.framework.console import Unreachable, address_option, command
-from kvagents.framework.tls import client_context
+from kvagents.framework.cli.console import Unreachable, address_option, command
+from kvagents.framework.toolbox.tls import client_context
 from kvagents.mqtt.codec import Connect, Publish, Subscription
 from kvagents.mqtt.formats import LETTERS, FormatError, check_format, formatted
 from kvagents.mqtt.io.client import ClientError, MqttClient, connected

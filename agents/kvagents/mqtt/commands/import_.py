@@ -8,7 +8,7 @@ from typing import Any, Final
 import asyncclick as click
 from anyio import to_thread
 
-from kvagents.framework.console import command, console_of
+from kvagents.framework.cli.console import command, console_of
 from kvnode.core.path import Path
 
 

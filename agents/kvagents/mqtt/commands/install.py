@@ -7,8 +7,8 @@ from typing import Any, Final
 
 import asyncclick as click
 
-from kvagents.framework.console import command, console_of
-from kvagents.framework.services import (
+from kvagents.framework.cli.console import command, console_of
+from kvagents.framework.cli.systemd import (
     DRY_RUN,
     MODE,
     START,

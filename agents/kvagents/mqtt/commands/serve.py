@@ -7,14 +7,14 @@ from typing import Any, Final
 
 import asyncclick as click
 
-from kvagents.framework.console import LOG_LEVEL, address_option, command
+from kvagents.framework.cli.console import LOG_LEVEL, address_option, command
 from kvagents.mqtt.ports import PORT, TLS_PORT, WEBSOCKET_PORT
 from kvnode.client import Address
 from kvnode.data.after_loop import AfterLoop
 
 
 async def _serve(ctx: click.Context, node: tuple[str, ...], **given: Any) -> AfterLoop:
-    from kvagents.framework.run import DEFAULT_NODE, NODE_VARIABLE
+    from kvagents.framework.running.run import DEFAULT_NODE, NODE_VARIABLE
     from kvagents.mqtt.commands.serve_run import prepared
 
     general = getattr(ctx.find_root().obj, "node", None)

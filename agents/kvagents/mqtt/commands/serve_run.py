@@ -9,8 +9,8 @@ from functools import partial
 from pathlib import Path as FilePath
 from typing import Final
 
-from kvagents.framework.process import until_signal
-from kvagents.framework.server import run_server
+from kvagents.framework.running.process import until_signal
+from kvagents.framework.running.server import run_server
 from kvagents.mqtt.io.listeners import Certificate, Place
 from kvagents.mqtt.io.serve import Options, serve
 from kvnode.client import Address

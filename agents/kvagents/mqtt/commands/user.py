@@ -10,7 +10,7 @@ from typing import Final
 
 import asyncclick as click
 
-from kvagents.framework.console import AgentGroup, command, console_of
+from kvagents.framework.cli.console import AgentGroup, command, console_of
 from kvagents.mqtt.passwords import (
     SALT_BYTES,
     Hash,

@@ -18,7 +18,7 @@ from anyio import to_thread
 from anyio.abc import TaskStatus
 
 from kvagents.framework.errors import CannotServe
-from kvagents.framework.health import report_health
+from kvagents.framework.running.health import report_health
 from kvagents.mqtt.passwords import PasswordFileError
 from kvagents.mqtt.session import Broker, Limits, Message
 from kvagents.mqtt.tree import TreeUpstream, TreeView, TypedValues

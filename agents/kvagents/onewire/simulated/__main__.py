@@ -10,8 +10,8 @@ from functools import partial
 import anyio
 from anyio.abc import SocketAttribute
 
-from kvagents.framework.process import until_signal
-from kvagents.framework.simulator import announce, run_simulator, simulator_parser
+from kvagents.framework.cli.simulator import announce, run_simulator, simulator_parser
+from kvagents.framework.running.process import until_signal
 from kvagents.onewire.model import Rom
 from kvagents.onewire.simulated.chips import Sensor
 from kvagents.onewire.simulated.chips_io import Switch8

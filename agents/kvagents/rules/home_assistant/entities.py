@@ -9,7 +9,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
 from kvagents.framework.errors import shown
-from kvagents.framework.expression import FUNCTIONS
+from kvagents.framework.planning.expression import FUNCTIONS
 from kvagents.rules.home_assistant.syntax import Unsupported, listed, literal
 from kvagents.rules.language import OWN_NAMES
 from kvnode.core.path import Path

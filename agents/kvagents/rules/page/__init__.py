@@ -1,5 +1,5 @@
 """The rules page of the web interface."""
 
-from kvagents.framework.page import Page
+from kvagents.framework.cli.page import Page
 
 PAGE = Page("Rules", __file__)

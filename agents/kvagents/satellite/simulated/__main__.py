@@ -9,7 +9,7 @@ import tempfile
 from contextlib import suppress
 from pathlib import Path
 
-from kvagents.framework.simulator import announce
+from kvagents.framework.cli.simulator import announce
 from kvagents.satellite.simulated import SimulatedBoard
 
 

@@ -12,8 +12,8 @@ from functools import lru_cache
 from typing import Any, Final
 
 from kvagents.framework.errors import Failed, shown
-from kvagents.framework.http_client import Origin
 from kvagents.framework.past.track import Track, merged
+from kvagents.framework.toolbox.http_client import Origin
 from kvagents.series.formats import EPOCH, MICROSECOND
 from kvagents.series.remote import Readable, Sample, Server, Tags, read_host, read_url
 from kvagents.series.remote.names import escaped

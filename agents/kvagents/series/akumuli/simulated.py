@@ -9,7 +9,7 @@ from contextlib import suppress
 from socketserver import StreamRequestHandler, ThreadingTCPServer
 from typing import Final, Self
 
-from kvagents.framework.simulator import announce
+from kvagents.framework.cli.simulator import announce
 from kvagents.framework.testing.http_server import LocalServer, Request, Response
 from kvagents.series.akumuli.client import stamp, time_of
 

@@ -14,7 +14,7 @@ from typing import Final
 import anyio
 import asyncclick as click
 
-from kvagents.framework.console import console_of
+from kvagents.framework.cli.console import console_of
 from kvagents.framework.past import Past
 from kvagents.series import svg
 from kvagents.series.commands.common import check_period, opened

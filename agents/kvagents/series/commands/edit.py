@@ -18,7 +18,7 @@ from typing import Any, Final
 
 import asyncclick as click
 
-from kvagents.framework.console import Console, console_of
+from kvagents.framework.cli.console import Console, console_of
 from kvagents.framework.errors import shown as quoted
 from kvagents.framework.past import Span, wire
 from kvagents.framework.past.track import DAY, micros

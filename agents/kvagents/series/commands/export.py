@@ -13,7 +13,7 @@ from typing import Final, TextIO
 
 import asyncclick as click
 
-from kvagents.framework.console import console_of
+from kvagents.framework.cli.console import console_of
 from kvagents.series.commands.common import check_period, opened
 from kvagents.series.formats import EPOCH, MICROSECOND, iso
 from kvagents.series.formats.cells import write_value

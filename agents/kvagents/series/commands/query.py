@@ -9,7 +9,7 @@ from typing import Any, Final
 
 import asyncclick as click
 
-from kvagents.framework.console import console_of
+from kvagents.framework.cli.console import console_of
 from kvagents.framework.past import By, Past, Span, Spans
 from kvagents.framework.past.track import HOUR, SECOND, micros
 from kvagents.series.commands.common import check_period, inventories, local, opened, shown

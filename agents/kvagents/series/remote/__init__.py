@@ -13,11 +13,11 @@ from typing import Any, ClassVar, Final, NamedTuple
 
 import anyio
 
-from kvagents.framework.convert import AttributeProblem
 from kvagents.framework.errors import Failed, shown
-from kvagents.framework.http_client import ALLOW, HttpClient, Origin, is_allowed
-from kvagents.framework.machine import Machine
 from kvagents.framework.past.track import Track
+from kvagents.framework.planning.convert import AttributeProblem
+from kvagents.framework.running.machine import Machine
+from kvagents.framework.toolbox.http_client import ALLOW, HttpClient, Origin, is_allowed
 from kvnode.data.entry_points import complaint, installed
 
 GROUP: Final = "kvnode_series_stores"

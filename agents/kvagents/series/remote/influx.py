@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Final
 from urllib.parse import urlsplit
 
-from kvagents.framework.http_client import HttpError
+from kvagents.framework.toolbox.http_client import HttpError
 from kvagents.series.formats.line_protocol import line
 from kvagents.series.remote import Remote, Sample, Server, read_url
 

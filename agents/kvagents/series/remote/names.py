@@ -6,8 +6,8 @@ import re
 from collections.abc import Callable
 from typing import Final
 
-from kvagents.framework.convert import AttributeProblem
 from kvagents.framework.errors import shown
+from kvagents.framework.planning.convert import AttributeProblem
 from kvagents.series.remote import Tags
 from kvagents.series.rule import Rule
 from kvnode.core.path import Path

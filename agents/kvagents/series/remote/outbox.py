@@ -19,7 +19,7 @@ import msgspec
 
 from kvagents.framework.errors import Failed
 from kvagents.framework.past.track import micros
-from kvagents.framework.spool import Spool
+from kvagents.framework.toolbox.spool import Spool
 from kvagents.series.meaning import About
 from kvagents.series.remote import Sample, Tags
 from kvagents.series.sampling import Point

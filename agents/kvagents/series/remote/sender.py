@@ -7,8 +7,8 @@ from typing import Final
 
 import anyio
 
-from kvagents.framework.context import Link
 from kvagents.framework.errors import Failed
+from kvagents.framework.link import Link
 from kvagents.series.remote import Remote
 from kvagents.series.remote.outbox import Outbox
 from kvnode.data.errors import Severity

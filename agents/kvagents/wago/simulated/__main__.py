@@ -8,8 +8,8 @@ from itertools import cycle
 
 import anyio
 
-from kvagents.framework.process import until_signal
-from kvagents.framework.simulator import announce, run_simulator, simulator_parser
+from kvagents.framework.cli.simulator import announce, run_simulator, simulator_parser
+from kvagents.framework.running.process import until_signal
 from kvagents.wago.protocol import PORT
 from kvagents.wago.simulated.daemon import Daemon
 from kvagents.wago.simulated.server import Server

@@ -6,7 +6,7 @@ import anyio
 import asyncclick as click
 
 from kvagent_dimmer.bus import Box
-from kvagents.framework.console import AgentGroup, Unreachable, command, console_of
+from kvagents.framework.cli.console import AgentGroup, Unreachable, command, console_of
 from kvagents.framework.errors import Failed
 
 

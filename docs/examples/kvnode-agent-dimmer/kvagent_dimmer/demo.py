@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 from functools import partial
 
-from kvagents.framework.demo import Stage
+from kvagents.framework.cli.demo import Stage
 from kvnode.client import NotFound
 
 

@@ -8,9 +8,9 @@ from typing import Any, ClassVar
 
 import anyio
 
-from kvagents.framework.agent import AgentKind
-from kvagents.framework.config import Config, Plan
-from kvagents.framework.context import Link
+from kvagents.framework.link import Link
+from kvagents.framework.planning.config import Config, Plan
+from kvagents.framework.running.agent import AgentKind
 from kvnode.core.path import Path
 
 LEASE_S = 60.0

@@ -11,7 +11,7 @@ import pytest
 from kvagent_dimmer.agent import Dimmer
 from kvagent_dimmer.box import SimulatedBox
 
-from kvagents.framework.config import Config
+from kvagents.framework.planning.config import Config
 from kvagents.framework.testing.contract import CONTRACT
 from kvnode.core.path import Path
 from kvnode.testing.processes import NodeProcess, free_port

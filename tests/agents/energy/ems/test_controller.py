@@ -12,8 +12,8 @@ from kvagents.energy.ems.controller import Controller
 from kvagents.energy.ems.storage import split_phases
 from kvagents.energy.simulated.scenario import CAR, HOME, ROOT, home_entries, home_site
 from kvagents.energy.words import MODES
-from kvagents.framework.config import Config
 from kvagents.framework.control import Image, Sample, finite
+from kvagents.framework.planning.config import Config
 from kvnode.core.path import Path
 from kvnode.data.sources import Source, source_of
 from tests.agents.energy.home import NOW, plan

@@ -11,8 +11,8 @@ from kvagents.dbus.agent import Dbus
 from kvagents.dbus.bus import connect
 from kvagents.dbus.simulated import SETPOINT, Driver, private_daemon, simulated_gx
 from kvagents.energy.ems.agent import Ems
-from kvagents.framework import registry
-from kvagents.framework.config import Config
+from kvagents.framework.planning.config import Config
+from kvagents.framework.running import registry
 from kvnode.core.path import Path
 from kvnode.testing.processes import free_port
 from tests.support.live_agent import live_agent

@@ -12,8 +12,8 @@ from kvagents.energy.heat.agent import Heat
 from kvagents.energy.heat.config import read_plant
 from kvagents.energy.heat.simulated.agent import HouseAgent
 from kvagents.energy.heat.simulated.house import ROOT, House, home_entries, plant_of
-from kvagents.framework import registry
-from kvagents.framework.config import Config
+from kvagents.framework.planning.config import Config
+from kvagents.framework.running import registry
 from kvnode.core.path import Path
 from tests.agents.energy.heat.rigs import DAY, MINUTE, winter
 from tests.agents.energy.world import open_world

@@ -1,5 +1,5 @@
 """The heating page of the web interface."""
 
-from kvagents.framework.page import Page
+from kvagents.framework.cli.page import Page
 
 PAGE = Page("Heating", __file__)

@@ -6,7 +6,7 @@ from kvagents.energy.heat.simulated.agent import HouseAgent
 from kvagents.energy.heat.simulated.house import House, home_entries, plant_of
 from kvagents.energy.heat.simulated.winter import Winter
 from kvagents.energy.times import DAY_S
-from kvagents.framework.run import main
+from kvagents.framework.running.run import main
 
 if __name__ == "__main__":
     plant = plant_of(home_entries())

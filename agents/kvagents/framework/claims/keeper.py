@@ -1,0 +1,236 @@
+"""Reads, writes and renews a claim, and reports who holds it. The decisions are made in ``claim``."""
+
+from __future__ import annotations
+
+import logging
+import math
+import os
+import platform
+import secrets
+from collections.abc import Awaitable, Callable, Iterator
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass
+from datetime import datetime
+from pathlib import Path as FilePath
+from typing import Final
+
+import anyio
+
+from kvagents.framework.claims.claim import WRITE_TIMEOUT_S, Claim, Claimant, Terms
+from kvagents.framework.tree.kv import Kv
+from kvnode.client import ABSENT, CasFailed, Expect, KvError, NotFound
+from kvnode.core.path import Path
+
+log = logging.getLogger(__name__)
+
+RETRY_S: Final = 1.0
+"""The retry interval while the node is unreachable."""
+CONTENDED_S: Final = 0.1
+"""The minimum pause between reads, so that a contended claim does not load the node."""
+NEIGHBOUR_S: Final = 0.2
+"""The polling interval for a claim held by another session of this process."""
+_BOOT_ID: Final = FilePath("/proc/sys/kernel/random/boot_id")
+
+
+@dataclass(frozen=True, slots=True)
+class Process:
+    """The process of a session. Other sessions on the same machine use it to detect a dead holder."""
+
+    host: str
+    pid: int
+
+    @classmethod
+    def own(cls) -> Process:
+        """Identify this process. The host name includes the boot, because process IDs restart with each one."""
+        boot = _BOOT_ID.read_text().strip() if _BOOT_ID.exists() else ""
+        return cls(f"{platform.node()}/{boot}", os.getpid())
+
+    def runs_here(self, claim: Claim) -> bool:
+        """Return True if the claim was made by this process."""
+        return (claim.host, claim.pid) == (self.host, self.pid)
+
+    def knows_dead(self, claim: Claim) -> bool:
+        """Return whether a claim's process is certainly dead: a local one that has exited, or had our PID."""
+        if claim.host != self.host or not claim.pid:
+            return False
+        return claim.session not in _RUNNING if claim.pid == self.pid else not _pid_exists(claim.pid)
+
+
+_RUNNING: Final[set[str]] = set()
+"""The live sessions of this process, which may run several agents."""
+
+
+@contextmanager
+def running(session: str) -> Iterator[None]:
+    """Mark the session as alive within this process for the duration of the block."""
+    _RUNNING.add(session)
+    try:
+        yield
+    finally:
+        _RUNNING.discard(session)
+
+
+def _pid_exists(pid: int) -> bool:
+    try:
+        os.kill(pid, 0)
+    except ProcessLookupError:
+        return False
+    except PermissionError:
+        return True
+    return True
+
+
+class Keeper:
+    """Acquires and renews the claim at `path` for `holder`, while :meth:`run` is running.
+
+    All claims of a process use the same `session`. `is_dead` identifies dead sessions that `process` cannot detect.
+    """
+
+    def __init__(
+        self,
+        kv: Kv,
+        path: Path,
+        holder: str,
+        terms: Terms,
+        *,
+        wall: Callable[[], datetime],
+        process: Process | None = None,
+        session: str | None = None,
+        is_dead: Callable[[str], bool] = lambda session: False,
+    ) -> None:
+        self._kv = kv
+        self._path = path
+        self._wall = wall
+        self._terms = terms
+        self._process = where = process or Process.own()
+        self.session: Final = session or secrets.token_hex(8)
+        mine = Claim(holder, self.session, 0, wall(), terms.lease_s, host=where.host, pid=where.pid)
+        self._claimant = Claimant(mine, terms, lambda claim: where.knows_dead(claim) or is_dead(claim.session))
+        self._expect: Expect = ABSENT
+        self._changed = anyio.Event()
+        self._drives_changed = anyio.Event()
+        self._drives = False
+
+    @property
+    def drives(self) -> bool:
+        """Whether this session may drive now."""
+        return self._drives and self._claimant.may_drive(anyio.current_time())
+
+    @property
+    def token(self) -> int:
+        """The fencing token."""
+        return self._claimant.token
+
+    @property
+    def holder(self) -> Claim | None:
+        """The last known winning claim."""
+        return self._claimant.holder
+
+    def outlived(self, session: str) -> bool:
+        """Return True if this session took the claim over from `session`, which must therefore have ended."""
+        return self._drives and session == self._claimant.predecessor
+
+    async def until(self, drives: bool) -> None:
+        """Wait until this session drives, or no longer does."""
+        while self._drives != drives:
+            await self._drives_changed.wait()
+
+    async def while_it_drives(self, work: Callable[[], Awaitable[None]]) -> None:
+        """Run the work until it finishes or this session stops driving."""
+        async with anyio.create_task_group() as tasks:
+            tasks.start_soon(self._cancel_on_loss, tasks.cancel_scope)
+            await work()
+            tasks.cancel_scope.cancel()
+
+    async def _cancel_on_loss(self, scope: anyio.CancelScope) -> None:
+        await self.until(drives=False)
+        scope.cancel()
+
+    async def run(self) -> None:
+        """Acquire and renew the claim, or stand by, until cancelled."""
+        async with anyio.create_task_group() as tasks:
+            tasks.start_soon(self._watch)
+            while True:
+                self._changed = anyio.Event()
+                wait_s = await self._bounded_step()
+                with anyio.move_on_after(wait_s):
+                    await self._changed.wait()
+
+    async def release(self, kv: Kv) -> None:
+        """Give the claim up, after :meth:`run`. Raises KvError."""
+        claim = self._claimant.released(self._wall())
+        if claim is not None:
+            with suppress(CasFailed):  # another session has already taken it
+                await kv.set(self._path, claim.value(), timeout=WRITE_TIMEOUT_S, expect=self._expect)
+
+    async def _watch(self) -> None:
+        """Wake up whenever the claim changes."""
+        while True:
+            with suppress(KvError):
+                async with self._kv.watch(self._path) as items:
+                    async for _ in items:
+                        self._changed.set()
+            await anyio.sleep(RETRY_S)
+
+    async def _bounded_step(self) -> float:
+        """Take a step and return the time to wait. An unresponsive node cannot delay it past the end of driving."""
+        now = anyio.current_time()
+        ends = self._claimant.drives_until() if self._drives else math.inf
+        wait_s = RETRY_S
+        with anyio.move_on_after(max(min(ends - now, WRITE_TIMEOUT_S), 0.0)):
+            wait_s = await self._step()
+        self._update_drives()
+        return max(min(wait_s, (ends if self._drives else math.inf) - anyio.current_time()), 0.0)
+
+    async def _step(self) -> float:
+        """Read the claim, write it if necessary, and return the time to wait."""
+        try:
+            await self._read()
+            await self._write()
+        except CasFailed:
+            return CONTENDED_S  # lost a race; read again
+        except KvError as error:
+            log.debug("cannot keep the claim: %s", error)
+            return RETRY_S
+        wait_s = max(self._claimant.next_look(anyio.current_time()) - anyio.current_time(), CONTENDED_S)
+        return min(wait_s, NEIGHBOUR_S) if self._holder_is_in_process() else wait_s
+
+    def _holder_is_in_process(self) -> bool:
+        """Return whether the holder is another session of this process, whose end the tree does not show."""
+        holder = self._claimant.holder
+        return holder is not None and holder.session != self.session and self._process.runs_here(holder)
+
+    async def _read(self) -> None:
+        try:
+            reading = await self._kv.get(self._path)
+        except NotFound:
+            self._expect = ABSENT
+            self._claimant.read((), anyio.current_time())
+            return
+        self._expect = reading.dots
+        claims = [Claim.from_value(sibling.value) for sibling in reading.siblings]
+        self._claimant.read([claim for claim in claims if claim is not None], anyio.current_time())
+
+    async def _write(self) -> None:
+        began = anyio.current_time()
+        claim = self._claimant.to_write(began, self._wall())
+        if claim is not None:
+            await self._kv.set(
+                self._path, claim.value(), timeout=WRITE_TIMEOUT_S, expect=self._expect, ack=self._terms.ack
+            )
+            self._claimant.wrote(claim, began)
+            await self._read()
+
+    def _update_drives(self) -> None:
+        drives = self._claimant.may_drive(anyio.current_time())
+        if drives == self._drives:
+            return
+        self._drives = drives
+        holder = self._claimant.holder
+        if drives:
+            log.info("driving", extra={"claim": str(self._path), "fencing": self.token})
+        else:
+            who = f"{holder.holder} {holder.session}" if holder else ""
+            log.warning("no longer driving", extra={"claim": str(self._path), "holder": who})
+        self._drives_changed.set()
+        self._drives_changed = anyio.Event()

@@ -1,0 +1,197 @@
+"""``kv agent``: a plug-in command of ``kv`` (entry point group ``kvnode.commands``)."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Sequence
+from datetime import UTC, datetime
+from importlib.metadata import EntryPoint
+from typing import Any, Final
+
+import asyncclick as click
+
+from kvagents.framework.cli.console import AgentGroup, Console, PathParam, command, console_of
+from kvagents.framework.cli.install import install, uninstall
+from kvagents.framework.cli.new import new
+from kvagents.framework.cli.overview import read_status
+from kvagents.framework.cli.run_options import Kinds, params_of
+from kvagents.framework.cli.take import take
+from kvagents.framework.planning.config import Config, Problem
+from kvagents.framework.running import registry
+from kvagents.framework.running.agent import ROOT, AgentKind
+from kvagents.framework.running.run import machine_of, options_of, run_until_signal
+from kvagents.framework.tree.reads import values_below
+from kvnode.core.path import ROOT as TREE
+from kvnode.core.path import Path, Pattern
+from kvnode.data.logs import set_up_logging
+from kvnode.data.plural import counted
+
+
+def _run_command(kind: AgentKind[Any]) -> click.Command:
+    async def run(ctx: click.Context, agent_name: str, log_level: str, **given: Any) -> None:
+        general = getattr(ctx.find_root().obj, "node", None)
+        nodes = given.pop("node") or ([general] if general else [])
+        try:
+            overrides, machine = options_of(kind, given), machine_of(kind, agent_name, given)
+            set_up_logging(log_level, name=f"{kind.kind}/{agent_name}", kind="agent")
+            await run_until_signal(kind, agent_name, nodes, overrides, machine=machine)
+        except ValueError as error:
+            raise click.UsageError(str(error)) from None
+
+    text = (
+        f"Run an agent: {kind.summary}.\n\nIts configuration is stored at and below agent.{kind.kind}.NAME. "
+        "Configuration options are written there at startup. The agent runs until interrupted."
+    )
+    examples = (
+        f"kv agent run {kind.kind} house",
+        f"kv agent run {kind.kind} house --node attic.lan:27590 --node cellar.lan:27590",
+    )
+    return command(kind.kind, run, help=text, examples=examples, params=params_of(kind))
+
+
+async def _list(ctx: click.Context) -> None:
+    console_of(ctx).show(
+        ("KIND", "PACKAGE", "VERSION"),
+        [_listed(name, entry) for name, entry in registry.known().items()],
+        empty="no agents are installed",
+    )
+
+
+def _listed(name: str, entry: EntryPoint) -> tuple[tuple[str, ...], dict[str, str]]:
+    package, version = (entry.dist.name, entry.dist.version) if entry.dist else (entry.module, "")
+    return (name, package, version), {"kind": name, "package": package, "version": version}
+
+
+async def _status(ctx: click.Context, agent: Path, values: bool) -> None:
+    console = console_of(ctx)
+    async with console.session() as session:
+        with session.limit():
+            found = await read_status(session.client, agent)
+    now = datetime.now(UTC)
+    if values:
+        rows = [value.shown(now) for value in found.values]
+        console.show(("VALUE", "AGE", "FRESH", "AGENT", "STATE"), rows, empty="no values")
+    else:
+        shown = [state.shown(now) for state in found.agents]
+        headings = ["AGENT", "STATE", "SEEN", "SINCE", "BINDINGS", "ERRORS"]
+        if any("note" in row for _, row in shown):
+            headings.append("NOTE")
+            shown = [((*cells, row.get("note", "")), row) for cells, row in shown]
+        console.show(headings, shown, empty="no agents have run")
+
+
+async def _check(
+    ctx: click.Context, kind: str, name: str, entry: tuple[tuple[Path, str], ...], file: str | None, alone: bool
+) -> int:
+    console = console_of(ctx)
+    try:
+        loaded = registry.load(kind)
+    except registry.RegistryError as error:
+        raise click.UsageError(str(error)) from None
+    root = ROOT / (kind, name)
+    entries, others = ({}, {}) if alone else await _in_tree(console, root, loaded.reads)
+    if file is not None:
+        entries |= await _in_file(console, file, root)
+    for below, text in entry:
+        try:
+            entries[root / below] = json.loads(text)
+        except ValueError as error:
+            raise click.UsageError(f"--entry {below}: {text!r} is not valid JSON: {error}") from None
+    plan = loaded.plan(Config(root, entries, others))
+    console.show(
+        ("PATH", "KEY", "PROBLEM"),
+        [((str(p.path), p.key or "-", p.message), _problem(p)) for p in plan.problems],
+        empty=f"{root}: no problems, {counted(len(plan.bindings), 'binding')}",
+    )
+    return 1 if plan.problems else 0
+
+
+async def _in_tree(console: Console, root: Path, reads: Sequence[str]) -> tuple[dict[Path, Any], dict[Path, Any]]:
+    """Read the stored configuration, and the other entries that its plan depends on."""
+    others: dict[Path, Any] = {}
+    async with console.session() as session:
+        with session.limit():
+            for pattern in reads:
+                async with session.client.tree(TREE, Pattern(pattern)) as rows:
+                    others |= {row.path: row.value async for row in rows}
+            return await values_below(session.client, root), others
+
+
+async def _in_file(console: Console, file: str, root: Path) -> dict[Path, Any]:
+    """Return the entries that a file would add.
+
+    Raises UsageError if there are none, which means that the name is misspelt in the command or the file.
+    """
+    found = {path: value async for path, value in console.entries(file) if path.is_below(root)}
+    if not found:
+        raise click.UsageError(f"--file: {file} has nothing at or below {root}")
+    return found
+
+
+def _problem(problem: Problem) -> dict[str, Any]:
+    return {"path": str(problem.path), "key": problem.key, "code": problem.code, "message": problem.message}
+
+
+_PATH: Final = PathParam()
+
+agent: Final = AgentGroup(
+    "agent",
+    help="Agents connect field buses and services to the tree.",
+    examples=("kv agent run onewire house", "kv agent status"),
+    commands={
+        "run": Kinds(
+            "run", _run_command, help="Run an agent in the foreground.", examples=("kv agent run onewire house",)
+        ),
+        "install": install,
+        "uninstall": uninstall,
+        "new": new,
+        "take": take,
+        "list": command(
+            "list",
+            _list,
+            help="List the installed kinds of agents and their packages.",
+            examples=("kv agent list", "kv agent list --format jsonl"),
+        ),
+        "status": command(
+            "status",
+            _status,
+            help="Show the status of all agents, or of those below AGENT, such as onewire.house.\n\nThe state is "
+            "running or stopped, as last reported by the agent, or lost if its report is overdue. --values lists "
+            "the values that the agents write, and shows which are stale.",
+            examples=("kv agent status", "kv agent status onewire.house --values"),
+            params=(
+                click.Argument(["agent"], type=_PATH, default=":"),
+                click.Option(["--values"], is_flag=True, help="List the values that the agents write."),
+            ),
+        ),
+        "check": command(
+            "check",
+            _check,
+            help="Check the configuration of agent NAME without running it. Prints the path and key of each problem, "
+            "and exits with 1 if there are any.",
+            examples=(
+                "kv agent check onewire house",
+                "kv agent check onewire house --file bindings.jsonl",
+                """kv agent check onewire house --entry 28:.67452301EF00 '{"dest": "home.attic.temp"}'""",
+            ),
+            params=(
+                click.Argument(["kind"]),
+                click.Argument(["name"]),
+                click.Option(
+                    ["--entry"],
+                    type=(_PATH, str),
+                    multiple=True,
+                    metavar="PATH JSON",
+                    help="Check as if this entry existed below the agent's own. PATH : is the agent's own entry.",
+                ),
+                click.Option(
+                    ["--file"],
+                    metavar="FILE",
+                    help="Check as if FILE had been loaded with kv load; - is standard input.",
+                ),
+                click.Option(["--alone"], is_flag=True, help="Check only the given entries, offline."),
+            ),
+        ),
+    },
+)
+"""The command group."""

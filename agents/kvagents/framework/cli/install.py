@@ -1,0 +1,132 @@
+"""``kv agent install`` and ``uninstall``."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from pathlib import Path as FilePath
+from typing import Any, Final
+
+import asyncclick as click
+
+from kvagents.framework.cli.console import Console, command, console_of
+from kvagents.framework.cli.run_options import Kinds, params_of
+from kvagents.framework.cli.systemd import (
+    DRY_RUN,
+    MODE,
+    START,
+    Service,
+    check_name,
+    check_readable,
+    give_key,
+    plan_service,
+    refuse_own_files,
+    remove_service,
+)
+from kvagents.framework.running.agent import ROOT, AgentKind
+from kvagents.framework.running.config_watch import override
+from kvagents.framework.running.run import options_of
+from kvnode.service import install as service
+from kvnode.service.install import Places
+
+_FORMAT: Final = click.Option(
+    ["--format"], type=click.Choice(("human", "json", "jsonl", "yaml")), help="Output format (default human)."
+)
+
+
+def _command_of(kind: AgentKind[Any]) -> click.Command:
+    async def install(
+        ctx: click.Context,
+        agent_name: str,
+        user: bool | None,
+        start: bool,
+        dry_run: bool,
+        format: str | None,
+        **given: Any,
+    ) -> None:
+        console = console_of(ctx)
+        console.format = format or console.format
+        await _install(console, kind, agent_name, Places.chosen(user), start, dry_run, given)
+
+    text = (
+        f"Install an agent as a systemd service, started now and at boot: {kind.summary}.\n\n"
+        f"Configuration options are written to agent.{kind.kind}.NAME once, so that you can change them "
+        "there. The service has a user and a folder of its own, and is restarted if it fails."
+    )
+    examples = (
+        f"kv agent install {kind.kind} house",
+        f"kv agent install {kind.kind} house --user --node attic.lan:27590",
+        f"kv agent install {kind.kind} house --dry-run",
+    )
+    params = (*params_of(kind), MODE, START, DRY_RUN, _FORMAT)
+    return command(kind.kind, install, help=text, examples=examples, params=params)
+
+
+async def _install(
+    console: Console,
+    kind: AgentKind[Any],
+    name: str,
+    places: Places,
+    start: bool,
+    dry_run: bool,
+    given: Mapping[str, Any],
+) -> None:
+    if not name:
+        raise click.UsageError("the name of an agent must not be empty")
+    check_name(name)
+    try:
+        attributes = options_of(kind, given)
+    except ValueError as error:
+        raise click.UsageError(str(error)) from None
+    what = Service(kind.kind, name, _run_words(console, kind, name, given), kind.devices)
+    refuse_own_files(places, what, {"--data": given["data"], "--secrets": given["secrets"]})
+    if not dry_run:
+        check_readable(places)
+    if attributes and not dry_run:
+        async with console.session() as session:
+            with session.limit():
+                await override(session.client, ROOT / (kind.kind, name), attributes)
+    hints = [] if dry_run else await give_key(console, places, kind.kind, name)
+    plan = plan_service(places, what, start=start, hints=hints)
+    if not dry_run:
+        service.carry_out(plan, places, start=start, words=("agent", "install"))
+    entries = {str(ROOT / (kind.kind, name)): attributes} if attributes else {}
+    shown = [f"# {path}\n{json.dumps(value)}\n" for path, value in entries.items() if dry_run]
+    console.answer({"entries": entries, **plan.as_data(dry_run)}, "\n".join([*shown, plan.for_people(dry_run)]))
+
+
+def _run_words(console: Console, kind: AgentKind[Any], name: str, given: Mapping[str, Any]) -> list[str]:
+    """The service's arguments to ``kv``, with the options that are not stored in the tree."""
+    words = ["agent", "run", kind.kind, name]
+    for node in given["node"] or ([console.node] if console.node else []):
+        words += ["--node", node]
+    if given["log_level"] != "info":
+        words += ["--log-level", given["log_level"]]
+    for option in kind.options:
+        if option.local and given[option.key] is not None:
+            words += [f"--{option.key}", given[option.key]]
+    if given["secrets"] is not None:
+        words += ["--secrets", str(FilePath(given["secrets"]).absolute())]
+    return words
+
+
+async def _uninstall(ctx: click.Context, kind: str, name: str, user: bool | None) -> None:
+    console_of(ctx).answer(*remove_service(Places.chosen(user), kind, name))
+
+
+install: Final = Kinds(
+    "install",
+    _command_of,
+    help="Install an agent as a systemd service.\n\nEach agent has a service of its own, with only the rights that its "
+    "kind needs.",
+    examples=("kv agent install onewire house", "kv agent install modbus meters --user --host meter.lan"),
+)
+
+uninstall: Final = command(
+    "uninstall",
+    _uninstall,
+    help="Stop the service of agent NAME and remove its unit.\n\nIts folder, and its configuration in the tree, are "
+    "kept.",
+    examples=("kv agent uninstall onewire house", "kv agent uninstall --user modbus meters"),
+    params=(click.Argument(["kind"]), click.Argument(["name"]), MODE),
+)

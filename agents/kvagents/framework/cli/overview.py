@@ -1,0 +1,110 @@
+"""All agents of a cluster and the values they write, as ``kv agent status`` shows them."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Mapping
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Any
+
+from kvagents.framework.tree.reads import reading_at
+from kvnode.client import Client, Reading
+from kvnode.core.path import ROOT, Path
+from kvnode.data.errors import ERRORS, ErrorRecord
+from kvnode.data.sources import SOURCES, STATUS, Freshness, Source, freshness, is_device_status, is_troubled, state_of
+
+
+@dataclass(frozen=True, slots=True)
+class AgentState:
+    """An agent: its status entry, and how many errors it has open."""
+
+    name: str
+    status: Mapping[str, Any]
+    errors: int
+
+    def shown(self, now: datetime) -> tuple[tuple[str, ...], dict[str, Any]]:
+        """Return the human- and machine-readable forms."""
+        state = state_of(self.status, now)
+        seen, since, bindings = (self.status.get(key) for key in ("seen", "since", "bindings"))
+        count = "-" if bindings is None else str(bindings)
+        cells = (self.name, state, _ago(seen, now), _ago(since, now), count, str(self.errors))
+        row = {"agent": self.name, "state": state, "seen": seen, "since": since, "bindings": bindings}
+        note = {"note": self.status["note"]} if isinstance(self.status.get("note"), str) else {}
+        return cells, {**row, "errors": self.errors, **note}
+
+
+@dataclass(frozen=True, slots=True)
+class ValueState:
+    """The current reading of a value that an agent writes; None if there is none."""
+
+    path: Path
+    source: Source
+    reading: Reading | None
+    status: Mapping[str, Any]
+    connection_is_down: bool = False
+
+    def shown(self, now: datetime) -> tuple[tuple[str, ...], dict[str, Any]]:
+        """Return the human- and machine-readable forms."""
+        state = state_of(self.status, now)
+        written = None if self.reading is None else self.reading.time
+        fresh = freshness(
+            written,
+            self.source,
+            self.status,
+            now,
+            expired=self.reading is not None and self.reading.expired,
+            connection_is_down=self.connection_is_down,
+        )
+        cells = (str(self.path), _ago(written, now), str(fresh), self.source.agent, state)
+        row = {"path": str(self.path), "written": written, "stale": fresh is not Freshness.FRESH}
+        row |= {"fresh": str(fresh), "agent": self.source.agent}
+        return cells, {**row, "state": state, "config": str(self.source.config)}
+
+
+@dataclass(frozen=True, slots=True)
+class Overview:
+    """The agents and their values."""
+
+    agents: tuple[AgentState, ...]
+    values: tuple[ValueState, ...]
+
+
+async def read_status(client: Client, only: Path = ROOT) -> Overview:
+    """The agents below ``@.status.agent`` and the path `only`, and their values. Raises KvError."""
+    errors = await _open_errors(client)
+    counts = Counter(record.subsystem for record in errors)
+    troubled = {record.path for record in errors}
+    found: dict[str, Mapping[str, Any]] = {}
+    async with client.tree(STATUS / only) as rows:
+        async for row in rows:
+            if is_device_status(row.path, row.value):
+                continue
+            found["/".join(map(str, row.path[len(STATUS) :]))] = row.value if isinstance(row.value, dict) else {}
+    values: list[ValueState] = []
+    async with client.tree(SOURCES) as rows:
+        async for row in rows:
+            source = Source.from_value(row.value)
+            if source is not None and source.agent in found:
+                path = Path(row.path[len(SOURCES) :])
+                reading = await reading_at(client, path)
+                is_down = is_troubled(source.config, troubled)
+                values.append(ValueState(path, source, reading, found[source.agent], is_down))
+    agents = (AgentState(name, status, counts[name]) for name, status in found.items())
+    return Overview(tuple(agents), tuple(values))
+
+
+async def _open_errors(client: Client) -> list[ErrorRecord]:
+    async with client.tree(ERRORS) as rows:
+        records = [ErrorRecord.from_value(row.value) async for row in rows]
+    return [record for record in records if record is not None and record.is_open]
+
+
+def _ago(time: Any, now: datetime) -> str:
+    if not isinstance(time, datetime):
+        return "-"
+    seconds = max(int((now - time).total_seconds()), 0)
+    for unit, size in (("d", 86_400), ("h", 3_600), ("min", 60)):
+        if seconds >= size:
+            return f"{seconds // size} {unit} ago"
+    return f"{seconds} s ago"

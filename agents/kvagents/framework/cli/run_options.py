@@ -1,0 +1,66 @@
+"""The per-kind subcommands and options of ``kv agent run`` and ``kv agent install``."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import Any
+
+import asyncclick as click
+
+from kvagents.framework.cli.console import LOG_LEVEL, AgentGroup
+from kvagents.framework.running import registry
+from kvagents.framework.running.agent import AgentKind, Option
+from kvagents.framework.running.run import MACHINE_OPTIONS
+
+
+class Kinds(AgentGroup):
+    """A subcommand for each installed kind, created on demand by `make`."""
+
+    def __init__(self, name: str, make: Callable[[AgentKind[Any]], click.Command], **kwargs: Any) -> None:
+        super().__init__(name, **kwargs)
+        self._make = make
+
+    def list_commands(self, ctx: click.Context) -> list[str]:
+        """The installed kinds; none is imported."""
+        return list(registry.known())
+
+    def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
+        """The command for this kind of agent."""
+        if cmd_name not in registry.known():
+            return None
+        try:
+            return self._make(registry.load(cmd_name))
+        except registry.RegistryError as error:
+            raise click.ClickException(str(error)) from None
+
+    def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        """The kinds with the packages they come from."""
+        rows = [(name, f"(from {entry.dist.name})" if entry.dist else "") for name, entry in registry.known().items()]
+        if rows:
+            with formatter.section("Kinds"):
+                formatter.write_dl(rows)
+
+
+def params_of(kind: AgentKind[Any]) -> Sequence[click.Parameter]:
+    """Name, nodes, log level, and the kind's own options."""
+    return (
+        click.Argument(["agent_name"], metavar="NAME"),
+        click.Option(
+            ["--node"],
+            metavar="HOST:PORT|unix:PATH",
+            multiple=True,
+            help="The node to talk to; repeat to add fallbacks.",
+        ),
+        LOG_LEVEL,
+        *(_param(option) for option in (*kind.options, *MACHINE_OPTIONS)),
+    )
+
+
+def _param(option: Option) -> click.Option:
+    return click.Option(
+        [f"--{option.key}", option.key],
+        metavar=option.metavar,
+        help=f"{option.help[:1].upper()}{option.help[1:]}.",
+        multiple=option.repeatable,
+        callback=(lambda ctx, param, texts: ",".join(texts) or None) if option.repeatable else None,
+    )

@@ -1,0 +1,190 @@
+"""Installs an agent or related program as a systemd service, for ``kv agent install`` and ``kv mqtt install``."""
+
+from __future__ import annotations
+
+import platform
+import re
+import sys
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from pathlib import Path as FilePath
+from typing import Any, Final
+
+import asyncclick as click
+
+from kvagents.framework.cli.console import Console
+from kvnode.client import KvError
+from kvnode.service import install
+from kvnode.service.install import Places, Plan, is_below_home
+from kvnode.service.unit import DEVICES, AgentUnit
+from kvnode.service.whereabouts import code, sudo
+
+_NAME: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,62}")
+
+MODE: Final = click.Option(
+    ["--user/--system", "user"],
+    default=None,
+    help="Use a user service, or a system service (default for root).",
+)
+START: Final = click.Option(
+    ["--start/--no-start"], default=True, help="Start and enable the service (default), or only write the files."
+)
+DRY_RUN: Final = click.Option(["--dry-run"], is_flag=True, help="Print what would be done, and do nothing.")
+
+
+@dataclass(frozen=True, slots=True)
+class Service:
+    """A service to install.
+
+    `words` are the arguments after ``kv``, without ``--data``. `by` is the command whose ``install`` creates it.
+    `needs_data` means that it does not find its folder through ``$STATE_DIRECTORY``.
+    """
+
+    kind: str
+    name: str
+    words: Sequence[str]
+    devices: Sequence[str] = ()
+    by: str = "kv agent"
+    needs_data: bool = False
+
+
+def check_name(name: str) -> str:
+    """Check that the name, if any, is valid for a unit and a folder. Raises UsageError."""
+    if name and not _NAME.fullmatch(name):
+        raise click.UsageError(
+            f"{name!r} cannot be the name of a service: use up to 63 letters, digits, '.', '_' and '-', "
+            "starting with a letter or digit"
+        )
+    return name
+
+
+def folder_of(places: Places, kind: str, name: str) -> FilePath:
+    """Return the agent's local data folder."""
+    return places.agents / AgentUnit(kind, name, ()).folder
+
+
+def plan_service(places: Places, service: Service, *, start: bool, hints: Sequence[str] = ()) -> Plan:
+    """Plan the installation of the service."""
+    import grp  # Windows lacks it, and other commands import this module
+
+    folder = folder_of(places, service.kind, check_name(service.name))
+    data = ["--data", str(folder)] if places.user or service.needs_data else []
+    unit = AgentUnit(
+        service.kind,
+        service.name,
+        [sys.executable, "-m", "kvnode", *service.words, *data],
+        places.user,
+        is_below_home(sys.executable, code()),
+        service.devices,
+        {group.gr_name for group in grp.getgrall()},
+        service.by,
+    )
+    more = ["loginctl enable-linger: lets it run while you are not logged in"] if places.user else []
+    more += [_without_group(key) for key in service.devices if DEVICES[key].group not in unit.groups]
+    files = [(places.units / unit.file_name, unit.text())]
+    commands = places.starting(unit.file_name, start=start)
+    if start and files[0][0].exists():  # a running service must pick up its new options and key
+        commands.append(places.systemctl("restart", unit.file_name))
+    return Plan(files, commands, [*more, *hints])
+
+
+def _without_group(key: str) -> str:
+    group = DEVICES[key].group
+    return (
+        f"this machine has no group {group!r}, so the service may be unable to open {key} devices; create the group, "
+        "give it the devices by a udev rule, and install the agent again"
+    )
+
+
+def check_readable(places: Places) -> None:
+    """Raises ServiceError if the system's service could not read this program."""
+    if not places.user and install.RUNNING.is_dir():  # else the files are for another machine
+        install.check_readable(None)
+
+
+def refuse_own_files(places: Places, service: Service, given: Mapping[str, str | None]) -> None:
+    """Raise UsageError for files outside a system service's folder, which its user cannot access.
+
+    For any service, ``--data`` must name that folder.
+    """
+    folder = folder_of(places, service.kind, service.name)
+    for option, path in given.items():
+        if path is not None and not places.user and not FilePath(path).is_relative_to(folder):
+            raise click.UsageError(
+                f"{option}: a system service keeps its files in {folder}: move {path} there, or add --user"
+            )
+    if (data := given.get("--data")) is not None and FilePath(data) != folder:
+        raise click.UsageError(f"--data: the service always keeps its files in {folder}")
+
+
+def words_of(params: Sequence[click.Parameter], given: Mapping[str, Any]) -> list[str]:
+    """Turn parsed options back into a command line, without defaults and without ``--data``."""
+    words: list[str] = []
+    for param in params:
+        value = given.get(param.name or "")
+        if param.name == "data" or value in (None, False, (), param.default):
+            continue
+        for one in value if isinstance(value, tuple) else (value,):
+            words += [param.opts[0]] if one is True else [param.opts[0], str(one)]
+    return words
+
+
+async def install_server(
+    console: Console, places: Places, server: Service, *, start: bool, dry_run: bool, operator: bool = False
+) -> None:
+    """Install a service of which each host has one, such as the broker, and print what was done."""
+    hints: list[str] = []
+    if not dry_run:
+        check_readable(places)
+        hints = await give_key(console, places, server.kind, "", operator=operator)
+    plan = plan_service(places, server, start=start, hints=hints)
+    if not dry_run:
+        install.carry_out(plan, places, start=start, words=(server.kind, "install"))
+    console.answer(plan.as_data(dry_run), plan.for_people(dry_run))
+
+
+def remove_service(places: Places, kind: str, name: str) -> tuple[object, str]:
+    """Stop the service and remove its unit, but not its folder. Return machine- and human-readable reports."""
+    unit = AgentUnit(kind, check_name(name), ()).file_name
+    return install.remove(places, unit, f"{kind}/{name}".rstrip("/"), [folder_of(places, kind, name)])
+
+
+async def is_secured(console: Console) -> bool:
+    """True if a node answers and belongs to a secured cluster."""
+    try:
+        async with console.session() as session:
+            with session.limit():
+                return await session.client.trust.get() is not None
+    except KvError as error:
+        return "login_required" in error.fields.get("codes", ())
+    except (OSError, click.ClickException):
+        return False
+
+
+async def give_key(console: Console, places: Places, kind: str, name: str, *, operator: bool = False) -> list[str]:
+    """In a secured cluster, make the service a user with a key in its folder. Returns what is left to do by hand."""
+    if not await is_secured(console):
+        return []
+    folder = folder_of(places, kind, name)
+    holder = await console.enrol(kind, name, folder, operator=operator)
+    if holder is None:
+        return [] if (folder / "key.pem").exists() else key_hints(kind, name, places, operator=operator)
+    grants = f"kv grant {holder} read 'PATTERN', kv grant {holder} write 'PATTERN'"
+    return [] if not name else [f"the agent has a key of its own; grant it access to its values: {grants}"]
+
+
+def key_hints(kind: str, name: str, places: Places, *, operator: bool = False) -> list[str]:
+    """Return instructions for giving an agent its own user in a secured cluster."""
+    folder = str(folder_of(places, kind, name))
+    group = re.sub(r"[^A-Za-z0-9_-]", "-", f"{kind}-{name}" if name else kind)
+    user = f"{group}-{platform.node().partition('.')[0]}"  # a user has one key, so no two services can share one
+    join = ["user", "join", "CODE", "--name", user, "--folder", folder, "--node", "ADMIN-HOST:PORT"]
+    restart = places.systemctl("restart", AgentUnit(kind, name, ()).file_name)
+    rights = "--operator" if operator else f"--agent {kind}/{name or 'NODE'}"
+    rights += f" --group {group}, kv grant {group} write 'PATTERN'" if name else ""
+    return [
+        f"the cluster is secured, so give the agent a user of its own. As an admin: kv user add {user} {rights}, "
+        f"kv user invite {user}",
+        f"then here: {'kv ' + ' '.join(join) if places.user else sudo(*join)}, "
+        f"and {'' if places.user else 'sudo '}{' '.join(restart)}",
+    ]

@@ -1,0 +1,322 @@
+"""The framework's interface to a running binding."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping
+from contextlib import AbstractAsyncContextManager, AbstractContextManager
+from dataclasses import dataclass
+from datetime import datetime
+from typing import TYPE_CHECKING, Any, Final
+
+import anyio
+import anyio.lowlevel
+
+from kvagents.framework.driving.device_turns import DeviceTurns, FollowedTurns
+from kvagents.framework.driving.output_control import Control
+from kvagents.framework.driving.outputs import Outputs
+from kvagents.framework.driving.turns import Turn
+from kvagents.framework.errors import Failed
+from kvagents.framework.planning.attributes import Output
+from kvagents.framework.running.machine import Machine
+from kvagents.framework.running.retry import RetryPolicy
+from kvagents.framework.running.supervise import Run, keep_trying
+from kvagents.framework.tree.follower import Follower, Hear
+from kvagents.framework.tree.grants import Grants
+from kvagents.framework.tree.kv import FullKv, WatchItem
+from kvagents.framework.tree.questions import Answer, Questions
+from kvagents.framework.tree.reporter import Reporter
+from kvagents.framework.tree.writer import AWAY, Writer
+from kvnode.client import ABSENT, AckTimeout, Del, KvError, Put, Written
+from kvnode.core.path import Path, Pattern
+from kvnode.data.errors import Severity
+
+if TYPE_CHECKING:
+    from kvagents.framework.readings.inputs import Inputs
+
+log = logging.getLogger(__name__)
+
+WRITE_TIMEOUT_S: Final = 5.0
+
+
+class Life:
+    """Detects agent shutdown: it is cancelled with the whole agent, but not when one binding fails."""
+
+    def __init__(self) -> None:
+        self.is_over = False
+
+    async def run(self) -> None:
+        """Wait for the agent to shut down."""
+        try:
+            await anyio.sleep_forever()
+        finally:
+            self.is_over = True
+
+
+@dataclass(frozen=True, slots=True)
+class Services:
+    """The services shared by all bindings of an agent."""
+
+    kv: FullKv
+    reporter: Reporter
+    writer: Writer
+    follower: Follower
+    outputs: Outputs
+    questions: Questions
+    machine: Machine
+    author: str
+    """The author recorded with each write."""
+    session: str
+    wall: Callable[[], datetime]
+    random: Callable[[], float]
+    policy: RetryPolicy
+    life: Life
+    grants: Grants
+
+
+class Link:
+    """A running binding's access to the tree, the clock, and error reporting.
+
+    `token` is the fencing token; a device may reject commands with a lower one. `shared` is the connection provided by
+    the kind's ``open``. `machine` holds the agent's local settings, which are not in the tree.
+    """
+
+    def __init__(
+        self, services: Services, path: Path, run: Run, *, drives: Callable[[], bool], token: int, shared: Any = None
+    ) -> None:
+        self.kv: Final = services.kv
+        self.path: Final = path
+        self.agent: Final = services.reporter.agent
+        """The place of this instance below ``@.status.agent``."""
+        self.wall: Final = services.wall
+        self.random: Final = services.random
+        self.policy: Final = services.policy
+        self.token: Final = token
+        self.shared: Final = shared
+        self.machine: Final = services.machine
+        self._services: Final = services
+        self._reporter: Final = services.reporter
+        self._run: Final = run
+        self._drives: Final = drives
+        self._node_is_away = False
+        self._refused: Final[dict[Path, set[Path]]] = {}
+        """For each configuration entry, the paths whose last queued value the node refused."""
+
+    @property
+    def is_configured(self) -> bool:
+        """False once the binding's entry has been changed or deleted."""
+        return self._run.is_wanted()
+
+    @property
+    def is_needed(self) -> bool:
+        """True if the binding is still configured like this, and this instance still drives."""
+        return self._run.is_wanted() and self._drives()
+
+    async def is_at_its_end(self) -> bool:
+        """Return whether the agent is shutting down, leaving the device unattended.
+
+        Call it on cancellation to learn whether the binding will run again.
+        """
+        with anyio.CancelScope(shield=True):
+            for _ in range(3):  # all tasks are cancelled at once, but hear of it one after the other
+                await anyio.lowlevel.checkpoint()
+        return self._services.life.is_over and self.is_needed
+
+    # -- health ------------------------------------------------------------------------------------------------
+
+    def begin(self, parts: Iterable[Path]) -> None:
+        """Declare the binding's parts by their configuration paths, and drop the records of all others.
+
+        Only the first attempt has this effect, so parts discovered at run time keep their records across retries.
+        """
+        if self._run.first:
+            self._reporter.keep_only(self.path, parts)
+
+    def up(self) -> None:
+        """Report that the binding is up. It counts as working after 5 s without a failure."""
+        self._run.up()
+
+    def failed(self, path: Path, code: str, message: str, severity: Severity = Severity.ERROR) -> None:
+        """Report that the part configured at `path` failed, while the binding keeps running."""
+        if path == self.path and (self._run.is_up or self.is_refused(path)):
+            self._run.has_reported = True
+        self._reporter.failed(path, code, message, severity)
+
+    def works(self, path: Path) -> None:
+        """Report that the part configured at `path` works. Has no effect while the node refuses its values."""
+        if not self.is_refused(path):
+            self._reporter.works(path)
+
+    def is_refused(self, config: Path) -> bool:
+        """Return whether the node refused the last value queued for any of this entry's paths."""
+        return bool(self._refused.get(config))
+
+    def facts(self, **facts: Any) -> None:
+        """Add fields, such as queue lengths, to the agent's status entry. None removes a field."""
+        self._reporter.tell_facts(facts)
+
+    async def keep(self, path: Path, part: Callable[[], Awaitable[None]]) -> None:
+        """Supervise an independent part configured at `path`: on failure, record its error and retry.
+
+        Start this in a task group; it runs until cancelled.
+        """
+
+        async def run(run: Run) -> None:
+            run.up()
+            await part()
+
+        await keep_trying(path, run, self._reporter, random=self.random, policy=self.policy)
+
+    # -- reading the tree --------------------------------------------------------------------------------------
+
+    def follow(self, path: Path | str) -> AbstractAsyncContextManager[AsyncIterator[WatchItem]]:
+        """Follow a path like ``kv.watch``, through the agent's shared stream."""
+        return self._services.follower.follow(Path.parse(path) if isinstance(path, str) else path, config=self.path)
+
+    def subscribe(
+        self, path: Path, hear: Hear, *, config: Path | None = None, below: bool = False
+    ) -> Callable[[], None]:
+        """Like :meth:`follow`, with a callback, and for `path` alone unless `below` is set. Returns a function
+        to unsubscribe. A refusal by the node is reported as an error of `config`.
+        """
+        return self._services.follower.subscribe(path, hear, config=config or self.path, below=below)
+
+    def reading(self, patterns: Iterable[Pattern]) -> AbstractContextManager[None]:
+        """Declare what the binding reads through a stream of its own, so that a missing grant is reported."""
+        return self._services.grants.reading(tuple(patterns))
+
+    def on_connection(self, tell: Callable[[bool], None]) -> Callable[[], None]:
+        """Call `tell` on each connect and disconnect, and now if disconnected. Returns a function to unsubscribe."""
+        if not self._services.follower.is_connected:
+            tell(False)
+        return self._services.follower.on_connection(tell)
+
+    def on_lag(self, tell: Callable[[bool], None]) -> Callable[[], None]:
+        """Call `tell` with True while subscriptions catch up after a reconnect, and with False otherwise."""
+        return self._services.follower.on_lag(tell)
+
+    def on_rights(self, tell: Callable[[], None]) -> Callable[[], None]:
+        """Call `tell` when the agent's rights may have changed. Returns a function to unsubscribe."""
+        return self._services.grants.on_change(tell)
+
+    def answering(self, call: str, answer: Answer, *, public: bool = False) -> AbstractContextManager[None]:
+        """Answer questions to this agent, see :mod:`.questions`, as long as the block lasts."""
+        return self._services.questions.answering(call, answer, public=public)
+
+    async def listening(self) -> None:
+        """Within :meth:`answering`: wait until questions really arrive."""
+        await self._services.questions.listening.wait()
+
+    def turns(self, path: Path) -> FollowedTurns:
+        """Follow the turns that a device's agent publishes at `path`, in order to write setpoints.
+
+        Use it as ``with link.turns(path) as turns: ... await link.write(values, answers=turns.newest)``.
+        """
+        return FollowedTurns(self._services.follower, path, config=self.path)
+
+    def inputs(self, paths: Mapping[str, Path]) -> Inputs:
+        """Values of the tree by name, with their ages and whether they are fresh, as of one moment."""
+        from kvagents.framework.readings.inputs import Inputs
+
+        return Inputs(self._services.follower, paths, config=self.path, wall=self.wall)
+
+    # -- writing -----------------------------------------------------------------------------------------------
+
+    def feeds(
+        self,
+        dest: Path,
+        config: Path,
+        stale_after_s: float | None,
+        *,
+        kind: str | None = None,
+        unit: str | None = None,
+        set: Path | None = None,
+    ) -> None:
+        """Declare the entry `config` as the source of `dest`, with the values' maximum age, meaning and command
+        path.
+        """
+        self._reporter.feeds(dest, config, stale_after_s, kind=kind, unit=unit, set=set)
+
+    def tell(self, path: Path, value: Any, *, config: Path | None = None) -> None:
+        """Queue a value to be written as soon as a node is reachable; ABSENT deletes. Only the newest value
+        for a path is written. A refusal by the node is reported as an error of `config`, which stays open until the
+        node accepts a value for that path.
+        """
+        entry = config or self.path
+
+        def stored() -> None:
+            if path in self._refused.get(entry, ()):
+                self._refused[entry].discard(path)
+                self.works(entry)
+
+        def refused(error: KvError) -> None:
+            self._refused.setdefault(entry, set()).add(path)
+            self.failed(entry, error.code, f"the node refuses to write {path}: {error}")
+
+        self._services.writer.tell(path, value, refused, stored)
+
+    def leave(self, path: Path, value: Any) -> None:
+        """Queue a value to be written at shutdown, when a cancelled binding can no longer write."""
+        self._reporter.last_words[path] = value
+
+    async def write(
+        self,
+        values: Mapping[Path, Any],
+        *,
+        author: str | None = None,
+        ttl: float | None = None,
+        answers: Turn | None = None,
+    ) -> list[Written] | None:
+        """Write these values atomically; ABSENT deletes. With `ttl`, in seconds, they are leases. The dots in
+        the result let a follower recognise its own writes. Returns None if no node is reachable.
+
+        Setpoints of a device that has one writer answer its newest turn (see :meth:`turns`). Raises :class:`Failed`
+        when the node refuses.
+        """
+        if answers is not None:
+            author = answers.answered(author or self._services.author, self._services.session)
+        ttl_ms = None if ttl is None else max(int(ttl * 1000), 1)
+        ops = [Del(path) if value is ABSENT else Put(path, value, ttl_ms=ttl_ms) for path, value in values.items()]
+        try:
+            return await self.kv.batch(ops, timeout=WRITE_TIMEOUT_S, idempotent=True, author=author)
+        except AckTimeout:
+            return []  # the writes stand
+        except AWAY:
+            return None
+        except KvError as error:
+            raise Failed(error.code, f"the node refuses to write {', '.join(map(str, values))}: {error}") from None
+
+    async def put(self, path: Path, value: Any) -> bool:
+        """Write a value. Returns False if no node is reachable; measure and try again later.
+
+        Raises :class:`Failed` when the node refuses it, which trying again will not change.
+        """
+        try:
+            await self.kv.set(path, value, timeout=WRITE_TIMEOUT_S, idempotent=True)
+        except AckTimeout:
+            pass  # the write stands
+        except AWAY as error:
+            if not self._node_is_away:
+                log.warning("values are not written: %s", error)
+            self._node_is_away = True
+            return False
+        except KvError as error:
+            raise Failed(error.code, f"the node refuses to write {path}: {error}") from None
+        if self._node_is_away:
+            log.info("values are written again")
+        self._node_is_away = False
+        return True
+
+    # -- outputs -----------------------------------------------------------------------------------------------
+
+    async def control(self, output: Output) -> Control:
+        """The controller of this output, as used by :func:`~kvagents.framework.driving.drive.drive`."""
+        return await self._services.outputs.control(output)
+
+    def turns_of_device(self, path: Path) -> DeviceTurns:
+        """The turns that this agent gives at `path`, as the agent that reaches the device."""
+        return self._services.outputs.turns(path)
+
+    def carried_out(self, src: Path, written: datetime) -> None:
+        """Record that the command written to `src` at the given time was executed."""
+        self._services.outputs.carried_out(src, written)

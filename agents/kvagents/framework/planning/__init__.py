@@ -1,0 +1,1 @@
+"""From the entries of a configuration to a plan. Pure."""

@@ -1,0 +1,221 @@
+"""The attributes that bindings of all agents understand. Pure.
+
+``dest`` is where a value of the device goes, ``src`` where commands for it come from, ``state`` where the
+device's answer to a command (its read-back) goes. Like all attributes they are inherited; an inherited path is a
+prefix, to which the rest of the binding's own path is appended::
+
+    agent.gpio.house              {"chip": "gpiochip0"}
+    agent.gpio.house.relays       {"src": "home.relays", "state": "state.relays"}
+    agent.gpio.house.relays.pump  {"line": 17, "fail_safe": false}     src is home.relays.pump
+
+``schema/agent-binding.schema.json`` describes them all; schemas of agents refer to it.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
+from functools import lru_cache
+from typing import Any, Final, TypeVar
+
+from kvagents.framework.driving.output_policy import (
+    DEFAULT_COMMAND_AGE_S,
+    DEFAULT_FAIL_SAFE_AFTER_S,
+    NOTHING,
+    OutputRules,
+)
+from kvagents.framework.planning.config import Config, Plan, Problem
+from kvagents.framework.planning.convert import AttributeProblem, Converter, read_converter
+from kvagents.framework.planning.schema_check import Checker
+from kvagents.framework.readings.deadband import Filter
+from kvnode.core.path import Path, PathError, Pattern
+from kvnode.data.kinds import KindError
+from kvnode.data.kinds import kind as find_kind
+
+Spec = TypeVar("Spec")
+
+DEFAULT_FILTER: Final = Filter()
+STALE_HEARTBEATS: Final = 2.2
+"""A value is stale after this many heartbeats: two were missed."""
+
+
+@dataclass(frozen=True, slots=True)
+class Input:
+    """A flow from a device to `dest`, configured at `path`.
+
+    A value older than `stale_after_s` is stale; with None it stays fresh while the agent and its connection are up.
+    """
+
+    path: Path
+    dest: Path
+    converter: Converter
+    filter: Filter
+    stale_after_s: float | None
+    kind: str | None = None
+    """The meaning of the value, a name from :mod:`kvnode.data.kinds`."""
+    unit: str | None = None
+    set: Path | None = None
+    """Where commands for this value go."""
+
+
+@dataclass(frozen=True, slots=True)
+class Output:
+    """A flow from `src` to a device, configured at `path`. The read-back goes to `state`."""
+
+    path: Path
+    src: Path
+    state: Path | None
+    converter: Converter
+    rules: OutputRules
+    turn: Path | None = None
+    """The path at which turns are published. If set, the output obeys one writer at a time; see :mod:`.turns`."""
+
+
+def read_input(config: Config, path: Path, *, speaks: bool = False) -> Input | None:
+    """Parse the input configured at `path`, or return None if it has no ``dest``.
+
+    `speaks` means that the device pushes changes. Its values then never go stale unless ``stale_after`` is set. Raises
+    :class:`AttributeProblem`.
+    """
+    dest = read_path(config, path, "dest")
+    if dest is None:
+        return None
+    attributes = config.inherited(path)
+    filter = read_filter(attributes)
+    converter = read_converter(attributes, both_ways="src" in attributes)
+    kind, unit = read_meaning(attributes)
+    good_for_s = None if speaks and "stale_after" not in attributes else stale_after(attributes, filter)
+    return Input(path, dest, converter, filter, good_for_s, kind, unit, read_path(config, path, "src"))
+
+
+def read_output(config: Config, path: Path) -> Output | None:
+    """Parse the output configured at `path`, or return None if it has no ``src``.
+
+    Raises :class:`AttributeProblem`.
+    """
+    src, state = read_path(config, path, "src"), read_path(config, path, "state")
+    if src is None:
+        return None
+    if src in (state, read_path(config, path, "dest")):
+        raise AttributeProblem("src", f"{src} is also written by this binding: it would answer its own commands")
+    attributes = config.inherited(path)
+    converter, rules = read_converter(attributes, both_ways=True), read_rules(attributes)
+    return Output(path, src, state, converter, rules, read_turn(attributes))
+
+
+def read_filter(attributes: dict[str, Any]) -> Filter:
+    """The filter for readings."""
+    if "delta" not in attributes and "heartbeat" not in attributes:
+        return DEFAULT_FILTER
+    delta, heartbeat_s = attributes.get("delta", DEFAULT_FILTER.delta), attributes.get("heartbeat")
+    return Filter(delta, DEFAULT_FILTER.heartbeat_s if heartbeat_s is None else heartbeat_s)
+
+
+def stale_after(attributes: dict[str, Any], filter: Filter) -> float | None:
+    """Return a value's maximum age, or None for no limit. Defaults to just over two missed heartbeats."""
+    given = attributes.get("stale_after", filter.heartbeat_s * STALE_HEARTBEATS)
+    return None if given is None else float(given)
+
+
+def read_meaning(attributes: dict[str, Any]) -> tuple[str | None, str | None]:
+    """The kind of a value, and its unit, which the kind fixes if there is one. Raises :class:`AttributeProblem`."""
+    name = attributes.get("kind")
+    if name is None:
+        return None, attributes.get("unit")
+    try:
+        return name, find_kind(name).unit
+    except KindError as error:
+        raise AttributeProblem("kind", str(error)) from None
+
+
+def read_rules(attributes: dict[str, Any]) -> OutputRules:
+    """Parse the rules for commands."""
+    age_s = attributes.get("command_age", DEFAULT_COMMAND_AGE_S)
+    return OutputRules(
+        command_age_s=math.inf if age_s is None else age_s,
+        fail_safe=attributes.get("fail_safe", NOTHING),
+        fail_safe_after_s=attributes.get("fail_safe_after", DEFAULT_FAIL_SAFE_AFTER_S),
+        restore=attributes.get("restore", False),
+        renew_within_s=attributes.get("renew_within"),
+        repeat_s=attributes.get("repeat"),
+    )
+
+
+def read_turn(attributes: dict[str, Any]) -> Path | None:
+    """Parse the path for turns. All outputs of a device share it, so it is inherited unchanged."""
+    given = attributes.get("turn")
+    return None if given is None else attribute_path("turn", given)
+
+
+def read_path(config: Config, path: Path, key: str) -> Path | None:
+    """Resolve the path attribute `key` for the binding at `path`. Raises :class:`AttributeProblem`."""
+    giver = config.above(path, key)
+    if giver is None:
+        return None
+    base = attribute_path(key, config.own(giver)[key])
+    return base / path[len(giver) :] if len(path) > len(giver) else base
+
+
+def as_path(value: Any) -> Path:
+    """Convert a path or its text form to a path. Raises PathError."""
+    return value if isinstance(value, Path) else _parsed(value)
+
+
+def attribute_path(key: str, value: Any) -> Path:
+    """Like :func:`as_path`, for the value of the attribute `key`. Raises :class:`AttributeProblem`."""
+    try:
+        return as_path(value)
+    except PathError as error:
+        raise AttributeProblem(key, str(error)) from None
+
+
+def attribute_pattern(key: str, text: str) -> Pattern:
+    """Parse a pattern in the attribute `key`. Raises :class:`AttributeProblem`."""
+    try:
+        return Pattern(text)
+    except PathError as error:
+        raise AttributeProblem(key, str(error)) from None
+
+
+_parsed: Final = lru_cache(1024)(Path.parse)
+"""Cached, because many bindings share a base path."""
+
+
+def plan_bindings(
+    config: Config, checker: Checker, read: Callable[[Config, Path], Spec | None], hint: str = ""
+) -> Plan[Spec]:
+    """Build a plan in which each entry is either a binding or only supplies inherited attributes.
+
+    `read` turns the effective attributes at a path into a specification, or None if they describe no binding. An
+    :class:`AttributeProblem` is reported at the entry that sets the attribute. `hint` is reported if nothing is
+    configured.
+    """
+    if not list(config):
+        return not_configured(config, hint)
+    return read_bindings(config, read, checker.problems(config))
+
+
+def not_configured(config: Config, hint: str) -> Plan[Any]:
+    """The plan for an empty configuration. `hint` is an example entry."""
+    return Plan({}, (Problem(config.root, f"nothing is configured; for example: {hint}", code="not_configured"),))
+
+
+def read_bindings(
+    config: Config, read: Callable[[Config, Path], Spec | None], known: Iterable[Problem] = ()
+) -> Plan[Spec]:
+    """Like :func:`plan_bindings`, after the schema check. Entries at or below a `known` problem are skipped."""
+    problems = list(known)
+    bad = {problem.path for problem in problems}
+    bindings: dict[Path, Spec] = {}
+    for path in config:
+        if (bad and not bad.isdisjoint(config.chain(path))) or not config.inherited(path).get("enabled", True):
+            continue
+        try:
+            spec = read(config, path)
+        except AttributeProblem as error:
+            problems.append(Problem(config.above(path, error.key) or path, str(error), error.key))
+            continue
+        if spec is not None:
+            bindings[path] = spec
+    return Plan(bindings, tuple(dict.fromkeys(problems)))

@@ -1,0 +1,1 @@
+"""From a device to the tree, and from the tree to a controller."""

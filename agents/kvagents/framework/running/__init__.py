@@ -1,0 +1,1 @@
+"""An agent as a process: its bindings and connections, each kept running."""

@@ -1,0 +1,227 @@
+"""The life cycle of an agent of any kind, from connecting to shutting down.
+
+An agent of kind K and name N reads its configuration at and below ``agent.K.N``, follows changes there, keeps one
+binding running for each thing it configures, and reports below ``@.errors.K.N`` and ``@.status.agent.K.N``. What
+a binding is, and how it runs, comes from its :class:`AgentKind`. Of several instances with one name only the one
+that holds the claim ``@.claims.K.N`` does any of that; the others stand by. Bindings that drive a bus share it
+with no other agent: see ``buses``. If all instances are meant to be active, nothing is claimed, and status and
+errors are stored below the host.
+"""
+
+from __future__ import annotations
+
+import logging
+import os
+import platform
+import random as random_module
+from collections.abc import Awaitable, Callable, Mapping
+from datetime import UTC, datetime
+from functools import partial
+from typing import Any, Final, Generic, cast
+
+import anyio
+from anyio.abc import TaskGroup
+
+from kvagents.framework.claims.buses import Buses
+from kvagents.framework.claims.claim import CLAIMS, Terms
+from kvagents.framework.claims.home import Home, place_of
+from kvagents.framework.claims.keeper import Keeper, Process, running
+from kvagents.framework.claims.unclaimed import Unclaimed
+from kvagents.framework.driving.outputs import Outputs
+from kvagents.framework.kind import AgentKind, Option, Spec
+from kvagents.framework.link import Life, Services
+from kvagents.framework.running.bindings import STAND_BY_S, Bindings
+from kvagents.framework.running.config_watch import CAS_ATTEMPTS, QUIET_S, Configuration, override
+from kvagents.framework.running.connection import Connections
+from kvagents.framework.running.machine import Machine, default_data
+from kvagents.framework.running.retry import DEFAULT_POLICY, UNTRIED, RetryPolicy
+from kvagents.framework.tree.follower import Follower
+from kvagents.framework.tree.grants import Grants
+from kvagents.framework.tree.kv import FullKv, Kv
+from kvagents.framework.tree.questions import Questions
+from kvagents.framework.tree.reporter import Reporter
+from kvagents.framework.tree.volatile import Volatile
+from kvagents.framework.tree.writer import AWAY, Writer
+from kvnode.client import KvError
+from kvnode.core.path import Path
+
+log = logging.getLogger(__name__)
+
+__all__ = ["CAS_ATTEMPTS", "QUIET_S", "ROOT", "STAND_BY_S", "Agent", "AgentKind", "Option"]  # includes re-exports
+
+ROOT: Final = Path(("agent",))
+
+
+class Agent(Generic[Spec]):
+    """A running agent.
+
+    `overrides` are attributes written to its own entry at startup. `here` returns the name of the first node it was
+    given.
+    """
+
+    def __init__(
+        self,
+        kind: AgentKind[Spec],
+        name: str,
+        kv: Kv,
+        *,
+        overrides: Mapping[str, Any] | None = None,
+        wall: Callable[[], datetime] = lambda: datetime.now(UTC),
+        random: Callable[[], float] = random_module.random,
+        policy: RetryPolicy = DEFAULT_POLICY,
+        terms: Terms | None = None,
+        process: Process | None = None,
+        machine: Machine | None = None,
+        here: Callable[[], Awaitable[str]] | None = None,
+    ) -> None:
+        self.kind = kind
+        self.name = name
+        self.root = ROOT / (kind.kind, name)
+        self._kv = kv
+        self._overrides = dict(overrides or {})
+        self._wall = wall
+        self._random = random
+        self._policy = policy
+        self._machine = machine or Machine(default_data(kind.kind, name))
+        instance = platform.node() if kind.instances == "each" else None
+        self._reporter = Reporter(kv, kind.kind, name, self.root, wall=wall, instance=instance)
+        self._writer = Writer(kv)
+        claim = partial(Keeper, kv, holder=f"{kind.kind}/{name}", terms=terms or kind.terms, wall=wall, process=process)
+        keeper = claim(CLAIMS / (kind.kind, name))
+        self._keeper: Keeper | Unclaimed = keeper if instance is None else Unclaimed()
+        self._buses = Buses(lambda path: claim(path, session=self._keeper.session, is_dead=keeper.outlived))
+        self._home = Home(kv, self.root, place_of(kind.kind, name), here) if here is not None else None
+        self._reporter.facts = {
+            "bindings": 0,
+            "pid": os.getpid(),
+            "session": self._keeper.session,
+            "host": platform.node(),
+            **_package_of(kind),
+        }
+
+    async def run(self) -> None:
+        """Run until cancelled, waiting indefinitely for a node if necessary."""
+        await self._retry(partial(override, self._kv, self.root, self._overrides), "configure")
+        log.info("connected", extra={"configuration": str(self.root)})
+        with running(self._keeper.session):
+            if self._home is None:
+                await self._compete()
+                return
+            async with anyio.create_task_group() as tasks:
+                tasks.start_soon(self._home.run)
+                while True:
+                    await self._home.until(may_run=True)
+                    await self._while_at_home(self._home)
+                    await self.farewell(self._kv)
+                    await self._home.hand_over()
+
+    async def _while_at_home(self, home: Home) -> None:
+        async with anyio.create_task_group() as tasks:
+            tasks.start_soon(self._compete)
+            await home.until(may_run=False)
+            tasks.cancel_scope.cancel()
+
+    async def _compete(self) -> None:
+        """Work whenever this instance holds the claim."""
+        async with anyio.create_task_group() as tasks:
+            tasks.start_soon(self._keeper.run)
+            while True:
+                await self._keeper.until(drives=True)
+                await self._keeper.while_it_drives(self._drive)
+                await self._buses.keep_only((), self._kv)
+
+    async def farewell(self, kv: Kv) -> None:
+        """Record that the agent has stopped, if a node is reachable. Call after :meth:`run`. Raises KvError.
+
+        `kv` is a connection of its own: the one that :meth:`run` used was cancelled along with it.
+        """
+        if not self._keeper.drives:
+            return
+        # The bindings' final values are newer than the queued ones.
+        self._reporter.last_words = {**self._writer.take(), **self._reporter.last_words}
+        try:
+            await self._reporter.farewell(kv)
+            await self._buses.keep_only((), kv)
+            await self._keeper.release(kv)
+        except AWAY as error:
+            log.warning("cannot record the shutdown: %s", error)
+
+    @property
+    def drives(self) -> bool:
+        """Whether this instance holds the claim."""
+        return self._keeper.drives
+
+    async def _drive(self) -> None:
+        """Run the configured bindings. On cancellation, bindings stop before their connections close."""
+        await self._retry(self._reporter.load, "read the error records")
+        configuration = Configuration(self._kv, self.root, self.kind.reads)
+        volatile = Volatile(self._kv, self._writer, self._reporter, (self.kind.kind, self.name), self.root)
+        async with anyio.create_task_group() as tasks:
+            services = self._services(tasks, volatile)
+            await self._retry(services.outputs.load, "read which commands were carried out")
+            await self._retry(volatile.load, "read which paths are volatile")
+            await services.grants.load()
+            tasks.start_soon(services.grants.run)
+            for part in (services.life.run, self._reporter.run, self._writer.run, services.follower.run):
+                tasks.start_soon(part)
+            tasks.start_soon(configuration.follow, partial(self._retry, what="watch the configuration"))
+            open = partial(self.kind.open_with, machine=self._machine)
+            connections = Connections(tasks, open, self._reporter, random=self._random, policy=self._policy)
+            try:
+                async with anyio.create_task_group() as inner:
+                    bindings = Bindings(inner, self.kind, services, connections, self._keeper, self._buses, volatile)
+                    while True:
+                        await bindings.apply(await configuration.changed())
+            finally:
+                connections.close()
+
+    def _services(self, tasks: TaskGroup, volatile: Volatile) -> Services:
+        outputs = Outputs(
+            tasks,
+            self._kv,
+            (self.kind.kind, self.name),
+            self._writer,
+            volatile,
+            since=self._wall(),
+            random=self._random,
+            policy=self._policy,
+        )
+        kv = cast("FullKv", self._kv)  # the framework itself uses only the Kv subset
+        follower = Follower(self._kv, self._reporter)
+        return Services(
+            kv=kv,
+            reporter=self._reporter,
+            writer=self._writer,
+            follower=follower,
+            outputs=outputs,
+            questions=Questions(tasks, kv, follower, self._reporter.agent, self.root),
+            machine=self._machine,
+            author=f"{self.kind.kind}/{self.name}",
+            session=self._keeper.session,
+            wall=self._wall,
+            random=self._random,
+            policy=self._policy,
+            life=Life(),
+            grants=Grants(self._kv, self._reporter, follower),
+        )
+
+    async def _retry(self, call: Callable[[], Awaitable[object]], what: str) -> None:
+        """Retry the call, with backoff, until it no longer raises KvError."""
+        health = UNTRIED
+        while True:
+            try:
+                await call()
+                return
+            except KvError as error:
+                health = health.failed()
+                if health.failures == 1:
+                    log.warning("cannot %s yet: %s", what, error)
+            await anyio.sleep(self._policy.delay_s(health.failures, self._random))
+
+
+def _package_of(kind: AgentKind[Any]) -> dict[str, str]:
+    """The installed package that the kind comes from, and its version."""
+    from importlib.metadata import entry_points
+
+    found = [entry.dist for entry in entry_points(group="kvnode.agents", name=kind.kind) if entry.dist is not None]
+    return {"package": found[0].name, "version": found[0].version} if found else {}

@@ -1,0 +1,156 @@
+"""The configured bindings of a running agent, each with its bus and connection."""
+
+from __future__ import annotations
+
+import logging
+from dataclasses import dataclass
+from typing import Final, Generic
+
+import anyio
+import anyio.to_thread
+from anyio.abc import TaskGroup
+
+from kvagents.framework.claims.buses import Buses
+from kvagents.framework.claims.keeper import Keeper
+from kvagents.framework.claims.unclaimed import Unclaimed
+from kvagents.framework.kind import AgentKind, Spec
+from kvagents.framework.link import Link, Services
+from kvagents.framework.planning.config import Config, Plan, Problem
+from kvagents.framework.running.connection import Connections, Session
+from kvagents.framework.running.supervise import Run, Supervisor, describe
+from kvagents.framework.tree.volatile import Volatile
+from kvnode.core.path import Path
+from kvnode.data.errors import Severity
+
+log = logging.getLogger(__name__)
+
+PLANNED_AT_ONCE: Final = 200
+"""Larger configurations are planned in a worker thread, to keep the event loop responsive."""
+STAND_BY_S: Final = 2.0
+"""A binding reports a warning after waiting this long for its bus."""
+
+
+@dataclass(frozen=True, slots=True)
+class Planned(Generic[Spec]):
+    """A plan, the buses for it, and the entries that configure its connections."""
+
+    plan: Plan[Spec]
+    buses: frozenset[Path] = frozenset()
+    connections: frozenset[Path] = frozenset()
+
+
+def planned(kind: AgentKind[Spec], config: Config) -> Planned[Spec]:
+    """Plan the configuration.
+
+    A bug in the agent is reported as a problem, so that any configuration can be fixed without a restart.
+    """
+    try:
+        plan = kind.plan(config)
+        specs = plan.bindings.values()
+        buses = frozenset(bus for bus in map(kind.bus, specs) if bus is not None)
+        connections = frozenset(found.path for found in map(kind.connection, specs) if found is not None)
+        return Planned(plan, buses, connections)
+    except Exception as error:
+        code, message, _ = describe(error)
+        return Planned(Plan({}, (Problem(config.root, message, code=code),)))
+
+
+class Bindings(Generic[Spec]):
+    """Runs an agent's bindings in `tasks`. `keeper` holds the agent's claim, and `buses` its bus claims."""
+
+    def __init__(
+        self,
+        tasks: TaskGroup,
+        kind: AgentKind[Spec],
+        services: Services,
+        connections: Connections,
+        keeper: Keeper | Unclaimed,
+        buses: Buses,
+        volatile: Volatile,
+    ) -> None:
+        self._tasks: Final = tasks
+        self._kind: Final = kind
+        self._services: Final = services
+        self._connections: Final = connections
+        self._keeper: Final = keeper
+        self._buses: Final = buses
+        self._volatile: Final = volatile
+        self._standing_by: Final[set[Path]] = set()
+        self._supervisor: Final = Supervisor(
+            tasks, self._run, services.reporter, random=services.random, policy=services.policy
+        )
+
+    async def apply(self, config: Config) -> None:
+        """Start and stop bindings to match the configuration."""
+        reporter = self._services.reporter
+        if config.size > PLANNED_AT_ONCE:
+            found = await anyio.to_thread.run_sync(planned, self._kind, config)
+        else:
+            found = planned(self._kind, config)
+        plan = found.plan
+        # Prune before the bindings start. Each then prunes the records below its own path.
+        reporter.tell_problems(plan.problems, config)
+        reporter.keep_below(plan.bindings, config, found.connections)
+        self._volatile.keep(plan.volatile)
+        self._buses.keep(found.buses, self._tasks)
+        await self._supervisor.apply(plan.bindings)
+        self._services.outputs.keep_below(plan.bindings)
+        await self._buses.keep_only(found.buses, self._services.kv)
+        reporter.tell_facts({"bindings": self._supervisor.bindings})
+        log.info("configured", extra={"bindings": self._supervisor.bindings, "problems": len(plan.problems)})
+
+    async def _run(self, path: Path, spec: Spec, run: Run) -> None:
+        bus = self._kind.bus(spec)
+        if bus is None:
+            await self._run_with(self._keeper, path, spec, run)
+            return
+        keeper, has_ended = self._buses[bus], False
+        connection = self._kind.connection(spec)
+
+        async def drive() -> None:
+            nonlocal has_ended
+            await self._run_with(keeper, path, spec, run)
+            has_ended = True
+
+        while not has_ended:
+            await self._stand_by(keeper, bus, path if connection is None else connection.path)
+            await keeper.while_it_drives(drive)
+
+    async def _stand_by(self, keeper: Keeper, bus: Path, path: Path) -> None:
+        """Wait for the bus. A long wait is reported once at `path`, which bindings may share."""
+        with anyio.move_on_after(STAND_BY_S):
+            await keeper.until(drives=True)
+        if keeper.drives:
+            return
+        if path not in self._standing_by:
+            who = keeper.holder.holder if keeper.holder is not None else "nobody yet"
+            message = f"standing by: {bus} is driven by {who}"
+            self._services.reporter.failed(path, "claimed", message, Severity.WARNING)
+        self._standing_by.add(path)
+        try:
+            await keeper.until(drives=True)
+        finally:
+            self._standing_by.discard(path)
+
+    async def _run_with(self, keeper: Keeper | Unclaimed, path: Path, spec: Spec, run: Run) -> None:
+        """Run a binding with the claim's fencing token, and with its shared connection if it has one."""
+
+        def drives() -> bool:
+            return keeper.drives and self._keeper.drives
+
+        async def go_through(session: Session) -> None:
+            link = Link(
+                self._services,
+                path,
+                run,
+                drives=lambda: drives() and not session.is_over,
+                token=keeper.token,
+                shared=session.shared,
+            )
+            await self._kind.run(path, spec, link)
+
+        connection = self._kind.connection(spec)
+        if connection is None:
+            await self._kind.run(path, spec, Link(self._services, path, run, drives=drives, token=keeper.token))
+        else:
+            await self._connections.use(connection, go_through)

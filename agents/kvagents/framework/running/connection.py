@@ -1,0 +1,205 @@
+"""Shared connections: a gateway, bus or back-end is opened once for all bindings that use it.
+
+An agent kind names a binding's connection in :meth:`~kvagents.framework.kind.AgentKind.connection`, and opens it in
+``open``. The framework opens it for the first binding, closes it after the last, and reopens it after a failure.
+Meanwhile the bindings wait, and a single error is recorded at the entry that configures the connection. Changing a
+binding leaves the connection open.
+"""
+
+from __future__ import annotations
+
+import logging
+import math
+from collections.abc import Awaitable, Callable, Hashable, Iterator
+from contextlib import AbstractAsyncContextManager, contextmanager
+from dataclasses import dataclass
+from typing import Any, Final
+
+import anyio
+from anyio.abc import TaskGroup
+
+from kvagents.framework.errors import Failed
+from kvagents.framework.running.retry import UNTRIED, RetryPolicy
+from kvagents.framework.running.supervise import Watcher, describe, first_error
+from kvnode.core.path import Path
+
+log = logging.getLogger(__name__)
+
+LINGER_S: Final = 1.0
+"""An unused connection stays open this long, so that it survives the restart of an edited binding."""
+
+
+@dataclass(frozen=True, slots=True)
+class Connection:
+    """A shared connection: the entry that configures it, and the parameters for opening it."""
+
+    path: Path
+    spec: Hashable
+
+
+class Lost(Failed):
+    """Raised by a binding or ``open`` when the shared connection is lost.
+
+    The connection is reopened, and the error is recorded against it rather than the binding.
+    """
+
+
+Open = Callable[[Connection], AbstractAsyncContextManager[Any]]
+
+
+class Connections:
+    """An agent's connections, run in `tasks`.
+
+    A connection fails when the context manager from `open` raises, or when a binding raises :class:`Lost`.
+    """
+
+    def __init__(
+        self, tasks: TaskGroup, open: Open, watcher: Watcher, *, random: Callable[[], float], policy: RetryPolicy
+    ) -> None:
+        self._tasks = tasks
+        self._open = open
+        self._watcher = watcher
+        self._random = random
+        self._policy = policy
+        self._managed: dict[Connection, _Managed] = {}
+        self._closing: dict[Connection, _Managed] = {}
+        self._is_ending = False
+
+    def close(self) -> None:
+        """Close all connections. Call only after the bindings have ended, because their cleanup needs them."""
+        self._is_ending = True
+        for managed in self._managed.values():
+            managed.scope.cancel()
+
+    async def use(self, connection: Connection, work: Callable[[Session], Awaitable[None]]) -> None:
+        """Run `work` to completion with the open connection, restarting it after each reconnect."""
+        managed = self._managed.get(connection)
+        if managed is None:
+            managed = self._managed[connection] = _Managed(self._closing.get(connection))
+            self._tasks.start_soon(self._keep, connection, managed)
+        with managed.used():
+            while not await self._use_once(managed, work):
+                pass
+
+    async def _use_once(self, managed: _Managed, work: Callable[[Session], Awaitable[None]]) -> bool:
+        """Wait for the connection and work with it. False if it was lost."""
+        while managed.session is None:
+            await managed.opened.wait()
+        session = managed.session
+        with anyio.CancelScope() as scope:
+            session.scopes.add(scope)
+            try:
+                await work(session)
+                return True
+            except Exception as error:
+                found = first_error(error)
+                if not isinstance(found, Lost):
+                    raise
+                session.lose(found)
+                await anyio.sleep_forever()  # closing the session cancels this; until then it must not be reused
+            finally:
+                session.scopes.discard(scope)
+        return False
+
+    async def _keep(self, connection: Connection, managed: _Managed) -> None:
+        """Open a connection, and reopen it after failures while it is in use."""
+        health = UNTRIED
+        # Shielded, because cancelled bindings still need the connection to make their outputs safe.
+        with anyio.CancelScope(shield=True) as managed.scope:
+            if self._is_ending:
+                return
+            if managed.before is not None:
+                await managed.before.closed.wait()
+            async with anyio.create_task_group() as tasks:
+                tasks.start_soon(self._end_when_unused, connection, managed)
+                while True:
+                    worked, error = await self._keep_open(connection, managed)
+                    health = (UNTRIED if worked else health).failed()
+                    self._watcher.failed(connection.path, *describe(error))
+                    await anyio.sleep(self._policy.delay_s(health.failures, self._random))
+        managed.closed.set()
+        if self._closing.get(connection) is managed:
+            del self._closing[connection]
+
+    async def _end_when_unused(self, connection: Connection, managed: _Managed) -> None:
+        """Close the connection after an idle period. Later users wait until it has closed."""
+        await managed.unused()
+        del self._managed[connection]
+        self._closing[connection] = managed
+        managed.scope.cancel()
+
+    async def _keep_open(self, connection: Connection, managed: _Managed) -> tuple[bool, Exception]:
+        """Keep the connection open until it fails. Return whether it had been working, and the failure."""
+        worked = False
+        session: Session | None = None
+        try:
+            async with self._open(connection) as shared:
+                session = managed.session = Session(shared)
+                managed.opened.set()
+                try:
+                    with anyio.move_on_after(self._policy.working_after_s):
+                        await session.lost.wait()
+                    if session.error is None:
+                        worked = True
+                        self._watcher.works(connection.path)
+                        await session.lost.wait()
+                finally:
+                    managed.opened = anyio.Event()
+                    managed.session = None
+                    session.is_over = True
+                    for scope in session.scopes:
+                        scope.cancel()
+        except Exception as error:
+            return worked, first_error(error)
+        assert session is not None
+        return worked, session.error or Failed("ended", "the connection ended by itself")
+
+
+class Session:
+    """An open connection, with the result of `open` and its users."""
+
+    def __init__(self, shared: Any) -> None:
+        self.shared: Final = shared
+        self.scopes: Final[set[anyio.CancelScope]] = set()
+        self.lost: Final = anyio.Event()
+        self.error: Exception | None = None
+        self.is_over = False
+
+    def lose(self, error: Exception) -> None:
+        """Mark the connection as lost."""
+        self.error = self.error or error
+        self.lost.set()
+
+
+class _Managed:
+    """One connection, from its first user to some time after its last."""
+
+    def __init__(self, before: _Managed | None) -> None:
+        self.before: Final = before
+        """The previous connection with the same key, if it is still closing."""
+        self.scope = anyio.CancelScope()
+        self.session: Session | None = None
+        self.opened = anyio.Event()
+        self.closed: Final = anyio.Event()
+        self._users = 0
+        self._changed = anyio.Event()
+
+    @contextmanager
+    def used(self) -> Iterator[None]:
+        """Count one more user for the duration of the block."""
+        self._users += 1
+        self._changed.set()
+        try:
+            yield
+        finally:
+            self._users -= 1
+            self._changed.set()
+
+    async def unused(self) -> None:
+        """Wait until the connection has been idle for a while."""
+        while True:
+            self._changed = anyio.Event()
+            with anyio.move_on_after(math.inf if self._users else LINGER_S) as waited:
+                await self._changed.wait()
+            if waited.cancelled_caught:
+                return

@@ -1,0 +1,46 @@
+"""Finds agent kinds through the entry point group ``kvnode.agents``, in any installed package.
+
+An entry point's name is the agent's kind, its object a subclass of
+:class:`~kvagents.framework.running.agent.AgentKind`. A package adds an agent with::
+
+    [project.entry-points."kvnode.agents"]
+    weather = "my_weather.agent:Weather"
+"""
+
+from __future__ import annotations
+
+from importlib.metadata import EntryPoint
+from typing import Any, Final
+
+from kvagents.framework.running.agent import AgentKind
+from kvnode.data.entry_points import AGENTS, complaint, installed
+
+GROUP: Final = AGENTS
+
+
+class RegistryError(LookupError):
+    """There is no such agent, or its package does not load; the message is one line and names the package."""
+
+
+def known() -> dict[str, EntryPoint]:
+    """The entry points by kind; nothing is imported."""
+    return {entry.name: entry for entry in installed(GROUP)}
+
+
+def load(kind: str) -> AgentKind[Any]:
+    """Load and instantiate an agent kind. Raises :class:`RegistryError`."""
+    found = known()
+    entry = found.get(kind)
+    if entry is None:
+        raise RegistryError(f"there is no agent {kind!r}; installed are: {', '.join(found) or 'none'}")
+    package = entry.dist.name if entry.dist else entry.module
+    try:
+        loaded = entry.load()
+    except Exception as error:
+        # A third-party package may raise anything on import.
+        why = complaint(entry, error)
+        raise RegistryError(f"the agent {kind!r} of package {package!r} does not load: {why}") from error
+    if not (isinstance(loaded, type) and issubclass(loaded, AgentKind)):
+        raise RegistryError(f"the agent {kind!r} of package {package!r} is not an AgentKind: {entry.value}")
+    made: AgentKind[Any] = loaded()
+    return made

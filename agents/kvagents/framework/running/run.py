@@ -1,0 +1,169 @@
+"""An agent as a process: its command line, its signals, its connection to a node."""
+
+from __future__ import annotations
+
+import argparse
+import logging
+import os
+from collections.abc import Mapping, Sequence
+from functools import partial
+from pathlib import Path as FilePath
+from typing import Any, Final
+
+import anyio
+from anyio.abc import TaskStatus
+
+from kvagents.framework.running.agent import Agent, AgentKind, Option
+from kvagents.framework.running.farewell import FAREWELL_S, say_goodbye
+from kvagents.framework.running.health import report_health
+from kvagents.framework.running.machine import Machine, default_data
+from kvagents.framework.running.process import run_loop, until_signal
+from kvnode.client import KvError, connect, parse_address
+from kvnode.client.identity import Identity, identity_in
+from kvnode.core.path import Path
+from kvnode.data.logs import set_up_logging
+
+log = logging.getLogger(__name__)
+
+DEFAULT_NODE: Final = "127.0.0.1:27590"
+NODE_VARIABLE: Final = "KV_NODE"
+ASK_AGAIN_S: Final = 1.0
+
+MACHINE_OPTIONS: Final = (
+    Option("data", "DIR", "the folder for the agent's local files", FilePath, local=True),
+    Option(
+        "secrets",
+        "FILE",
+        "passwords and keys, by host or device (default: secrets.yaml in the data folder)",
+        FilePath,
+        local=True,
+    ),
+)
+"""The local options that every kind has."""
+
+
+async def serve(
+    kind: AgentKind[Any],
+    name: str,
+    nodes: Sequence[str] = (),
+    overrides: Mapping[str, Any] | None = None,
+    *,
+    machine: Machine | None = None,
+    task_status: TaskStatus[None] = anyio.TASK_STATUS_IGNORED,
+) -> None:
+    """Run the agent `name` until cancelled.
+
+    It connects to the first address in `nodes` that answers, and fails over to the others. The default is ``$KV_NODE``,
+    or else 127.0.0.1:27590.
+
+    No node needs to be running yet. `overrides` are first written to the agent's own entry; `machine` holds settings
+    that never enter the tree. Raises ValueError for an invalid address or name.
+    """
+    addresses = _checked(kind, name, nodes)
+    identity = None if machine is None else identity_in(machine.data)
+    log.info("started", extra={"nodes": ", ".join(addresses)})
+    task_status.started()
+    agent: Agent[Any] | None = None
+    author = f"{kind.kind}/{name}"
+    try:
+        async with connect(addresses, author=author, patient=True, identity=identity) as kv:
+            here = partial(_name_of_node, addresses[0], author, identity)
+            agent = Agent(kind, name, kv, overrides=overrides, machine=machine, here=here)
+            async with anyio.create_task_group() as tasks:
+                tasks.start_soon(report_health, kv)
+                await agent.run()
+                tasks.cancel_scope.cancel()
+    finally:
+        if agent is not None:
+            await say_goodbye(agent.farewell, addresses, author, identity)
+
+
+async def _name_of_node(address: str, author: str, identity: Identity | None) -> str:
+    """Wait for the node at an address and return its name."""
+    async with connect(address, author=author, patient=True, identity=identity) as kv:
+        while True:
+            try:
+                return str((await kv.status())["node"])
+            except KvError as error:
+                log.debug("cannot ask %s for its name: %s", address, error)
+            await anyio.sleep(ASK_AGAIN_S)
+
+
+def _checked(kind: AgentKind[Any], name: str, nodes: Sequence[str]) -> list[str]:
+    """Validate the node addresses and the agent's name, and return the addresses. Raises ValueError."""
+    if not name:
+        raise ValueError("the name of an agent must not be empty")
+    Path(("agent", kind.kind, name))
+    addresses = list(nodes) or [os.environ.get(NODE_VARIABLE) or DEFAULT_NODE]
+    for address in addresses:
+        parse_address(address)
+    return addresses
+
+
+def main(kind: AgentKind[Any], argv: Sequence[str] | None = None) -> int:
+    """The command line of one kind of agent; returns the exit status."""
+    parser = _parser(kind)
+    args = parser.parse_args(argv)
+    set_up_logging(args.log_level, name=f"{kind.kind}/{args.name}", kind="agent")
+    try:
+        machine = machine_of(kind, args.name, vars(args))
+        run = partial(run_until_signal, kind, args.name, args.node or (), options_of(kind, vars(args)), machine=machine)
+        run_loop(run)
+    except ValueError as error:
+        parser.error(str(error))
+    return 0
+
+
+def _parser(kind: AgentKind[Any]) -> argparse.ArgumentParser:
+    parser = argparse.ArgumentParser(
+        prog=f"kv agent run {kind.kind}",
+        description=f"{kind.summary}. The configuration is stored at and below agent.{kind.kind}.NAME. "
+        "Configuration options are written there at startup.",
+    )
+    parser.add_argument("name", metavar="NAME", help="name of this agent")
+    node_help = f"a node, HOST:PORT or unix:PATH; repeat to add fallbacks (default: ${NODE_VARIABLE})"
+    parser.add_argument("--node", metavar="ADDRESS", action="append", help=node_help)
+    parser.add_argument("--log-level", choices=("debug", "info", "warning", "error"), default="info")
+    for option in (*kind.options, *MACHINE_OPTIONS):
+        action = "append" if option.repeatable else "store"
+        parser.add_argument(f"--{option.key}", action=action, metavar=option.metavar, help=option.help)
+    return parser
+
+
+def options_of(kind: AgentKind[Any], given: Mapping[str, str | None]) -> dict[str, Any]:
+    """Convert command line options to attributes. Raises ValueError."""
+    return _read(given, [option for option in kind.options if not option.local])
+
+
+def machine_of(kind: AgentKind[Any], name: str, given: Mapping[str, str | None]) -> Machine:
+    """Convert command line options to local settings. Raises ValueError."""
+    own = _read(given, MACHINE_OPTIONS)
+    options = _read(given, [option for option in kind.options if option.local])
+    return Machine(own.get("data") or default_data(kind.kind, name), own.get("secrets"), options)
+
+
+def _read(given: Mapping[str, str | list[str] | None], options: Sequence[Option]) -> dict[str, Any]:
+    """The values of those options that are given. Raises ValueError."""
+    found: dict[str, Any] = {}
+    for option in options:
+        text = given.get(option.key)
+        if text is not None:
+            try:
+                found[option.key] = option.read(",".join(text) if isinstance(text, list) else text)
+            except ValueError as error:
+                raise ValueError(f"--{option.key}: {error}") from None
+    return found
+
+
+async def run_until_signal(
+    kind: AgentKind[Any],
+    name: str,
+    nodes: Sequence[str] = (),
+    overrides: Mapping[str, Any] | None = None,
+    *,
+    machine: Machine | None = None,
+) -> None:
+    """Run :func:`serve` until SIGINT or SIGTERM. Raises ValueError for an invalid address or name."""
+    addresses = _checked(kind, name, nodes)
+    async with until_signal() as tasks:
+        await tasks.start(partial(serve, kind, name, addresses, overrides, machine=machine))

@@ -1,0 +1,54 @@
+"""Servers such as the MQTT broker and the web server: they have no bindings, but log and report as agents do."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Awaitable, Callable
+from datetime import UTC, datetime
+from typing import Final
+
+import anyio
+
+from kvagents.framework.cli.console import Unreachable
+from kvagents.framework.errors import CannotServe
+from kvagents.framework.running.process import run_loop
+from kvagents.framework.running.supervise import first_error
+from kvagents.framework.tree.reporter import Reporter
+from kvnode.client import Client, KvError
+from kvnode.core.path import Path
+from kvnode.data.logs import set_up_logging
+
+log: Final = logging.getLogger(__name__)
+
+RETRY_S: Final = 1.0
+
+
+def run_server(name: str, log_level: str, main: Callable[[], Awaitable[None]]) -> int:
+    """Run `main` on a new event loop and return the exit status. Raises Unreachable if the server cannot start."""
+    set_up_logging(log_level, name=name, kind="agent")
+    try:
+        run_loop(main)
+    except* CannotServe as errors:
+        raise Unreachable(str(first_error(errors))) from None
+    return 0
+
+
+async def first_node(kv: Client) -> str:
+    """Wait for a connection and return the node's name."""
+    async for node in kv.link_changes():
+        if node:
+            return node
+    return ""
+
+
+async def load_reporter(kv: Client, kind: str, name: str) -> Reporter:
+    """Return a reporter that knows the reports of earlier runs. Retries until a node answers."""
+    reporter = Reporter(kv, kind, name, Path(("agent", kind, name)), wall=lambda: datetime.now(UTC))
+    while True:
+        try:
+            await reporter.load()
+        except KvError as error:
+            log.debug("cannot read earlier reports: %s", error)
+            await anyio.sleep(RETRY_S)
+        else:
+            return reporter

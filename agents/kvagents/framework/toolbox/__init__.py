@@ -1,0 +1,1 @@
+"""Optional parts for agents: alarms, outgoing HTTP, TLS and a durable queue."""

@@ -1,0 +1,148 @@
+"""Raises alarms for any agent::
+
+    alarms = Alarms(link, base, read_steps(attributes))
+    tasks.start_soon(alarms.run)
+    alarms.update({"leak": Alarm("Water in the cellar", since)})
+
+All state is in the tree. The agent writes ``BASE.alarm.KEY`` and people write ``BASE.ack.KEY``, so they never conflict.
+Outputs are written under an author that names BASE. That is how an instance recognizes a siren left on by its
+predecessor, or by the other side of a partition.
+"""
+
+from __future__ import annotations
+
+import zlib
+from collections.abc import Callable, Mapping, Sequence
+from datetime import datetime, timedelta
+from typing import Any, Final
+
+import anyio
+
+from kvagents.framework.errors import Failed, shown
+from kvagents.framework.link import WRITE_TIMEOUT_S, Link
+from kvagents.framework.toolbox.mirror import Mirror
+from kvagents.framework.toolbox.steps import Ack, Alarm, Record, Step, advance
+from kvnode.client import ABSENT, KvError
+from kvnode.core.path import Path
+from kvnode.data.errors import Severity
+from kvnode.data.times import rfc3339
+
+ALL: Final = "all"
+"""A write to ``BASE.ack.all`` acknowledges everything that is due by then."""
+KEEP: Final = timedelta(days=7)
+"""How long an acknowledgement without an alarm is kept."""
+_AUTHOR: Final = "alarm/"
+
+
+class Alarms:
+    """The alarms below `base`. Errors are reported at `parts`; `changed` is called when `records` change."""
+
+    def __init__(
+        self, link: Link, base: Path, steps: Sequence[Step], changed: Callable[[], None] = lambda: None
+    ) -> None:
+        self._link, self._steps, self._changed = link, steps, changed
+        self._records, self._acks = base / ("alarm",), base / ("ack",)
+        self._author = f"{_AUTHOR}{str(base)[-30:]}/{zlib.crc32(base.key):08x}"
+        self._tree = Mirror(link, self._author)
+        self._alarms: Mapping[str, Alarm] | None = None
+        self._missed: list[Record] | None = None
+        self.records: Mapping[str, Record] = {}
+        self.parts = self._missed_part, self._steps_part = link.path / ("alarm",), link.path / ("steps",)
+
+    def update(self, alarms: Mapping[str, Alarm]) -> None:
+        """Set all alarms, past and future. Any other is withdrawn. Each occurrence needs a key of its own."""
+        if alarms != self._alarms:
+            self._alarms = dict(alarms)
+            self._tree.wake()
+
+    async def run(self) -> None:
+        """Run until cancelled. Nothing is written before the first :meth:`update`."""
+        outputs = {path for step in self._steps for path in (step.set, step.state) if path}
+        with self._tree as tree:
+            for path in (self._records, self._acks, *outputs):
+                tree.follow(path)
+            try:
+                while True:
+                    await tree.wait(min(filter(None, (one.deadline for one in self.records.values())), default=None))
+                    if self._alarms is not None:
+                        await self._advance(self._alarms, self._link.wall())
+            finally:
+                if not self._link.is_configured:  # the new configuration may not know these outputs
+                    with anyio.move_on_after(WRITE_TIMEOUT_S, shield=True):
+                        await self._write_each(self._outputs({}, ()))
+
+    def _ack(self, key: str, alarm: Alarm) -> Ack | None:
+        every = self._tree.entries.get(self._acks / (ALL,))
+        if every and Ack.from_value(every.value) == Ack() and every.time >= alarm.due:
+            return Ack()
+        return Ack.from_value(self._tree.value(self._acks / (key,)))
+
+    def _has_followed(self, step: Step) -> bool:
+        return step.state is None or bool(self._tree.value(step.state) == step.value)
+
+    async def _advance(self, alarms: Mapping[str, Alarm], now: datetime) -> None:
+        tree, records, taken = self._tree, {}, []
+        for key, alarm in alarms.items():
+            old = Record.from_value(tree.value(self._records / (key,)))
+            if new := advance(alarm, old, self._ack(key, alarm), self._steps, now, self._has_followed):
+                records[key] = new
+                if new.step > (old.step if old and old.due == new.due else 0):
+                    taken.append((self._steps[new.step - 1], new))
+        writes = tree.replacing(self._records, {key: record.value() for key, record in records.items()})
+        for key in tree.children(self._acks).keys() - alarms.keys():
+            if now - tree.entries[self._acks / (key,)].time > KEEP:
+                writes[self._acks / (key,)] = ABSENT
+        outputs = self._outputs(records, [step for step, _ in taken])
+        try:
+            if not await tree.write(writes | outputs):
+                return
+            if any(record.step == 1 for _, record in taken):
+                self._link.works(self._steps_part)
+        except Failed:  # one forbidden output must not stop the escalation
+            if not await tree.write(writes):
+                return
+            await self._write_each(outputs)
+        for step, record in taken:
+            if step.send:
+                await self._send(step.send, record)
+        self._report([record for record in records.values() if record.state == "missed"])
+        if records != self.records:
+            self.records = records
+            self._changed()
+
+    def _outputs(self, records: Mapping[str, Record], taken: Sequence[Step]) -> dict[Path, Any]:
+        """The writes that bring the outputs in line. A value that a person has set stays until the next step."""
+        reached = max((record.step for record in records.values() if record.state == "ringing"), default=0)
+        active = {step.set: step.value for step in self._steps[:reached] if step.set}
+        wanted = {}
+        for path, idle in {step.set: step.idle for step in self._steps if step.set}.items():
+            entry = self._tree.entries.get(path)
+            if entry and entry.author == self._author:
+                wanted[path] = active.get(path, idle)
+            elif entry and entry.author.startswith(_AUTHOR) and entry.value == idle and path in active:
+                wanted[path] = active[path]  # shared with other alarms, which have ended
+        return self._tree.differing(wanted) | {step.set: active[step.set] for step in taken if step.set}
+
+    async def _write_each(self, outputs: Mapping[Path, Any]) -> None:
+        for path, value in outputs.items():
+            try:
+                await self._tree.write({path: value})
+            except Failed as error:
+                self._link.failed(self._steps_part, error.code, error.message)
+
+    async def _send(self, path: Path, record: Record) -> None:
+        try:
+            with anyio.fail_after(WRITE_TIMEOUT_S):
+                await self._link.kv.send(path, {"title": "Alarm", "message": record.summary, "priority": "urgent"})
+        except (KvError, TimeoutError) as error:
+            self._link.failed(self._steps_part, "not_sent", f"cannot send to {path}: {str(error) or 'no node'}")
+
+    def _report(self, missed: list[Record]) -> None:
+        if not missed:
+            self._link.works(self._missed_part)
+        elif missed != self._missed:
+            last = max(missed, key=lambda record: record.due)
+            more = f", and {len(missed) - 1} more" if len(missed) > 1 else ""
+            message = f"missed the alarm {shown(last.summary)}, due at {rfc3339(last.due)}{more}"
+            self._link.failed(self._missed_part, "missed", message, Severity.WARNING)
+        self._missed = missed

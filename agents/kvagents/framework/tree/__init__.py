@@ -1,0 +1,1 @@
+"""An agent's traffic with the tree: following, writing and reporting."""

@@ -1,0 +1,353 @@
+"""Delivers changes of the tree, and of the connection to the node, to an agent's bindings.
+
+One connection has a limited number of streams, and a thousand outputs are common. So an agent has one stream for
+all of them, and dispatches changes to callbacks by path. Changes written together are delivered without yielding,
+so no binding sees half a batch. With an older node, it falls back to one stream per path.
+"""
+
+from __future__ import annotations
+
+import logging
+import math
+from collections import deque
+from collections.abc import AsyncGenerator, Callable, Iterator
+from contextlib import asynccontextmanager
+from dataclasses import dataclass, field
+from functools import cached_property
+from typing import Any, Final
+
+import anyio
+import anyio.lowlevel
+from anyio.abc import TaskGroup
+
+from kvagents.framework.running.supervise import Watcher, first_error
+from kvagents.framework.tree.kv import Kv, WatchItem
+from kvnode.client import Change, EventItem, Gap, KvError, Refused, Uptodate
+from kvnode.core.path import Path, Pattern
+
+log = logging.getLogger(__name__)
+
+AGAIN_S: Final = 1.0
+"""The delay before a failed stream is reopened."""
+LINGER_S: Final = 1.0
+"""A path without subscribers stays in the stream for up to this long, because a restarted binding subscribes again."""
+LOOK_S: Final = 1.0
+"""The polling interval for a client that does not report connection changes."""
+MANY: Final = 10_000
+"""Above this backlog, a reader of :meth:`Follower.follow` gets only the newest change of each path."""
+
+Hear = Callable[[WatchItem], None]
+
+
+@dataclass(eq=False)
+class _Subscription:
+    hear: Hear
+    config: Path
+    scope: anyio.CancelScope = field(default_factory=anyio.CancelScope)
+    """Ends the subscription's own stream, if it has one."""
+
+
+@dataclass(eq=False)
+class _Place:
+    """A path or subtree, and its subscribers."""
+
+    path: Path
+    below: bool
+    subscribers: dict[_Subscription, None] = field(default_factory=dict)
+    is_requested: bool = False
+    """True once the pattern has been added to the stream."""
+    is_complete: bool = False
+
+    @cached_property
+    def pattern(self) -> Pattern:
+        """The pattern to request from the node."""
+        if not self.below:
+            return Pattern.exact(self.path)
+        return Pattern(f"{Pattern.exact(self.path).text}.#" if self.path else "#")
+
+
+class Follower:
+    """An agent's subscriptions to the tree. Refusals by the node are reported to `watcher`."""
+
+    def __init__(self, kv: Kv, watcher: Watcher) -> None:
+        self._kv: Final[Any] = kv  # methods beyond Kv are detected at run time
+        self._watcher: Final = watcher
+        self._tasks: TaskGroup | None = None
+        self._connection_callbacks: set[Callable[[bool], None]] = set()
+        self._is_connected = kv.is_connected
+        self._lag_callbacks: set[Callable[[bool], None]] = set()
+        self._lags = False
+        self._had_gap = False
+        self._exact: dict[Path, _Place] = {}
+        """Subscriptions to a single path."""
+        self._subtrees: dict[Path, _Place] = {}
+        """Subscriptions to a subtree."""
+        self._cache: dict[Path, Change] = {}
+        """The current entries, which are replayed to new subscribers."""
+        self._stream: Any = None
+        self._changed = anyio.Event()
+        self._singly: bool = not hasattr(kv, "follow")
+        """Whether each path has a stream of its own."""
+        self._refused: set[Path] = set()
+
+    async def run(self) -> None:
+        """Follow until cancelled."""
+        async with anyio.create_task_group() as tasks:
+            self._tasks = tasks
+            if self._singly:
+                self._watch_singly()
+            else:
+                tasks.start_soon(self._follow_all)
+            await self._track_connection()
+
+    # -- the connection to the tree ----------------------------------------------------------------------------
+
+    @property
+    def is_connected(self) -> bool:
+        """Whether a node is connected."""
+        return self._is_connected
+
+    def on_connection(self, tell: Callable[[bool], None]) -> Callable[[], None]:
+        """Call `tell` on each connect and disconnect. Return a function to unsubscribe."""
+        self._connection_callbacks.add(tell)
+        return lambda: self._connection_callbacks.discard(tell)
+
+    def on_lag(self, tell: Callable[[bool], None]) -> Callable[[], None]:
+        """Tell `tell`, now and on each change, whether changes missed during an outage are still to come."""
+        tell(self._lags)
+        self._lag_callbacks.add(tell)
+        return lambda: self._lag_callbacks.discard(tell)
+
+    async def _track_connection(self) -> None:
+        if hasattr(self._kv, "link_changes"):
+            async for node in self._kv.link_changes():
+                self._set_connected(bool(node))
+        while True:
+            self._set_connected(self._kv.is_connected)
+            await anyio.sleep(LOOK_S)
+
+    def _set_connected(self, is_up: bool) -> None:
+        if is_up != self._is_connected:
+            self._is_connected = is_up
+            for tell in list(self._connection_callbacks):
+                tell(is_up)
+            if is_up and not self._singly:
+                self._set_lag(True)
+                if self._stream is not None:
+                    # A stream resumes silently. Adding its patterns again yields a marker once it has caught up.
+                    self._stream.add(*(place.pattern for place in self._places() if place.is_requested))
+
+    def _set_lag(self, lags: bool) -> None:
+        if lags != self._lags:
+            self._lags = lags
+            for tell in list(self._lag_callbacks):
+                tell(lags)
+
+    # -- subscriptions -----------------------------------------------------------------------------------------
+
+    def subscribe(self, path: Path, hear: Hear, *, config: Path, below: bool = False) -> Callable[[], None]:
+        """Call `hear` with a snapshot of `path`, a marker, then each change and event.
+
+        Return a function to unsubscribe. `below` includes the subtree. A refusal by the node is reported as an error of
+        the entry `config`.
+        """
+        new = _Subscription(hear, config)
+        index = self._subtrees if below else self._exact
+        place = index.get(path)
+        if place is None:
+            place = index[path] = _Place(path, below)
+        place.subscribers[new] = None
+        if self._singly:
+            self._watch_one(place, new)
+        else:
+            for held in self._cached_at(place):
+                hear(held)
+            if place.is_complete:
+                hear(Uptodate())
+        self._changed.set()
+
+        def end() -> None:
+            new.scope.cancel()
+            place.subscribers.pop(new, None)
+            self._changed.set()
+
+        return end
+
+    def _cached_at(self, place: _Place) -> list[Change]:
+        if not place.below:
+            return [self._cache[place.path]] if place.path in self._cache else []
+        return [held for path, held in self._cache.items() if path.is_below(place.path)]
+
+    def patterns(self) -> set[Pattern]:
+        """The patterns that have subscribers."""
+        return {place.pattern for place in self._places() if place.subscribers}
+
+    def _places(self) -> Iterator[_Place]:
+        yield from self._exact.values()
+        yield from self._subtrees.values()
+
+    def _subscribers_of(self, path: Path) -> Iterator[_Subscription]:
+        if path in self._exact:
+            yield from self._exact[path].subscribers
+        if self._subtrees:
+            for size in range(len(path) + 1):
+                place = self._subtrees.get(Path(path[:size]))
+                if place is not None:
+                    yield from place.subscribers
+
+    async def _keep_patterns(self) -> None:
+        """Update the stream's patterns in batches. Unused paths are removed later."""
+        drop_at = math.inf
+        while True:
+            self._changed = anyio.Event()
+            self._request_new()
+            if anyio.current_time() >= drop_at:
+                self._drop_unused()
+                drop_at = math.inf
+            elif any(not place.subscribers for place in self._places()):
+                drop_at = min(drop_at, anyio.current_time() + LINGER_S)
+            with anyio.CancelScope(deadline=drop_at):
+                await self._changed.wait()
+            await anyio.lowlevel.checkpoint()  # let more changes join the batch
+
+    def _request_new(self) -> None:
+        new = [place for place in self._places() if not place.is_requested and place.subscribers]
+        for place in new:
+            place.is_requested = True
+        if new and self._stream is not None:
+            self._stream.add(*(place.pattern for place in new))
+
+    def _drop_unused(self) -> None:
+        old = [place for place in self._places() if not place.subscribers]
+        for place in old:
+            del (self._subtrees if place.below else self._exact)[place.path]
+        if old and self._stream is not None:
+            self._stream.remove(*(place.pattern for place in old))
+        for place in old:
+            for held in self._cached_at(place):
+                if next(self._subscribers_of(held.path), None) is None:
+                    del self._cache[held.path]
+
+    async def _follow_all(self) -> None:
+        """One stream for all subscriptions."""
+        while True:
+            try:
+                self._request_new()
+                patterns = [place.pattern for place in self._places()]
+                async with self._kv.follow(patterns) as self._stream, anyio.create_task_group() as tasks:
+                    tasks.start_soon(self._keep_patterns)
+                    while True:
+                        for item in await self._stream.take():
+                            self._dispatch(item)
+            except* KvError as errors:
+                error = first_error(errors)
+            self._stream = None
+            if isinstance(error, Refused) and error.code == "too_old":
+                log.warning("the node is of an older version, which needs a stream for each path: %s", error)
+                self._singly = True
+                self._set_lag(False)
+                self._watch_singly()
+                return
+            log.debug("cannot follow the tree: %s", error)
+            if isinstance(error, Refused):
+                self._report_refusal([one for place in self._places() for one in place.subscribers], error)
+            self._cache.clear()
+            for place in self._places():
+                place.is_complete = False
+            await anyio.sleep(AGAIN_S)
+
+    def _dispatch(self, item: Any) -> None:
+        if isinstance(item, (Change, EventItem)):
+            if isinstance(item, Change):
+                if item.deleted:
+                    self._cache.pop(item.path, None)
+                else:
+                    self._cache[item.path] = item
+            for one in list(self._subscribers_of(item.path)):
+                one.hear(item)
+        elif isinstance(item, Uptodate):
+            texts = set(item.patterns)
+            waiting = (place for place in self._places() if self._had_gap or not place.is_complete)
+            complete = [place for place in waiting if place.pattern.text in texts]
+            self._had_gap = False
+            for place in complete:
+                place.is_complete = True
+            subscribers = [one for place in complete for one in place.subscribers]
+            self._resolve_refusal(subscribers)
+            for one in subscribers:
+                one.hear(Uptodate())
+            self._set_lag(False)
+        elif isinstance(item, Gap):
+            self._had_gap = True
+            for one in [one for place in self._places() for one in place.subscribers]:
+                one.hear(item)
+
+    def _report_refusal(self, subscribers: list[_Subscription], error: KvError) -> None:
+        for config in dict.fromkeys(one.config for one in subscribers):
+            self._refused.add(config)
+            self._watcher.failed(config, error.code, f"the node refuses the subscription: {error}")
+
+    def _resolve_refusal(self, subscribers: list[_Subscription]) -> None:
+        for config in {one.config for one in subscribers} & self._refused:
+            self._refused.discard(config)
+            self._watcher.works(config)
+
+    # -- a stream for each path --------------------------------------------------------------------------------
+
+    def _watch_singly(self) -> None:
+        for place in self._places():
+            for one in place.subscribers:
+                self._watch_one(place, one)
+
+    def _watch_one(self, place: _Place, one: _Subscription) -> None:
+        if self._tasks is not None:
+            self._tasks.start_soon(self._watch, place, one)
+
+    async def _watch(self, place: _Place, one: _Subscription) -> None:
+        with one.scope:
+            while True:
+                try:
+                    async with self._kv.watch(place.path) as items:
+                        async for item in items:
+                            if place.below or not isinstance(item, Change) or item.path == place.path:
+                                self._resolve_refusal([one])
+                                one.hear(item)
+                except Refused as error:
+                    self._report_refusal([one], error)
+                except KvError as error:
+                    log.debug("cannot follow %s: %s", place.path, error)
+                await anyio.sleep(AGAIN_S)
+
+    @asynccontextmanager
+    async def follow(self, path: Path, *, config: Path) -> AsyncGenerator[AsyncGenerator[WatchItem]]:
+        """Iterate over the changes at and below `path`."""
+        waiting: deque[WatchItem] = deque()
+        most = MANY
+        news = anyio.Event()
+
+        def hear(item: WatchItem) -> None:
+            nonlocal most
+            waiting.append(item)
+            if len(waiting) > most:
+                newest = {item.path: item for item in waiting if isinstance(item, Change)}
+                kept = [item for item in waiting if not isinstance(item, Change) or newest[item.path] is item]
+                waiting.clear()
+                waiting.extend(kept)
+                most = max(MANY, 2 * len(waiting))
+            news.set()
+
+        async def items() -> AsyncGenerator[WatchItem]:
+            nonlocal news
+            while True:
+                while waiting:
+                    yield waiting.popleft()
+                news = anyio.Event()
+                await news.wait()
+
+        end = self.subscribe(path, hear, config=config, below=True)
+        iterator = items()
+        try:
+            yield iterator
+        finally:
+            end()
+            await iterator.aclose()

@@ -1,0 +1,120 @@
+"""Reports the grants that an agent lacks in a secured cluster, with the commands that add them.
+
+A node leaves unreadable paths out of a stream without saying so. The agent therefore compares its rights with the paths
+that it follows and feeds.
+"""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Callable, Collection, Iterable, Iterator
+from contextlib import contextmanager, suppress
+from typing import TYPE_CHECKING, Any, Final
+
+import anyio
+
+from kvagents.framework.tree.follower import Follower
+from kvagents.framework.tree.reporter import Reporter
+from kvnode.client import KvError
+from kvnode.core.path import Path, Pattern
+
+if TYPE_CHECKING:
+    from kvnode.security.rights import Rights
+
+CHECK_S: Final = 5.0
+MAX_PATTERNS: Final = 3
+"""More patterns than this are replaced by their common parent."""
+
+
+class Grants:
+    """Keeps one error record that lists the missing grants. Does nothing without a login."""
+
+    def __init__(self, kv: Any, reporter: Reporter, follower: Follower) -> None:
+        self._kv: Final = kv
+        self._reporter: Final = reporter
+        self._follower: Final = follower
+        self._declared: Final[list[Collection[Pattern]]] = []
+        self._rights: Rights | None = None
+        self._hash = b""
+        self._callbacks: Final[set[Callable[[], None]]] = set()
+
+    def on_change(self, tell: Callable[[], None]) -> Callable[[], None]:
+        """Call `tell` when the rights may have changed. Return a function to unsubscribe."""
+        self._callbacks.add(tell)
+        return lambda: self._callbacks.discard(tell)
+
+    @contextmanager
+    def reading(self, patterns: Collection[Pattern]) -> Iterator[None]:
+        """Check these patterns too, until the block ends."""
+        self._declared.append(patterns)
+        try:
+            yield
+        finally:
+            self._declared.remove(patterns)
+
+    async def load(self) -> None:
+        """Fetch the agent's rights if they have changed. If no node answers, keep the previous ones."""
+        user = getattr(self._kv, "user", None)
+        if not user:
+            return
+        with suppress(KvError):
+            current = await self._kv.trust.update(lambda _: None, self._hash)
+            if current == self._hash or (trust := await self._kv.trust.get()) is None:
+                return
+            if (entry := trust.value("user", user)) is not None:
+                group = "-".join(map(str, self._reporter.agent[:2]))
+                self._rights = await self._kv.trust.rights(user)
+                self._reporter.rights_changed(group if group in entry.get("groups", ()) else user)
+                for tell in list(self._callbacks):
+                    tell()
+            self._hash = current
+
+    async def run(self) -> None:
+        """Check until cancelled."""
+        checked = None
+        while True:
+            await anyio.sleep(CHECK_S)
+            await self.load()
+            if self._rights is None or self._rights.operator:
+                self._reporter.works(self._reporter.grants)
+                continue
+            state = self._rights, self._follower.patterns().union(*self._declared), self._reporter.fed_paths()
+            if state == checked:
+                continue
+            checked = state
+            if commands := missing_grants(self._reporter.grantee, *state):
+                self._reporter.failed(self._reporter.grants, "denied", f"grants are missing: {'; '.join(commands)}")
+            else:
+                self._reporter.works(self._reporter.grants)
+
+
+def missing_grants(grantee: str, rights: Rights, reads: Iterable[Pattern], writes: Iterable[Path]) -> list[str]:
+    """The ``kv grant`` commands that are needed. Reads below ``@`` are optional for agents, and are left out."""
+    missing = {
+        "read": [pattern for pattern in reads if pattern.prefix[:1] != ("@",) and not _reads_some(rights, pattern)],
+        "write": [Pattern.exact(path) for path in writes if not rights.may(path, "write")],
+    }
+    return [shlex.join(["kv", "grant", grantee, mode, *_shortened(found)]) for mode, found in missing.items() if found]
+
+
+def _reads_some(rights: Rights, pattern: Pattern) -> bool:
+    """A grant for a part of a pattern counts as deliberate."""
+    if pattern.is_exact:
+        return rights.reads(pattern.prefix)
+    tops = [rule.pattern.prefix for rule in rights.rules if rule.mode == "read"]
+    if not pattern.prefix:  # every agent reads its own entries
+        return any(top[:1] not in (("@",), ("agent",)) for top in tops)
+    return any(top.is_below(pattern.prefix) or pattern.prefix.is_below(top) for top in tops)
+
+
+def _shortened(patterns: Collection[Pattern]) -> list[str]:
+    by_top: dict[object, list[Pattern]] = {}
+    for pattern in patterns:
+        by_top.setdefault(pattern.prefix[:1], []).append(pattern)
+    texts: list[str] = []
+    for group in by_top.values():
+        parent = group[0].prefix
+        while not all(pattern.prefix.is_below(parent) for pattern in group):
+            parent = parent.parent
+        texts += [Pattern.below(parent).text] if len(group) > MAX_PATTERNS else [pattern.text for pattern in group]
+    return sorted(texts)

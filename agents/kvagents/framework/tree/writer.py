@@ -1,0 +1,142 @@
+"""Writes an agent's values in batches, and retries until they are stored.
+
+A device that pushes its readings does not repeat those lost while the node was unreachable. So the newest value
+of each path is kept until it is written: :meth:`Writer.tell` never waits and never fails. One write is under way
+at a time; values that arrive meanwhile join the next one, so a burst of a thousand takes only a few batches.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable, Iterable, Mapping
+from typing import Any, Final, NamedTuple
+
+import anyio
+
+from kvagents.framework.tree.kv import Kv
+from kvnode.client import ABSENT, AckTimeout, Closed, Del, KvError, NotFound, ProtocolError, Put, Unavailable
+from kvnode.core.path import Path
+
+log = logging.getLogger(__name__)
+
+WRITE_TIMEOUT_S: Final = 5.0
+RETRY_S: Final = 0.5
+MAX_BATCH: Final = 500
+"""Values in one write."""
+AWAY: Final = (Unavailable, Closed, ProtocolError)
+"""Errors after which the same write may succeed."""
+
+Refused = Callable[[KvError], None]
+
+
+class _Pending(NamedTuple):
+    value: Any
+    refused: Refused | None
+    stored: Callable[[], None] | None
+
+
+class Writer:
+    """An agent's queue of pending writes."""
+
+    def __init__(self, kv: Kv) -> None:
+        self._kv = kv
+        self._pending: dict[Path, _Pending] = {}
+        self._wake = anyio.Event()
+        self._is_away = False
+
+    @property
+    def waiting(self) -> int:
+        """The number of pending values."""
+        return len(self._pending)
+
+    def tell(
+        self, path: Path, value: Any, refused: Refused | None = None, stored: Callable[[], None] | None = None
+    ) -> None:
+        """Queue `value` for writing; ABSENT deletes.
+
+        `refused` is called if the node rejects it permanently, and `stored` if the node accepts it.
+        """
+        self._pending.pop(path, None)
+        self._pending[path] = _Pending(value, refused, stored)
+        self._wake.set()
+
+    def take(self) -> dict[Path, Any]:
+        """Remove and return all pending values, so that :meth:`run` does not write them."""
+        pending, self._pending = self._pending, {}
+        return {path: write.value for path, write in pending.items()}
+
+    async def run(self) -> None:
+        """Write until cancelled."""
+        while True:
+            while not self._pending:
+                self._wake = anyio.Event()
+                await self._wake.wait()
+            batch = dict(list(self._pending.items())[:MAX_BATCH])
+            if not await self._write(batch):
+                await anyio.sleep(RETRY_S)
+
+    async def _write(self, batch: Mapping[Path, _Pending]) -> bool:
+        """Write these values. Return False if no node is reachable."""
+        try:
+            refusals = await write_all(self._kv, {path: pending.value for path, pending in batch.items()})
+        except KvError as error:
+            if not self._is_away:
+                log.warning("values wait for a node: %s", error)
+            self._is_away = True
+            return False
+        if self._is_away:
+            log.info("values are written again")
+        self._is_away = False
+        for path, pending in batch.items():
+            if self._pending.get(path) is pending:
+                del self._pending[path]
+            if path in refusals and pending.refused is not None:
+                pending.refused(refusals[path])
+            elif path not in refusals and pending.stored is not None:
+                pending.stored()
+        return True
+
+
+async def write_all(kv: Kv, values: Mapping[Path, Any], *, author: str | None = None) -> dict[Path, KvError]:
+    """Write the values, in one batch if the node accepts it; ABSENT deletes. Idempotent.
+
+    Returns the node's refusals by path. Raises Unavailable, Closed or ProtocolError if no node is reachable.
+    """
+    refused: dict[Path, KvError] = {}
+    items = list(values.items())
+    for start in range(0, len(items), MAX_BATCH):
+        await _write_some(kv, items[start : start + MAX_BATCH], author, refused)
+    return refused
+
+
+async def _write_some(kv: Kv, items: list[tuple[Path, Any]], author: str | None, refused: dict[Path, KvError]) -> None:
+    """Write the values, bisecting on a refusal so that one bad value does not block the others."""
+    try:
+        await _write_together(kv, items, author)
+    except AckTimeout:
+        pass  # the write stands
+    except AWAY:
+        raise
+    except KvError as error:
+        if len(items) == 1:
+            refused[items[0][0]] = error
+            return
+        middle = len(items) // 2
+        await _write_some(kv, items[:middle], author, refused)
+        await _write_some(kv, items[middle:], author, refused)
+
+
+async def _write_together(kv: Kv, items: Iterable[tuple[Path, Any]], author: str | None) -> None:
+    batch = getattr(kv, "batch", None)
+    if batch is not None:
+        writes = [Del(path) if value is ABSENT else Put(path, value) for path, value in items]
+        await batch(writes, timeout=WRITE_TIMEOUT_S, idempotent=True, author=author)
+        return
+    for path, value in items:  # a tree that knows only what Kv has
+        try:
+            if value is ABSENT:
+                await kv.delete(path, timeout=WRITE_TIMEOUT_S, idempotent=True)
+            else:
+                await kv.set(path, value, timeout=WRITE_TIMEOUT_S, idempotent=True)
+        except NotFound:
+            pass  # it was never written

@@ -1,0 +1,470 @@
+"""Between device and tree: what is fed, what is driven, and what happens when either is away. In virtual time."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from dataclasses import dataclass, field
+from datetime import datetime, timedelta
+from typing import Any, ClassVar
+
+import anyio
+import pytest
+import trio.testing
+
+from kvagents.framework.driving.drive import Feed, drive
+from kvagents.framework.errors import Failed
+from kvagents.framework.link import Link
+from kvagents.framework.planning.attributes import Input, Output, read_input, read_output
+from kvagents.framework.planning.config import Config, Plan
+from kvagents.framework.running.agent import Agent, AgentKind
+from kvnode.client import ABSENT, Uptodate
+from kvnode.client.errors import refused
+from kvnode.core.entry import Lease
+from kvnode.core.path import Path, Pattern
+from tests.unit.kvagents.fake_kv import T0, FakeKv
+
+pytestmark = pytest.mark.anyio
+
+ERROR = "@.errors.pump.t"
+PUMP = {"src": "set", "state": "is", "fail_safe": "off", "table": {"0": "off", "1": "on"}}
+
+
+@pytest.fixture
+def anyio_backend() -> Any:
+    return "trio", {"clock": trio.testing.MockClock(autojump_threshold=0)}
+
+
+@dataclass
+class Pump(AgentKind[tuple[Input | None, Output | None]]):
+    """One device: readings come from `readings`, what it is set to goes to `done`, as raw values."""
+
+    kind: ClassVar[str] = "pump"
+    done: list[Any] = field(default_factory=list)
+    broken: bool = False
+    sticks: bool = False
+    raw: Any = 0
+    feed: Feed | None = None
+    is_gone: bool = False
+    """Then bindings fail, as those do that keep a connection open. Set it by :meth:`go`."""
+    left: anyio.Event = field(default_factory=anyio.Event)
+
+    def plan(self, config: Config) -> Plan[tuple[Input | None, Output | None]]:
+        return Plan({config.root: (read_input(config, config.root), read_output(config, config.root))})
+
+    async def run(self, path: Path, spec: tuple[Input | None, Output | None], link: Link) -> None:
+        if self.is_gone:
+            raise Failed("gone", "the pump is gone")
+        link.up()
+        input, output = spec
+        if input is not None:
+            self.feed = Feed(link, input)
+        async with anyio.create_task_group() as tasks:
+            if output is not None:
+                tasks.start_soon(drive, link, output, self.set)
+            await self.left.wait()
+            raise Failed("gone", "the pump is gone")
+
+    def go(self) -> None:
+        self.is_gone = True
+        self.left.set()
+
+    def come_back(self) -> None:
+        self.is_gone, self.left = False, anyio.Event()
+
+    async def set(self, raw: Any) -> Any:
+        if self.broken:
+            raise Failed("stuck", "the pump does not answer")
+        self.done.append(raw)
+        if not self.sticks:
+            self.raw = raw
+        return self.raw
+
+
+def wall() -> datetime:
+    return T0 + timedelta(seconds=anyio.current_time())
+
+
+def tree(entries: dict[str, Any]) -> FakeKv:
+    return FakeKv(entries, wall=wall)
+
+
+@asynccontextmanager
+async def running(kv: FakeKv, pump: Pump) -> AsyncIterator[None]:
+    async with anyio.create_task_group() as tasks:
+        agent = Agent(pump, "t", kv, wall=wall, random=lambda: 0.0)
+        tasks.start_soon(agent.run)
+        await anyio.sleep(0.5)
+        yield
+        tasks.cancel_scope.cancel()
+    await agent.farewell(kv)
+
+
+async def test_a_command_is_carried_out_and_read_back():
+    kv, pump = tree({"agent.pump.t": PUMP}), Pump()
+    async with running(kv, pump):
+        kv.put("set", "on")
+        await anyio.sleep(0.1)
+        assert (pump.done, kv.at("is"), kv.at(ERROR)) == ([1], "on", None)
+        kv.put("set", "off")
+        await anyio.sleep(0.1)
+        assert (pump.done, kv.at("is")) == ([1, 0], "off")
+        kv.put("set", ABSENT)
+        await anyio.sleep(2)
+        assert pump.done == [1, 0]
+
+
+@pytest.mark.parametrize("state", [True, False])
+async def test_a_stale_command_is_reported_and_not_carried_out_until_it_is_given_again(state: bool):
+    kv, pump = tree({}), Pump()
+    kv.put("agent.pump.t", {k: v for k, v in PUMP.items() if state or k != "state"})
+    kv.put("set", "on")
+    await anyio.sleep(100)
+    async with running(kv, pump):
+        record = kv.at(ERROR)
+        assert (record["code"], record["severity"]) == ("stale_command", "warning")
+        assert "set: a command 100 s old is not carried out" in record["message"]
+        assert pump.done == []
+        kv.put("set", "on")
+        await anyio.sleep(0.1)
+        assert pump.done == [1]
+        await anyio.sleep(0.1)
+        assert kv.at(ERROR)["resolved"] is not None
+
+
+@pytest.mark.parametrize("restore", [False, True])
+async def test_a_command_whose_lease_had_ended_is_not_carried_out(restore: bool):
+    kv, pump = tree({"agent.pump.t": {**PUMP, "restore": restore}}), Pump()
+    kv.put("set", "on", Lease("n", 5000))
+    kv.expire("set")
+    async with running(kv, pump):
+        assert pump.done == []
+        assert kv.at(ERROR)["message"] == "set: a command whose lease has ended is not carried out"
+        kv.put("set", "on", Lease("n", 5000))
+        await anyio.sleep(0.1)
+        assert pump.done == [1]
+
+
+@pytest.mark.parametrize("how", ["deleted", "expired"])
+async def test_when_the_lease_of_a_command_ends_the_output_is_made_safe(how: str):
+    kv, pump = tree({"agent.pump.t": PUMP}), Pump()
+    async with running(kv, pump):
+        kv.put("set", "on", Lease("n", 5000))
+        await anyio.sleep(0.1)
+        kv.put("set", "on", Lease("n", 5000))
+        await anyio.sleep(4)
+        assert pump.done[-1] == 1
+        if how == "expired":
+            kv.expire("set")
+            await anyio.sleep(0.1)
+        kv.put("set", ABSENT)
+        await anyio.sleep(0.1)
+        assert (pump.done[-1], pump.done.count(0), kv.at("is"), kv.at(ERROR)) == (0, 1, "off", None)
+
+
+@pytest.mark.parametrize("lease", [Lease("n", 5000), None])
+async def test_a_command_that_goes_while_the_binding_has_failed(lease: Lease | None):
+    """With its lease the output is made safe when the device is back; without one deleting it changes nothing."""
+    kv, pump = tree({"agent.pump.t": PUMP}), Pump()
+    async with running(kv, pump):
+        kv.put("set", "on", *([lease] if lease else []))
+        await anyio.sleep(0.5)
+        pump.go()
+        await anyio.sleep(2)
+        kv.put("set", ABSENT)
+        await anyio.sleep(2)
+        assert pump.done == [1]
+        pump.come_back()
+        await anyio.sleep(10)
+        assert pump.done == ([1, 0] if lease else [1])
+
+
+async def test_a_command_that_was_carried_out_before_is_not_repeated():
+    kv, pump = tree({"agent.pump.t": PUMP}), Pump()
+    kv.put("set", "on")
+    await anyio.sleep(10)
+    kv.put("is", "on")
+    async with running(kv, pump):
+        await anyio.sleep(5)
+        assert pump.done == []
+        assert kv.at(ERROR) is None
+
+
+async def test_a_command_given_while_the_node_was_away_for_long_is_refused():
+    kv, pump = tree({"agent.pump.t": PUMP}), Pump()
+    async with running(kv, pump):
+        kv.put("set", "on")
+        await anyio.sleep(1)
+        kv.away = True
+        await anyio.sleep(29)
+        assert pump.done == [1]
+        await anyio.sleep(3)
+        assert pump.done == [1, 0], "made safe"
+        kv.put("set", "on")
+        await anyio.sleep(100)
+        kv.away = False
+        await anyio.sleep(5)
+        assert pump.done == [1, 0]
+        assert kv.at(ERROR)["code"] == "stale_command"
+
+
+async def test_only_the_latest_of_commands_that_overtake_one_another():
+    kv, pump = tree({"agent.pump.t": {"src": "set"}}), Pump()
+    async with running(kv, pump):
+        for n in range(5):
+            kv.put("set", n)
+        await anyio.sleep(1)
+        assert pump.done == [4]
+
+
+async def test_what_the_device_says_otherwise_is_an_error():
+    kv, pump = tree({"agent.pump.t": PUMP}), Pump(sticks=True)
+    async with running(kv, pump):
+        kv.put("set", "on")
+        await anyio.sleep(0.1)
+        assert kv.at("is") == "off"
+        assert kv.at(ERROR)["message"] == "set: was set to 'on' but reports 'off'"
+        pump.sticks = False
+        kv.put("set", "on")
+        await anyio.sleep(0.1)
+        assert kv.at(ERROR)["resolved"] is not None
+
+
+async def test_a_read_back_differs_not_by_rounding():
+    kv, pump = tree({"agent.pump.t": {"src": "set", "state": "is", "scale": 0.01}}), Pump()
+    async with running(kv, pump):
+        for level in (0.07, 0.14, 0.7):
+            kv.put("set", level)
+            await anyio.sleep(0.1)
+            assert (kv.at("is"), kv.at(ERROR)) == (level, None)
+
+
+async def test_a_device_that_fails_or_a_value_that_it_does_not_know_is_an_error_and_the_next_one_is_tried():
+    kv, pump = tree({"agent.pump.t": PUMP}), Pump(broken=True)
+    async with running(kv, pump):
+        kv.put("set", "on")
+        await anyio.sleep(0.1)
+        assert kv.at(ERROR)["code"] == "stuck"
+        pump.broken = False
+        kv.put("set", "half")
+        await anyio.sleep(0.1)
+        assert "no entry for half" in kv.at(ERROR)["message"]
+        kv.put("set", "on")
+        await anyio.sleep(0.1)
+        assert pump.done == [1]
+        assert kv.at(ERROR)["resolved"] is not None
+
+
+async def test_the_end_of_the_agent_makes_safe_and_a_new_configuration_does_not():
+    kv, pump = tree({"agent.pump.t": PUMP}), Pump()
+    async with running(kv, pump):
+        kv.put("set", "on")
+        await anyio.sleep(0.1)
+        kv.put("agent.pump.t", {**PUMP, "fail_safe_after": 5})
+        await anyio.sleep(1)
+        assert 0 not in pump.done
+        assert kv.at("is") == "on"
+    assert pump.done[-1] == 0
+    assert kv.at("is") == "off", "what the tree says agrees with the device"
+    await anyio.sleep(5)
+    async with running(kv, pump):
+        await anyio.sleep(5)
+        assert pump.done[-1] == 0, "the command from before was carried out once"
+        assert kv.at(ERROR) is None
+
+
+async def test_an_instance_that_loses_its_claim_leaves_the_device_to_the_other():
+    kv, pump = tree({"agent.pump.t": PUMP}), Pump()
+    async with running(kv, pump):
+        kv.put("set", "on")
+        await anyio.sleep(0.1)
+        kv.put("@.claims.pump.t", {**kv.at("@.claims.pump.t"), "session": "other", "host": "other", "token": 9})
+        await anyio.sleep(0.5)
+    assert pump.done == [1]
+
+
+async def test_readings_are_converted_filtered_and_have_a_source():
+    kv, pump = tree({"agent.pump.t": {"dest": "level", "scale": 0.5, "delta": 1, "heartbeat": 60}}), Pump()
+    async with running(kv, pump):
+        assert pump.feed is not None
+        for raw in (10, 11, 12, 13):
+            await pump.feed.take(raw)
+        assert [value for path, value in kv.writes if str(path) == "level"] == [5.0, 6.5]
+        await anyio.sleep(0.1)
+        source = kv.at("@.sources.level")
+        assert (source["agent"], str(source["config"]), source["stale_after"]) == ("pump/t", "agent.pump.t", 132)
+        await pump.feed.take("wet")
+        await anyio.sleep(0.1)
+        assert kv.at(ERROR)["code"] == "conversion"
+        await pump.feed.take(13)
+        await anyio.sleep(0.1)
+        assert kv.at(ERROR)["resolved"] is not None
+        kv.away = True
+        await pump.feed.take(20)
+        kv.away = False
+        await pump.feed.take(20)
+        assert kv.at("level") == 10.0
+        kv.put("agent.pump.t", {})
+        await anyio.sleep(0.5)
+        kv.put("agent.pump.t", ABSENT)
+    assert kv.at("level") == 10.0
+
+
+@pytest.mark.parametrize(("more", "records"), [({"repeat": 20}, 1), ({"restore": True}, 1), ({}, 5)])
+async def test_renewals_are_recorded_only_where_a_command_must_not_run_twice(more: dict[str, Any], records: int):
+    kv, pump = tree({"agent.pump.t": PUMP | more}), Pump()
+    async with running(kv, pump):
+        for _ in range(5):
+            kv.put("set", "on", Lease("n", 5000))
+            await anyio.sleep(1)
+        assert pump.done == [1] * 5
+    assert sum(str(path) == "@.commands.pump.t.set" for path, _ in kv.writes) == records
+
+
+@pytest.mark.parametrize("expires_before_the_start", [True, False])
+async def test_a_lease_that_was_renewed_after_a_crash_still_ends_safely(expires_before_the_start: bool):
+    kv, pump = tree({"agent.pump.t": PUMP, "@.commands.pump.t.set": {"time": wall()}}), Pump(raw=1)
+    await anyio.sleep(10)
+    kv.put("set", "on", Lease("n", 100_000))
+    await anyio.sleep(90)
+    if expires_before_the_start:
+        kv.expire("set")
+    async with running(kv, pump):
+        if not expires_before_the_start:
+            kv.put("set", ABSENT)
+        await anyio.sleep(1)
+        assert pump.done == [0]
+
+
+async def test_a_lease_that_arrives_expired_does_not_undo_a_plain_command():
+    kv, pump = tree({"agent.pump.t": PUMP, "@.commands.pump.t.set": {"time": wall()}}), Pump()
+    async with running(kv, pump):
+        kv.put("set", "on")
+        await anyio.sleep(1)
+        pump.go()
+        await anyio.sleep(1)
+        kv.put("set", "on", Lease("n", 5000))
+        kv.expire("set")
+        pump.come_back()
+        await anyio.sleep(10)
+        assert (pump.raw, kv.at(ERROR)["code"]) == (1, "stale_command")
+
+
+async def test_restore_does_not_bring_back_a_command_that_was_not_renewed():
+    kv, pump = tree({"agent.pump.t": {**PUMP, "restore": True, "renew_within": 15}}), Pump()
+    async with running(kv, pump):
+        kv.put("set", "on")
+        await anyio.sleep(600)
+        assert pump.done == [1, 0]
+
+
+async def test_a_binding_that_restarts_does_not_renew_its_command():
+    kv, pump = tree({"agent.pump.t": {**PUMP, "renew_within": 60}}), Pump()
+    async with running(kv, pump):
+        kv.put("set", "on")
+        await anyio.sleep(40)
+        pump.go()
+        await anyio.sleep(1)
+        pump.come_back()
+        await anyio.sleep(20)
+        assert pump.done == [1, 0]
+
+
+@pytest.mark.parametrize("lease_ends_first", [True, False])
+async def test_a_leased_value_does_not_stay_because_the_next_command_failed(lease_ends_first: bool):
+    kv, pump = tree({"agent.pump.t": PUMP}), Pump()
+    async with running(kv, pump):
+        kv.put("set", "on", Lease("n", 30000))
+        await anyio.sleep(1)
+        pump.broken = True
+        if lease_ends_first:
+            kv.put("set", ABSENT)
+            await anyio.sleep(1)
+        kv.put("set", "off")
+        await anyio.sleep(300)
+        pump.broken = False
+        await anyio.sleep(300)
+        assert pump.done == [1, 0]
+
+
+async def test_an_output_obeys_after_the_node_came_back_before_the_device():
+    kv, pump = tree({"agent.pump.t": PUMP}), Pump()
+    async with running(kv, pump):
+        kv.away = True
+        await anyio.sleep(2)
+        pump.go()
+        await anyio.sleep(2)
+        kv.away = False
+        await anyio.sleep(2)
+        pump.come_back()
+        await anyio.sleep(100)
+        kv.put("set", "on")
+        await anyio.sleep(100)
+        assert pump.done == [1]
+
+
+@pytest.mark.parametrize(("ttl_ms", "done"), [(20_000, [1, 0]), (600_000, [1, 0, 1])])
+async def test_after_an_outage_a_lease_is_restored_only_if_it_may_still_run(ttl_ms: int, done: list[int]):
+    kv, pump = tree({"agent.pump.t": {**PUMP, "restore": True}}), Pump()
+    async with running(kv, pump):
+        kv.put("set", "on", Lease("n", ttl_ms))
+        await anyio.sleep(1)
+        kv.away = True
+        await anyio.sleep(35)
+        kv.away = False
+        await anyio.sleep(5)
+        assert pump.done == done
+
+
+class Lagging(FakeKv):
+    """Has a shared stream, which delivers nothing until :meth:`catch_up`."""
+
+    @asynccontextmanager
+    async def follow(self, patterns: list[Pattern]) -> AsyncIterator[Lagging]:
+        self._added, self._ready = list(patterns), anyio.Event()
+        yield self
+
+    def add(self, *patterns: Pattern) -> None:
+        self._added += patterns
+
+    async def catch_up(self) -> None:
+        async with self.watch(Path(("set",))) as items:
+            self._missed = [await anext(items)]
+        if self._added:
+            self._missed.append(Uptodate(tuple(pattern.text for pattern in self._added)))
+        self._added = []
+        self._ready.set()
+        await anyio.sleep(5)
+
+    async def take(self) -> list[Any]:
+        await self._ready.wait()
+        self._ready = anyio.Event()
+        return self._missed
+
+
+@pytest.mark.parametrize(("is_replaced", "done"), [(True, [1, 0, 0]), (False, [1, 0, 1])])
+async def test_after_an_outage_restore_waits_for_the_missed_commands(is_replaced: bool, done: list[int]):
+    kv, pump = Lagging({"agent.pump.t": {**PUMP, "restore": True}, "set": "on"}, wall=wall), Pump()
+    async with running(kv, pump):
+        await kv.catch_up()
+        kv.away = True
+        await anyio.sleep(35)
+        if is_replaced:
+            kv.put("set", "off")
+        kv.away = False
+        await anyio.sleep(5)
+        assert pump.done == [1, 0]
+        await kv.catch_up()
+        assert pump.done == done
+
+
+async def test_an_output_works_without_the_right_to_read_its_state():
+    class WriteOnly(FakeKv):
+        async def get(self, path: Any) -> Any:
+            if str(path) == "is":
+                raise refused("denied", "you may not read is")
+            return await super().get(path)
+
+    kv, pump = WriteOnly({"agent.pump.t": PUMP, "set": "on"}, wall=wall), Pump()
+    async with running(kv, pump):
+        assert (pump.done, kv.at("is")) == ([1], "on")

@@ -1,0 +1,106 @@
+"""Named values with age and freshness, and the one rule that judges them."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+from typing import Any
+
+import anyio
+import pytest
+import trio.testing
+
+from kvagents.framework.link import Link
+from kvagents.framework.planning.config import Config, Plan
+from kvagents.framework.readings.inputs import Inputs, Known
+from kvagents.framework.running.agent import AgentKind
+from kvnode.core.path import Path
+from kvnode.data.errors import ErrorBook
+from kvnode.data.sources import Freshness, Source, freshness, is_troubled
+from tests.unit.kvagents.fake_kv import T0, FakeKv
+from tests.unit.kvagents.toy import running
+
+pytestmark = pytest.mark.anyio
+
+CONFIG = Path.parse("agent.meter.house.grid")
+
+
+@pytest.fixture
+def anyio_backend() -> Any:
+    return "trio", {"clock": trio.testing.MockClock(autojump_threshold=0)}
+
+
+class Controller(AgentKind[str]):
+    kind = "control"
+    inputs: Inputs | None = None
+    zero = 0.0
+
+    def plan(self, config: Config) -> Plan[str]:
+        return Plan({config.root: "x"})
+
+    async def run(self, path: Path, spec: str, link: Link) -> None:
+        async with link.inputs({"grid": Path(("grid",)), "solar": Path(("solar",))}) as self.inputs:
+            link.up()
+            await anyio.sleep_forever()
+
+    def now(self, name: str) -> Known:
+        assert self.inputs is not None
+        return self.inputs.now()[name]
+
+
+def status(state: str, seconds: float) -> dict[str, Any]:
+    return {"state": state, "seen": T0 + timedelta(seconds=seconds), "every": 60.0}
+
+
+async def test_a_value_is_judged_by_its_age_its_agent_and_the_connection():
+    kv, kind = FakeKv({"agent.control.t": {}, "grid": 500}), Controller()
+    kv.put("@.sources.grid", Source("meter/house", CONFIG, 100.0).value())
+    kv.put("@.status.agent.meter.house", status("running", 0))
+    async with running(kv, kind):  # type: ignore[arg-type]
+        await anyio.sleep(1)
+        assert kind.now("grid") == Known(500, 1.0, Freshness.FRESH)
+        assert kind.now("solar") == Known(None, None, Freshness.MISSING)
+        book = ErrorBook(Path(("meter", "house")), Path.parse("agent.meter.house"))
+        book.fail(CONFIG.parent if hasattr(CONFIG, "parent") else Path(CONFIG[:-1]), "gone", "no answer", T0)
+        for path, record in book.take_changed().items():
+            kv.put(book.place(path), record)
+        await anyio.sleep(1)
+        assert kind.now("grid").freshness is Freshness.LOST
+        book.works(Path(CONFIG[:-1]), T0)
+        for path, record in book.take_changed().items():
+            kv.put(book.place(path), record)
+        await anyio.sleep(1)
+        assert kind.now("grid").is_fresh
+        kv.put("@.status.agent.meter.house", status("stopped", 3))
+        await anyio.sleep(1)
+        assert kind.now("grid").freshness is Freshness.LOST
+        await anyio.sleep(100)
+        assert kind.now("grid").freshness is Freshness.STALE
+
+
+async def test_what_changes_while_the_controller_is_busy_is_not_missed():
+    kv, kind = FakeKv({"agent.control.t": {}, "grid": 500}), Controller()
+    async with running(kv, kind):  # type: ignore[arg-type]
+        await anyio.sleep(1)
+        assert kind.inputs is not None
+        kv.put("grid", 600)
+        await anyio.sleep(1)
+        with anyio.fail_after(1):
+            await kind.inputs.changed()
+        with anyio.move_on_after(100) as waited:
+            await kind.inputs.changed()
+        assert waited.cancelled_caught, "once is enough"
+
+
+def test_the_rule():
+    source, forever = Source("a/b", CONFIG, 60.0), Source("a/b", CONFIG, None)
+    later = T0 + timedelta(seconds=3000)
+    well = status("running", 3000)
+    assert freshness(None, source, well, later) is Freshness.MISSING
+    assert freshness(T0, source, well, later) is Freshness.STALE
+    assert freshness(T0, forever, well, later) is Freshness.FRESH, "it is told on change only"
+    assert freshness(T0, forever, status("running", 0), later) is Freshness.LOST
+    assert freshness(T0, forever, well, later, connection_is_down=True) is Freshness.LOST
+    assert freshness(T0, None, None, later) is Freshness.FRESH, "what people wrote"
+    assert freshness(T0, None, None, later, expired=True) is Freshness.STALE
+    assert is_troubled(CONFIG, {Path.parse("agent.meter.house")})
+    assert not is_troubled(CONFIG, {Path.parse("agent.meter.house.solar")})

@@ -1,0 +1,197 @@
+"""Connections that bindings share: opened once, one record when lost, closed after what bindings have last to say."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from dataclasses import dataclass, field
+from typing import Any, ClassVar
+from unittest.mock import patch
+
+import anyio
+import pytest
+import trio.testing
+
+from kvagents.framework.driving.drive import drive
+from kvagents.framework.driving.output_control import Control
+from kvagents.framework.errors import Failed
+from kvagents.framework.link import Link
+from kvagents.framework.planning.attributes import Output, read_output
+from kvagents.framework.planning.config import Config, Plan
+from kvagents.framework.running.agent import AgentKind
+from kvagents.framework.running.connection import Connection, Lost
+from kvnode.client import ABSENT
+from kvnode.core.path import Path
+from tests.unit.kvagents.fake_kv import FakeKv
+from tests.unit.kvagents.framework.driving.test_drive import tree
+from tests.unit.kvagents.toy import running
+
+pytestmark = pytest.mark.anyio
+
+
+@pytest.fixture
+def anyio_backend() -> Any:
+    return "trio", {"clock": trio.testing.MockClock(autojump_threshold=0)}
+
+
+@dataclass
+class Lamps(AgentKind[tuple[str, Output]]):
+    """A gateway with lamps: the root entry configures the gateway, each entry below it a lamp."""
+
+    kind: ClassVar[str] = "lamps"
+    is_there: bool = True
+    lit: dict[str, Any] = field(default_factory=dict)
+    log: list[str] = field(default_factory=list)
+    zero: float = 0.0
+    _end: anyio.Event = field(default_factory=anyio.Event)
+
+    def plan(self, config: Config) -> Plan[tuple[str, Output]]:
+        host = config.own(config.root).get("host", "")
+        found = {path: read_output(config, path) for path in config if path != config.root}
+        return Plan({path: (host, output) for path, output in found.items() if output is not None})
+
+    def connection(self, spec: tuple[str, Output]) -> Connection:
+        return Connection(Path(spec[1].path[:3]), spec[0])
+
+    @asynccontextmanager
+    async def open(self, connection: Connection) -> AsyncIterator[str]:
+        if not self.is_there:
+            raise Failed("gateway", f"{connection.spec} does not answer")
+        self.log.append(f"open {connection.spec}")
+        self._end = anyio.Event()
+        try:
+            async with anyio.create_task_group() as tasks:
+                tasks.start_soon(self._lose)
+                yield str(connection.spec)
+                tasks.cancel_scope.cancel()
+        finally:
+            self.log.append(f"close {connection.spec}")
+
+    async def _lose(self) -> None:
+        await self._end.wait()
+        raise Failed("gateway", "the gateway is gone")
+
+    def lose(self) -> None:
+        self.is_there = False
+        self._end.set()
+
+    async def run(self, path: Any, spec: tuple[str, Output], link: Link) -> None:
+        async def light(raw: Any) -> None:
+            if not self.is_there:
+                raise Lost("gateway", "the gateway is gone")
+            self.lit[str(path[-1])] = raw
+            self.log.append(f"{link.shared}: {path[-1]} {raw}")
+
+        link.up()
+        await drive(link, spec[1], light)
+
+
+def house(lamps: int = 3, **more: Any) -> FakeKv:
+    entries = {f"agent.lamps.t.l{n}": {"src": f"set.l{n}", "state": f"is.l{n}", **more} for n in range(lamps)}
+    return tree({"agent.lamps.t": {"host": "gw"}, **entries})
+
+
+async def test_all_go_through_one_connection_which_a_changed_lamp_does_not_touch():
+    kv, kind = house(), Lamps()
+    async with running(kv, kind):  # type: ignore[arg-type]
+        for n in range(3):
+            kv.put(f"set.l{n}", True)
+        await anyio.sleep(1)
+        assert kind.lit == {"l0": True, "l1": True, "l2": True}
+        kv.put("agent.lamps.t.l0", {"src": "other", "state": "is.l0"})
+        await anyio.sleep(1)
+        kv.put("other", 5)
+        await anyio.sleep(1)
+        assert kind.lit["l0"] == 5
+        assert [line for line in kind.log if "open" in line or "close" in line] == ["open gw"]
+        kv.put("agent.lamps.t", {"host": "gw2"})
+        await anyio.sleep(3)
+        assert [line for line in kind.log if "open" in line or "close" in line] == ["open gw", "open gw2", "close gw"]
+        for n in range(3):
+            kv.put(f"agent.lamps.t.l{n}", ABSENT)
+        await anyio.sleep(3)
+        assert kind.log[-1] == "close gw2"
+
+
+@pytest.mark.parametrize("noticed_by", ["gateway", "lamp"])
+async def test_a_lost_connection_is_one_record_and_commands_are_carried_out_when_it_is_back(noticed_by: str):
+    kv, kind = house(100), Lamps()
+    async with running(kv, kind):  # type: ignore[arg-type]
+        await anyio.sleep(1)
+        if noticed_by == "gateway":
+            kind.lose()
+        else:
+            kind.is_there = False
+        for n in range(100):
+            kv.put(f"set.l{n}", n)
+        await anyio.sleep(10)
+        open_records = [p for p in kv.entries if str(p).startswith("@.errors") and kv.entries[p]["resolved"] is None]
+        assert [str(path) for path in open_records] == ["@.errors.lamps.t"]
+        assert kind.lit == {}
+        kind.is_there = True
+        await anyio.sleep(20)
+        assert kind.lit == {f"l{n}": n for n in range(100)}
+        assert kv.at("@.errors.lamps.t")["resolved"] is not None
+        assert kv.at("is.l99") == 99
+
+
+async def test_the_connection_is_there_for_what_bindings_do_last():
+    kv, kind = house(50, fail_safe=False), Lamps()
+    async with running(kv, kind):  # type: ignore[arg-type]
+        for n in range(50):
+            kv.put(f"set.l{n}", True)
+        await anyio.sleep(1)
+        before = kv.batches
+    assert set(kind.lit.values()) == {False}
+    assert kind.log[-1] == "close gw"
+    assert {kv.at(f"is.l{n}") for n in range(50)} == {False}
+    assert kv.at("@.status.agent.lamps.t")["state"] == "stopped"
+    assert kv.batches - before <= 2, "all of it in one write"
+
+
+async def test_a_lost_connection_does_not_make_outputs_safe_as_if_the_agent_ended():
+    kv, kind = house(1, fail_safe=False), Lamps()
+    async with running(kv, kind):  # type: ignore[arg-type]
+        kv.put("set.l0", True)
+        await anyio.sleep(1)
+        kind.lose()
+        await anyio.sleep(2)
+        kind.is_there = True
+        await anyio.sleep(10)
+        assert kind.lit == {"l0": True}
+        assert "gw: l0 False" not in kind.log
+
+
+async def test_a_binding_is_not_run_again_on_the_connection_that_it_lost():
+    class Unplugged(Lamps):
+        async def run(self, path: Any, spec: tuple[str, Output], link: Link) -> None:
+            self.log.append("run")
+            assert len(self.log) < 100, "the event loop would never run again"
+            raise Lost("gateway", "the gateway is gone")
+
+    kind = Unplugged()
+    async with running(house(1), kind):  # type: ignore[arg-type]
+        await anyio.sleep(2)
+    assert kind.log[:5] == ["open gw", "run", "close gw", "open gw", "run"]
+
+
+async def test_the_record_of_a_command_stays_while_another_output_obeys_it():
+    kv = house(2, src="set")
+    async with running(kv, Lamps()):  # type: ignore[arg-type]
+        kv.put("set", True)
+        for lamp, is_recorded in (("l0", True), ("l1", False)):
+            await anyio.sleep(1)
+            kv.put(f"agent.lamps.t.{lamp}", ABSENT)
+            await anyio.sleep(1)
+            assert bool(kv.at("@.commands.lamps.t.set")) is is_recorded
+
+
+async def test_outputs_at_rest_do_not_wake_up():
+    kv, kind = house(fail_safe=False), Lamps()
+    with patch.object(Control, "next", autospec=True, side_effect=Control.next) as woke:
+        async with running(kv, kind):  # type: ignore[arg-type]  # any kind will do
+            kv.put("set.l0", True)
+            await anyio.sleep(1)
+            before = woke.call_count
+            await anyio.sleep(600)
+            assert woke.call_count == before > 0

@@ -1,0 +1,36 @@
+"""Error records that the configuration and a connection share, and the status as it is shown."""
+
+from __future__ import annotations
+
+import pytest
+
+from kvagents.framework.cli.overview import AgentState
+from kvagents.framework.planning.config import Config, Problem
+from kvagents.framework.tree.reporter import Reporter
+from kvnode.core.path import Path
+from tests.unit.kvagents.fake_kv import T0, FakeKv
+
+ROOT = Path(("agent", "pump", "t"))
+
+
+@pytest.mark.anyio
+@pytest.mark.parametrize("was_lost", [False, True])
+async def test_a_working_connection_does_not_resolve_a_problem_of_its_entry(was_lost: bool):
+    reporter, config = Reporter(FakeKv({}), "pump", "t", ROOT, wall=lambda: T0), Config(ROOT, {ROOT: {}})
+    problem = Problem(ROOT, "is missing", "dest")
+    reporter.tell_problems([problem], config)
+    if was_lost:
+        reporter.failed(ROOT, "gone", "the pump is gone")
+    reporter.works(ROOT)
+    (record,) = reporter.book.open()
+    assert (record.code, record.message) == ("config", str(problem))
+    reporter.works(ROOT)
+    assert reporter.book.open() == [record]
+    reporter.tell_problems([], config)
+    assert reporter.book.open() == []
+
+
+@pytest.mark.parametrize(("status", "cell"), [({}, "-"), ({"bindings": 0}, "0")])
+def test_a_server_without_bindings_shows_a_dash(status: dict[str, int], cell: str):
+    cells, row = AgentState("web/attic", status, 0).shown(T0)
+    assert (cells[4], row["bindings"]) == (cell, status.get("bindings"))
