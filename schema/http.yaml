@@ -99,6 +99,37 @@ paths:
           content: {application/json: {schema: {$ref: "#/components/schemas/BatchResult"}}}
         "202": {$ref: "#/components/responses/Unconfirmed"}
         default: {$ref: "#/components/responses/Problem"}
+  /points/{path}:
+    get:
+      operationId: getPoint
+      summary: Read a value with its meaning, quality and last command
+      parameters:
+        - $ref: "#/components/parameters/path"
+      responses:
+        "200":
+          description: The point, whether or not it has a value.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Point"}}}
+        default: {$ref: "#/components/responses/Problem"}
+  /commands/{path}:
+    post:
+      operationId: command
+      summary: Command a point, and wait for the outcome
+      parameters:
+        - $ref: "#/components/parameters/path"
+        - $ref: "#/components/parameters/author"
+        - {name: wait, in: query, description: "The longest wait for the outcome; 5s by default, 60s at most.", schema: {type: string}}
+        - {name: ttl, in: query, description: "Make the command a lease of this length, such as 30s.", schema: {type: string}}
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: "#/components/schemas/Value"}}}
+      responses:
+        "200":
+          description: Done, sent or adjusted. Other outcomes are the problem not_carried_out.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Result"}}}
+        "202":
+          description: Pending, or written but not confirmed by the node.
+          content: {application/json: {schema: {type: object}}}
+        default: {$ref: "#/components/responses/Problem"}
   /history/{path}:
     get:
       operationId: getHistory
@@ -199,6 +230,15 @@ paths:
       responses:
         "200":
           description: Title, type and unit of each kind.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Catalogue"}}}
+        default: {$ref: "#/components/responses/Problem"}
+  /device-types:
+    get:
+      operationId: getDeviceTypes
+      summary: Read the types of devices
+      responses:
+        "200":
+          description: The parts of each type.
           content: {application/json: {schema: {$ref: "#/components/schemas/Catalogue"}}}
         default: {$ref: "#/components/responses/Problem"}
   /watch:
@@ -344,6 +384,32 @@ components:
       properties:
         rows: {type: array, items: {$ref: "#/components/schemas/Child"}}
         more: {type: boolean}
+    Result:
+      type: object
+      required: [path, outcome]
+      properties:
+        path: {$ref: "#/components/schemas/Path"}
+        outcome: {enum: [pending, done, sent, adjusted, failed, expired, overruled]}
+        message: {type: string}
+        took: {$ref: "#/components/schemas/Value"}
+    Point:
+      type: object
+      required: [path, quality]
+      properties:
+        path: {$ref: "#/components/schemas/Path"}
+        value: {$ref: "#/components/schemas/Value"}
+        time: {type: string}
+        quality: {enum: [fresh, stale, fault, lost, missing, unknown]}
+        reason: {type: string}
+        since: {type: string}
+        kind: {type: string}
+        unit: {type: string}
+        min: {type: number}
+        max: {type: number}
+        options: {type: array, items: {type: string}}
+        agent: {type: string}
+        accepts: {enum: [level, action]}
+        command: {$ref: "#/components/schemas/Result"}
     Written:
       type: object
       required: [path, dot]

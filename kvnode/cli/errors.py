@@ -34,8 +34,10 @@ EXIT_MEANING: Final = {
     Exit.NOT_FOUND: "the value does not exist, or the tested condition is false",
     Exit.USAGE: "the command line, a value or an input file is invalid; nothing was sent",
     Exit.UNREACHABLE: "no node could be reached, or none answered in time; with kv onewire scan, no owserver",
-    Exit.REFUSED: "the node refused the request: a failed compare-and-set, an exceeded limit or a conflict",
-    Exit.ACK_TIMEOUT: "the write was applied, but not acknowledged at the requested level; its dot is printed",
+    Exit.REFUSED: "the node refused the request: a failed compare-and-set, an exceeded limit or a conflict; or a "
+    "device did not carry out a command",
+    Exit.ACK_TIMEOUT: "the write was applied, but not acknowledged at the requested level; its dot is printed. "
+    "Or a command has no outcome yet",
     Exit.DIVERGED: "kv verify found nodes that know the same changes but hold different values",
     Exit.FAILED: "any other failure, such as an internal error or a full disk",
     Exit.INTERRUPTED: "interrupted by Ctrl-C (except for watch, which then exits with 0)",

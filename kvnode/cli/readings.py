@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
+from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
 import asyncclick as click
@@ -11,11 +12,11 @@ import asyncclick as click
 from kvnode.cli.errors import complain
 from kvnode.cli.hints import nothing_below, similar
 from kvnode.cli.render import Output, short_value
-from kvnode.cli.session import session
+from kvnode.cli.session import Session, session
 from kvnode.core.path import Path, Pattern
 
 if TYPE_CHECKING:
-    from kvnode.client import Reading
+    from kvnode.client import Reading, Verdict
 
 CONFLICT_MARK = "(!)"
 """Follows a value that has concurrent versions."""
@@ -28,15 +29,39 @@ async def readings(
     ctx: click.Context, path: Path, pattern: Pattern | None, depth: int | None, *, keys: bool = False
 ) -> AsyncIterator[AsyncIterator[Reading]]:
     """Stream the readings in path order. The timeout applies to each one."""
+    async with session(ctx) as link, _stream(link, path, pattern, depth, keys) as rows:
+        yield rows
+
+
+@asynccontextmanager
+async def judged_readings(
+    ctx: click.Context, path: Path, pattern: Pattern | None, depth: int | None, *, keys: bool = False
+) -> AsyncIterator[AsyncIterator[tuple[Reading, Verdict | None]]]:
+    """Like :func:`readings`, with the verdict on each value that an agent provides. `keys` leaves verdicts out."""
+    from kvnode.client.points import load_points_below
+    from kvnode.data.points import Points
+
     async with session(ctx) as link:
         with link.limit():
-            rows = link.client.tree(path, pattern=pattern, depth=depth, keys=keys)
-            opened = await rows.__aenter__()
+            points = Points() if keys else await load_points_below(link.client, path, depth)
+        now = datetime.now(UTC)
+        async with _stream(link, path, pattern, depth, keys) as rows:
+            yield (
+                (row, points.judge(row.path, row, now) if points.is_declared(row.path) else None) async for row in rows
+            )
 
-        try:
-            yield link.each(opened)
-        finally:
-            await rows.__aexit__(None, None, None)
+
+@asynccontextmanager
+async def _stream(
+    link: Session, path: Path, pattern: Pattern | None, depth: int | None, keys: bool
+) -> AsyncIterator[AsyncIterator[Reading]]:
+    with link.limit():
+        rows = link.client.tree(path, pattern=pattern, depth=depth, keys=keys)
+        opened = await rows.__aenter__()
+    try:
+        yield link.each(opened)
+    finally:
+        await rows.__aexit__(None, None, None)
 
 
 async def advise(ctx: click.Context, out: Output, path: Path, pattern: Pattern | None) -> None:
@@ -53,7 +78,9 @@ async def advise(ctx: click.Context, out: Output, path: Path, pattern: Pattern |
     complain(f"{what}; did you mean {meant}?" if meant else what)
 
 
-def marked(reading: Reading) -> str:
-    """Format the value, marking a conflict or an expired lease."""
-    marks = (CONFLICT_MARK if reading.conflict else "", STALE_MARK if reading.expired else "")
-    return " ".join((short_value(reading.value), *filter(None, marks)))
+def marked(reading: Reading, verdict: Verdict | None = None) -> str:
+    """Format the value, marking a conflict, and any quality but fresh."""
+    quality = STALE_MARK if reading.expired else ""
+    if verdict is not None and not verdict.is_fresh:
+        quality = f"({verdict.quality})"
+    return " ".join((short_value(reading.value), *filter(None, (CONFLICT_MARK if reading.conflict else "", quality))))

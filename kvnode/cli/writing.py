@@ -60,12 +60,18 @@ def successor(old: Reading, path: Path, value: Any, expect: Reading | Absent | N
 
 async def write_one(ctx: click.Context, path: Path, write: Callable[[Session], Awaitable[Written]], said: str) -> None:
     """Write and print the dot, even if the write was applied but not acknowledged in time."""
+    async with session(ctx) as link:
+        await write_and_print(link, Output(settings_of(ctx).format), path, write, said)
+
+
+async def write_and_print(
+    link: Session, out: Output, path: Path, write: Callable[[Session], Awaitable[Written]], said: str
+) -> None:
+    """Like :func:`write_one`, in an open session."""
     from kvnode.client.rows import written_row
 
-    out = Output(settings_of(ctx).format)
-    async with session(ctx) as link:
-        with write_limit(link, out, path):
-            written = await write(link)
+    with write_limit(link, out, path):
+        written = await write(link)
     how = "unchanged, " if written.unchanged else ""
     out.one(written_row(path, written), lambda: f"{said}  ({how}{written.dot})")
 

@@ -12,6 +12,9 @@
 :mod:`kvnode.client.sync` is the same for programs without an event loop.
 """
 
+from kvnode.data.outcomes import Outcome, Result
+from kvnode.data.quality import Verdict
+from kvnode.data.sources import Quality
 from kvnode.transport.address import DEFAULT_PORT, Address, AddressError, parse_address
 
 from . import errors
@@ -53,6 +56,7 @@ from .items import (
 )
 from .mirror import LiveMirror, Unfit, Update
 from .options import Options
+from .points import PointState
 from .resume import Item
 from .streams import BackupStream, DumpRow, DumpStream, EventStream, TreeStream, WatchStream
 
@@ -89,11 +93,15 @@ __all__ = [
     "NotFound",
     "Omitted",
     "Options",
+    "Outcome",
+    "PointState",
     "ProtocolError",
     "Put",
+    "Quality",
     "Reading",
     "Recorded",
     "Refused",
+    "Result",
     "Sibling",
     "StoreUnavailable",
     "TreeStream",
@@ -103,6 +111,7 @@ __all__ = [
     "Unrecorded",
     "Update",
     "Uptodate",
+    "Verdict",
     "WatchStream",
     "Written",
     "connect",

@@ -16,6 +16,7 @@ from kvnode.codec import client_messages as p
 from kvnode.codec.client import AnyRequest
 from kvnode.core.path import ROOT, Path, Pattern
 from kvnode.core.ticks import Dot
+from kvnode.data.outcomes import Result
 from kvnode.transport.address import Address
 from kvnode.transport.base import Transport
 from kvnode.transport.tasks import background_tasks
@@ -44,6 +45,7 @@ from .inspection import Inspection
 from .items import ABSENT, Del, Put, Reading, Sibling, Written, reading_of, written_of
 from .mirror import LiveMirror
 from .options import Options
+from .points import PointState, load_points, read_point, send_command
 from .reconnect import Reconnect
 from .session import LinkChanges, Session
 from .streams import RESUME_WAIT_S, BackupStream, DumpStream, EventStream, TreeStream, WatchStream
@@ -331,6 +333,30 @@ class Client:
         if not isinstance(answer, p.Wrote) or len(answer.writes) != len(ops):
             raise unexpected(answer)
         return written_of(answer)
+
+    # -- points ----------------------------------------------------------------------------------------------
+
+    async def point(self, path: Path | str) -> PointState:
+        """Read a value with its meaning and quality, and its last command. The path need not have a value."""
+        return await read_point(self, path_of(path))
+
+    async def command(
+        self,
+        path: Path | str,
+        value: Any,
+        *,
+        timeout: float = WRITE_TIMEOUT_S,  # noqa: ASYNC109  # the outcome so far is returned when it runs out
+        ttl: float | None = None,
+        author: str | None = None,
+    ) -> Result:
+        """Ask the device behind `path` to take `value`, and wait up to `timeout` seconds for the outcome.
+
+        The reading at `path` is left to the device's agent. A value that no agent provides is simply written. With
+        `ttl`, the command is a lease. Raises Refused (``read_only``) and the errors of :meth:`set`.
+        """
+        where = path_of(path)
+        points = await load_points(self, [where])
+        return (await send_command(self, points, where, value, timeout, ttl=ttl, author=author)).result
 
     # -- history ---------------------------------------------------------------------------------------------
 

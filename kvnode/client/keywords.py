@@ -71,3 +71,11 @@ class FollowOptions(TypedDict, total=False):
     events: bool
     keys: bool
     wait_s: float
+
+
+class CommandOptions(TypedDict, total=False):
+    """See :meth:`Client.command`."""
+
+    timeout: float
+    ttl: float | None
+    author: str | None

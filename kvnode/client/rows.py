@@ -12,6 +12,7 @@ from kvnode.data.value_text import to_data
 from .errors import refused
 from .history import Recorded
 from .items import MISSING, OMITTED, Change, Gap, Reading, Sibling, Uptodate, Written
+from .points import PointState
 
 
 def dot_of(text: str) -> Dot:
@@ -115,3 +116,18 @@ def recorded_row(recorded: Recorded) -> dict[str, Any]:
         "after": dict(recorded.after),
         "replaced_by": by,
     }
+
+
+def point_row(state: PointState) -> dict[str, Any]:
+    """Build the row for a point: its meaning, its value with the quality, and its last command with the outcome."""
+    point, source = state.point, state.point.source
+    meaning: dict[str, Any] = {"kind": point.kind_name, "unit": point.unit, "min": point.min, "max": point.max}
+    meaning |= {"agent": source and source.agent, "accepts": source and source.accepts}
+    row: dict[str, Any] = {"path": str(point.path)} | {key: one for key, one in meaning.items() if one is not None}
+    if point.options:
+        row["options"] = list(point.options)
+    if state.reading is not None:
+        row |= {"value": to_data(state.reading.value), "time": rfc3339(state.reading.time)}
+    if state.command is not None and state.result is not None:
+        row["command"] = reading_row(state.command, conflict=False) | state.result.row()
+    return row | state.verdict.row()

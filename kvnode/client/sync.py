@@ -22,6 +22,7 @@ from anyio.from_thread import BlockingPortal
 
 from kvnode.core.path import ROOT, Path, Pattern
 from kvnode.core.ticks import Dot
+from kvnode.data.outcomes import Result
 
 from . import api
 from .arguments import Patterns
@@ -33,6 +34,7 @@ from .host import Host
 from .items import Change, Del, EventItem, Put, Reading, Sibling, Unrecorded, Written
 from .keywords import (
     BatchOptions,
+    CommandOptions,
     ConnectOptions,
     DeleteOptions,
     FollowOptions,
@@ -40,6 +42,7 @@ from .keywords import (
     SetOptions,
     WriteOptions,
 )
+from .points import PointState
 from .resume import Item
 from .streams import RESUME_WAIT_S, Stream
 from .sync_mirror import SyncMirror as SyncMirror
@@ -98,6 +101,14 @@ class SyncClient:
     def batch(self, writes: Iterable[Put | Del], **options: Unpack[BatchOptions]) -> list[Written]:
         """See :meth:`Client.batch`."""
         return self._call(api.Client.batch, list(writes), **options)
+
+    def point(self, path: Path | str) -> PointState:
+        """See :meth:`Client.point`."""
+        return self._call(api.Client.point, path)
+
+    def command(self, path: Path | str, value: Any, **options: Unpack[CommandOptions]) -> Result:
+        """See :meth:`Client.command`."""
+        return self._call(api.Client.command, path, value, **options)
 
     def send(self, path: Path | str, value: Any, *, author: str | None = None) -> None:
         """See :meth:`Client.send`."""

@@ -84,11 +84,32 @@ class Kind:
         return str(value)
 
 
+@dataclass(frozen=True, slots=True)
+class DeviceType:
+    """A type of device: the kinds of its parts, by name. The `main` part may also lie at the device's own path."""
+
+    name: str
+    main: str
+    parts: Mapping[str, str | None]
+
+
+@cache
+def catalogue() -> dict[str, Any]:
+    """Return the contents of ``schema/kinds.json``."""
+    read: dict[str, Any] = json.loads(schema_file("kinds.json").read_text(encoding="utf-8"))
+    return read
+
+
 @cache
 def kinds() -> Mapping[str, Kind]:
     """Return the catalogue by name, in file order."""
-    read: dict[str, dict[str, Any]] = json.loads(schema_file("kinds.json").read_text(encoding="utf-8"))["kinds"]
-    return MappingProxyType({name: _kind(name, entry) for name, entry in read.items()})
+    return MappingProxyType({name: _kind(name, entry) for name, entry in catalogue()["kinds"].items()})
+
+
+@cache
+def device_types() -> Mapping[str, DeviceType]:
+    """Return the types of devices by name."""
+    return MappingProxyType({name: DeviceType(name, **entry) for name, entry in catalogue()["devices"].items()})
 
 
 def kind(name: str) -> Kind:

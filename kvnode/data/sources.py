@@ -1,32 +1,68 @@
-"""Where a value comes from, and how old it may be: entries below ``@.sources``. Pure.
+"""The declarations of points: entries below ``@.sources``. Pure.
 
-An agent that writes to a path declares this once, at the same path below ``@.sources``. That entry, the value's
-timestamp and the agent's status determine whether the value is *fresh*::
+A *point* is a value of the building. Its agent declares it before the first reading, at the same path below
+``@.sources``. :mod:`.points` joins the declaration with everything else that is known about the value::
 
     home.attic.temp              21.5
     @.sources.home.attic.temp    {"agent": "onewire/house", "config": agent.onewire.house.attic, "stale_after": 660}
-    @.status.agent.onewire.house {"state": "running", "seen": ..., "every": 60, ...}
+    @.status.agent.onewire.house {"state": "running", "seen": ..., "every": 60, "down": [], ...}
 """
 
 from __future__ import annotations
 
-from collections.abc import Container
+from collections.abc import Container, Mapping
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from enum import StrEnum
-from typing import Any, Final, Self
+from typing import Any, Final, Self, TypeVar
 
 from kvnode.core.path import Path
+
+T = TypeVar("T")
 
 SOURCES: Final = Path(("@", "sources"))
 STATUS: Final = Path(("@", "status", "agent"))
 MISSED: Final = 2.5
 """An agent counts as lost when its status is older than this many reporting intervals."""
 
+LEVEL: Final = "level"
+"""A command that names a state to reach."""
+ACTION: Final = "action"
+"""A command to do something once."""
+
 
 def source_of(path: Path) -> Path:
     """Return the path of the source entry for the value at `path`."""
     return SOURCES / path
+
+
+def agent_path(agent: str) -> Path:
+    """Return the elements under which the agent ``KIND/NAME`` reports."""
+    kind, _, name = agent.partition("/")
+    return Path((kind, name))
+
+
+@dataclass(frozen=True, slots=True)
+class PartOf:
+    """The device that a point belongs to. `type` is a name from :func:`~.kinds.device_types`."""
+
+    path: Path
+    type: str | None = None
+    name: str | None = None
+    maker: str | None = None
+    model: str | None = None
+
+    def value(self) -> dict[str, Any]:
+        """Return the device as a part of an entry."""
+        texts = {"type": self.type, "name": self.name, "maker": self.maker, "model": self.model}
+        return {"path": self.path} | {key: text for key, text in texts.items() if text is not None}
+
+    @classmethod
+    def from_value(cls, value: Any) -> Self | None:
+        """Parse the output of :meth:`value`. Return None for anything else."""
+        if not isinstance(value, dict) or not isinstance(value.get("path"), Path):
+            return None
+        return cls(value["path"], *(_field(value, key, str) for key in ("type", "name", "maker", "model")))
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,10 +79,32 @@ class Source:
     kind: str | None = None
     unit: str | None = None
     set: Path | None = None
+    accepts: str | None = None
+    """:data:`LEVEL` or :data:`ACTION`. Agents of release 0.2 leave it out, and report no outcomes."""
+    min: float | None = None
+    max: float | None = None
+    """The device's limits for commands."""
+    options: tuple[str, ...] = ()
+    event: bool = False
+    """True if each write is an occurrence, such as a press, even if the value is unchanged."""
+    device: PartOf | None = None
+    category: str | None = None
+    """``diagnostic`` or ``setting``, for a point that is not in everyday use."""
 
     def value(self) -> dict[str, Any]:
         """Return the source as the value of an entry."""
-        more = {"kind": self.kind, "unit": self.unit, "set": self.set}
+        more = {
+            "kind": self.kind,
+            "unit": self.unit,
+            "set": self.set,
+            "accepts": self.accepts,
+            "min": self.min,
+            "max": self.max,
+            "options": list(self.options) or None,
+            "event": self.event or None,
+            "device": None if self.device is None else self.device.value(),
+            "category": self.category,
+        }
         known = {key: value for key, value in more.items() if value is not None}
         return {"agent": self.agent, "config": self.config, "stale_after": self.stale_after_s, **known}
 
@@ -60,19 +118,56 @@ class Source:
             return None
         if not isinstance(stale_after, (int, float, type(None))):
             return None
-        kind, unit, set = value.get("kind"), value.get("unit"), value.get("set")
         return cls(
             agent,
             config,
             stale_after,
-            kind if isinstance(kind, str) else None,
-            unit if isinstance(unit, str) else None,
-            set if isinstance(set, Path) else None,
+            kind=_field(value, "kind", str),
+            unit=_field(value, "unit", str),
+            set=_field(value, "set", Path),
+            accepts=_field(value, "accepts", str),
+            min=number_in(value, "min"),
+            max=number_in(value, "max"),
+            options=tuple(map(str, _field(value, "options", list) or ())),
+            event=value.get("event") is True,
+            device=PartOf.from_value(value.get("device")),
+            category=_field(value, "category", str),
         )
 
     def is_stale(self, written: datetime, now: datetime) -> bool:
         """Return True if a value written at that time is now too old."""
-        return self.stale_after_s is not None and now - written > timedelta(seconds=self.stale_after_s)
+        return self.stale_after_s is not None and (now - written).total_seconds() > self.stale_after_s
+
+
+@dataclass(frozen=True, slots=True)
+class Withdrawn:
+    """Replaces the source of a value that `agent` has left behind and no longer provides."""
+
+    agent: str
+    since: datetime
+
+    def value(self) -> dict[str, Any]:
+        """Return the mark as the value of an entry. It has no ``agent``, so older readers see no source."""
+        return {"withdrawn": self.agent, "since": self.since}
+
+    @classmethod
+    def from_value(cls, value: Any) -> Self | None:
+        """Parse the output of :meth:`value`. Return None for anything else."""
+        if not isinstance(value, dict):
+            return None
+        agent, since = _field(value, "withdrawn", str), _field(value, "since", datetime)
+        return None if agent is None or since is None else cls(agent, since)
+
+
+def _field(value: Mapping[str, Any], key: str, wanted: type[T]) -> T | None:
+    found = value.get(key)
+    return found if isinstance(found, wanted) else None
+
+
+def number_in(value: Mapping[str, Any], key: str) -> float | None:
+    """Return the number under `key`, or None if something else is there."""
+    found = value.get(key)
+    return found if type(found) in (int, float) else None
 
 
 def is_device_status(path: Path, status: Any) -> bool:
@@ -91,16 +186,25 @@ def state_of(status: Any, now: datetime) -> str:
     return "lost" if now - seen > timedelta(seconds=every * MISSED) else state
 
 
-class Freshness(StrEnum):
-    """The current reliability of a value."""
+class Quality(StrEnum):
+    """How far a value can be trusted. :func:`kvnode.data.quality.judge` decides."""
 
     FRESH = "fresh"
     STALE = "stale"
     """Too old, or past its lease."""
+    FAULT = "fault"
+    """The device answers, but with "not available" or nonsense."""
     LOST = "lost"
     """The agent that writes it is not running, or cannot reach the device."""
     MISSING = "missing"
-    """The path has no value."""
+    """The path has no value, or its agent has withdrawn it."""
+    UNKNOWN = "unknown"
+    """The agent is starting, or its status cannot be read."""
+
+
+# -- for programs written against release 0.2 ------------------------------------------------------------------
+
+Freshness = Quality
 
 
 def freshness(
@@ -111,24 +215,15 @@ def freshness(
     *,
     expired: bool = False,
     connection_is_down: bool = False,
-) -> Freshness:
-    """Rate a value by the one rule that all consumers share. `written` is its time, or None if it is missing.
-
-    `status` is the status entry of the source's agent. `connection_is_down` says that an error is open at the entry
-    that configures the value, or above it (see :func:`is_troubled`). A value without a source was written by a user,
-    and is fresh until its lease ends.
-    """
+) -> Quality:
+    """Rate a value as fresh, stale, lost or missing. New code uses :class:`kvnode.data.points.Points`."""
     if written is None:
-        return Freshness.MISSING
-    if expired:
-        return Freshness.STALE
-    if source is None:
-        return Freshness.FRESH
-    if source.is_stale(written, now):
-        return Freshness.STALE
-    if connection_is_down or state_of(status, now) != "running":
-        return Freshness.LOST
-    return Freshness.FRESH
+        return Quality.MISSING
+    if expired or (source is not None and source.is_stale(written, now)):
+        return Quality.STALE
+    if source is not None and (connection_is_down or state_of(status, now) != "running"):
+        return Quality.LOST
+    return Quality.FRESH
 
 
 def is_troubled(config: Path, errors: Container[Path]) -> bool:

@@ -16,8 +16,8 @@ from kvnode.core.pattern_index import PatternIndex
 from .bounded_schema import Schema, shown
 from .budget import Budget, OverBudget
 from .kinds import kind
+from .points import TYPES as TYPES
 
-TYPES: Final = Path(("@", "types"))
 MAX_TYPES: Final = 1_000
 MAX_DEFINITION_BYTES: Final = 16 << 10
 COMPILE_STEPS: Final = 30_000

@@ -19,7 +19,7 @@ _FRESHNESS = ("@.status.agent.#", "@.errors.#")
 """A value is fresh while the agent behind it runs and reports no error."""
 _READS = {
     **dict.fromkeys(("akumuli", "battery", "ems", "heat", "pid", "rules", "series"), _FRESHNESS),
-    "hass": (*_FRESHNESS, "@.sources.#", "@.about.#"),
+    "hass": (*_FRESHNESS, "@.sources.#", "@.about.#", "@.types.#"),
     "inv": ("inv.#",),
     "notify": (*_FRESHNESS, "@.acknowledged.#"),
     "schedule": (*_FRESHNESS, "agent.ems.#"),

@@ -17,6 +17,7 @@ from kvagents.framework.link import Link
 from kvagents.framework.toolbox.alarms import KEEP, Alarms
 from kvagents.framework.toolbox.mirror import Mirror
 from kvnode.client import ABSENT
+from kvnode.core.path import Path
 from kvnode.data.errors import Severity
 
 SETTLE_S: Final = 0.1
@@ -45,9 +46,9 @@ class Runner:
         for name in ("now", "next"):
             link.feeds(calendar.at(name), link.path, None)
         for match in calendar.matches:
-            if match.kind or match.unit or match.dest.is_below(calendar.dest):
+            if (match.kind or match.unit or match.dest.is_below(calendar.dest)) and await self._provides(match.dest):
                 link.feeds(match.dest, match.path, None, kind=match.kind, unit=match.unit)
-        with self._tree as tree:
+        with self._tree as tree, link.explaining(self._reason):
             for top in (calendar.dest, *{one.dest for one in calendar.matches if not one.dest.is_below(calendar.dest)}):
                 tree.follow(top)
             await tree.loaded()
@@ -60,6 +61,23 @@ class Runner:
                     await self._expand(link.wall().replace(hour=0, minute=0, second=0, microsecond=0))
                     self._update_alarms(link.wall())
                     await tree.wait(await self._publish(link.wall()))
+
+    def _reason(self, path: Path) -> str | None:
+        matches = [match for match in self._calendar.matches if match.dest == path]
+        running = self._tree.value(self._calendar.at("now"))
+        for summary in running if isinstance(running, list) else ():
+            if any(match.matches([summary]) for match in matches):
+                return f"the event {summary!r} is running"
+        return f"no event that matches {matches[0].pattern!r} is running" if matches else None
+
+    async def _provides(self, dest: Path) -> bool:
+        """Return False for a point of another agent, which the calendar only commands."""
+        try:
+            while (targets := await self._link.command_paths([dest])) is None:
+                pass  # the call has waited for a node
+        except Failed:
+            return False
+        return targets[dest] == dest
 
     async def _expand(self, day: datetime) -> None:
         """Expand the sources that changed, and all of them once a day."""
@@ -127,9 +145,11 @@ class Runner:
             memo = calendar.at("match", name)
             outcome = {"value": values[0]} if values else {}
             writes = tree.differing({memo: outcome})
-            if values and tree.value(memo) != outcome:
-                writes[dest] = values[0]
             try:
+                if values and tree.value(memo) != outcome:
+                    if (targets := await self._link.command_paths([dest])) is None:
+                        continue
+                    writes[targets[dest]] = values[0]
                 await tree.write(writes)
                 self._link.works(matches[0].path)
             except Failed as error:

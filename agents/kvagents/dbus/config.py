@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 import zlib
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from dbus_fast import SignatureTree, is_bus_name_valid, is_interface_name_valid, is_object_path_valid
@@ -31,6 +31,7 @@ from kvnode.core.path import Path, Pattern
 
 HINT: Final = '{"bus": "mqtt:host=venus.local", "dest": "home.victron"}'
 SYSTEMD: Final = "org.freedesktop.systemd1"
+PLACEHOLDER: Final = "$value"
 DEFAULT_INTERVAL_S: Final = 60.0
 MIN_INTERVAL_S: Final = 0.1
 DEFAULT_INSTANCE: Final = 100
@@ -124,7 +125,10 @@ def _read(config: Config, path: Path) -> Binding | None:
         return _device(attributes, path, origin, address)
     inherits_mirror = _is_mirror(config, config.above(path, "dest") or path)
     input = None if inherits_mirror else read_input(config, path, speaks=True)
-    output = read_output(config, path)
+    if input is not None and role == "signal":
+        input = replace(input, is_event=True)
+    is_action = role == "call" and PLACEHOLDER not in attributes.get("args", ())
+    output = read_output(config, path, is_action=is_action)
     if input is None and (output is None or role == "signal"):
         raise AttributeProblem(role, "needs dest" if role == "signal" else "needs dest or src")
     if role == "item":

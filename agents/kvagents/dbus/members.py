@@ -4,22 +4,23 @@ from __future__ import annotations
 
 from collections import deque
 from contextlib import suppress
+from functools import partial
 from typing import Any, Final
 
 import anyio
 from dbus_fast import Message, Variant
 
 from kvagents.dbus.bus import DAEMON, PROPERTIES, Bus, owner_change
-from kvagents.dbus.config import SYSTEMD, Member
+from kvagents.dbus.config import PLACEHOLDER, SYSTEMD, Member
 from kvagents.dbus.values import from_dbus, to_arguments, to_variant
-from kvagents.framework.driving.drive import Feed, drive
+from kvagents.framework.driving.drive import ANSWER_S, drive
 from kvagents.framework.errors import Failed, shown
 from kvagents.framework.link import Link
+from kvagents.framework.readings.feed import Feed
 from kvagents.framework.running.connection import Lost
 from kvagents.framework.tree.writer import AWAY
 from kvnode.client import KvError
 
-PLACEHOLDER: Final = "$value"
 MAX_QUEUED_SIGNALS: Final = 1000
 _UNIT_METHODS: Final = {"start": "StartUnit", "stop": "StopUnit", "restart": "RestartUnit", "reload": "ReloadUnit"}
 
@@ -43,7 +44,8 @@ class _Binding:
             self.link.works(self.link.path)
             async with anyio.create_task_group() as tasks:
                 if self.spec.output:
-                    tasks.start_soon(drive, self.link, self.spec.output, self.apply)
+                    answer_s = ANSWER_S if self.feed and self.spec.role == "property" else 0.0
+                    tasks.start_soon(partial(drive, self.link, self.spec.output, self.apply, answer_s=answer_s))
                 if self.feed:
                     await self._read(self.feed)
 
@@ -165,15 +167,14 @@ class _Signal(_Binding):
         spec, input = self.spec, self.spec.input
         assert input is not None
         await self.bus.match(sender=spec.service, path=self.object, interface=spec.interface, member=spec.name)
-        self.link.feeds(input.dest, input.path, input.stale_after_s, kind=input.kind, unit=input.unit)
         while self._queue:
             value = self._queue.popleft()
-            feed.tell(value)
+            await feed.take(value)  # one write for each signal, since rules count those
             try:
                 await self.link.kv.send(input.dest, input.converter.to_tree(value))
             except AWAY:  # events are not delivered late, but the last value is
-                while self._queue:
-                    feed.tell(self._queue.popleft())
+                feed.tell(self._queue[-1] if self._queue else value)
+                self._queue.clear()
             except KvError as error:
                 raise Failed(error.code, f"the node refuses the event {input.dest}: {error}") from None
 

@@ -15,10 +15,11 @@ from kvagents.dbus.config import Device, Item, Mirror
 from kvagents.dbus.export import BUS_ITEM, Export
 from kvagents.dbus.values import to_arguments
 from kvagents.dbus.venus import Venus, kind_of
-from kvagents.framework.driving.drive import Feed, drive
+from kvagents.framework.driving.drive import drive
 from kvagents.framework.errors import Failed, shown
 from kvagents.framework.link import Link
 from kvagents.framework.planning.attributes import read_meaning
+from kvagents.framework.readings.feed import Feed
 from kvagents.framework.tree.writer import AWAY
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
@@ -76,21 +77,24 @@ async def run_item(spec: Item, link: Link) -> None:
     """Read one item, set it, or both."""
     venus: Venus = link.shared
     feed = Feed(link, spec.input) if spec.input else None
-    last: Any = ABSENT
 
     def report(item: str, value: Any) -> None:
-        nonlocal last
         if feed and value is None:
             link.failed(link.path, "no_value", f"the GX device has no value for {item}")
-        elif feed and (value != last or spec.output is None):  # a read-back must not clear the error of a command
+        elif feed:
             feed.tell(value)
-        last = value
+
+    async def read() -> Any:
+        return venus.items.get(spec.name)
 
     with venus.listening(report, spec.name):
         if feed is None:
             link.works(link.path)
         report(spec.name, venus.items.get(spec.name))
-        await (drive(link, spec.output, partial(venus.set, spec.name)) if spec.output else anyio.sleep_forever())
+        if spec.output is None:
+            await anyio.sleep_forever()
+        else:
+            await drive(link, spec.output, partial(venus.set, spec.name), read=read)
 
 
 async def run_device(spec: Device, link: Link) -> None:

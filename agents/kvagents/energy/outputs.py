@@ -8,6 +8,7 @@ from typing import Any, Final
 import anyio
 
 from kvagents.framework.driving.turns import Turn
+from kvagents.framework.errors import Failed
 from kvagents.framework.link import Link
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
@@ -20,24 +21,43 @@ class Leases:
         self._link: Final = link
         self._lease_s: Final = lease_s
         self._written: tuple[Mapping[Path, Any], Turn | None] | None = None
-        self._held: set[Path] = set()
+        self._held: dict[Path, Path] = {}
+        """The command path of each setpoint that may have been written."""
         self._renew_at = 0.0
+        self._errors: Path | None = None
 
     async def set(self, values: Mapping[Path, Any], turn: Turn | None = None) -> None:
-        """Hold these values, in answer to the device's `turn`, and release all others."""
+        """Command these values, in answer to the device's `turn`, and release all others."""
         now = anyio.current_time()
         if not (values or self._held) or ((values, turn) == self._written and now < self._renew_at):
             return
-        self._held |= values.keys()  # a write that seems to fail may still arrive
+        targets = await self._targets(values)
+        if targets is None:
+            return
+        self._held |= targets  # a write that seems to fail may still arrive
         self._written = None
-        writes = {path: values.get(path, ABSENT) for path in sorted(self._held)}
+        writes = {self._held[path]: values.get(path, ABSENT) for path in sorted(self._held)}
         if await self._link.write(writes, ttl=self._lease_s, answers=turn) is not None:
-            self._written, self._held, self._renew_at = (values, turn), set(values), now + self._lease_s / 3
+            self._written, self._held, self._renew_at = (values, turn), targets, now + self._lease_s / 3
+
+    async def _targets(self, values: Mapping[Path, Any]) -> dict[Path, Path] | None:
+        """The command paths. A setpoint that takes no commands is an error of this device, and stops no other."""
+        try:
+            targets = await self._link.command_paths(values, volatile=True)
+        except Failed as error:
+            if self._errors is None:
+                self._errors = self._link.path / (str(min(values)), error.code)
+                self._link.failed(self._errors, error.code, error.message)
+            return None
+        if self._errors is not None:
+            self._link.works(self._errors)
+            self._errors = None
+        return targets
 
     def release(self) -> None:
         """Queue the deletion of all setpoints. If the agent is stopping, it is sent during shutdown."""
-        for path in self._held:
-            self._link.tell(path, ABSENT)
+        for target in self._held.values():
+            self._link.tell(target, ABSENT)
 
 
 class Conditions:
@@ -56,6 +76,6 @@ class Conditions:
         if self._reported.get(place) != message:
             self._reported[place] = message
             if message:
-                self._link.failed(self._link.path / place, code, message)
+                self._link.lacks(self._link.path / place, code, message)
             else:
                 self._link.works(self._link.path / place)

@@ -19,11 +19,16 @@ from kvagents.framework.planning.config import Config, Problem
 from kvagents.framework.planning.convert import AttributeProblem
 from kvagents.framework.planning.schema_check import checker_for
 from kvnode.core.path import Path
+from kvnode.data.sources import Source, source_of
 
 SCHEMA: Final = "agent-ems"
 MAX_PARTS: Final = 32
 PHASES: Final = ("l1", "l2", "l3")
 ANY_AGE: Final = math.inf
+UNITS: Final = {"power": "W", "limit": "W", "state": "W", "soc": "%", "level": "%"}
+"""The units of readings, by the first word of their name."""
+CHARGER_PARTS: Final = {"set.current": "limit", "set.phases": "phases"}
+"""The parts of a charger that take the setpoints of a charging point."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -203,6 +208,10 @@ class Site:
         readings = {part.key(signal): part.paths[signal] for part in self.parts for signal in part.reads}
         return {"plan": self.dest / "plan", "mode": self.dest / "mode", **needs, **readings}
 
+    def units(self) -> dict[str, str | None]:
+        """The unit in which each reading of the process image is needed."""
+        return {part.key(signal): UNITS.get(signal.partition(".")[0]) for part in self.parts for signal in part.reads}
+
     def max_ages(self) -> dict[str, float]:
         """The maximum age of each reading in the process image."""
         return {part.key(signal): age for part in self.parts for signal, age in part.max_age.items()}
@@ -217,7 +226,7 @@ def read_site(config: Config) -> tuple[Site | None, list[Problem]]:
     for path in config:
         if path != config.root and config.own(path).get("enabled", True):
             try:
-                parts.append(_read_part(str(Path(path[len(config.root) :])), config.own(path)))
+                parts.append(_read_part(str(Path(path[len(config.root) :])), config.own(path), config.tree))
             except AttributeProblem as error:
                 problems.append(Problem(path, str(error), error.key))
     try:
@@ -226,7 +235,7 @@ def read_site(config: Config) -> tuple[Site | None, list[Problem]]:
         return None, [Problem(config.root, str(error), error.key)]
 
 
-def _read_part(name: str, given: Mapping[str, Any]) -> Part:
+def _read_part(name: str, given: Mapping[str, Any], tree: Mapping[Path, Any]) -> Part:
     kind, at = TYPES[required(given, "type")], path_of(given, "at")
     values = {key: value for key, value in given.items() if key not in ("type", "at", "enabled")}
     for key in sorted(values.keys() - {field.name for field in fields(kind)}):
@@ -236,7 +245,7 @@ def _read_part(name: str, given: Mapping[str, Any]) -> Part:
         for signal in given.get(key, {}).keys() - set(known):
             raise AttributeProblem(key, f"unknown name {signal!r}; expected one of {', '.join(known)}")
     values["name"] = name
-    values["paths"] = {signal: path_of(paths, signal, at / tuple(signal.split("."))) for signal in signals}
+    values["paths"] = {signal: path_of(paths, signal, _usual_path(at, signal, tree)) for signal in signals}
     values["max_age"] = {
         signal: ANY_AGE if ages.get(signal, age) is None else seconds_of(ages, signal, age)
         for signal, age in kind.reads.items()
@@ -249,6 +258,17 @@ def _read_part(name: str, given: Mapping[str, Any]) -> Part:
         if field.default is MISSING:
             required(values, field.name)
     return kind(**values)
+
+
+def _usual_path(at: Path, signal: str, tree: Mapping[Path, Any]) -> Path:
+    """The path of a signal that ``paths`` does not name: the part of a declared charger, or else its own name."""
+    usual = at / tuple(signal.split("."))
+    if signal not in CHARGER_PARTS:
+        return usual
+    part = at / CHARGER_PARTS[signal]
+    source = Source.from_value(tree.get(source_of(part)))
+    is_charger = source is not None and source.device is not None and source.device.type == "charger"
+    return source.set if source is not None and is_charger and source.set is not None else usual
 
 
 def _assemble(given: Mapping[str, Any], parts: list[Part]) -> Site:

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass
 from typing import Any, ClassVar, Generic, Literal, TypeVar
 
 from kvagents.framework.claims.claim import Terms
 from kvagents.framework.link import Link
+from kvagents.framework.planning.attributes import Input, Output
 from kvagents.framework.planning.config import Config, Plan, Problem
 from kvagents.framework.running.connection import Connection
 from kvagents.framework.running.machine import Machine
@@ -65,6 +66,28 @@ class AgentKind(ABC, Generic[Spec]):
     def check_entries(self, root: Path, entries: dict[Path, Any]) -> tuple[Problem, ...]:
         """The problems that :meth:`plan` finds in entries that are about to be imported."""
         return self.plan(Config(root, entries)).problems
+
+    def flows(self, spec: Spec) -> Iterable[Input | Output | None]:
+        """The inputs and outputs of a binding, from which the framework declares its points before it runs.
+
+        By default, these are the attributes ``input`` and ``output`` of the specification, if it has them.
+        """
+        found = getattr(spec, "input", None), getattr(spec, "output", None)
+        return [flow for flow in found if isinstance(flow, (Input, Output))]
+
+    def review(self, path: Path, entries: dict[Path, Any], tree: dict[Path, Any]) -> list[str]:
+        """Say why the entry at `path` would be rejected or ignored. `tree` has the entries that `reads` names."""
+        config = Config(Path(path[:3]), entries, tree)
+        try:
+            plan = self.plan(config)
+        except Exception as error:  # the running agent reports the same as an error
+            return [f"{config.root}: the agent fails on this configuration: {type(error).__name__}: {error}"]
+        lines = [str(one) for one in plan.problems if one.path.is_below(path) or path.is_below(one.path)]
+        is_used = any(one.is_below(path) or path.is_below(one) for one in plan.bindings)
+        is_leaf = path != config.root and not config.has_below(path)
+        if is_leaf and not lines and not is_used and config.inherited(path).get("enabled", True):
+            lines.append(f"{path} has no effect yet: it only passes its attributes on to entries below it")
+        return lines
 
     def bus(self, spec: Spec) -> Path | None:
         """The path of the bus that a binding needs exclusively, or None if it needs none.

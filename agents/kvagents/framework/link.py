@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mappin
 from contextlib import AbstractAsyncContextManager, AbstractContextManager
 from dataclasses import dataclass
 from datetime import datetime
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, cast
 
 import anyio
 import anyio.lowlevel
@@ -17,17 +17,20 @@ from kvagents.framework.driving.output_control import Control
 from kvagents.framework.driving.outputs import Outputs
 from kvagents.framework.driving.turns import Turn
 from kvagents.framework.errors import Failed
-from kvagents.framework.planning.attributes import Output
+from kvagents.framework.planning.attributes import Output, as_path
 from kvagents.framework.running.machine import Machine
 from kvagents.framework.running.retry import RetryPolicy
 from kvagents.framework.running.supervise import Run, keep_trying
+from kvagents.framework.tree.followed_points import FollowedPoints
 from kvagents.framework.tree.follower import Follower, Hear
 from kvagents.framework.tree.grants import Grants
 from kvagents.framework.tree.kv import FullKv, WatchItem
-from kvagents.framework.tree.questions import Answer, Questions
+from kvagents.framework.tree.questions import Answer, Explain, Questions
 from kvagents.framework.tree.reporter import Reporter
+from kvagents.framework.tree.volatile import Volatile
 from kvagents.framework.tree.writer import AWAY, Writer
-from kvnode.client import ABSENT, AckTimeout, Del, KvError, Put, Written
+from kvnode.client import ABSENT, AckTimeout, Client, Del, KvError, Put, Refused, Result, Written
+from kvnode.client.points import command_path, outcomes
 from kvnode.core.path import Path, Pattern
 from kvnode.data.errors import Severity
 
@@ -72,6 +75,9 @@ class Services:
     policy: RetryPolicy
     life: Life
     grants: Grants
+    targets: FollowedPoints
+    """The points that the agent's bindings have commanded."""
+    volatile: Volatile
 
 
 class Link:
@@ -94,8 +100,10 @@ class Link:
         self.token: Final = token
         self.shared: Final = shared
         self.machine: Final = services.machine
+        self.outputs: Final = services.outputs
+        self.reporter: Final = services.reporter
+        """With `outputs`, this is for the framework's own ``Feed`` and ``drive``."""
         self._services: Final = services
-        self._reporter: Final = services.reporter
         self._run: Final = run
         self._drives: Final = drives
         self._node_is_away = False
@@ -130,7 +138,7 @@ class Link:
         Only the first attempt has this effect, so parts discovered at run time keep their records across retries.
         """
         if self._run.first:
-            self._reporter.keep_only(self.path, parts)
+            self.reporter.keep_only(self.path, parts)
 
     def up(self) -> None:
         """Report that the binding is up. It counts as working after 5 s without a failure."""
@@ -140,12 +148,21 @@ class Link:
         """Report that the part configured at `path` failed, while the binding keeps running."""
         if path == self.path and (self._run.is_up or self.is_refused(path)):
             self._run.has_reported = True
-        self._reporter.failed(path, code, message, severity)
+        self.reporter.failed(path, code, message, severity)
+
+    def lacks(self, path: Path, code: str, message: str) -> None:
+        """Like :meth:`failed`, for an input that another agent should provide.
+
+        In this agent's first seconds the error is held back, because the other one may still be starting.
+        """
+        if path == self.path and self._run.is_up:
+            self._run.has_reported = True
+        self.reporter.lacks(path, code, message)
 
     def works(self, path: Path) -> None:
         """Report that the part configured at `path` works. Has no effect while the node refuses its values."""
         if not self.is_refused(path):
-            self._reporter.works(path)
+            self.reporter.works(path)
 
     def is_refused(self, config: Path) -> bool:
         """Return whether the node refused the last value queued for any of this entry's paths."""
@@ -153,7 +170,7 @@ class Link:
 
     def facts(self, **facts: Any) -> None:
         """Add fields, such as queue lengths, to the agent's status entry. None removes a field."""
-        self._reporter.tell_facts(facts)
+        self.reporter.tell_facts(facts)
 
     async def keep(self, path: Path, part: Callable[[], Awaitable[None]]) -> None:
         """Supervise an independent part configured at `path`: on failure, record its error and retry.
@@ -165,7 +182,7 @@ class Link:
             run.up()
             await part()
 
-        await keep_trying(path, run, self._reporter, random=self.random, policy=self.policy)
+        await keep_trying(path, run, self.reporter, random=self.random, policy=self.policy)
 
     # -- reading the tree --------------------------------------------------------------------------------------
 
@@ -203,6 +220,11 @@ class Link:
         """Answer questions to this agent, see :mod:`.questions`, as long as the block lasts."""
         return self._services.questions.answering(call, answer, public=public)
 
+    def explaining(self, explain: Explain) -> AbstractContextManager[None]:
+        """Give ``kv why`` the reasons for this binding's commands, as long as the block lasts."""
+        self.facts(explains=True)
+        return self._services.questions.explaining(explain)
+
     async def listening(self) -> None:
         """Within :meth:`answering`: wait until questions really arrive."""
         await self._services.questions.listening.wait()
@@ -232,10 +254,11 @@ class Link:
         unit: str | None = None,
         set: Path | None = None,
     ) -> None:
-        """Declare the entry `config` as the source of `dest`, with the values' maximum age, meaning and command
-        path.
+        """Declare a point that only the running binding knows of, with its maximum age, meaning and command path.
+
+        Points that the plan knows come from :meth:`~kvagents.framework.kind.AgentKind.flows` instead.
         """
-        self._reporter.feeds(dest, config, stale_after_s, kind=kind, unit=unit, set=set)
+        self.reporter.feeds(dest, config, stale_after_s, kind=kind, unit=unit, set=set)
 
     def tell(self, path: Path, value: Any, *, config: Path | None = None) -> None:
         """Queue a value to be written as soon as a node is reachable; ABSENT deletes. Only the newest value
@@ -257,7 +280,7 @@ class Link:
 
     def leave(self, path: Path, value: Any) -> None:
         """Queue a value to be written at shutdown, when a cancelled binding can no longer write."""
-        self._reporter.last_words[path] = value
+        self.reporter.last_words[path] = value
 
     async def write(
         self,
@@ -285,6 +308,60 @@ class Link:
             return None
         except KvError as error:
             raise Failed(error.code, f"the node refuses to write {', '.join(map(str, values))}: {error}") from None
+
+    async def command(
+        self,
+        values: Mapping[Path | str, Any] | Mapping[Path, Any],
+        *,
+        timeout: float = WRITE_TIMEOUT_S,  # noqa: ASYNC109  # the outcomes so far are returned when it runs out
+        author: str | None = None,
+        ttl: float | None = None,
+        answers: Turn | None = None,
+        volatile: bool = False,
+    ) -> dict[Path, Result] | None:
+        """Command these points by their own paths, and wait up to `timeout` seconds for the outcomes.
+
+        Otherwise it works like :meth:`write`; ABSENT withdraws a command. A value that no agent provides is simply
+        written. See :meth:`command_paths` for `volatile` and errors.
+        """
+        paths = {as_path(path): value for path, value in values.items()}
+        targets = await self.command_paths(paths, volatile=volatile)
+        if targets is None:
+            return None
+        writes = {targets[path]: value for path, value in paths.items()}
+        written = await self.write(writes, author=author, ttl=ttl, answers=answers)
+        if written is None:
+            return None
+        dots = dict(zip(writes, (one.dot for one in written), strict=False))
+        sent = {path: dots[targets[path]] for path, value in paths.items() if dots and value is not ABSENT}
+        return await outcomes(cast("Client", self.kv), self._services.targets.points, sent, timeout)
+
+    async def command_paths(self, paths: Iterable[Path], *, volatile: bool = False) -> dict[Path, Path] | None:
+        """Return the path that takes commands for each of these values, or None if no node is reachable.
+
+        `volatile` keeps those paths off the disk from now on, for a control loop. Raises :class:`Failed` for a point
+        that takes no commands.
+        """
+        targets, wanted = self._services.targets, list(paths)
+        for path in wanted:
+            targets.add(path)
+        with anyio.move_on_after(WRITE_TIMEOUT_S) as waiting:
+            await targets.loaded()
+        if waiting.cancelled_caught:
+            return None
+        try:
+            found = {path: self._command_path(path) for path in wanted}
+        except Refused as error:
+            raise Failed(error.code, error.message) from None
+        for path, target in found.items():
+            if volatile and target != path:
+                self._services.volatile.add(Pattern.exact(target).text)
+        return found
+
+    def _command_path(self, path: Path) -> Path:
+        source = self._services.targets.points.sources.get(path)
+        is_own = source is not None and source.agent == self.reporter.book.subsystem and source.set is None
+        return path if is_own else command_path(path, source)
 
     async def put(self, path: Path, value: Any) -> bool:
         """Write a value. Returns False if no node is reachable; measure and try again later.

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Iterable
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from typing import ClassVar
 
@@ -10,7 +10,7 @@ import anyio
 
 from kvagents.framework.kind import path_text
 from kvagents.framework.link import Link
-from kvagents.framework.planning.attributes import plan_bindings
+from kvagents.framework.planning.attributes import Input, Output, plan_bindings
 from kvagents.framework.planning.config import Config, Plan
 from kvagents.framework.planning.schema_check import checker_for
 from kvagents.framework.readings.counter import Totals
@@ -47,6 +47,10 @@ class Gpio(AgentKind[Pin]):
     def plan(self, config: Config) -> Plan[Pin]:
         """Turn the configuration entries into bindings."""
         return plan_bindings(config, checker_for("agent-gpio"), read_pin, HINT)
+
+    def flows(self, spec: Pin) -> Iterable[Input | Output | None]:
+        """The line's value, and a counter's rate."""
+        return spec.input, spec.rate, spec.output
 
     def connection(self, spec: Pin) -> Connection:
         """The chip, which is opened once."""

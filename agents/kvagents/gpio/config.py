@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Final
 
-from kvagents.framework.planning.attributes import Input, Output, read_input, read_output
+from kvagents.framework.planning.attributes import Input, Output, read_input, read_output, read_path
 from kvagents.framework.planning.config import Config
-from kvagents.framework.planning.convert import AttributeProblem
+from kvagents.framework.planning.convert import IDENTITY, AttributeProblem
 from kvagents.framework.readings.counter import check_reversible, read_rate
 from kvagents.gpio.chip import Settings
 from kvnode.core.path import Path
@@ -56,13 +56,17 @@ def read_pin(config: Config, path: Path) -> Pin | None:
     mode = attributes.get("mode", "read")
     is_output = mode in OUTPUTS
     input = None if is_output else read_input(config, path, speaks=True)
-    output = read_output(config, path) if is_output or mode == "count" else None
+    output = read_output(config, path, is_action=mode == "oneshot") if is_output or mode == "count" else None
     if is_output and output is None:
         raise AttributeProblem("mode", f"{mode} needs src, the path that commands come from")
     if not is_output and input is None:
         raise AttributeProblem("mode", f"{mode} needs dest, the path that the value goes to")
     if mode == "count" and input is not None:
         check_reversible(input.converter)
+    if mode == "button" and input is not None:
+        input = replace(input, is_event=True)
+    if is_output and output is not None:
+        output = _as_point(output, read_path(config, path, "dest"), is_switch=mode != "pwm")
     times = Times(**{key: float(attributes[key]) for key in Times.__slots__ if key in attributes})
     return Pin(
         path=path,
@@ -76,6 +80,12 @@ def read_pin(config: Config, path: Path) -> Pin | None:
         rate=read_rate(config, path) if mode == "count" else None,
         output=output,
     )
+
+
+def _as_point(output: Output, dest: Path | None, *, is_switch: bool) -> Output:
+    """A line that is set has no value but its state, so ``dest`` can name that. By default it is a switch."""
+    is_plain = is_switch and output.converter == IDENTITY and output.kind is None and output.unit is None
+    return replace(output, state=output.state or dest, kind="switch" if is_plain else output.kind)
 
 
 def read_settings(attributes: Mapping[str, Any], mode: str) -> Settings:

@@ -8,10 +8,10 @@ from typing import Final
 
 import anyio
 
-from kvagents.framework.driving.drive import Feed
 from kvagents.framework.errors import Failed
 from kvagents.framework.link import Link
 from kvagents.framework.readings.counter import Counter, Counting, Totals
+from kvagents.framework.readings.feed import Feed
 from kvagents.gpio.button import Presses
 from kvagents.gpio.chip import Line
 from kvagents.gpio.config import Pin
@@ -56,7 +56,6 @@ async def _report_gesture(pin: Pin, link: Link, what: str) -> None:
     try:
         if given.converter.pairs and what not in dict(given.converter.pairs):
             return  # gestures missing from the table are ignored
-        link.feeds(given.dest, given.path, given.stale_after_s, kind=given.kind, unit=given.unit, set=given.set)
         value = given.converter.to_tree(what)
         if await link.put(given.dest, value):
             with suppress(KvError):  # the value is in the tree even if the event is lost

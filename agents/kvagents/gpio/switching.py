@@ -28,7 +28,7 @@ async def write(line: Line, pin: Pin, link: Link) -> None:
             await line.set(as_level(value))
             return await line.get()
 
-    await drive(link, pin.output, apply, resume=pin.output.rules.restore)
+    await drive(link, pin.output, apply, read=line.get, resume=pin.output.rules.restore)
 
 
 def as_level(value: Any) -> bool:
@@ -62,12 +62,15 @@ class Timed:
             await self._line.set(False)
             async with anyio.create_task_group() as tasks:
                 tasks.start_soon(self._keep)
-                resume = self._output.rules.restore and self._pin.mode != "oneshot"
-                await drive(self._link, self._output, self._apply, resume=resume)
+                await drive(self._link, self._output, self._apply, read=self._off, resume=self._output.rules.restore)
         finally:
             if self._output.rules.fail_safe is NOTHING or not self._pattern.stays_on(anyio.current_time()):
                 with anyio.move_on_after(LAST_ACT_S, shield=True):
                     await self._line.set(False)
+
+    async def _off(self) -> Any:
+        """The state at the start."""
+        return 0 if self._pin.mode == "pwm" else False
 
     async def _apply(self, value: Any) -> Any:
         """Apply a command, replacing the previous one."""

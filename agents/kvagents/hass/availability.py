@@ -1,21 +1,22 @@
 """Availability topics for Home Assistant, derived from the state of agents. Pure.
 
-``kvnode/knx/house`` is ``online`` while the agent is running and its connection is up. Readings expire on their
-own. Values that do not, such as a lamp that reports only when switched, also depend on
-``kvnode/troubled/knx/house``, which lists the agent's configuration entries that have an open error.
+They restate the judge's verdict in Home Assistant's terms. ``kvnode/knx/house`` is ``online`` while the agent runs and
+is not down as a whole. ``kvnode/troubled/knx/house`` lists the configuration entries that are down. Stale readings
+expire on their own.
 """
 
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from datetime import datetime
 from typing import Any, Final
 
 from kvagents.hass.topics import MQTT, levels
 from kvagents.hass.values import Value
 from kvnode.core.path import Path
-from kvnode.data.sources import Source, state_of
+from kvnode.data.points import Points
+from kvnode.data.sources import Source, agent_path
 
 AGENTS: Final = "kvnode"
 TROUBLED: Final = "troubled"
@@ -27,42 +28,32 @@ def availability(value: Value) -> dict[str, Any]:
     source = value.source
     if source is None:
         return {}
-    topic = f"{AGENTS}/{levels(_parts(source.agent))}"
+    topic = f"{AGENTS}/{levels(agent_path(source.agent))}"
     above = _above(source)
-    if (source.stale_after_s is not None and value.command is None) or not above:
+    if not above:
         return {"avty_t": topic}
     template = "{{ 'offline' if value_json | select('in', " + json.dumps(above) + ") | list else 'online' }}"
-    troubled = {"t": f"{AGENTS}/{TROUBLED}/{levels(_parts(source.agent))}", "val_tpl": template}
+    troubled = {"t": f"{AGENTS}/{TROUBLED}/{levels(agent_path(source.agent))}", "val_tpl": template}
     return {"avty": [{"t": topic}, troubled], "avty_mode": "all"}
 
 
-def agent_entries(
-    agents: Iterable[str], statuses: Mapping[Path, Any], troubles: Iterable[Path], now: datetime
-) -> dict[Path, str]:
-    """Return the desired payloads of the agents' topics. `troubles` are configuration paths with an open error."""
+def agent_entries(agents: Iterable[str], points: Points, now: datetime) -> dict[Path, str]:
+    """Return the desired payloads of the agents' topics."""
     entries = {}
-    below: dict[Path, list[Path]] = {}
-    for trouble in troubles:
-        below.setdefault(Path(trouble[1:3]), []).append(Path(trouble[3:]))
     for agent in agents:
-        parts = _parts(agent)
-        errors = below.get(parts, [])
-        is_up = state_of(statuses.get(parts), now) == "running" and Path() not in errors
+        status, parts = points.status(agent), agent_path(agent)
+        down = [Path(path[1 + len(parts) :]) for path in (status.down or () if status else ())]
+        is_up = status is not None and status.absence(agent, now) is None and Path() not in down
         place = Path((MQTT, AGENTS))
         levels_ = levels(parts).split("/")
         entries[place / levels_] = "online" if is_up else "offline"
-        entries[place / (TROUBLED, *levels_)] = json.dumps(sorted(str(error) for error in errors if error))
+        entries[place / (TROUBLED, *levels_)] = json.dumps(sorted(str(path) for path in down if path))
     return entries
-
-
-def _parts(agent: str) -> Path:
-    kind, _, name = agent.partition("/")
-    return Path((kind, name))
 
 
 def _above(source: Source) -> list[str]:
     """Return the entries whose errors affect a source, relative to the agent's own entry."""
-    root = Path((_ROOT, *_parts(source.agent)))
+    root = Path((_ROOT, *agent_path(source.agent)))
     if not source.config.is_below(root):
         return []
     return [str(Path(source.config[len(root) : size])) for size in range(len(root) + 1, len(source.config) + 1)]

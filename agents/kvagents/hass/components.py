@@ -22,13 +22,15 @@ WIDEST: Final = 1_000_000
 """The limit for kinds that have none. Home Assistant requires a range for every number."""
 SHORT: Final = "{{ value[:255] }}"
 """Home Assistant refuses longer states."""
+TARGETS: Final = (0, 95)
+"""The range of a climate's dial if nothing limits its target. It suits rooms and hot water."""
 HVAC_MODES: Final = ("off", "heat", "cool", "auto", "dry", "fan_only")
 _SENSED: Final = {"light": "light", "switch": "power", "fan": "running", "lock": "lock"}
 """Binary sensor device classes for controls that have no command path."""
 
 
 def component_of(value: Value, parts: Mapping[str, Value], *, is_old: bool = False) -> Config:
-    """Build the component for a value and its `parts`, keyed by kind. ``p`` holds the platform.
+    """Build the component for a value and its `parts`, keyed by name. ``p`` holds the platform.
 
     `is_old` is for releases before 2025.1, which know colour temperatures in mireds only.
     """
@@ -42,14 +44,16 @@ def component_of(value: Value, parts: Mapping[str, Value], *, is_old: bool = Fal
 def platform_of(value: Value, parts: Mapping[str, Value]) -> str:
     """Return the platform for a value: a control if it is writable, otherwise a sensor or event."""
     kind = value.kind
-    component = "number" if kind.hass is None else kind.hass.component
+    component = "sensor" if kind.hass is None else kind.hass.component
+    if component == "cover" and "move" in parts:
+        return component
     if component == "climate":
         return component if _command(value) or "setpoint" in parts else "sensor"
     if component == "button":
         return component if _command(value) else "event"
     if _command(value) is None:
         return "binary_sensor" if kind.type == "boolean" else "sensor"
-    if component == "select" and not value.about.options:
+    if component == "select" and not value.point.options:
         return "text"
     if component in {"sensor", "binary_sensor"}:
         return {"number": "number", "boolean": "switch", "text": "text"}.get(kind.type, component)
@@ -73,6 +77,15 @@ def _classes(value: Value) -> Config:
     return {"dev_cla": hass.device_class} if hass and hass.device_class else {}
 
 
+def _unit(value: Value) -> Config:
+    return {"unit_of_meas": unit} if (unit := value.point.unit) else {}
+
+
+def _limits(value: Value, usual: tuple[float | None, float | None]) -> tuple[float | None, float | None]:
+    point = value.point
+    return usual[0] if point.min is None else point.min, usual[1] if point.max is None else point.max
+
+
 def _expiry(value: Value) -> Config:
     """Return the key that makes a reading expire. Home Assistant counts from its arrival."""
     stale_after_s = value.source.stale_after_s if value.source else None
@@ -87,13 +100,13 @@ def _sensor(value: Value, parts: Mapping[str, Value]) -> Config:
     config = {**_state(value), **_expiry(value)}
     if kind.type == "number":
         config |= _classes(value) if hass and hass.component in {"sensor", "number"} else {}
-        config |= {"unit_of_meas": kind.unit} if kind.unit else {}
+        config |= _unit(value)
         config |= {"sug_dsp_prc": value.digits} if value.digits is not None else {}
         return config | {"stat_cla": (hass.state_class if hass else None) or "measurement"}
     if kind.type == "time":
         return config | _classes(value)
-    if value.about.options:
-        return config | {"dev_cla": "enum", "ops": [*value.about.options]}
+    if value.point.options:
+        return config | {"dev_cla": "enum", "ops": [*value.point.options]}
     return config | {"val_tpl": SHORT}
 
 
@@ -108,7 +121,7 @@ def _binary_sensor(value: Value, parts: Mapping[str, Value]) -> Config:
 
 
 def _event(value: Value, parts: Mapping[str, Value]) -> Config:
-    options = value.about.options
+    options = value.point.options
     which = "value" if options else "'press'"
     template = "{{ '' if value == 'false' else {'event_type': " + which + "} | to_json }}"  # ignore releases
     return {**_state(value), "dev_cla": "button", "evt_typ": [*(options or ("press",))], "val_tpl": template}
@@ -122,10 +135,9 @@ def _switch(value: Value, parts: Mapping[str, Value]) -> Config:
 
 
 def _number(value: Value, parts: Mapping[str, Value]) -> Config:
-    kind = value.kind
-    config = {**_set(value), **_classes(value), "step": 10.0 ** -min(value.digits or 0, 3)}
-    config |= {"unit_of_meas": kind.unit} if kind.unit else {}
-    low, high = kind.min, kind.max
+    """Home Assistant enforces a range, so that of the kind, which is only a hint, is not announced."""
+    config = {**_set(value), **_classes(value), **_unit(value), "step": 10.0 ** -min(value.digits or 0, 3)}
+    low, high = value.point.min, value.point.max
     config |= {"min": -WIDEST if low is None else low, "max": WIDEST if high is None else high}
     return config | ({"mode": "box"} if low is None or high is None else {})
 
@@ -135,7 +147,7 @@ def _text(value: Value, parts: Mapping[str, Value]) -> Config:
 
 
 def _select(value: Value, parts: Mapping[str, Value]) -> Config:
-    return {**_set(value), "ops": [*value.about.options]}
+    return {**_set(value), "ops": [*value.point.options]}
 
 
 def _button(value: Value, parts: Mapping[str, Value]) -> Config:
@@ -147,12 +159,20 @@ def _lock(value: Value, parts: Mapping[str, Value]) -> Config:
 
 
 def _cover(value: Value, parts: Mapping[str, Value]) -> Config:
-    topics = {"pos_t": value_topic(value.path), "set_pos_t": _command(value), "cmd_t": _command(value)}
-    return {**topics, "pl_open": "100", "pl_cls": "0", "pl_stop": None, **_classes(value)}
+    config = {"pl_stop": None, **_classes(value)}
+    if not value.is_whole:
+        config["pos_t"] = value_topic(value.path)
+    if _command(value):
+        config |= {"set_pos_t": _command(value), "cmd_t": _command(value), "pl_open": "100", "pl_cls": "0"}
+    if (move := parts.get("move")) is not None:
+        config |= {"cmd_t": _command(move), "pl_open": "false", "pl_cls": "true"}
+    if (tilt := parts.get("tilt")) is not None:
+        config |= {"tilt_status_t": value_topic(tilt.path), "tilt_cmd_t": _command(tilt), "tilt_status_tpl": WHOLE}
+    return config
 
 
 def _fan(value: Value, parts: Mapping[str, Value]) -> Config:
-    speed = parts.get("percent")
+    speed = parts.get("speed")
     if speed is None:
         return {**_set(value), **ON_OFF}
     topics = {"pct_stat_t": value_topic(speed.path), "pct_cmd_t": _command(speed)}
@@ -167,7 +187,7 @@ def _light(value: Value, parts: Mapping[str, Value]) -> Config:
     if (colour := parts.get("colour_temp")) is not None:
         config |= {"clr_temp_stat_t": value_topic(colour.path), "clr_temp_cmd_t": _command(colour)}
         config |= {"clr_temp_k": True, "clr_temp_val_tpl": WHOLE}
-        config |= {"min_k": colour.kind.min, "max_k": colour.kind.max}
+        config["min_k"], config["max_k"] = _limits(colour, (colour.kind.min, colour.kind.max))
     return config
 
 
@@ -181,11 +201,11 @@ def _in_mireds(config: Config) -> Config:
 def _climate(value: Value, parts: Mapping[str, Value]) -> Config:
     config: Config = {"temp_unit": "C", "precision": 0.1, "temp_step": 0.5}
     if _command(value):
-        modes = value.about.options or HVAC_MODES
+        modes = value.point.options or HVAC_MODES
         config |= {"mode_stat_t": value_topic(value.path), "mode_cmd_t": _command(value), "modes": [*modes]}
     if (target := parts.get("setpoint")) is not None:
         config |= {"temp_stat_t": value_topic(target.path), "temp_cmd_t": _command(target)}
-        config |= {"min_temp": target.kind.min, "max_temp": target.kind.max}
+        config["min_temp"], config["max_temp"] = _limits(target, TARGETS)
         if "modes" not in config:  # heating only, but Home Assistant requires a mode
             config |= {"modes": ["heat"], "mode_stat_t": value_topic(target.path), "mode_stat_tpl": "heat"}
     if (present := parts.get("temperature")) is not None:

@@ -14,13 +14,19 @@ from typing import Final
 from kvagents.hass.availability import availability
 from kvagents.hass.components import Config, component_of, platform_of
 from kvagents.hass.naming import device_names, entity_names, slug
+from kvagents.hass.topics import value_topic
 from kvagents.hass.values import Abouts, Hidden, Value
 from kvnode.core.path import ROOT, Path
 from kvnode.data.about import About
+from kvnode.data.devices import devices_of as find_devices
+from kvnode.data.kinds import kind
 
-_WHOLES: Final = frozenset(("light", "fan", "climate"))
+_WHOLES: Final = frozenset(("light", "fan", "climate", "cover"))
+"""The types of devices that are one entity each."""
+_CATEGORIES: Final = {"diagnostic": "diagnostic", "setting": "config"}
 _SENSORS: Final = frozenset(("temperature", "humidity"))
-"""Parts of a climate that also get their own entities, so that they have a history."""
+_APART: Final = _SENSORS | {"stop"}
+"""Parts that get entities of their own. Sensors need a history, and a cover's entity has only one command topic."""
 MOST: Final = 2_000
 """Maximum number of values per device. They share one message, which must fit in an entry."""
 _NOTHING: Final = About()
@@ -58,7 +64,7 @@ def devices_of(
 
     With `by_agent`, values are grouped by the agent that writes them, regardless of path.
     """
-    parts = _parts(values)
+    values, parts = _with_parts(values, abouts)
     places, hidden = _grouped(values, parts, by_agent=by_agent)
     identities = _identities({*places, *values}, abouts)
     names = device_names(places, abouts)
@@ -66,6 +72,7 @@ def devices_of(
     for place, own in places.items():
         identity = identities[place]
         config: Config = {"ids": [f"kv_{identity}" if identity else "kv"], "name": names[place]}
+        config |= _make(own)
         if area := _area(place, abouts):
             config["sa"] = area
         entities = tuple(_entities(place, own, parts, identities, is_old=is_old))
@@ -77,7 +84,7 @@ def _grouped(
     values: Mapping[Path, Value], parts: Mapping[Path, Mapping[str, Value]], *, by_agent: bool
 ) -> tuple[dict[Path, list[Value]], list[Hidden]]:
     """Group the values that get their own entity by device path. Also return those that cannot be shown."""
-    taken = {part.path for of in parts.values() for part in of.values() if part.kind.name not in _SENSORS}
+    taken = {part.path for of in parts.values() for name, part in of.items() if name not in _APART}
     hidden = [
         Hidden(value.path, "a climate needs a writable target temperature below it")
         for value in values.values()
@@ -113,34 +120,63 @@ def _entities(
             key = slug(own / "new")
         used.add(key)
         component = component_of(value, parts.get(value.path, {}), is_old=is_old)
-        more = {"uniq_id": f"kv_{own}", "name": names[value.path], **availability(value)}
+        is_main = value.path in parts and _declared_device(value) == place
+        name = value.about.name if is_main else names[value.path]
+        more = {"uniq_id": f"kv_{own}", "name": name, **availability(value), **_extras(value, component["p"])}
         yield Entity(value, key, {**component, **more})
+
+
+def _extras(value: Value, platform: str) -> Config:
+    """The entity's category, and the attributes in which brokers report its quality and the outcome of commands."""
+    source = value.source
+    if source is None or value.is_whole:
+        return {}
+    extras: Config = {} if source.accepts is None else {"json_attr_t": f"${value_topic(value.path)}"}
+    if source.category in _CATEGORIES:  # Home Assistant refuses a setting that cannot be set
+        is_sensor = platform in ("sensor", "binary_sensor")
+        extras["ent_cat"] = "diagnostic" if is_sensor else _CATEGORIES[source.category]
+    return extras
+
+
+def _make(values: Iterable[Value]) -> Config:
+    """The maker and model, if all values belong to one device that states them."""
+    devices = {value.source.device if value.source else None for value in values}
+    device = devices.pop() if len(devices) == 1 else None
+    found = {} if device is None else {"mf": device.maker, "mdl": device.model}
+    return {key: text for key, text in found.items() if text}
 
 
 # -- grouping ----------------------------------------------------------------------------------------------------
 
 
-def _parts(values: Mapping[Path, Value]) -> dict[Path, dict[str, Value]]:
-    """Map the path of each light, fan or climate to its parts directly below, keyed by kind."""
-    found: dict[Path, dict[str, Value]] = {}
-    for value in values.values():
-        whole = values.get(value.path.parent)
-        if whole is not None and whole is not value and _is_part(value, whole):
-            found.setdefault(whole.path, {}).setdefault(value.kind.name, value)
-    return {path: parts for path, parts in found.items() if platform_of(values[path], parts) in _WHOLES}
+def _with_parts(values: Mapping[Path, Value], abouts: Abouts) -> tuple[dict[Path, Value], dict[Path, dict[str, Value]]]:
+    """Return the values, and the other parts of each that stands for a light, fan, cover or climate.
+
+    A device without a main part gets a value that stands in for it.
+    """
+    all_values, found = dict(values), {}
+    for path, device in find_devices({path: value.point for path, value in values.items()}).items():
+        parts = {name: values[point.path] for name, point in device.parts.items() if point is not device.main}
+        parts = {name: part for name, part in parts.items() if part.command is not None or name in _SENSORS}
+        if device.type.name not in _WHOLES or not parts:
+            continue
+        if device.main is not None:
+            whole = values[device.main.path]
+        else:
+            source = parts.get("setpoint", next(iter(parts.values()))).source
+            whole = Value(path, kind(device.type.name), abouts.get(path, _NOTHING), source, None, is_whole=True)
+        if platform_of(whole, parts) in _WHOLES:
+            all_values[whole.path], found[whole.path] = whole, parts
+    return dict(sorted(all_values.items(), key=lambda item: item[0].key)), found
 
 
-def _is_part(value: Value, whole: Value) -> bool:
-    component = whole.kind.hass.component if whole.kind.hass else None
-    if component == "climate" and value.kind.name in _SENSORS:
-        return True
-    wanted = value.kind.part_of or {"setpoint": "climate", "percent": "fan"}.get(value.kind.name)
-    return wanted is not None and wanted == component and value.command is not None
+def _declared_device(value: Value) -> Path | None:
+    return value.source.device.path if value.source is not None and value.source.device is not None else None
 
 
 def _is_room(value: Value) -> bool:
-    """Return True for a room that is marked as a climate, and so has no value at its own path."""
-    return value.source is None and value.kind.name == "climate"
+    """Return True for a device or a room that is marked as a climate, which has no value at its own path."""
+    return value.is_whole or (value.source is None and value.kind.name == "climate")
 
 
 def _place(values: Mapping[Path, Value], value: Value) -> Path:

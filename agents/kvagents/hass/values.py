@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
-from dataclasses import dataclass
+from collections.abc import Callable, Collection, Iterable, Mapping
+from dataclasses import dataclass, replace
 from typing import Final
 
 from kvagents.hass.topics import value_topic
 from kvnode.core.path import Path, Pattern
 from kvnode.data.about import About
 from kvnode.data.kinds import Kind, KindError, kind
+from kvnode.data.points import Limits, Point, describe
 from kvnode.data.sources import Source
 
 ANNOUNCED: Final = "mqtt/"
@@ -27,11 +28,20 @@ class Value:
     about: About
     source: Source | None
     command: Path | None
+    types: tuple[Limits, ...] = ()
+    """The limits that ``@.types`` sets."""
+    is_whole: bool = False
+    """True if it stands for a device that has no value of its own."""
+
+    @property
+    def point(self) -> Point:
+        """Its unit, limits and options."""
+        return describe(self.path, self.source, replace(self.about, kind=self.kind.name), self.types)
 
     @property
     def digits(self) -> int | None:
         """The number of decimal places."""
-        return self.kind.digits if self.about.digits is None else self.about.digits
+        return self.point.digits
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,7 +60,10 @@ Abouts = Mapping[Path, About]
 
 
 def read_values(
-    sources: Sources, abouts: Abouts, patterns: Collection[Pattern]
+    sources: Sources,
+    abouts: Abouts,
+    patterns: Collection[Pattern],
+    limits: Callable[[Path], Iterable[Limits]] = lambda path: (),
 ) -> tuple[dict[Path, Value], list[Hidden]]:
     """Return the values selected by `patterns` or by users, by path, and what the others lack.
 
@@ -62,7 +75,7 @@ def read_values(
         source, about = sources.get(path), abouts.get(path, _NOTHING)
         if not _is_chosen(path, source, about, patterns):
             continue
-        name = about.kind or (source.kind if source else None)
+        name = describe(path, source, about).kind_name
         if name is None:
             hidden.append(Hidden(path, f"its kind is unknown: kv hass expose {path} --kind KIND"))
             continue
@@ -71,7 +84,7 @@ def read_values(
         except KindError as error:
             hidden.append(Hidden(path, str(error)))
             continue
-        values[path] = Value(path, found, about, source, _command(path, found, source))
+        values[path] = Value(path, found, about, source, _command(path, found, source), tuple(limits(path)))
     return values, hidden
 
 

@@ -16,9 +16,9 @@ from kvagents.hass.topics import MQTT, message_path
 from kvagents.hass.values import Hidden, read_values
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
-from kvnode.data.about import ABOUT, About
-from kvnode.data.errors import ERRORS, ErrorRecord, Severity
-from kvnode.data.sources import SOURCES, STATUS, Source
+from kvnode.data.errors import ERRORS
+from kvnode.data.points import SUBTREES, TYPES, Points
+from kvnode.data.sources import STATUS
 
 OURS: Final = Path((MQTT, AGENTS))
 
@@ -28,11 +28,7 @@ class View:
 
     def __init__(self, spec: Spec) -> None:
         self._spec: Final = spec
-        self._sources: Final[dict[Path, Source]] = {}
-        self._abouts: Final[dict[Path, About]] = {}
-        self._statuses: Final[dict[Path, Any]] = {}
-        self._troubles: Final[dict[Path, Path]] = {}
-        """The configuration paths with an open error, by the path of the error record."""
+        self._points: Final = Points()
         self._messages: Final[dict[Path, Message]] = {}
         self._removed: Final[dict[Path, Removed]] = {}
         self._agents: Final[dict[Path, Any]] = {}
@@ -40,10 +36,7 @@ class View:
         self._known: tuple[tuple[Device, ...], list[Hidden]] | None = None
         """Cached devices and hidden values. Reset when sources or annotations change."""
         self._takers: Final[Mapping[Path, Callable[[Path, Any], None]]] = {
-            SOURCES: self._take_source,
-            ABOUT: self._take_about,
-            STATUS: lambda path, value: _keep(self._statuses, Path(path[len(STATUS) :]), value),
-            ERRORS: self._take_error,
+            **dict.fromkeys((*SUBTREES, TYPES), self._take_point),
             REMOVED: self._take_removed,
             OURS: lambda path, value: _keep(self._agents, path, value),
             message_path(spec.prefix): lambda path, value: _keep(self._messages, path, read_message(path, value)),
@@ -62,23 +55,15 @@ class View:
                 return top not in (STATUS, ERRORS, OURS)
         return False
 
-    def _take_source(self, path: Path, value: Any) -> None:
-        self._known = None
-        _keep(self._sources, Path(path[len(SOURCES) :]), Source.from_value(value))
-
-    def _take_about(self, path: Path, value: Any) -> None:
-        self._known = None
-        _keep(self._abouts, Path(path[len(ABOUT) :]), None if value is None else About.from_value(value))
+    def _take_point(self, path: Path, value: Any) -> None:
+        self._points.take(path, value)
+        if not path.is_below(STATUS) and not path.is_below(ERRORS):
+            self._known = None
 
     def _take_removed(self, path: Path, value: Any) -> None:
         item = Removed.from_value(value)
         is_ours = item is not None and item.topic.startswith(f"{self._spec.prefix}/")
         _keep(self._removed, path, item if is_ours else None)
-
-    def _take_error(self, path: Path, value: Any) -> None:
-        record = ErrorRecord.from_value(value)
-        is_serious = record is not None and record.is_open and record.severity >= Severity.ERROR
-        _keep(self._troubles, path, record.path if record is not None and is_serious else None)
 
     # -- derived state -----------------------------------------------------------------------------------------
 
@@ -94,9 +79,9 @@ class View:
 
     def _found(self) -> tuple[tuple[Device, ...], list[Hidden]]:
         if self._known is None:
-            spec = self._spec
-            values, hidden = read_values(self._sources, self._abouts, spec.patterns)
-            devices, more = devices_of(values, self._abouts, by_agent=spec.by_agent, is_old=spec.form != DEVICE)
+            spec, points = self._spec, self._points
+            values, hidden = read_values(points.sources, points.abouts, spec.patterns, points.limits)
+            devices, more = devices_of(values, points.abouts, by_agent=spec.by_agent, is_old=spec.form != DEVICE)
             self._known = devices, [*hidden, *more]
         return self._known
 
@@ -106,9 +91,8 @@ class View:
         Topics of deleted agents are removed. Others are kept, as another Home Assistant may use them.
         """
         agents = {e.value.source.agent for d in self.devices for e in d.entities if e.value.source is not None}
-        others = {"/".join(map(str, path)) for path in self._statuses} - agents
-        wanted = agent_entries(agents, self._statuses, self._troubles.values(), now)
-        kept = {*wanted, *agent_entries(others, {}, (), now)}
+        wanted = agent_entries(agents, self._points, now)
+        kept = {*wanted, *agent_entries(self._points.statuses.keys() - agents, Points(), now)}
         gone = {path: ABSENT for path in self._agents if path not in kept}
         return gone | {path: text for path, text in wanted.items() if self._agents.get(path) != text}
 

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from typing import ClassVar
 
 from kvagents.framework.kind import AgentKind, Option
 from kvagents.framework.link import Link
+from kvagents.framework.planning.attributes import Input
 from kvagents.framework.planning.config import Config, Plan
 from kvagents.framework.planning.schema_check import checker_for
 from kvagents.framework.toolbox.http_client import ALLOW, HttpClient
@@ -26,6 +28,13 @@ class Http(AgentKind[Resource]):
     def plan(self, config: Config) -> Plan[Resource]:
         """One binding for each request."""
         return plan(config, checker_for("agent-http"))
+
+    def flows(self, spec: Resource) -> Iterator[Input]:
+        """The values. A forecast is a series of them, so only its value for the present has the kind."""
+        for value in spec.values:
+            yield value.input if value.selector.time is None else replace(value.input, kind=None)
+            if value.current is not None:
+                yield replace(value.input, dest=value.current)
 
     async def run(self, path: Path, spec: Resource, link: Link) -> None:
         """Poll one resource."""

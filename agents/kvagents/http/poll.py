@@ -126,8 +126,6 @@ class Poller:
         input, now = value.input, anyio.current_time()
         if input.filter.wants(result, now, self._written.get(dest)):
             self._written[dest] = Written(result, now)
-            kind = None if isinstance(result, dict) else input.kind
-            self._link.feeds(dest, input.path, input.stale_after_s, kind=kind, unit=input.unit)
             self._link.tell(dest, result, config=input.path)
 
     def _report(self, path: Path, error: Failed) -> None:

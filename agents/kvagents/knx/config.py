@@ -12,6 +12,7 @@ from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from kvagents.framework.planning.attributes import (
+    Details,
     Input,
     Output,
     not_configured,
@@ -27,7 +28,8 @@ from kvagents.framework.readings.deadband import Filter
 from kvagents.knx.datapoints import Datapoint, address_number, kind_of, type_number
 from kvnode.core.path import Path
 from kvnode.data.host_port import split_host
-from kvnode.data.kinds import KindError, kind
+from kvnode.data.kinds import KindError, device_types, kind
+from kvnode.data.sources import PartOf
 
 DEFAULT_PORT: Final = 3671
 DEFAULT_RATE: Final = 25
@@ -42,8 +44,8 @@ DEVICES: Final[Mapping[str, Mapping[str, Mapping[str, Any]]]] = {
         "colour": {"dpt": "232.600"},
     },
     "cover": {
-        "move": {"dpt": "1.008"},
-        "stop": {"dpt": "1.007"},
+        "move": {"dpt": "1.008", "kind": "move"},
+        "stop": {"dpt": "1.007", "kind": "button"},
         "position": {"dpt": "5.001", "kind": "cover"},
         "tilt": {"dpt": "5.001", "kind": "percent", "confirm": False},
     },
@@ -59,6 +61,8 @@ DEVICES: Final[Mapping[str, Mapping[str, Mapping[str, Any]]]] = {
 STATE: Final = "_state"
 BUTTON_TYPES: Final = ("1", "2", "3", "17", "18")
 """Main types that buttons send: switching, forcing, dimming steps and scenes."""
+ACTION_TYPES: Final = frozenset({"1.007", "1.008", "1.017", "3", "17", "18"})
+"""Types and main types that set something off: step, up and down, trigger, dimming, scenes."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,6 +99,8 @@ class Point:
     cooldown_s: float = 0.0
     confirm: bool = True
     """Whether a command waits for the actuator to report it at `state_address`."""
+    siblings: tuple[Path, ...] = ()
+    """The entries of the other parts of its device."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -182,15 +188,23 @@ def read_point(config: Config, path: Path) -> Point | None:
     datapoint, meaning = _read_type(attributes)
     address = _read_address(attributes, "address")
     state = _read_address(own, "state_address") if own.get("state_address") is not None else address
-    input, output = read_input(config, path, speaks=True), read_output(config, path)
+    main_type = datapoint.number.partition(".")[0]
+    is_action = main_type in ACTION_TYPES or datapoint.number in ACTION_TYPES
+    input, output = read_input(config, path, speaks=True), read_output(config, path, is_action=is_action)
     if input is None and output is None:
         raise AttributeProblem("address", "an address needs dest or src")
+    device = _device_of(config, path)
     if input is not None:
         filter = input.filter
-        if datapoint.number.partition(".")[0] in BUTTON_TYPES and "heartbeat" not in attributes:
+        if main_type in BUTTON_TYPES and "heartbeat" not in attributes:
             # A repeated "on" is a new press: the lamp may have been switched off in between.
             filter = Filter(filter.delta, heartbeat_s=0.0)
-        input = replace(input, filter=filter, kind=meaning if input.kind is None and input.unit is None else input.kind)
+        name = meaning if input.kind is None and input.unit is None else input.kind
+        details = _as_part(input.details, input.dest, path, device)
+        input = replace(input, filter=filter, kind=name, is_event=name == "button", details=details)
+    elif output is not None and output.state is not None:
+        details = _as_part(output.details, output.state, path, device)
+        output = replace(output, kind=meaning if output.unit is None else output.kind, details=details)
     read = attributes.get("read", DEFAULT_READ_S)
     return Point(
         path=path,
@@ -205,7 +219,21 @@ def read_point(config: Config, path: Path) -> Point | None:
         read_s=None if read is False else DEFAULT_READ_S if read is True else float(read),
         cooldown_s=float(attributes.get("cooldown", 0)),
         confirm=attributes.get("confirm", meaning != "cover"),
+        siblings=() if device is None else tuple(path.parent / part for part in DEVICES[device] if part != path[-1]),
     )
+
+
+def _device_of(config: Config, path: Path) -> str | None:
+    """Return the type of the map that the entry at `path` is a part of."""
+    above = config.own(config.parent(path))
+    return next((type for type in DEVICES if type in above and path[-1] in DEVICES[type]), None)
+
+
+def _as_part(details: Details, point: Path, path: Path, device: str | None) -> Details:
+    """Name the device of a part, unless its value was sent elsewhere."""
+    if device not in device_types() or point[-1] != path[-1]:
+        return details
+    return replace(details, device=PartOf(point.parent, device))
 
 
 def _read_type(attributes: Mapping[str, Any]) -> tuple[Datapoint, str | None]:

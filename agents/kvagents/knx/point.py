@@ -6,18 +6,22 @@ from typing import Any, Final
 
 import anyio
 
-from kvagents.framework.driving.drive import Feed, drive
+from kvagents.framework.driving.drive import drive
 from kvagents.framework.errors import Failed
 from kvagents.framework.link import Link
 from kvagents.framework.planning.convert import ConversionError
+from kvagents.framework.readings.feed import Feed
 from kvagents.framework.tree.kv import WatchItem
 from kvagents.knx.bus import Connection, Heard
 from kvagents.knx.config import Point
 from kvagents.knx.datapoints import Payload, address_text
 from kvnode.client import Change
+from kvnode.core.path import Path
 
 ANSWER_S: Final = 3.0
 """How long to wait for an actuator to report its new state."""
+TRIGGER: Final = "1.017"
+"""The type of which both values mean the same."""
 
 
 async def serve(point: Point, link: Link, bus: Connection) -> None:
@@ -41,6 +45,8 @@ class _Served:
     async def run(self) -> None:
         point = self._point
         ends = [self._bus.on(point.state_address, self._hear)]
+        if point.output is not None or point.siblings:
+            ends.append(self._bus.on(point.address, self._hear_command))
         if point.respond:
             ends.append(self._bus.on(point.address, self._hear_question))
             if point.output is not None:
@@ -72,8 +78,21 @@ class _Served:
         is_echo = heard.is_answer and heard.payload == self._reported and self._is_button
         self._state = self._reported = heard.payload
         self._heard.set()
+        if self._point.input is not None and self._point.input.is_event:
+            is_echo = heard.is_answer
+            if self._point.datapoint.number == TRIGGER:
+                value = True
         if self._feed is not None and not is_echo:
             self._feed.tell(value)
+
+    def _hear_command(self, heard: Heard) -> None:
+        """A wall switch has spoken to the device, so no earlier command may be repeated."""
+        if heard.payload is not None and not heard.is_answer:
+            self._overtake(self._point.path, *self._point.siblings)
+
+    def _overtake(self, *entries: Path) -> None:
+        for entry in entries:
+            self._link.outputs.overtake(entry)
 
     @property
     def _is_button(self) -> bool:
@@ -99,16 +118,18 @@ class _Served:
         except ValueError as error:
             raise Failed("value", str(error)) from None
         self._heard = anyio.Event()
+        self._overtake(*point.siblings)
         await self._bus.write(point.address, payload)
         if point.state_address == point.address:
             self._state = self._reported = payload
             if self._feed is not None:
                 self._feed.tell(value)  # the bus does not echo our own telegrams
             return None
-        return await self._confirmation(payload) if point.confirm else None
+        is_action = point.output is not None and point.output.rules.is_action
+        return await self._confirmation(value, payload) if point.confirm and not is_action else None
 
-    async def _confirmation(self, payload: Payload) -> Any:
-        """Wait until the actuator's state is `payload`. Returns None then, or else the value that it settled on.
+    async def _confirmation(self, value: Any, payload: Payload) -> Any:
+        """Wait until the actuator's state is `payload`. Returns `value` then, or else the value that it settled on.
 
         Many actuators report only changes, and dimmers report the steps on their way.
         """
@@ -117,7 +138,7 @@ class _Served:
             while self._reported is None or point.datapoint.decode(self._reported) != point.datapoint.decode(payload):
                 await self._heard.wait()
                 self._heard, has_reported = anyio.Event(), True
-            return None
+            return value
         if not has_reported or self._reported is None:
             raise Failed("no_answer", f"{address_text(point.state_address)} does not report a new state")
         return point.datapoint.decode(self._reported)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import random
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Iterable
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from functools import cached_property, partial
 from typing import Any, ClassVar, Final
@@ -16,6 +16,7 @@ from kvagents.framework.driving.drive import drive
 from kvagents.framework.errors import Failed
 from kvagents.framework.kind import path_text
 from kvagents.framework.link import Link
+from kvagents.framework.planning.attributes import Input, Output
 from kvagents.framework.planning.config import Config, Plan
 from kvagents.framework.planning.schema_check import checker_for
 from kvagents.framework.running.agent import AgentKind, Option
@@ -33,6 +34,7 @@ from kvagents.modbus.serve import Port, listening
 from kvagents.modbus.served import LISTEN, serve_unit
 from kvagents.modbus.served_config import Served
 from kvagents.modbus.shared import SharedLines
+from kvagents.modbus.writes import read_back
 from kvnode.core.path import Path
 from kvnode.data.host_port import split_host
 
@@ -80,6 +82,12 @@ class Modbus(AgentKind[Point | Served | Group]):
         """Turn the configuration entries into bindings."""
         return read_plan(config, checker_for("agent-modbus"))
 
+    def flows(self, spec: Point | Served | Group) -> Iterable[Input | Output | None]:
+        """The values of a point or a group. A served unit shows values of the tree, and provides none."""
+        if isinstance(spec, Group):
+            return [spec.contested, *(input for input, _ in spec.values)]
+        return (spec.input, spec.output) if isinstance(spec, Point) else ()
+
     def bus(self, spec: Point | Served | Group) -> Path | None:
         """Return the line to claim. A served unit needs no claim, because its port is local."""
         if isinstance(spec, Served):
@@ -111,7 +119,9 @@ class Modbus(AgentKind[Point | Served | Group]):
             if spec.output is None:
                 await anyio.sleep_forever()
             else:
-                await drive(link, spec.output, partial(poller.set, spec, budget=budget))
+                is_readable = spec.input is None and not spec.output.rules.is_action
+                read = partial(read_back, poller.master, spec) if is_readable else None
+                await drive(link, spec.output, partial(poller.set, spec, budget=budget), read=read)
 
 
 @asynccontextmanager

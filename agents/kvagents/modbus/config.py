@@ -6,7 +6,7 @@ A point inherits unset attributes from the entries above it, notably the connect
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from kvagents.framework.planning.attributes import Input, Output, read_input, read_output
@@ -87,6 +87,10 @@ def read_point(config: Config, path: Path) -> Point | None:
     input, output = read_input(config, path), read_output(config, path) if register.table.is_writable else None
     if input is None and output is None:
         raise AttributeProblem("register", "a register needs dest or src")
+    low, high = attributes.get("min"), attributes.get("max")
+    if output is not None and (low, high) != (None, None):
+        details = replace(output.details, min=low, max=high)
+        input, output = input and replace(input, details=details), replace(output, details=details)
     givers = [giver for key in ("unit_id", "device") if (giver := config.above(path, key)) is not None]
     factor = attributes.get("scale_register")
     missing = attributes.get("missing", ())
@@ -102,7 +106,7 @@ def read_point(config: Config, path: Path) -> Point | None:
         limits=Limits(attributes.get("max_registers", MAX_REGISTERS), attributes.get("gap", DEFAULT_GAP)),
         input=input,
         output=output,
-        range=(attributes.get("min"), attributes.get("max")),
+        range=(low, high),
         is_flash=attributes.get("flash", False),
     )
 

@@ -36,6 +36,8 @@ VALUE: Final = frozenset(
         "min",
         "max",
         "flash",
+        "action",
+        "category",
         "kind",
         "unit",
         "table",

@@ -9,7 +9,9 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
+from kvagents.framework.planning.attributes import read_path
 from kvagents.framework.planning.config import Config, Problem
+from kvagents.framework.planning.convert import AttributeProblem
 from kvagents.modbus.descriptions import VALUE, Description, DescriptionError, describe, named
 from kvnode.core.path import Path, PathError, Pattern
 
@@ -72,8 +74,18 @@ def device_parts(config: Config, top: Path, device: Description, *, is_served: b
                     entries[above] = _without(config.own(above), dropped if is_other else frozenset())
         for path in paths:
             pace = unless_given(device.pace, config, top / path)
-            entries[top / path] = {**pace, **device.points[path], **config.own(top / path)}
+            state = _state(config, top / path) if path in device.unreadable and not is_served else {}
+            entries[top / path] = {**pace, **state, **device.points[path], **config.own(top / path)}
         yield Config(config.root, entries)
+
+
+def _state(config: Config, path: Path) -> dict[str, Path]:
+    """A write-only point shows its last command where its reading would be."""
+    try:
+        dest = None if config.above(path, "state") else read_path(config, path, "dest")
+    except AttributeProblem:
+        return {}  # reported for the readable points
+    return {} if dest is None else {"state": dest}
 
 
 def _without(attributes: Mapping[str, Any], dropped: frozenset[str]) -> dict[str, Any]:

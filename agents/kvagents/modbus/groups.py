@@ -10,10 +10,11 @@ from typing import Any, Final
 import anyio
 
 from kvagents.framework.control import finite
-from kvagents.framework.driving.drive import Feed, drive
+from kvagents.framework.driving.drive import drive
 from kvagents.framework.errors import Failed, shown
 from kvagents.framework.link import Link
 from kvagents.framework.planning.expression import Expression, ExpressionError
+from kvagents.framework.readings.feed import Feed
 from kvagents.framework.running.connection import Lost
 from kvagents.modbus.bus import Master
 from kvagents.modbus.group_config import Group
@@ -76,6 +77,8 @@ class GroupDriver:
                 for feed, expression in feeds:
                     if (value := _evaluate(expression, values)) is not None:
                         feed.tell(value)
+                    else:
+                        feed.unavailable()
                 if contested:
                     contested.tell(began < self._overwritten_at + CONTESTED_FOR_S)
             except Lost:

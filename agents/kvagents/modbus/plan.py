@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any, Final
 
-from kvagents.framework.planning.attributes import plan_bindings
+from kvagents.framework.planning.attributes import Output, plan_bindings
 from kvagents.framework.planning.config import Config, Plan, Problem
 from kvagents.framework.planning.convert import AttributeProblem
 from kvagents.framework.planning.schema_check import Checker
@@ -20,8 +20,11 @@ from kvagents.modbus.devices_below import device_parts, find_devices, unless_giv
 from kvagents.modbus.group_config import Group, read_group
 from kvagents.modbus.served_config import Served, read_served, served_units
 from kvnode.core.path import Path, Pattern
+from kvnode.data.sources import PartOf
 
 HINT: Final = '{"host": "meter.lan", "register": 0, "dest": "home.meter.voltage"}'
+DEVICE_TYPES: Final = {"meter": "meter", "wallbox": "charger"}
+"""The type of device for each kind of description that has one."""
 
 
 def read_plan(config: Config, checker: Checker) -> Plan[Point | Served | Group]:
@@ -41,7 +44,7 @@ def read_plan(config: Config, checker: Checker) -> Plan[Point | Served | Group]:
     for path, device in devices.items():
         for part in device_parts(own, path, device) if path in entries else ():
             found = plan_bindings(part, checker, read_point)
-            bindings |= found.bindings
+            bindings |= {place: _as_part(point, path, device) for place, point in found.bindings.items()}
             problems += found.problems
     groups = _groups(own, devices, problems)
     bindings |= groups
@@ -53,6 +56,20 @@ def read_plan(config: Config, checker: Checker) -> Plan[Point | Served | Group]:
             bindings[path] = unit
     fast = [one for group in groups.values() for one in (group.contested, *(input for input, _ in group.values)) if one]
     return Plan(bindings, tuple(dict.fromkeys(problems)), tuple(Pattern.exact(one.dest).text for one in fast))
+
+
+def _as_part(point: Point, top: Path, device: Description) -> Point:
+    """Name the device that a point of the description at `top` belongs to, unless its value was sent elsewhere."""
+    flow = point.input or point.output
+    path = flow.state if isinstance(flow, Output) else None if flow is None else flow.dest
+    name = point.path[len(top) :]
+    if flow is None or path is None or path[-len(name) :] != name:
+        return point
+    whole = PartOf(Path(path[: -len(name)]), DEVICE_TYPES.get(device.kind), model=device.title)
+    details = replace(flow.details, device=whole)
+    if point.input is not None:
+        return replace(point, input=replace(point.input, details=details))
+    return replace(point, output=point.output and replace(point.output, details=details))
 
 
 def _share_lines(bindings: Mapping[Path, Point | Served | Group]) -> dict[Path, Point | Group]:

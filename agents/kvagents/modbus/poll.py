@@ -10,9 +10,9 @@ from typing import Any, Final
 
 import anyio
 
-from kvagents.framework.driving.drive import Feed
 from kvagents.framework.errors import Failed
 from kvagents.framework.link import Link
+from kvagents.framework.readings.feed import Feed
 from kvagents.framework.readings.polling import Schedule
 from kvagents.framework.running.retry import DEFAULT_POLICY, RetryPolicy
 from kvagents.modbus.bus import Master, NoAnswer, Refused
@@ -56,7 +56,7 @@ class Reader:
         if value is not None:
             self.feed.tell(value)
         else:
-            self.link.works(self.point.path)
+            self.feed.unavailable()
 
 
 def value_of(point: Point, words: dict[Register, Sequence[int]]) -> Any:

@@ -8,7 +8,7 @@ import anyio
 
 from kvagents.framework.driving.output_policy import NOTHING
 from kvagents.framework.errors import Failed, shown
-from kvagents.modbus.bus import Master, Refused
+from kvagents.modbus.bus import Master
 from kvagents.modbus.config import Point
 from kvagents.modbus.flash import FlashBudget
 from kvagents.modbus.registers import Register, Table, ValueProblem
@@ -36,8 +36,7 @@ async def write_point(master: Master, point: Point, raw: Any, budget: FlashBudge
     words = register.encode(await _unscaled(master, point, raw))
     expected = bool(words[0]) if register.type == "bit" else register.decode(words)
     if budget is not None:
-        held = register.decode(await master.read(register.unit, register.table, register.address, register.size))
-        if held == expected:
+        if await _read(master, point) == expected:
             return raw
         budget.spend(anyio.current_time(), is_fail_safe=_is_fail_safe(point, raw))
     if register.type == "bit" and register.table is Table.HOLDING:
@@ -45,14 +44,28 @@ async def write_point(master: Master, point: Point, raw: Any, budget: FlashBudge
         await master.set_bits(register.unit, register.address, 0xFFFF & ~mask, mask * words[0])
     else:
         await master.write(register.unit, register.table, register.address, words)
+    if point.output is not None and point.output.rules.is_action:
+        return None
     try:
-        answer = await master.read(register.unit, register.table, register.address, register.size)
-    except Refused:
-        return None  # a write-only register
-    found = register.decode(answer)
-    if found == expected:
-        return raw  # rounding does not count as a mismatch
+        found = await _read(master, point)
+        if found == expected:
+            return raw  # rounding does not count as a mismatch
+        return found if point.factor is None else await _scaled(master, point, found)
+    except Failed:
+        return None  # a write-only register, or a device that restarts: either way, it has taken the command
+
+
+async def read_back(master: Master, point: Point) -> Any:
+    """Read the present value of a point that is not polled. Raises :class:`Failed`."""
+    found = await _read(master, point)
+    if found is None or found in point.missing:
+        return None
     return found if point.factor is None else await _scaled(master, point, found)
+
+
+async def _read(master: Master, point: Point) -> Any:
+    register = point.register
+    return register.decode(await master.read(register.unit, register.table, register.address, register.size))
 
 
 def _is_fail_safe(point: Point, raw: Any) -> bool:

@@ -5,23 +5,25 @@ It speaks MQTT only to other brokers. It sees this cluster's messages as entries
 
 from __future__ import annotations
 
+from dataclasses import replace
 from functools import partial
-from typing import Any, ClassVar
+from typing import Any, ClassVar, Final
 
 import anyio
 
-from kvagents.framework.driving.drive import Feed, drive
+from kvagents.framework.driving.drive import ANSWER_S, drive
 from kvagents.framework.errors import Failed
 from kvagents.framework.link import Link
 from kvagents.framework.planning.attributes import plan_bindings
 from kvagents.framework.planning.config import Config, Plan
 from kvagents.framework.planning.schema_check import checker_for
+from kvagents.framework.readings.feed import Feed
 from kvagents.framework.running.agent import AgentKind
 from kvagents.framework.tree.kv import WatchItem
-from kvagents.mqtt.config import Bridge, Command, Reading, Spec, read_spec
+from kvagents.mqtt.config import Bridge, Command, Reading, Spec, read_spec, through_bridges
 from kvagents.mqtt.fields import NOTHING, command_payload, is_available, message_of, value_in
 from kvagents.mqtt.own_events import OwnEvents
-from kvnode.client import Change, EventItem, KvError
+from kvnode.client import Change, EventItem, KvError, Quality, Uptodate
 from kvnode.core.path import Path
 
 _HINT = '{"topic": "zigbee2mqtt/attic", "field": "temperature", "kind": "temperature", "dest": "home.attic.temp"}'
@@ -39,7 +41,8 @@ class Mqtt(AgentKind[Spec]):
 
     def plan(self, config: Config) -> Plan[Spec]:
         """Turn the configuration entries into bindings."""
-        return plan_bindings(config, checker_for(self.schema), read_spec, _HINT)
+        plan = plan_bindings(config, checker_for(self.schema), read_spec, _HINT)
+        return replace(plan, bindings=through_bridges(plan.bindings))
 
     async def run(self, path: Path, spec: Spec, link: Link) -> None:
         """Serve one value, or one bridge."""
@@ -52,40 +55,68 @@ class Mqtt(AgentKind[Spec]):
 
 
 async def _serve(path: Path, spec: Reading, link: Link, events: OwnEvents) -> None:
-    ends = []
-    if spec.input is not None and spec.path is not None:
-        ends.append(events.subscribe(link, spec.path, partial(_hear, path, spec, link, Feed(link, spec.input))))
-    if spec.available is not None:
-        ends.append(events.subscribe(link, spec.available, partial(_hear_available, path, spec.available, link)))
     link.up()
+    listener, ends = _Listener(path, spec, link), []
+    if spec.input is not None and spec.path is not None:
+        ends.append(events.subscribe(link, spec.path, listener.hear))
+    if spec.available is not None:
+        ends.append(events.subscribe(link, spec.available, listener.hear_available))
     try:
         if spec.output is not None and spec.command is not None:
-            await drive(link, spec.output, partial(_publish, link, events, spec.command))
+            answers = spec.input is not None and spec.input.kind != "cover"  # a blind reports when it has arrived
+            apply = partial(_command, link, events, spec.command)
+            await drive(link, spec.output, apply, answer_s=ANSWER_S if answers else 0.0)
         await anyio.sleep_forever()
     finally:
         for end in ends:
             end()
 
 
-def _hear(path: Path, spec: Reading, link: Link, feed: Feed, item: WatchItem) -> None:
-    if (payload := _payload(item)) is None:
-        return
-    try:
-        raw = value_in(payload, spec.field, spec.type)
-    except Failed as error:
-        link.failed(path, error.code, error.message)
-        return
-    if raw is not NOTHING:
-        feed.tell(raw)
+class _Listener:
+    """Reads one value and its device's availability from their messages."""
 
+    def __init__(self, path: Path, spec: Reading, link: Link) -> None:
+        self._path: Final = path
+        self._spec: Final = spec
+        self._link: Final = link
+        self._feed: Final = None if spec.input is None else Feed(link, spec.input)
+        self._is_event: Final = spec.input is not None and spec.input.is_event
+        self._is_live = False
+        self._is_offline = False
+        link.reporter.routed(path, spec.bridge)
 
-def _hear_available(path: Path, topic: Path, link: Link, item: WatchItem) -> None:
-    if (payload := _payload(item)) is None:
-        return
-    if is_available(payload):
-        link.works(path)
-    else:
-        link.failed(path, "offline", f"the device is offline, according to {topic}")
+    def hear(self, item: WatchItem) -> None:
+        """Handle a message with the value. A retained one from before the start is not a press, nor a sign of life."""
+        self._is_live |= isinstance(item, Uptodate)
+        payload = _payload(item)
+        if payload is None or self._feed is None or (self._is_event and not self._is_live):
+            return
+        if isinstance(item, (Change, EventItem)):  # the topic may also be published here
+            is_bridged = item.author.startswith("bridge/")
+            self._link.reporter.routed(self._path, self._spec.bridge if is_bridged else None)
+        try:
+            raw = value_in(payload, self._spec.field, self._spec.type)
+        except Failed as error:
+            self._link.failed(self._path, error.code, error.message)
+            return
+        if raw is NOTHING or (self._is_event and raw in (None, "")):  # some gateways clear an action after each press
+            return
+        self._feed.tell(raw)
+        if self._is_offline and not self._is_live:
+            self._report_offline()
+
+    def hear_available(self, item: WatchItem) -> None:
+        """Handle a message about the device's availability."""
+        if (payload := _payload(item)) is None:
+            return
+        self._is_offline = not is_available(payload)
+        if self._is_offline:
+            self._report_offline()
+        else:
+            self._link.works(self._path)
+
+    def _report_offline(self) -> None:
+        self._link.failed(self._path, "offline", f"the device is offline, according to {self._spec.available}")
 
 
 def _payload(item: WatchItem) -> Any:
@@ -95,8 +126,15 @@ def _payload(item: WatchItem) -> Any:
     return item.value if isinstance(item, Change) and not item.deleted else None
 
 
+async def _command(link: Link, events: OwnEvents, command: Command, value: Any) -> None:
+    """Publish a command. It fails if the device is known to be out of reach, unless it is retained for later."""
+    await _publish(link, events, command, value)
+    cause = None if command.retain else link.reporter.cause_at(link.path)
+    if cause is not None and cause.quality is Quality.LOST:
+        raise Failed("offline", cause.reason)
+
+
 async def _publish(link: Link, events: OwnEvents, command: Command, value: Any) -> None:
-    """Publish a command. The device reports the outcome in its own messages."""
     payload = command_payload(value, command.field)
     if command.retain:
         if await link.write({command.path: payload}) is None:

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
 from typing import Any, Final, Literal
 
 from kvagents.framework.planning.attributes import Input, Output, read_input, read_output
@@ -10,7 +11,7 @@ from kvagents.framework.planning.config import Config
 from kvagents.framework.planning.convert import AttributeProblem
 from kvagents.mqtt.ports import PORT, TLS_PORT
 from kvagents.mqtt.session.topics import FilterError, fits, parse_filter
-from kvagents.mqtt.tree.paths import TYPED, TopicError, path_of
+from kvagents.mqtt.tree.paths import TYPED, TopicError, path_of, topic_of
 from kvnode.client import Address, AddressError, parse_address
 from kvnode.core.path import Path
 from kvnode.data.kinds import kinds
@@ -42,6 +43,8 @@ class Reading:
     input: Input | None
     output: Output | None
     command: Command | None
+    bridge: Path | None = None
+    """The entry of a bridge that imports the topic."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,6 +64,10 @@ class Exchange:
     def to_here(self, topic: str) -> str | None:
         """Map a remote topic to the local one, or None if it is not imported."""
         return self._moved(topic, self.there, self.here) if self.direction != "out" else None
+
+    def imports(self, topic: str) -> bool:
+        """Return True if messages for this local topic are brought in."""
+        return self.direction != "out" and self._moved(topic, self.here, self.there) is not None
 
     def _moved(self, topic: str, old: str, new: str) -> str | None:
         rest = topic.removeprefix(old)
@@ -98,6 +105,8 @@ def _reading(config: Config, path: Path, attributes: dict[str, Any]) -> Reading 
     input, output = read_input(config, path, speaks=True), read_output(config, path)
     if input is None and output is None:
         return None
+    if input is not None and input.kind == "button":
+        input = replace(input, is_event=True)
     if input is not None and "topic" not in attributes:
         raise AttributeProblem("dest", "a topic is required to read the value from")
     command = None
@@ -113,6 +122,17 @@ def _reading(config: Config, path: Path, attributes: dict[str, Any]) -> Reading 
     topic = _path(attributes, "topic") if "topic" in attributes and input is not None else None
     available = _path(attributes, "available") if "available" in attributes else None
     return Reading(topic, _field(attributes.get("field")), type_, available, input, output, command)
+
+
+def through_bridges(bindings: Mapping[Path, Spec]) -> dict[Path, Spec]:
+    """Note for each value the bridge that its messages may come through."""
+    bridges = {path: spec for path, spec in bindings.items() if isinstance(spec, Bridge)}
+    found = dict(bindings)
+    for path, spec in bindings.items() if bridges else ():
+        if isinstance(spec, Reading) and spec.path is not None and (topic := topic_of(spec.path)):
+            bringing = (at for at, bridge in bridges.items() if any(one.imports(topic) for one in bridge.exchanges))
+            found[path] = replace(spec, bridge=next(bringing, None))
+    return found
 
 
 def _path(attributes: dict[str, Any], key: str) -> Path:

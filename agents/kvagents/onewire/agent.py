@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Iterable
 from contextlib import asynccontextmanager
 from functools import partial
 from typing import ClassVar
@@ -14,6 +14,7 @@ from kvagents.framework.claims.claim import Terms
 from kvagents.framework.driving.drive import drive
 from kvagents.framework.kind import path_text
 from kvagents.framework.link import Link
+from kvagents.framework.planning.attributes import Input, Output
 from kvagents.framework.planning.config import Config, Plan
 from kvagents.framework.planning.schema_check import checker_for
 from kvagents.framework.running.agent import AgentKind, Option
@@ -56,6 +57,10 @@ class OneWire(AgentKind[Reads]):
         found = plan(config, checker_for(self.schema))
         return Plan(bindings(found.bindings, config), found.problems)
 
+    def flows(self, spec: Reads) -> Iterable[Input | Output | None]:
+        """The configured quantities. Those of other devices are declared when they are found."""
+        return [flow for device in spec.devices for flow in (device.input, device.output)]
+
     def bus(self, spec: Reads) -> Path:
         """The owserver."""
         return network_bus(spec.polled.host, spec.polled.port)
@@ -79,5 +84,6 @@ class OneWire(AgentKind[Reads]):
             async with anyio.create_task_group() as tasks:
                 for device in spec.devices:
                     if device.output is not None:
-                        tasks.start_soon(drive, link, device.output, partial(server.set, device))
+                        apply, read = partial(server.set, device), partial(server.get, device)
+                        tasks.start_soon(partial(drive, link, device.output, apply, read=read))
                 await anyio.sleep_forever()

@@ -15,16 +15,20 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from kvagents.framework.planning.attributes import (
+    NO_DETAILS,
     STALE_HEARTBEATS,
+    Details,
     Input,
     Output,
     as_path,
     attribute_path,
     not_configured,
+    read_details,
     read_filter,
     read_meaning,
     read_rules,
     read_turn,
+    src_below,
 )
 from kvagents.framework.planning.config import Config, Plan, Problem
 from kvagents.framework.planning.convert import IDENTITY, AttributeProblem, Converter, read_converter
@@ -86,6 +90,7 @@ class DevicePlan:
     output: Output | None = None
     kind: str | None = None
     unit: str | None = None
+    details: Details = NO_DETAILS
 
     @property
     def key(self) -> Key:
@@ -104,9 +109,10 @@ class DevicePlan:
             and converter == Converter(offset=converter.offset, digits=converter.digits)
         ):
             kind = self.quantity.kind
-        unit = self.unit if kind is None else find_kind(kind).unit
+        unit = self.unit or (None if kind is None else find_kind(kind).unit)
         set = None if self.output is None else self.output.src
-        return Input(self.path, self.dest, converter, self.settings.filter, self.settings.good_s, kind, unit, set)
+        filter, good_s = self.settings.filter, self.settings.good_s
+        return Input(self.path, self.dest, converter, filter, good_s, kind, unit, set, details=self.details)
 
 
 @dataclass(frozen=True, slots=True)
@@ -262,8 +268,10 @@ class _Planner:
 
         def where(key: str) -> Path | None:
             giver = self._config.above(path, key)
-            if giver is None:
+            if giver is None or self._config.own(giver)[key] is False:
                 return None
+            if self._config.own(giver)[key] is True:
+                return src_below(where("dest") or where("state"))
             base = attribute_path(key, self._config.own(giver)[key])
             if giver == path and (has_name or not more):
                 return base
@@ -272,17 +280,18 @@ class _Planner:
         dest, src, state = where("dest"), where("src"), where("state")
         if src is not None and not quantity.writable and has_name:
             raise AttributeProblem("src", f"{quantity.name} of a {family.name} cannot be set")
-        output = None
-        if src is not None and quantity.writable:
-            both_ways, rules = read_converter(attributes, both_ways=True), read_rules(attributes)
-            output = Output(here / "src", src, state, both_ways, rules, read_turn(attributes))
-        if dest is None and output is None and (has_name or src is None):
-            raise AttributeProblem("dest", "there is no path to write to, here or in an entry above")
-        converter = read_converter(attributes, both_ways=False)
         # On a device with several quantities, kind and unit apply only to those without a kind of their own.
         is_meant = has_name or len(family.quantities) == 1 or quantity.kind is None
         kind, unit = read_meaning(attributes) if is_meant else (None, None)
-        plan = DevicePlan(here, rom, dest, _settings(attributes), quantity, converter, output, kind, unit)
+        output, details = None, read_details(attributes)
+        if src is not None and quantity.writable:
+            both_ways, rules = read_converter(attributes, both_ways=True), read_rules(attributes)
+            meaning = kind or (quantity.kind if both_ways == IDENTITY else None)
+            output = Output(here, src, state, both_ways, rules, read_turn(attributes), meaning, unit, details)
+        if dest is None and output is None and (has_name or src is None):
+            raise AttributeProblem("dest", "there is no path to write to, here or in an entry above")
+        converter = read_converter(attributes, both_ways=False)
+        plan = DevicePlan(here, rom, dest, _settings(attributes), quantity, converter, output, kind, unit, details)
         self._check_duplicates(path, plan)
         return plan
 

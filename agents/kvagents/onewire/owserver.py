@@ -12,9 +12,9 @@ from typing import Any, Final, Self
 
 import anyio
 
-from kvagents.framework.driving.drive import Feed
 from kvagents.framework.errors import Failed, shown
 from kvagents.framework.link import Link
+from kvagents.framework.readings.feed import Feed
 from kvagents.onewire.bindings import Polled, Reads
 from kvagents.onewire.bus import ONLY_READ, READ_ONLY, DeviceError, Session, open_session
 from kvagents.onewire.config import DevicePlan, Key
@@ -94,6 +94,17 @@ class Owserver:
         self._wake.set()
         return is_on
 
+    async def get(self, plan: DevicePlan) -> bool | None:
+        """Read a switch. Return None if it does not answer."""
+        bus = self._poller.where.get(plan.rom)
+        if bus is None:
+            return None
+        try:
+            async with self._session() as session:
+                return bool(parse_value(plan.quantity.what, await session.read(bus, plan.rom, plan.quantity.name)) == 1)
+        except (DeviceError, ReadingError):
+            return None
+
     def _add(self, plan: DevicePlan, reads: Reads, link: Link) -> None:
         given = plan.input
         self._readers[plan.key] = _Reader(reads, link, plan, None if given is None else Feed(link, given))
@@ -146,6 +157,8 @@ class Owserver:
             reader = self._readers.get(device.plan.key)
             if reading is not None and reader is not None and reader.feed is not None:
                 found.append((reader.feed, reading))
+            elif reading is not None and reader is not None:
+                reader.link.works(reader.plan.path)
         for rom, bus in alarmed.items():
             await _end_alarm(rom, bus, session)
         return found

@@ -11,8 +11,8 @@ A thermometer is converted individually if the simultaneous conversion does not 
 power, or refused by owserver), or if it returns its power-on value. This takes up to a second, so each cycle does
 only one, and the other devices need not wait for them all.
 
-A failing device does not hold up the others (see :mod:`kvagents.framework.readings.polling`). A device that is missing from
-a search counts as failed until it reappears.
+A failing device does not hold up the others (see :mod:`kvagents.framework.readings.polling`). A device that is missing
+from a search counts as failed until it reappears.
 """
 
 from __future__ import annotations

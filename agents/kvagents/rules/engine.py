@@ -14,7 +14,7 @@ from collections.abc import Mapping
 from datetime import datetime, timedelta
 from typing import Any, Final
 
-from kvagents.rules.facts import Fact, Facts, Unknown
+from kvagents.rules.facts import Fact, Facts, Undecided, Unknown
 from kvagents.rules.language import Aggregate, Rule
 from kvagents.rules.outputs import Outputs
 from kvagents.rules.running import Running, Trigger
@@ -70,6 +70,7 @@ class Engine:
         if state is not None:
             self._steps.interrupt(running, now)
             self._outputs.repair(running, self.facts, now, self._steps.commands)
+            self._outputs.redirect(running, self.facts, now, self._steps.commands)
 
     def remove(self, path: Path, now: datetime) -> list[Act]:
         """Remove a rule. Return its final writes, which complete any interrupted steps."""
@@ -134,12 +135,15 @@ class Engine:
 
     # -- inputs ------------------------------------------------------------------------------------------------
 
-    def hear(self, path: Path, fact: Fact, now: datetime, *, is_event: bool = False) -> None:
-        """Record the current value of a path. With `is_event`, it triggers rules even if it is unchanged."""
+    def hear(self, path: Path, fact: Fact, now: datetime, *, is_event: bool = False, is_quiet: bool = False) -> None:
+        """Record the current value of a path.
+
+        With `is_event`, it triggers rules even if it is unchanged. With `is_quiet`, it triggers none.
+        """
         before = self.facts[path]
         self.facts.take(path, fact)
         if not fact.trouble:
-            if is_event or self._known.get(path, fact.value) != fact.value:
+            if not is_quiet and (is_event or self._known.get(path, fact.value) != fact.value):
                 self._trigger(path, Trigger(fact.value, self._known.get(path)), now)
             self._known[path] = fact.value
         elif fact.value is not None:
@@ -244,6 +248,9 @@ class Engine:
             wanted, is_known = self._wanted(running, now), True
             if running.trouble is not None and running.trouble[0] == "input":
                 running.trouble = None
+        except Undecided as error:
+            running.reason = str(error)
+            wanted, is_known = state.active, False
         except Unknown as error:
             running.trouble = ("input", str(error))
             running.reason = str(error)

@@ -11,16 +11,24 @@ from kvagents.framework.planning.expression import Expression, ExpressionError
 from kvagents.framework.planning.moments import DAYS
 from kvagents.rules.language import CONSTANTS, Aggregate, Rule
 from kvnode.core.path import Path
+from kvnode.data.sources import Quality
 
 
 @dataclass(frozen=True, slots=True)
 class Fact:
-    """A current value. `trouble` is ``missing``, ``stale`` or ``lost`` if it cannot be trusted."""
+    """A current value. If it cannot be trusted, `trouble` is its quality and `reason` says why."""
 
     value: Any = None
     time: datetime | None = None
     author: str = ""
     trouble: str = ""
+    reason: str = ""
+
+    @property
+    def complaint(self) -> str:
+        """The trouble, with the reason if that adds anything."""
+        is_plain = self.trouble in (Quality.MISSING, Quality.STALE) or not self.reason
+        return self.trouble if is_plain else f"{self.trouble} ({self.reason})"
 
 
 MISSING: Final = Fact(trouble="missing")
@@ -28,6 +36,10 @@ MISSING: Final = Fact(trouble="missing")
 
 class Unknown(Exception):
     """An expression has no result, because an input cannot be trusted or the evaluation failed."""
+
+
+class Undecided(Unknown):
+    """The quality of the inputs is not known yet, which is not an error."""
 
 
 class Facts:
@@ -64,12 +76,24 @@ class Facts:
         """The inputs of a rule that have these names."""
         return {name: self[rule.inputs[name]] for name in names if name in rule.inputs}
 
-    def evaluate(self, rule: Rule, expression: Expression, now: datetime, given: Mapping[str, Any]) -> Any:
-        """Evaluate an expression. `given` has ``value`` and ``old`` of the trigger. Raises :class:`Unknown`."""
+    def evaluate(
+        self, rule: Rule, expression: Expression, now: datetime, given: Mapping[str, Any], *, is_action: bool = False
+    ) -> Any:
+        """Evaluate an expression. `given` has ``value`` and ``old`` of the trigger. Raises :class:`Unknown`.
+
+        In an action, a device that the rule sets and that has no value yet counts as having taken its last command.
+        """
         facts = self.of_names(rule, sorted(expression.used))
-        bad = [f"{rule.inputs[name]} is {fact.trouble}" for name, fact in facts.items() if fact.trouble]
+        if is_action:
+            commands = {write.path: write.command for write in rule.writes if write.command != write.path}
+            for name, fact in facts.items():
+                if fact.trouble == MISSING.trouble and (path := rule.inputs[name]) in commands:
+                    facts[name] = Fact(self[commands[path]].value)
+        bad = {name: fact for name, fact in facts.items() if fact.trouble}
         if bad:
-            raise Unknown("; ".join(bad))
+            message = "; ".join(f"{rule.inputs[name]} is {fact.complaint}" for name, fact in bad.items())
+            is_undecided = all(fact.trouble == Quality.UNKNOWN for fact in bad.values())
+            raise Undecided(message) if is_undecided else Unknown(message)
         values: dict[str, Any] = {**CONSTANTS, **given}
         if "hour" in expression.used:
             values["hour"] = rule.place.hour(now)

@@ -26,8 +26,7 @@ from kvagents.rules.language import Aggregate, Rule
 from kvagents.rules.state import STATES, State
 from kvnode.client import ABSENT, Change, EventItem, KvError
 from kvnode.core.path import Element, Path
-from kvnode.data.kinds import KindError
-from kvnode.data.kinds import kind as find_kind
+from kvnode.data.sources import Quality
 
 log = logging.getLogger(__name__)
 
@@ -102,7 +101,7 @@ class House:
                 for one in rule.inputs.values():
                     if isinstance(one, Aggregate):
                         await self._follow_pattern(one, inputs, link, stack)
-                self._take(inputs.now(), link)
+                self._take(inputs, inputs.now(), link)
                 stored = State.from_value(inputs.now()[str(state_path)].value)
                 self._join(rule, stored, link)
                 stack.push_async_callback(self._leave, rule, link)
@@ -147,7 +146,7 @@ class House:
             with anyio.move_on_after(CHECK_S):
                 await inputs.changed()
             now = inputs.now()
-            self._take(now, link)
+            self._take(inputs, now, link)
             found = now[state]
             if found.change != seen and isinstance(found.value, dict) and found.value.get("by") != self._session:
                 self._adopt(rule, found.value, link)
@@ -192,30 +191,34 @@ class House:
 
     # -- inputs ------------------------------------------------------------------------------------------------
 
-    def _take(self, known: Mapping[str, Known], link: Link) -> None:
+    def _take(self, inputs: Inputs, known: Mapping[str, Known], link: Link) -> None:
         """Pass the current inputs and their freshness to the engine."""
         for name, one in known.items():
             if one.change is not None:
-                self._hear(one.change, one, link)
+                self._hear(inputs, one.change, one, link)
             elif self._heard.pop(as_path(name), None) is not None:
                 self._engine.hear(as_path(name), MISSING, link.wall())
 
-    def _hear(self, change: Change, known: Known, link: Link) -> None:
+    def _hear(self, inputs: Inputs, change: Change, known: Known, link: Link) -> None:
         is_new = self._heard.get(change.path) != change.dot
         self._heard[change.path] = change.dot
-        trouble = "" if known.is_fresh else str(known.freshness)
-        fact = Fact(known.value, change.time, change.author, trouble)
-        self._engine.hear(change.path, fact, link.wall(), is_event=is_new and _is_event(known))
+        point = inputs.point(str(change.path))
+        is_event = is_new and point.is_event and known.change is not None
+        is_alive = is_event and not self._starting and known.freshness is not Quality.STALE  # a press is a sign of life
+        trouble = "" if known.is_fresh or is_alive else str(known.freshness)
+        fact = Fact(known.value, change.time, change.author, trouble, known.reason)
+        self._engine.hear(change.path, fact, link.wall(), is_event=is_event, is_quiet=point.is_release(known.value))
 
     def _listen(self, path: Path, inputs: Inputs, link: Link) -> Callable[[], None]:
         """Subscribe to every change and event at `path`, since polling `inputs` would merge quick changes."""
 
         def hear(item: WatchItem) -> None:
             if isinstance(item, Change) and not item.deleted:
-                self._hear(item, inputs.now()[str(path)], link)
+                self._hear(inputs, item, inputs.now()[str(path)], link)
             elif isinstance(item, EventItem) and self._events.get(path) != item:
                 self._events[path] = item
-                self._engine.hear_event(path, item.value, link.wall())
+                if not inputs.point(str(path)).repeats_a_write(item.author):
+                    self._engine.hear_event(path, item.value, link.wall())
             self._wake.set()
 
         return link.subscribe(path, hear)
@@ -290,6 +293,8 @@ class House:
         member.trouble = trouble
         if trouble is None:
             member.link.works(member.rule.path)
+        elif trouble[0] == "input":
+            member.link.lacks(member.rule.path, *trouble)
         else:
             member.link.failed(member.rule.path, *trouble)
 
@@ -341,13 +346,3 @@ class House:
     def _refused(self, member: _Member, code: str, message: str) -> None:
         member.refusal = (code, message)
         self._report(member, member.refusal)
-
-
-def _is_event(known: Known) -> bool:
-    """Return whether every write counts even if the value is unchanged, as with a button."""
-    if known.source is None or known.source.kind is None:
-        return False
-    try:
-        return find_kind(known.source.kind).type == "event"
-    except KindError:
-        return False

@@ -17,6 +17,8 @@ from kvagents.framework.planning.convert import AttributeProblem
 from kvagents.framework.planning.expression import FUNCTIONS, Expression, ExpressionError
 from kvagents.framework.planning.moments import Moment, Place, Span
 from kvagents.framework.planning.time_attributes import read_place, read_seconds, read_span, read_times
+from kvnode.client import Refused
+from kvnode.client.points import command_path
 from kvnode.core.path import Path, PathError, Pattern
 from kvnode.data.sources import SOURCES, Source
 from kvnode.data.times import aware_time
@@ -318,9 +320,7 @@ class _Reader:
 
     def _command(self, key: str, path: Path) -> Path:
         """Return the path that takes commands for a value."""
-        source = Source.from_value(self._config.tree.get(SOURCES / path))
-        if source is None:
-            return path
-        if source.set is None:
-            raise AttributeProblem(key, f"{path} is a reading of {source.agent}, which takes no commands for it")
-        return source.set
+        try:
+            return command_path(path, Source.from_value(self._config.tree.get(SOURCES / path)))
+        except Refused as error:
+            raise AttributeProblem(key, error.message) from None

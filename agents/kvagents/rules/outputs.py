@@ -142,6 +142,13 @@ class Outputs:
             if fact.author == running.rule.author or (is_older and (by_rule or running.rule.hands_s)):
                 self._write(running, write, want, now, commands)
 
+    def redirect(self, running: Running, facts: Facts, now: datetime, commands: Commands) -> None:
+        """Command the devices of a state rule that never got a command: they were declared after it had acted."""
+        for path, want in running.state.wants.items() if running.rule.is_state else ():
+            write = _write_of(running, path)
+            if write.command != path and facts[write.command].trouble == "missing" and not want.held:
+                self._write(running, write, want, now, commands)
+
     def due(self) -> datetime | None:
         """Return when the next postponed write is due."""
         return min((postponed.until for postponed in self._postponed.values()), default=None)

@@ -112,4 +112,4 @@ class Steps:
     def _value(self, running: Running, value: Any, now: datetime) -> Any:
         if not isinstance(value, Expression):
             return value
-        return self._facts.evaluate(running.rule, value, now, running.given)
+        return self._facts.evaluate(running.rule, value, now, running.given, is_action=True)

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Iterable
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, closing
 from typing import Any, ClassVar
 
 from kvagents.framework.errors import Failed
 from kvagents.framework.kind import AgentKind, Option, path_text
 from kvagents.framework.link import Link
+from kvagents.framework.planning.attributes import Input, Output
 from kvagents.framework.planning.config import Config, Plan
 from kvagents.framework.planning.schema_check import checker_for
 from kvagents.framework.running.connection import Connection
@@ -36,6 +37,10 @@ class Satellite(AgentKind[Board]):
     def plan(self, config: Config) -> Plan[Board]:
         """The boards that the entries describe."""
         return plan_boards(config, checker_for("agent-satellite"))
+
+    def flows(self, spec: Board) -> Iterable[Input | Output | None]:
+        """The values of all channels."""
+        return [flow for channel in spec.channels for flow in (channel.input, channel.output)]
 
     def connection(self, spec: Board) -> Connection:
         """A port stays open when entries change, because opening it resets many boards."""

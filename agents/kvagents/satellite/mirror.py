@@ -8,10 +8,12 @@ from typing import Any, Final
 
 import anyio
 
-from kvagents.framework.driving.drive import Feed, drive
+from kvagents.framework.driving.drive import ANSWER_S, drive
 from kvagents.framework.errors import Failed
 from kvagents.framework.link import Link
+from kvagents.framework.planning.attributes import Output
 from kvagents.framework.readings.counter import stored_count
+from kvagents.framework.readings.feed import Feed
 from kvagents.satellite.config import Board, Channel, output_value
 from kvagents.satellite.layout import Wiring
 from kvagents.satellite.session import Session
@@ -29,7 +31,6 @@ class Mirror:
         self._channels: Final[dict[int, Channel]] = {}
         self._feeds: Final[dict[int, Feed]] = {}
         self._unmatched: Final = dict(enumerate(running))
-        self._refused: Final[set[int]] = set()
         self._driving = anyio.CancelScope()
         for channel in board.channels:
             index = next((index for index, wiring in self._unmatched.items() if wiring == channel.wiring), None)
@@ -44,7 +45,7 @@ class Mirror:
 
     def refresh(self) -> None:
         """Offer all values again. A board sends only changes, so this is what produces heartbeats."""
-        for index in self._session.values.keys() - self._refused:
+        for index in self._session.values:
             self._publish(index)
 
     async def run(self) -> None:
@@ -65,16 +66,22 @@ class Mirror:
                     await self._session.call(MSG_SET, index, None)
             for index, channel in self._channels.items():
                 if channel.output:
-                    tasks.start_soon(partial(drive, self._link, channel.output, partial(self._set, index), resume=True))
+                    tasks.start_soon(self._drive_one, index, channel.output)
                 elif not channel.wiring.is_input:
                     await self._session.call(MSG_SET, index, None)
                 elif channel.wiring.driver == "counter":
                     tasks.start_soon(self._continue_count, index, channel)
 
+    async def _drive_one(self, index: int, output: Output) -> None:
+        async def read() -> Any:
+            value = self._session.values.get(index)
+            return None if isinstance(value, str) else value
+
+        answer_s = ANSWER_S if index in self._feeds else 0.0
+        await drive(self._link, output, partial(self._set, index), read=read, answer_s=answer_s, resume=True)
+
     async def _set(self, index: int, value: Any) -> None:
-        self._refused.add(index)  # so that a heartbeat does not resolve the error of a bad command
         await self._session.call(MSG_SET, index, output_value(self._channels[index].wiring.driver, value))
-        self._refused.discard(index)
 
     async def _continue_count(self, index: int, channel: Channel) -> None:
         try:

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from datetime import datetime, timedelta
+from datetime import datetime
 from typing import Any, Final
 
 from kvagents.framework.past.from_node import as_recorded, unit_of
@@ -13,49 +13,29 @@ from kvagents.series.meaning import About
 from kvagents.series.rule import Rule
 from kvnode.client import Change
 from kvnode.core.path import Path
-from kvnode.data.about import ABOUT
-from kvnode.data.about import About as Annotation
-from kvnode.data.errors import ERRORS, ErrorRecord, Severity
 from kvnode.data.kinds import GAUGE, STATE, kinds
-from kvnode.data.sources import SOURCES, STATUS, Freshness, Source, freshness, is_troubled
+from kvnode.data.points import SUBTREES as SUBTREES
+from kvnode.data.points import Points
+from kvnode.data.sources import Quality, Source
 
 LONGEST_TEXT: Final = 255
-SUBTREES: Final = (SOURCES, ABOUT, STATUS, ERRORS)
-_RUNNING: Final = {"state": "running"}
-"""Assumed for an agent whose status cannot be read."""
 
 
 @dataclass
 class Catalogue:
-    """The rules, and the entries of :data:`SUBTREES`."""
+    """The rules, and the points."""
 
     rules: Sequence[Rule] = ()
-    sources: dict[Path, Source] = field(default_factory=dict)
-    annotations: dict[Path, Annotation] = field(default_factory=dict)
-    statuses: dict[str, Any] = field(default_factory=dict)
-    errors: dict[Path, Path] = field(default_factory=dict)
-    """The subject of each open error, by the path of its record."""
+    points: Points = field(default_factory=Points)
+
+    @property
+    def sources(self) -> Mapping[Path, Source]:
+        """The declared points."""
+        return self.points.sources
 
     def take(self, path: Path, value: Any) -> Path | None:
-        """Note a changed entry. Returns the path whose meaning may have changed with it."""
-        if path.is_below(SOURCES):
-            about = Path(path[len(SOURCES) :])
-            self.sources.pop(about, None)
-            if source := Source.from_value(value):
-                self.sources[about] = source
-            return about
-        if path.is_below(ABOUT):
-            about = Path(path[len(ABOUT) :])
-            self.annotations[about] = Annotation.from_value(value)
-            return about
-        if path.is_below(STATUS):
-            self.statuses["/".join(map(str, path[len(STATUS) :]))] = value
-        elif path.is_below(ERRORS):
-            self.errors.pop(path, None)
-            record = ErrorRecord.from_value(value)
-            if record is not None and record.is_open and record.severity >= Severity.ERROR:
-                self.errors[path] = record.path
-        return None
+        """Note a changed entry of :data:`SUBTREES`. Returns the path whose meaning may have changed with it."""
+        return self.points.take(path, value)
 
     def rule_of(self, path: Path) -> Rule | None:
         """Return the matching rule with the most fixed elements, or the default rule if the path has a source."""
@@ -71,26 +51,21 @@ class Catalogue:
 
     def meaning_of(self, path: Path, rule: Rule | None, value: Any, record: str | None = None) -> About:
         """Return a path's metadata. If neither rule nor kind sets the record type, use `record` or infer it."""
-        rule, given, source = rule or Rule(), self.annotations.get(path, Annotation()), self.sources.get(path)
-        name = rule.kind or (None if rule.unit else given.kind or (source.kind if source else None))
-        unit = unit_of(name, rule.unit or given.unit or (source.unit if source else None))
+        rule, point = rule or Rule(), self.points.point(path)
+        name = rule.kind or (None if rule.unit else point.kind_name)
+        unit = unit_of(name, rule.unit or point.unit)
         known = kinds().get(name) if name else None
         usual = known.record if known else record or (STATE if isinstance(value, (bool, str)) else GAUGE)
         return About(str(rule.record or usual), unit, name, rule.wraps)
 
     def unknown_since(self, item: Change, now: datetime) -> datetime | None:
-        """Return the time since which a value has been stale or its source lost, or None if it is fresh."""
-        source = self.sources.get(item.path)
+        """Return the time since which a value has been known to be untrustworthy, or None."""
         if item.until is not None and item.until < now:
             return item.until
-        if source is None:
+        verdict = self.points.judge(item.path, item, now)
+        if verdict.quality in (Quality.FRESH, Quality.UNKNOWN):
             return None
-        status = self.statuses.get(source.agent, _RUNNING)
-        is_down = bool(self.errors) and is_troubled(source.config, self.errors.values())
-        found = freshness(item.time, source, status, now, connection_is_down=is_down)
-        if found is Freshness.STALE:
-            return item.time + timedelta(seconds=source.stale_after_s or 0)
-        return None if found is Freshness.FRESH else now
+        return verdict.since if verdict.quality is Quality.STALE and verdict.since else now
 
 
 def recordable(value: Any) -> Any:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from contextlib import AbstractAsyncContextManager
 from functools import partial
 from typing import ClassVar
@@ -9,13 +10,13 @@ from typing import ClassVar
 import anyio
 
 from kvagents.framework.claims.buses import network_bus
-from kvagents.framework.driving.drive import Feed
 from kvagents.framework.kind import path_text
 from kvagents.framework.link import Link
-from kvagents.framework.planning.attributes import plan_bindings
+from kvagents.framework.planning.attributes import Input, Output, plan_bindings
 from kvagents.framework.planning.config import Config, Plan
 from kvagents.framework.planning.schema_check import checker_for
 from kvagents.framework.readings.counter import Counter, Totals
+from kvagents.framework.readings.feed import Feed
 from kvagents.framework.running.agent import AgentKind, Option
 from kvagents.framework.running.connection import Connection
 from kvagents.wago.bus import Controller, connect
@@ -44,6 +45,13 @@ class Wago(AgentKind[Point]):
     def plan(self, config: Config) -> Plan[Point]:
         """One binding for each configured channel."""
         return plan_bindings(config, checker_for("agent-wago"), read_point, HINT)
+
+    def flows(self, spec: Point) -> Iterable[Input | Output | None]:
+        """The channel's value, and a counter's rate."""
+        job = spec.job
+        if isinstance(job, Metering):
+            return job.counting.total, job.counting.rate, job.counting.preset
+        return (job.input,) if isinstance(job, Reading) else (job.input, job.output)
 
     def bus(self, spec: Point) -> Path:
         """The controller, which one agent drives at a time."""

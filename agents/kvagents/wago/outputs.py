@@ -52,7 +52,7 @@ class Switch:
         try:
             async with anyio.create_task_group() as tasks:
                 tasks.start_soon(self._watch)
-                await drive(self._link, job.output, self._apply, resume=resume)
+                await drive(self._link, job.output, self._apply, read=self._read, resume=resume)
         finally:
             if job.mode == "pulse" and not self._link.is_configured:  # or it would pulse forever
                 with anyio.move_on_after(LAST_ACT_S, shield=True), suppress(Failed):
@@ -67,6 +67,10 @@ class Switch:
             self._report(bool(times) or await self._is_active())
             self._pause.cancel()
             return command if self._is_on == bool(command) else self._is_on
+
+    async def _read(self) -> bool:
+        async with self._lock:
+            return await self._has_timer() or await self._is_active()
 
     async def _watch(self) -> None:
         """Read the state when a timer ends, and at every ping: the daemon does not announce other clients' writes."""

@@ -9,7 +9,7 @@ from typing import Any, Final
 import anyio.to_thread
 from aiohttp import web
 
-from kvagents.web import entries, house, past, streams
+from kvagents.web import entries, house, past, points, streams
 from kvagents.web.arguments import MAX_BODY_BYTES, object_in
 from kvagents.web.assets import Assets
 from kvagents.web.guard import Guard, add_headers, guarding
@@ -27,6 +27,8 @@ API: Final[dict[tuple[str, str], Call]] = {
     ("GET", "/entries"): entries.select,
     ("GET", "/children/{path:.*}"): entries.children,
     ("POST", "/batch"): entries.batch,
+    ("GET", "/points/{path:.*}"): points.get,
+    ("POST", "/commands/{path:.*}"): points.command,
     ("GET", "/history/{path:.*}"): past.history,
     ("POST", "/undo/{path:.*}"): past.undo,
     ("GET", "/series/{path:.*}"): past.series,
@@ -36,6 +38,7 @@ API: Final[dict[tuple[str, str], Call]] = {
     ("GET", "/schemas"): house.schemas,
     ("POST", "/check"): house.check,
     ("GET", "/kinds"): house.kinds,
+    ("GET", "/device-types"): house.device_types,
     ("GET", "/watch"): streams.events,
     ("GET", "/socket"): streams.socket,
 }

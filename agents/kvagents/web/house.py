@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import logging
 from functools import cache
 from typing import Any, Final
@@ -18,7 +17,8 @@ from kvagents.web.problem import Problem, answer
 from kvagents.web.visitors import Visitor
 from kvnode.client.rows import details_row
 from kvnode.core.path import ROOT, Path, PathError, Pattern
-from kvnode.data.schemas import read_schema, schema_file
+from kvnode.data.kinds import catalogue
+from kvnode.data.schemas import read_schema
 
 log: Final = logging.getLogger(__name__)
 
@@ -46,12 +46,12 @@ async def doctor(request: web.Request, visitor: Visitor) -> web.Response:
 
 async def kinds(request: web.Request, visitor: Visitor) -> web.Response:
     """``GET kinds``."""
-    return answer(_catalogue())
+    return answer(catalogue()["kinds"])
 
 
-@cache
-def _catalogue() -> Any:
-    return json.loads(schema_file("kinds.json").read_text(encoding="utf-8"))["kinds"]
+async def device_types(request: web.Request, visitor: Visitor) -> web.Response:
+    """``GET device-types``."""
+    return answer(catalogue()["devices"])
 
 
 async def schemas(request: web.Request, visitor: Visitor) -> web.Response:

@@ -25,7 +25,8 @@ _GONE: Final = ("unavailable", "timeout", "stopping")
 @command(
     "doctor",
     help="""Examine a node, its machine and its links: configuration, clock, disk, ports, peers, versions, deletes,
-    conflicts, quarantine, clones. Each finding names the problem, the place, and the remedy.
+    conflicts, quarantine, clones. Also name the agents that have open errors, and configuration that nothing reads.
+    Each finding names the problem, the place, and the remedy.
 
     If the node is not running, give its configuration with --config or KVNODE_CONFIG to check its folder, port and
     peers. The exit code is 1 if a problem is found.
@@ -99,11 +100,15 @@ def _finding(severity: str, area: str, what: str, way_out: str) -> dict[str, Any
 
 async def _ask(ctx: click.Context, config: NodeConfig | None, *, bundle: bool) -> dict[str, Any]:
     """Ask the node for its diagnosis, or fall back to local checks if it is not running."""
+    from kvnode.cli.commands.doctor_agents import agent_findings
+
     settings = settings_of(ctx)
     address = settings.node or (_address_of(config) if config else node_address(None))
     try:
         async with sessions.open_client(address, settings.timeout_s) as client:
-            return await client.inspection.diagnose(bundle=bundle)
+            answer = await client.inspection.diagnose(bundle=bundle)
+            more = [_finding(*found) for found in await agent_findings(client)]
+            return answer | {"findings": [*answer["findings"], *more]}
     except Exception as exc:
         error = unwrap(exc)
         if getattr(error, "code", None) not in _GONE:

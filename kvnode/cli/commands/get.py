@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import asyncclick as click
 
@@ -19,7 +19,7 @@ from kvnode.data.times import age, rfc3339
 from kvnode.data.value_text import to_data
 
 if TYPE_CHECKING:
-    from kvnode.client import Reading
+    from kvnode.client import Reading, Verdict
 
 
 @command(
@@ -27,8 +27,8 @@ if TYPE_CHECKING:
     help="""Print the value at PATH.
 
     Text is printed unchanged, and other values as JSON. --format json always prints JSON. If there is no value, the
-    exit code is 1. A value whose lease has expired (see kv set --ttl) is still printed, with a warning on standard
-    error.
+    exit code is 1. A value that cannot be trusted, because its device is lost or its lease has expired, is still
+    printed, with a warning on standard error.
 
     With several paths, each value takes one line, which is empty if the value is missing. Machine formats then print
     the same rows as kv list.""",
@@ -52,21 +52,39 @@ async def get(ctx: click.Context, path: tuple[Path, ...], details: bool, templat
         if len(path) > 1 or out.tabular:
             await _several(link, out, path, details)
             return
-        reading = await _read(link, path[0])
+        reading, verdict = await _read(link, path[0])
     if details:
-        out.one(details_row(reading), lambda: _details(reading))
+        out.one(details_row(reading) | _quality(verdict), lambda: _details(reading, verdict))
     elif out.human:
         out.line(full_value(reading.value, terminal=out.terminal))
     else:
         out.one(to_data(reading.value), str)
 
 
-async def _read(link: Session, path: Path) -> Reading:
+async def _read(link: Session, path: Path) -> tuple[Reading, Verdict | None]:
+    """Read a value, and warn if it cannot be trusted. The verdict is None unless an agent provides it."""
+    from kvnode.client import NotFound
+    from kvnode.client.points import load_points
+
     with link.limit():
-        reading = await existing(link, path)
+        points = await load_points(link.client, [path])
+        try:
+            reading = await existing(link, path)
+        except (NotFound, CliError):
+            if path not in points.sources:
+                raise
+            why = points.judge(path, None, datetime.now(UTC)).reason
+            raise CliError(f"no value at {path}: {why}", Exit.NOT_FOUND) from None
+    verdict = points.judge(path, reading, datetime.now(UTC))
     if reading.expired:
         complain(f"{path} is stale: {lease_text(reading, datetime.now(UTC))}")
-    return reading
+    elif not verdict.is_fresh:
+        complain(f"{path} is {verdict}")
+    return reading, verdict if points.is_declared(path) else None
+
+
+def _quality(verdict: Verdict | None) -> dict[str, Any]:
+    return {} if verdict is None else verdict.row()
 
 
 async def _several(link: Session, out: Output, paths: tuple[Path, ...], details: bool) -> None:
@@ -78,7 +96,7 @@ async def _several(link: Session, out: Output, paths: tuple[Path, ...], details:
     with out.items() as write:
         for path in paths:
             try:
-                reading = await _read(link, path)
+                reading, verdict = await _read(link, path)
             except (NotFound, CliError) as error:
                 if isinstance(error, CliError) and error.exit != Exit.NOT_FOUND:
                     raise
@@ -87,14 +105,14 @@ async def _several(link: Session, out: Output, paths: tuple[Path, ...], details:
                     out.line("")
                 continue
             if out.human:
-                out.line(f"{_details(reading)}\n" if details else short_value(reading.value))
+                out.line(f"{_details(reading, verdict)}\n" if details else short_value(reading.value))
             else:
-                write(details_row(reading) if details else reading_row(reading))
+                write((details_row(reading) if details else reading_row(reading)) | _quality(verdict))
     if missing:
         raise CliError(missing[0], Exit.NOT_FOUND, lines=missing)
 
 
-def _details(reading: Reading) -> str:
+def _details(reading: Reading, verdict: Verdict | None) -> str:
     now = datetime.now(UTC)
     lines = [
         f"path      {reading.path}",
@@ -104,6 +122,8 @@ def _details(reading: Reading) -> str:
         f"dot       {reading.dot}",
         f"conflict  {'yes' if reading.conflict else 'no'}",
     ]
+    if verdict is not None:
+        lines.append(f"quality   {verdict}")
     if reading.lease is not None:
         lines.append(f"lease     {lease_text(reading, now)}")
     if reading.conflict:

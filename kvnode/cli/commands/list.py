@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 import asyncclick as click
 
 from kvnode.cli.command import command
-from kvnode.cli.readings import advise, marked, readings
+from kvnode.cli.readings import advise, judged_readings, marked
 from kvnode.cli.render import Output
 from kvnode.cli.rows import below_argument, depth_option, keys_option, pattern_option
 from kvnode.cli.table import Table
@@ -18,15 +18,16 @@ from kvnode.core.path import Path, Pattern
 from kvnode.data.times import age
 
 if TYPE_CHECKING:
-    from kvnode.client import Reading
+    from kvnode.client import Reading, Verdict
 
 
 @command(
     "list",
     help="""List the values at and below PATH (default: all), in path order.
 
-    (!) marks a value with concurrent versions, see kv conflicts. (stale) marks a lease that was not renewed in time.
-    --keys lists paths only, which is quick even if the values are large.""",
+    (!) marks a value with concurrent versions, see kv conflicts. (stale), (lost), (fault), (missing) and (unknown)
+    mark a value that cannot be trusted; kv why gives the reason. --keys lists paths only, which is quick even if the
+    values are large.""",
     examples=(
         "kv list home",
         "kv list home --pattern home.+.temp",
@@ -48,23 +49,23 @@ async def list_(
     from kvnode.client.rows import reading_row
 
     out = values_output(ctx, template, KEY_FIELDS if keys else FIELDS)
-    async with readings(ctx, path, pattern, depth, keys=keys) as rows:
+    async with judged_readings(ctx, path, pattern, depth, keys=keys) as rows:
         if out.human:
             if not await _table(out, rows, keys):
                 await advise(ctx, out, path, pattern)
             return
         with out.items() as write:
-            async for reading in rows:
-                write(reading_row(reading))
+            async for reading, verdict in rows:
+                write(reading_row(reading) if verdict is None else reading_row(reading) | verdict.row())
 
 
-async def _table(out: Output, rows: AsyncIterator[Reading], keys: bool) -> int:
+async def _table(out: Output, rows: AsyncIterator[tuple[Reading, Verdict | None]], keys: bool) -> int:
     """Print the rows and return their count."""
     count = 0
     now = datetime.now(UTC)
     table = Table(out, ("PATH", *(() if keys else ("VALUE",)), "AGE", "NODE", "AUTHOR"))
-    async for r in rows:
-        value = () if keys else (marked(r),)
+    async for r, verdict in rows:
+        value = () if keys else (marked(r, verdict),)
         table.add(str(r.path), *value, age(r.time, now), r.node, r.author or "-")
         count += 1
     table.end()

@@ -7,14 +7,15 @@ from typing import TYPE_CHECKING
 import asyncclick as click
 
 from kvnode.cli.command import command
+from kvnode.cli.commanding import command_point
 from kvnode.cli.durations import DURATION
 from kvnode.cli.errors import complain
 from kvnode.cli.hints import DOTS, has_slash
-from kvnode.cli.render import short_value
+from kvnode.cli.render import Output, short_value
 from kvnode.cli.rows import ack_option, path_argument, string_option, value_of
-from kvnode.cli.session import Session
+from kvnode.cli.session import Session, session
 from kvnode.cli.settings import settings_of
-from kvnode.cli.writing import absent_option, expect_option, expected, write_one
+from kvnode.cli.writing import absent_option, expect_option, expected, write_and_print
 from kvnode.core.path import Path
 from kvnode.core.ticks import Dot
 
@@ -24,10 +25,14 @@ if TYPE_CHECKING:
 
 @command(
     "set",
-    help="""Write VALUE at PATH.
+    help="""Write VALUE at PATH, or command the device that PATH stands for.
 
     VALUE is parsed as JSON, or else as a plain YAML 1.2 scalar: 21.5 is a number, true is a boolean, on and 12:30 are
     text. An empty VALUE is null. --string always treats it as text. Use - to read it from standard input.
+
+    If an agent takes commands for PATH, kv set waits for the outcome, and fails unless the command was carried out.
+    --raw writes the value itself instead, and so do --expect and --if-absent. An entry below agent or @ that its reader
+    will reject or ignore is written with a warning.
 
     --ttl makes the value a lease: the node deletes it after that time unless it is written again. Nodes that cannot
     reach that node then show the value as stale. --if-changed skips the write if the value is unchanged, and prints the
@@ -47,6 +52,7 @@ if TYPE_CHECKING:
 @ack_option
 @expect_option
 @absent_option
+@click.option("--raw", is_flag=True, help="Write the value at PATH itself, even if a device provides it.")
 @click.option("--if-changed", is_flag=True, help="Write only if the value differs from the current one.")
 @click.option("--ttl", type=DURATION, metavar="TIME", help="Delete the value after this time: 30s, 5min, 2h, 7d.")
 @click.pass_context
@@ -60,8 +66,11 @@ async def set_(
     if_absent: bool,
     if_changed: bool,
     ttl: float | None,
+    raw: bool = False,
 ) -> None:
     """See the help text above."""
+    from kvnode.client.points import load_points
+
     wanted = expected(expect, if_absent)
     parsed = await value_of(value, as_text)
 
@@ -70,8 +79,23 @@ async def set_(
             path, parsed, ack=ack, timeout=link.timeout_s, expect=wanted, ttl=ttl, if_changed=if_changed
         )
 
-    await write_one(ctx, path, write, f"{path} = {short_value(parsed)}")
-    if settings_of(ctx).format != "human":
+    out = Output(settings_of(ctx).format)
+    async with session(ctx) as link:
+        with link.limit():
+            points = await load_points(link.client, [] if raw or wanted is not None else [path])
+        source = points.sources.get(path)
+        if source is not None and source.set not in (None, path):
+            await command_point(link, out, points, path, parsed, ack=ack, ttl=ttl, if_changed=if_changed)
+            return
+        await write_and_print(link, out, path, write, f"{path} = {short_value(parsed)}")
+        if source is not None and source.set is None:
+            complain(f"{path} is a reading of {source.agent}, which takes no commands for it and will overwrite it")
+        if path[:1] in (("agent",), ("@",)):
+            from kvnode.cli.entry_checks import review
+
+            for line in await review(link, path, parsed):
+                complain(line)
+    if not out.human:
         return
     if has_slash(path):
         complain(f"the slashes in {path} are not separators: {DOTS}")

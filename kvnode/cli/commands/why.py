@@ -45,8 +45,8 @@ REASONS: Final = {
     if the node kept them (see kv history). If there are concurrent versions, the policy says which one is read.
     Deletes are explained too, as long as they are remembered.
 
-    If a device carried out a command, the command is shown too. If a rule issued it, so are the rule and its
-    inputs.""",
+    For a device's value, its quality is shown too, and the last command with its outcome. If a rule, a controller or
+    a calendar issued the command, so is its reason.""",
     examples=("kv why home.heating.set", "kv why home.heating.set --format json"),
 )
 @path_argument
@@ -57,13 +57,15 @@ async def why(ctx: click.Context, path: Path) -> None:
     async with session(ctx) as link:
         with link.limit():
             found = await link.client.history(path, limit=LIMIT)
-            if not found.current:
-                message = f"no value at {path}, and no record of a delete on this node"
-                raise CliError(message, Exit.NOT_FOUND)
-            cause = await cause_of(link.client, path, found.current[0].version.author)
+            cause = await cause_of(link.client, path, found.current[0].version.author if found.current else "")
+    if not found.current and cause.verdict is None:
+        raise CliError(f"no value at {path}, and no record of a delete on this node", Exit.NOT_FOUND)
     cause_row = cause.row()
     row = why_row(found) | ({"cause": cause_row} if cause_row else {})
-    out.one(row, lambda: "\n".join([*_lines(found), *cause.lines(datetime.now(UTC))]))
+    if cause.verdict is not None:
+        row |= cause.verdict.row()
+    lines = _lines(found) if found.current else [f"{path} has no value"]
+    out.one(row, lambda: "\n".join([*lines, *cause.lines(datetime.now(UTC))]))
 
 
 def why_row(found: History) -> dict[str, Any]:

@@ -1,20 +1,21 @@
-"""Traces causes for ``kv why``: from a device's report to the command, the rule, and the rule's inputs."""
+"""Traces causes for ``kv why``: from a device's report to the command, its outcome, and its author's reasons."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, field
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Final
 
 from kvnode.cli.render import short_value
-from kvnode.core.path import Path, PathError
-from kvnode.data.sources import Source, source_of
+from kvnode.core.path import Path, PathError, Pattern
+from kvnode.data.outcomes import unmarked
 from kvnode.data.times import age, rfc3339
 from kvnode.data.value_text import to_data
 
 if TYPE_CHECKING:
-    from kvnode.client import Client, Reading
+    from kvnode.client import Client, Reading, Result, Verdict
 
 RULES: Final = Path(("@", "rules"))
 _AUTHOR: Final = "rules/"
@@ -22,11 +23,15 @@ _AUTHOR: Final = "rules/"
 
 @dataclass(frozen=True, slots=True)
 class Cause:
-    """The command that a device carried out, if there is one, and the run of a rule that wrote the value or command."""
+    """A point's quality and last command, and why a rule or another agent wrote the value or the command."""
 
     command: Reading | None = None
     rule: str | None = None
     run: Mapping[str, Any] = field(default_factory=dict)
+    verdict: Verdict | None = None
+    result: Result | None = None
+    agent: str | None = None
+    reasons: Sequence[str] = ()
 
     def row(self) -> dict[str, Any]:
         """Return the machine-readable form; empty if the cause is unknown."""
@@ -34,15 +39,25 @@ class Cause:
         if self.command is not None:
             about = {"time": rfc3339(self.command.time), "author": self.command.author}
             out["command"] = {"path": str(self.command.path), "value": to_data(self.command.value), **about}
+            out["command"] |= {} if self.result is None else self.result.row()
+        if self.agent is not None:
+            out["agent"] = {"name": self.agent, "reasons": list(self.reasons)}
         if self.rule is not None:
             out["rule"] = {"name": self.rule, "run": to_data(dict(self.run)) if self.run else None}
         return out
 
     def lines(self, now: datetime) -> Iterator[str]:
         """Return the human-readable form."""
+        if self.verdict is not None:
+            since = "" if self.verdict.since is None else f"  ({age(self.verdict.since, now)})"
+            yield f"  quality   {self.verdict}{since}"
         if self.command is not None:
-            by = f"by {self.command.author or 'an unnamed client'}, {age(self.command.time, now)}"
+            by = f"by {unmarked(self.command.author) or 'an unnamed client'}, {age(self.command.time, now)}"
             yield f"  command   {self.command.path} = {short_value(self.command.value)}  ({by})"
+        if self.result is not None:
+            yield f"  outcome   {self.result}"
+        for reason in self.reasons:
+            yield f"  cause     {self.agent}: {reason}"
         if self.rule is None:
             return
         if not self.run:
@@ -63,35 +78,49 @@ def _origin(found: Mapping[str, Any], now: datetime) -> str:
 
 
 async def cause_of(client: Client, path: Path, author: str) -> Cause:
-    """Trace the cause of the value at `path`, given its author."""
-    source = Source.from_value(await _value(client, source_of(path)))
-    command = None if source is None or source.set in (None, path) else await _reading(client, source.set)
-    by = author if command is None else command.author
-    if not by.startswith(_AUTHOR):
-        return Cause(command)
-    rule = by.removeprefix(_AUTHOR)
+    """Trace the cause of the value at `path`, given its author. Parts of it may be hidden by rights or views."""
+    from kvnode.client.points import read_point
+
+    from .why_agents import reasons_of
+
+    state = await read_point(client, path)
+    is_declared = state.point.source is not None or (state.reading is not None and not state.verdict.is_fresh)
+    command = None if state.point.command == path else state.command
+    cause = Cause(command, verdict=state.verdict if is_declared else None, result=state.result)
+    if state.point.source is None and state.reading is not None:
+        cause = replace(cause, result=await _result_at(client, state.reading))
+    by = unmarked(author if command is None else command.author)
+    places = {path} if command is None else {path, command.path}
+    if by.startswith(_AUTHOR):
+        return await _with_rule(client, cause, by.removeprefix(_AUTHOR), places)
+    reasons = await reasons_of(client, by, places)
+    return replace(cause, agent=by, reasons=reasons) if reasons else cause
+
+
+async def _result_at(client: Client, command: Reading) -> Result | None:
+    """The outcome of a value that is itself a command, at a path that some agent takes commands from."""
+    from kvnode.client import Refused
+    from kvnode.data.outcomes import COMMANDS, Last
+
+    with suppress(Refused, PathError):
+        pattern = Pattern(f"@.commands.+.+.{Pattern.exact(command.path).text}")
+        async with client.tree(COMMANDS, pattern) as rows:
+            async for row in rows:
+                if (last := Last.from_record(row.value)) is not None and last.answers(command):
+                    return last.result
+    return None
+
+
+async def _with_rule(client: Client, cause: Cause, rule: str, places: set[Path]) -> Cause:
+    from kvnode.client.points import visible
+
     try:
-        state = await _value(client, RULES / Path.parse(rule))
+        state = await visible(client, RULES / Path.parse(rule))
     except PathError:  # a client can choose any author
-        return Cause(command)
-    runs = state.get("runs") if isinstance(state, dict) else None
-    places = {str(path)} | ({str(command.path)} if command is not None else set())
+        return cause
+    runs = state.value.get("runs") if state is not None and isinstance(state.value, dict) else None
     for run in runs if isinstance(runs, list) else ():
         wrote = run.get("wrote") if isinstance(run, dict) else None
-        if isinstance(wrote, dict) and places & wrote.keys():
-            return Cause(command, rule, run)
-    return Cause(command, rule)
-
-
-async def _reading(client: Client, path: Path | None) -> Reading | None:
-    from kvnode.client import NotFound, Refused
-
-    try:
-        return None if path is None else await client.get(path)
-    except (NotFound, Refused):  # the cause may lie outside the user's rights or the node's view
-        return None
-
-
-async def _value(client: Client, path: Path) -> Any:
-    reading = await _reading(client, path)
-    return None if reading is None else reading.value
+        if isinstance(wrote, dict) and any(str(place) in wrote for place in places):
+            return replace(cause, rule=rule, run=run)
+    return replace(cause, rule=rule)

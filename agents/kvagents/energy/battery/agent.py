@@ -26,6 +26,7 @@ CYCLE_S: Final = 0.25
 LEASE_S: Final = 15.0
 SAVE_EVERY_S: Final = 3600.0
 SAVE_EVERY_PERCENT: Final = 1.0
+UNITS: Final = {"current": "A", "cell": "V", "temperature": "°C"}
 RELAY: Final = "set.relay"
 KINDS: Final = {
     "power": "power",
@@ -71,9 +72,10 @@ def _outputs(pack: Pack) -> dict[str, Path]:
 async def _watch(pack: Pack, monitor: Monitor, inputs: Inputs, link: Link) -> None:
     relay, readings, conditions = Leases(link, LEASE_S), Leases(link, LEASE_S), Conditions(link)
     paths, max_ages = _outputs(pack), dict.fromkeys(pack.readings(), pack.max_age)
+    units = {name: UNITS[name.partition(".")[0]] for name in pack.readings()}
     saved_at, saved_soc = -math.inf, monitor.soc
     while True:
-        now, image, trips = anyio.current_time(), inputs.image(max_ages), monitor.trips
+        now, image, trips = anyio.current_time(), inputs.image(max_ages, units), monitor.trips
         if image.value("unlock") is True:
             monitor.unlock()
             link.tell(pack.at / "unlock", ABSENT)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterator
+from contextlib import ExitStack
 from typing import ClassVar, Final
 
 import anyio
@@ -45,17 +46,16 @@ class Ems(AgentKind[Site]):
 
     async def run(self, path: Path, spec: Site, link: Link) -> None:
         """Control the site until cancelled, then release its devices."""
-        outputs, max_ages = _Outputs(spec, link), spec.max_ages()
+        outputs, max_ages, units = _Outputs(spec, link), spec.max_ages(), spec.units()
         async with link.inputs(spec.inputs()) as inputs:
             link.up()
-            controller = Controller(spec, inputs.image(max_ages), link.wall().timestamp())
-            try:
+            controller = Controller(spec, inputs.image(max_ages, units), link.wall().timestamp())
+            with link.explaining(outputs.reasons.get), ExitStack() as stack:
+                stack.callback(outputs.release)
                 while True:
-                    now, image = anyio.current_time(), inputs.image(max_ages)
+                    now, image = anyio.current_time(), inputs.image(max_ages, units)
                     await outputs.write(controller.step(image, now, link.wall().timestamp()), image)
                     await anyio.sleep_until(now + spec.cycle_s)
-            finally:
-                outputs.release()
 
 
 def _slow_inputs(site: Site, config: Config) -> Iterator[Problem]:
@@ -81,6 +81,8 @@ class _Outputs:
         self._link: Final = link
         self._devices: Final = {part.name: Leases(link) for part in site.parts}
         self._why: Final = Leases(link)
+        self.reasons: Final[dict[Path, str]] = {}
+        """The reason for each setpoint."""
         self._conditions: Final = Conditions(link)
         for name in (*ENERGIES, *PRICES):
             unit = "kWh" if name in ENERGIES else None
@@ -91,8 +93,9 @@ class _Outputs:
         for part in site.parts:
             order, turn = orders.get(part.name), Turn.from_value(image.last(part.key("turn")))
             await self._devices[part.name].set(order.setpoints if order else {}, turn)
-            problem = f"{part.name} {order.state}: {order.reason}" if order and order.problem else ""
-            self._conditions.report("safe_state", problem, part.name)
+            reason = f"{part.name} {order.state}: {order.reason}" if order else ""
+            self.reasons.update((part.paths[signal], reason) for signal in part.writes)
+            self._conditions.report("safe_state", reason if order and order.problem else "", part.name)
             need = decision.needs.get(part.name)
             if (need and need.value()) != image.last(part.key("need")):
                 self._link.tell(site.dest / ("need", part.name), need.value() if need else ABSENT)

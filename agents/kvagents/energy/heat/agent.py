@@ -66,11 +66,12 @@ class Heat(AgentKind[Plant]):
             cycle = _Cycle(spec, wiring, link, inputs.image().last("saved"))
             with ExitStack() as stack:
                 stack.callback(cycle.release)
+                stack.enter_context(link.explaining(cycle.reason))
                 stack.callback(link.on_connection(note))
                 while True:
                     now = anyio.current_time()
                     if is_connected:
-                        await cycle.run(inputs.image(wiring.max_ages), now)
+                        await cycle.run(inputs.image(wiring.max_ages, wiring.units), now)
                     await anyio.sleep_until(now + spec.cycle_s)
 
 
@@ -85,6 +86,7 @@ class _Cycle:
         self._controller: Final = Controller(plant, anyio.current_time(), self._local())
         self._turns: Final[dict[str, Turn]] = {}
         self._saved_for: object = None
+        self._rows: dict[str, Any] = {}
         restore(self._controller, saved)
         if isinstance(saved, dict) and isinstance(saved.get("fitted"), list):
             wiring.expect(saved["fitted"])
@@ -102,11 +104,19 @@ class _Cycle:
             values = {part.writes[key]: one for key, one in setpoints.get(part.name, {}).items() if key in part.writes}
             await self._devices[part.name].set(values, self._turns.get(part.name))
         why = explain(controller, inputs, setpoints, wall)
+        self._rows = {row["name"]: row for row in why["parts"]}
         self._conditions.report("heating", why["problem"])
         for row in why["parts"]:
             self._conditions.report("heating", row["problem"] and f"{row['name']}: {row['problem']}", row["name"])
         reports = {"why": why, "level": level(controller)}
         await self._reports.set({plant.dest / name: value for name, value in reports.items() if value is not None})
+
+    def reason(self, setpoint: Path) -> str | None:
+        """The state of the part that a setpoint belongs to, and the reason for it."""
+        for part in self._plant.parts:
+            if setpoint in part.writes.values() and (row := self._rows.get(part.name)):
+                return f"{part.name} {row.get('state')}: {row.get('reason')}"
+        return None
 
     def _follow_turns(self, image: Image, now: float) -> None:
         """Detect devices that went to their fail-safe values, because their agent restarted or turns were missed."""

@@ -21,6 +21,7 @@ Setpoints = dict[str, float]
 AIR_MAX_AGE_S: Final = 3 * HOUR_S
 SWITCHES: Final = ("on", "pump", "ice")
 _RANGES: Final = {"flow": (-1, 1000), "power": (-100, 1e7), "room": (-30, 50), "outside": (-60, 60)}
+_UNITS: Final = {"flow": "m³/h", "power": "W"}
 _WATER_RANGE: Final = (-30, 150)
 
 
@@ -54,6 +55,7 @@ class Wiring:
         self._plant: Final = plant
         self.paths: Final = dict(plant.reads)
         self.max_ages: Final[dict[str, float]] = {"outside": AIR_MAX_AGE_S}
+        self.units: Final[dict[str, str | None]] = {"outside": "°C"}
         self.fitted: Final[set[str]] = set()
         self._sensors: Final[dict[str, tuple[str, str]]] = {}
         for part in plant.parts:
@@ -62,6 +64,7 @@ class Wiring:
                 self.paths[key] = path
                 if signal != "turn":
                     self._sensors[key] = part.name, signal
+                    self.units[key] = None if signal in SWITCHES else _UNITS.get(signal, "°C")
                 if signal not in SWITCHES:
                     self.max_ages[key] = max(part.max_age_s, AIR_MAX_AGE_S if signal == "room" else 0)
             self.expect(f"{part.name}.{signal}" for signal in part.expected)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import ClassVar, Final
 
 import anyio
@@ -45,11 +46,27 @@ class Pid(AgentKind[Loop]):
         """Run one loop. Its last output outlives it by one lease, which bridges a restart."""
         async with link.inputs({**spec.inputs, **({"turn": spec.turn} if spec.turn else {})}) as inputs:
             link.up()
-            controller = Controller(spec, inputs.image())
+            controller = Controller(spec, inputs.image(units=_units(inputs)))
             try:
-                await _control(spec, controller, inputs, link)
+                with link.explaining(partial(_reason, spec, inputs)):
+                    await _control(spec, controller, inputs, link)
             finally:
                 link.tell(spec.inputs["saved"], controller.saved())
+
+
+def _reason(loop: Loop, inputs: Inputs, path: Path) -> str | None:
+    if path != loop.output:
+        return None
+    image = inputs.image(units=_units(inputs))
+    if image.value("manual") is True or image.number("manual") is not None:
+        return f"under manual control, by {loop.inputs['manual']}"
+    goal = image.last("goal") if loop.goal is None else loop.goal
+    return f"{loop.inputs['input']} is {image.last('input')}, and the goal is {goal}"
+
+
+def _units(inputs: Inputs) -> dict[str, str | None]:
+    """The gains refer to the input's unit, so a goal from the tree is converted to it."""
+    return {"goal": inputs.point("input").unit}
 
 
 async def _control(loop: Loop, controller: Controller, inputs: Inputs, link: Link) -> None:
@@ -59,17 +76,18 @@ async def _control(loop: Loop, controller: Controller, inputs: Inputs, link: Lin
         saved_at -= SAVE_EVERY_S
     is_driving = False
     while True:
-        now, image = anyio.current_time(), inputs.image({"input": loop.max_age_s})
+        now, image = anyio.current_time(), inputs.image({"input": loop.max_age_s}, _units(inputs))
         dt_s, stepped_at = min(now - stepped_at, lease_s), now
         try:
             output = round(controller.step(image, dt_s), loop.digits or None)
         except Failed as error:
-            link.failed(link.path / "input", error.code, error.message)
+            link.lacks(link.path / "input", error.code, error.message)
             if is_driving:
-                is_driving = await link.write({loop.output: ABSENT}) is None
+                is_driving = await link.command({loop.output: ABSENT}, timeout=0) is None
         else:
             link.works(link.path / "input")
-            await link.write({loop.output: output}, ttl=lease_s, answers=Turn.from_value(image.value("turn")))
+            turn = Turn.from_value(image.value("turn"))
+            await link.command({loop.output: output}, timeout=0, ttl=lease_s, answers=turn, volatile=True)
             is_driving = True
         if is_driving and now >= saved_at + SAVE_EVERY_S:
             saved_at = now

@@ -61,7 +61,7 @@ class Schedule(AgentKind[Settings]):
                 if reads and anyio.current_time() >= reads[0]:
                     del reads[0]
                     await _learn_history(scheduler, spec, link)
-                image, wall = inputs.image(site.max_ages()), link.wall().timestamp()
+                image, wall = inputs.image(site.max_ages(), site.units()), link.wall().timestamp()
                 if (triggers := _triggers(spec, image, wall)) != planned_for or anyio.current_time() >= due:
                     _learn_latest(scheduler, image, wall)
                     failure = await _publish(scheduler, image, wall, site.dest / "plan", link)

@@ -70,7 +70,7 @@ async def _status(ctx: click.Context, agent: Path, values: bool) -> None:
     now = datetime.now(UTC)
     if values:
         rows = [value.shown(now) for value in found.values]
-        console.show(("VALUE", "AGE", "FRESH", "AGENT", "STATE"), rows, empty="no values")
+        console.show(("VALUE", "AGE", "FRESH", "AGENT", "STATE", "REASON"), rows, empty="no values")
     else:
         shown = [state.shown(now) for state in found.agents]
         headings = ["AGENT", "STATE", "SEEN", "SINCE", "BINDINGS", "ERRORS"]
@@ -157,7 +157,7 @@ agent: Final = AgentGroup(
             _status,
             help="Show the status of all agents, or of those below AGENT, such as onewire.house.\n\nThe state is "
             "running or stopped, as last reported by the agent, or lost if its report is overdue. --values lists "
-            "the values that the agents write, and shows which are stale.",
+            "the values that the agents write, with their quality.",
             examples=("kv agent status", "kv agent status onewire.house --values"),
             params=(
                 click.Argument(["agent"], type=_PATH, default=":"),

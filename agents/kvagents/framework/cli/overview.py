@@ -4,15 +4,17 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any
 
-from kvagents.framework.tree.reads import reading_at
 from kvnode.client import Client, Reading
+from kvnode.client.points import load_points_below, visible
 from kvnode.core.path import ROOT, Path
 from kvnode.data.errors import ERRORS, ErrorRecord
-from kvnode.data.sources import SOURCES, STATUS, Freshness, Source, freshness, is_device_status, is_troubled, state_of
+from kvnode.data.points import Points
+from kvnode.data.quality import AgentStatus, covering, judge
+from kvnode.data.sources import STATUS, Source, is_device_status, state_of
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,22 +45,17 @@ class ValueState:
     reading: Reading | None
     status: Mapping[str, Any]
     connection_is_down: bool = False
+    points: Points = field(default_factory=Points, compare=False)
 
     def shown(self, now: datetime) -> tuple[tuple[str, ...], dict[str, Any]]:
         """Return the human- and machine-readable forms."""
         state = state_of(self.status, now)
         written = None if self.reading is None else self.reading.time
-        fresh = freshness(
-            written,
-            self.source,
-            self.status,
-            now,
-            expired=self.reading is not None and self.reading.expired,
-            connection_is_down=self.connection_is_down,
-        )
-        cells = (str(self.path), _ago(written, now), str(fresh), self.source.agent, state)
-        row = {"path": str(self.path), "written": written, "stale": fresh is not Freshness.FRESH}
-        row |= {"fresh": str(fresh), "agent": self.source.agent}
+        status = self.points.status(self.source.agent) or AgentStatus.from_value(self.status)
+        verdict = judge(self.source, self.reading, status, now)
+        cells = (str(self.path), _ago(written, now), str(verdict.quality), self.source.agent, state, verdict.reason)
+        row = {"path": str(self.path), "written": written, "stale": not verdict.is_fresh}
+        row |= {"fresh": str(verdict.quality), "reason": verdict.reason, "agent": self.source.agent}
         return cells, {**row, "state": state, "config": str(self.source.config)}
 
 
@@ -74,22 +71,18 @@ async def read_status(client: Client, only: Path = ROOT) -> Overview:
     """The agents below ``@.status.agent`` and the path `only`, and their values. Raises KvError."""
     errors = await _open_errors(client)
     counts = Counter(record.subsystem for record in errors)
-    troubled = {record.path for record in errors}
     found: dict[str, Mapping[str, Any]] = {}
     async with client.tree(STATUS / only) as rows:
         async for row in rows:
             if is_device_status(row.path, row.value):
                 continue
             found["/".join(map(str, row.path[len(STATUS) :]))] = row.value if isinstance(row.value, dict) else {}
-    values: list[ValueState] = []
-    async with client.tree(SOURCES) as rows:
-        async for row in rows:
-            source = Source.from_value(row.value)
-            if source is not None and source.agent in found:
-                path = Path(row.path[len(SOURCES) :])
-                reading = await reading_at(client, path)
-                is_down = is_troubled(source.config, troubled)
-                values.append(ValueState(path, source, reading, found[source.agent], is_down))
+    points, values = await load_points_below(client, ROOT), []
+    for path, source in points.sources.items():
+        if source.agent in found:
+            status = points.status(source.agent)
+            is_down = status is not None and covering(status.down or {}, source.config) is not None
+            values.append(ValueState(path, source, await visible(client, path), found[source.agent], is_down, points))
     agents = (AgentState(name, status, counts[name]) for name, status in found.items())
     return Overview(tuple(agents), tuple(values))
 

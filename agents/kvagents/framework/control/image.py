@@ -18,11 +18,12 @@ def finite(value: object) -> float | None:
 
 
 class Sample(NamedTuple):
-    """One input. `is_fresh` is false when its source is down or its lease has ended."""
+    """One input. If it is not fresh, `fault` says what it is instead."""
 
     value: Any
     age_s: float = 0.0
     is_fresh: bool = True
+    fault: str = ""
 
 
 class Image:
@@ -64,7 +65,9 @@ class Image:
         return None if sample is None else sample.age_s
 
     def fault(self, name: str) -> str:
-        """Why an unknown input is unknown: ``missing``, ``stale`` or ``implausible``."""
+        """Why an unknown input is unknown: ``missing``, ``stale``, ``implausible``, or its quality with the reason."""
         if name not in self._samples:
             return "missing"
+        if fault := self._samples[name].fault:
+            return fault
         return "stale" if self.value(name) is None else "implausible"

@@ -1,98 +1,90 @@
-"""The I/O common to all agents: writing readings to the tree, and applying commands to a device."""
+"""Applies commands from the tree to a device, and records what became of them.
+
+A *level* is retried until the device answers, unless the command becomes too old or the device is operated in the
+meantime. An *action* is tried once. Failures are recorded below the output's entry, apart from its readings.
+"""
 
 from __future__ import annotations
 
 import logging
 import math
 from collections.abc import Awaitable, Callable
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import anyio
 
+from kvagents.framework.driving.answers import DONE, SENT, compare, is_hopeless
 from kvagents.framework.driving.output_control import Control
 from kvagents.framework.driving.output_policy import NOTHING, Apply, Command, Refuse
-from kvagents.framework.errors import Failed, shown
+from kvagents.framework.driving.turns import answers_a_turn
+from kvagents.framework.errors import Failed
 from kvagents.framework.link import Link
-from kvagents.framework.planning.attributes import Input, Output
-from kvagents.framework.readings.deadband import Written
+from kvagents.framework.planning.attributes import Output
+from kvagents.framework.planning.declare import sources_of
+from kvagents.framework.readings.feed import Feed as Feed
 from kvagents.framework.running.connection import Lost
 from kvagents.framework.tree.kv import WatchItem
-from kvnode.client import Change, Uptodate
+from kvagents.framework.tree.reporter import COMMAND
+from kvnode.client import ABSENT, Change, Uptodate
 from kvnode.data.errors import Severity
+from kvnode.data.outcomes import Last, Outcome, Result, holder_of
 
 log = logging.getLogger(__name__)
 
 LAST_ACT_S: Final = 3.0
 """The time limit for applying the fail-safe value at shutdown."""
-
-
-class Feed:
-    """Converts and filters a device's readings, and writes them to the tree with their freshness limit.
-
-    Use :meth:`take` for polled devices and :meth:`tell` for devices that push their readings.
-    """
-
-    def __init__(self, link: Link, input: Input) -> None:
-        self._link = link
-        self._input = input
-        self._written: Written | None = None
-
-    async def take(self, raw: Any) -> None:
-        """Write the reading `raw`, or drop it if no node is reachable. A failure to convert or write it is
-        reported for this input only.
-        """
-        try:
-            value, is_wanted = self._convert(raw)
-            if is_wanted and await self._link.put(self._input.dest, value):
-                self._written = Written(value, anyio.current_time())
-        except Failed as error:
-            self._link.failed(self._input.path, error.code, error.message, error.severity)
-        else:
-            self._link.works(self._input.path)
-
-    def tell(self, raw: Any) -> None:
-        """Write a reading that the device will not repeat. The newest one is kept until a node is reachable."""
-        try:
-            value, is_wanted = self._convert(raw)
-        except Failed as error:
-            self._link.failed(self._input.path, error.code, error.message, error.severity)
-            return
-        if is_wanted or self._link.is_refused(self._input.path):
-            self._written = Written(value, anyio.current_time())
-            self._link.tell(self._input.dest, value, config=self._input.path)
-        self._link.works(self._input.path)
-
-    def _convert(self, raw: Any) -> tuple[Any, bool]:
-        """The value for the tree, and whether it is worth writing. Raises :class:`Failed`."""
-        given = self._input
-        value = given.converter.to_tree(raw)
-        is_wanted = given.filter.wants(value, anyio.current_time(), self._written)
-        if is_wanted:
-            self._link.feeds(
-                given.dest, given.path, given.stale_after_s, kind=given.kind, unit=given.unit, set=given.set
-            )
-        return value, is_wanted
+ANSWER_S: Final = 3.0
+"""The usual wait for a device that reports its new state in a message of its own."""
 
 
 async def drive(
-    link: Link, output: Output, apply: Callable[[Any], Awaitable[Any]], *, resume: bool = False, cooldown_s: float = 0.0
+    link: Link,
+    output: Output,
+    apply: Callable[[Any], Awaitable[Any]],
+    *,
+    read: Callable[[], Awaitable[Any]] | None = None,
+    answer_s: float = 0.0,
+    resume: bool = False,
+    cooldown_s: float = 0.0,
 ) -> None:
     """Apply commands from the tree to a device, until cancelled.
 
-    `apply` sets the device and returns its raw read-back, or None if there is none. If it raises :class:`Failed`, the
-    error is reported for this output and the attempt is retried, in the case of a command until it is too old. If the
-    agent shuts down, the device is set to the fail-safe value.
+    `apply` sets the device and returns its raw read-back, or None if there is none. It raises :class:`Failed` if it
+    cannot. If the agent shuts down, the device is set to the fail-safe value.
 
-    `resume` is for devices that forget their outputs: when the binding restarts, the value in force is applied again.
-    `cooldown_s` is a pause after each attempt; of the commands that arrive during it, only the last is applied.
+    `read` returns the device's raw state at the start, or None. Without it, and without a :class:`Feed`, the state is
+    unknown until the first command. `answer_s` is for devices that answer through their feed: the outcome waits that
+    long for a reading. `resume` is for devices that forget their outputs: when the binding restarts, the value in force
+    is applied again. `cooldown_s` is a pause after each attempt; of the commands that arrive during it, only the last
+    is applied.
     """
-    await _Driver(link, output, apply, await link.control(output)).run(cooldown_s, resume=resume)
+    is_new = link.outputs.is_new(output)
+    driver = _Driver(link, output, apply, await link.control(output), answer_s)
+    is_read = link.outputs.is_read(output.path)
+    if not is_read and output.path == link.path:
+        link.up()  # no reading will say that the binding works
+    if not is_read and not link.reporter.points.has_planned(link.path):
+        for state, source in sources_of(link.reporter.book.subsystem, [output]).items():
+            link.reporter.discover(state, source)
+    with link.outputs.listening(output.path, driver):
+        await driver.find_state(read, is_new=is_new)
+        await driver.run(cooldown_s, resume=resume)
+
+
+class _Awaited(NamedTuple):
+    """A command whose outcome waits for a reading. `found` is the last one since it was sent."""
+
+    command: Command
+    until: float
+    found: Any = NOTHING
 
 
 class _Driver:
     """The driver of one output. It wakes on a notification or at its control's deadline."""
 
-    def __init__(self, link: Link, output: Output, apply: Callable[[Any], Awaitable[Any]], control: Control) -> None:
+    def __init__(
+        self, link: Link, output: Output, apply: Callable[[Any], Awaitable[Any]], control: Control, answer_s: float
+    ) -> None:
         self._link = link
         self._output = output
         self._apply = apply
@@ -101,7 +93,55 @@ class _Driver:
         self._heard: Change | None = None
         self._read_back: Any = NOTHING
         self._has_recorded_lease = False
+        self._answer_s = answer_s
+        self._awaited: _Awaited | None = None
+        self._overtaken: Command | None = None
+        self._unfulfilled: Command | None = None
+        """The last command, if it is a level that has failed. The device may yet get there."""
+        self._errors = output.path / (COMMAND,)
         self._wake = anyio.Event()
+
+    async def find_state(self, read: Callable[[], Awaitable[Any]] | None, *, is_new: bool) -> None:
+        """Replace the state that an earlier run left in the tree. The device may have lost power since."""
+        state = self._output.state
+        if state is None:
+            return
+        try:
+            raw = None if read is None else await read()
+            found = self._link.outputs.reading(self._output.path) if raw is None else self._to_tree(raw)
+        except Lost:
+            raise
+        except Failed as error:
+            log.debug("cannot read its state: %s", error, extra={"path": str(self._output.path)})
+            found = NOTHING
+        if found is not NOTHING:
+            self._read_back = found
+            self._tell_read_back()
+        elif is_new or read is not None:
+            self._link.tell(state, ABSENT, config=self._output.path)
+
+    def _to_tree(self, raw: Any) -> Any:
+        return self._output.converter.to_tree(raw)
+
+    def reported(self, value: Any) -> None:
+        """Handle a reading. It may be the first news of the state, or the answer to a command."""
+        if self._read_back is NOTHING:
+            self._read_back = value
+            self._tell_read_back()
+        if self._awaited is not None:
+            self._awaited = self._awaited._replace(found=value)
+            if value == self._awaited.command.value:
+                self._end_waiting()
+        elif (late := self._unfulfilled) is not None and value == late.value:
+            if late is self._control.command:
+                self._give_up(late)
+            self._conclude(late, DONE)
+
+    def overtaken(self) -> None:
+        """Do not repeat the present command, because that would undo what has happened at the device."""
+        self._overtaken = command = self._control.command
+        if command is not None and self._control.has_failed:
+            self._give_up(command)
 
     async def run(self, cooldown_s: float, *, resume: bool) -> None:
         self._control.listen(resume=resume)
@@ -151,8 +191,12 @@ class _Driver:
             if item.deleted:  # a release needs no turn: falling back is always allowed
                 self._make_safe()
             elif self._turns.obeys(item.author):
-                self._control.obey(item.value, anyio.current_time())
+                self._heard = item
+                self._control.obey(item.value, anyio.current_time(), Command(item.value, item.time, dot=str(item.dot)))
                 self._wake.set()
+            elif not answers_a_turn(item.author) and item.lease is None:
+                why = f"the output obeys only a controller that answers the turns at {self._output.turn}"
+                self._link.outputs.answer(item.path, Last(str(item.dot), Result(Outcome.OVERRULED, why)))
 
     def _hear_command(self, item: WatchItem) -> None:
         """Handle a new, expired or deleted command.
@@ -168,7 +212,7 @@ class _Driver:
             if self._heard is None or (item.deleted and self._heard.lease is None):
                 return
             over = item.deleted or item.expired
-            command, lease = Command(self._heard.value, self._heard.time, over=over), self._heard.lease
+            command, lease = Command(self._heard.value, self._heard.time, over, str(self._heard.dot)), self._heard.lease
             ttl_s = math.inf if lease is None else lease.ttl_ms / 1000
             self._control.hear(command, now, self._link.wall(), leased=lease is not None, ttl_s=ttl_s)
         self._wake.set()
@@ -176,57 +220,125 @@ class _Driver:
     async def _next(self, cooldown_s: float) -> None:
         """Perform the next action, or wait for one."""
         self._wake = anyio.Event()
+        if self._awaited is not None and anyio.current_time() >= self._awaited.until:
+            self._end_waiting()
         what = self._control.next(anyio.current_time())
         if isinstance(what, Refuse):
-            message = f"{self._output.src}: {what.message}"
-            self._link.failed(self._output.path, "stale_command", message, Severity.WARNING)
+            self._refuse(what)
         elif what is not None:
             await self._carry_out(what)
             if cooldown_s:
                 await anyio.sleep(cooldown_s)
         else:
-            wait_s = self._control.deadline() - anyio.current_time()
-            with anyio.move_on_after(wait_s if math.isfinite(wait_s) else None):
+            deadline = min(self._control.deadline(), math.inf if self._awaited is None else self._awaited.until)
+            with anyio.CancelScope(deadline=deadline):
                 await self._wake.wait()
+
+    def _refuse(self, what: Refuse) -> None:
+        """Report a command that is too old. One that was tried before keeps its failure, which says more."""
+        last = self._link.outputs.last(self._output.src)
+        message = f"{self._output.src}: {what.message}"
+        is_known = last is not None and what.command is not None and last.dot == what.command.dot
+        if last is not None and is_known and last.result.outcome is Outcome.FAILED:
+            self._link.failed(self._errors, "stale_command", f"{message} ({last.result.message})")
+        else:
+            self._link.failed(self._errors, "stale_command", message, Severity.WARNING)
+            self._answer(what.command, Result(Outcome.EXPIRED, what.message))
 
     async def _carry_out(self, what: Apply) -> None:
         command, had_failed = self._control.command, self._control.has_failed
+        if command is not None:
+            self._awaited = _Awaited(command, math.inf) if self._answer_s else None
+            self._unfulfilled = None
+            if self._output.rules.is_action:
+                self._record(command)  # first, because a device that restarts may take the binding with it
+                self._control.stands(what, anyio.current_time())
         try:
-            await self._set(what)
+            result = await self._set(what)
         except Failed as error:
-            self._control.failed(what, anyio.current_time())
+            self._awaited = None
+            self._failed(what, command, error)
             if isinstance(error, Lost):
                 raise  # reported as an error of the connection
-            self._link.failed(self._output.path, error.code, error.message, error.severity)
             return
         self._control.stands(what, anyio.current_time())
+        if command is None:
+            if result.outcome is Outcome.FAILED or had_failed or not what.is_fail_safe:
+                self._conclude(None, result)
+            return
+        self._record(command)
+        if self._awaited is not None and result is SENT and not self._output.rules.is_action:
+            self._awaited = self._awaited._replace(until=anyio.current_time() + self._answer_s)
+        elif not self._answer_s or self._awaited is not None:  # or else the feed has answered already
+            self._awaited = None
+            self._conclude(command, result)
+
+    def _failed(self, what: Apply, command: Command | None, error: Failed) -> None:
+        self._control.failed(what, anyio.current_time())
+        self._answer(command, Result(Outcome.FAILED, error.message))
+        if not isinstance(error, Lost):
+            self._link.failed(self._errors, error.code, error.message, error.severity)
+        is_current = command is not None and command is self._control.command
+        if command is not None and is_current and (is_hopeless(error) or command is self._overtaken):
+            self._give_up(command)
+
+    def _give_up(self, command: Command) -> None:
+        self._control.give_up(anyio.current_time())
+        self._record(command)
+        self._wake.set()
+
+    def _end_waiting(self) -> None:
+        """Judge the command by the last reading since it was sent. Many devices report only changes."""
+        assert self._awaited is not None
+        (command, _, found), self._awaited = self._awaited, None
+        if found is not NOTHING:
+            self._conclude(command, compare(command.value, found))
+        elif self._link.outputs.reading(self._output.path) == command.value:
+            self._conclude(command, DONE)
+        else:
+            self._conclude(command, Result(Outcome.SENT, "the device has not reported its new state"))
+
+    def _conclude(self, command: Command | None, result: Result) -> None:
+        self._answer(command, result)
+        if result.outcome is Outcome.FAILED:
+            self._link.failed(self._errors, "read_back", f"{self._output.src}: {result.message}")
+        else:
+            self._link.works(self._errors)
+
+    def _answer(self, command: Command | None, result: Result) -> None:
         if command is not None:
-            self._record(command)
-        if not what.is_fail_safe or had_failed:
-            self._link.works(self._output.path)
+            has_failed = result.outcome is Outcome.FAILED and not self._output.rules.is_action
+            self._unfulfilled = command if has_failed else None
+            holder = None if self._heard is None else holder_of(self._heard)
+            self._link.outputs.answer(self._output.src, Last(command.dot, result, holder))
 
     def _record(self, command: Command) -> None:
         """Record an executed command, so that a restart does not execute it again.
 
-        With ``restore`` or ``repeat`` that would do no harm, so renewals of a lease are skipped to spare the disk.
+        With ``restore`` or ``repeat`` that would do no harm, so renewals of a lease are skipped to spare the disk. A
+        turn is void after a restart anyway.
         """
         rules, is_leased = self._output.rules, self._control.is_leased
         is_repeatable = rules.restore or rules.repeat_s is not None
-        if not (is_repeatable and is_leased and self._has_recorded_lease):
+        if self._turns is None and not (is_repeatable and is_leased and self._has_recorded_lease):
             self._link.carried_out(self._output.src, command.written)
         self._has_recorded_lease = is_leased
 
-    async def _set(self, what: Apply) -> None:
+    async def _set(self, what: Apply) -> Result:
+        """Set the device. Raises :class:`Failed`, also if it does not take its fail-safe value."""
         raw = self._output.converter.to_device(what.value)
         answer = await self._apply(raw)
         if what.is_fail_safe:
             log.warning("set to its fail-safe value", extra={"path": str(self._output.path)})
+        if self._output.rules.is_action:
+            answer = None
         # A round trip through the converter may not yield exactly the same float.
-        value = what.value if answer in (None, raw) else self._output.converter.to_tree(answer)
-        self._read_back = value
+        self._read_back = what.value if answer in (None, raw) else self._to_tree(answer)
         self._tell_read_back()
-        if value != what.value:
-            raise Failed("read_back", f"{self._output.src}: was set to {shown(what.value)} but reports {shown(value)}")
+        result = SENT if answer is None else compare(what.value, self._read_back)
+        if what.is_fail_safe and result not in (DONE, SENT):
+            raise Failed("read_back", f"{self._output.src}: {result.message}")
+        return result
 
     async def _fail_safe_on_exit(self) -> None:
         """Make the output safe if the agent is shutting down."""

@@ -1,7 +1,7 @@
 """The state machine of an output: its next action and next deadline. Pure.
 
 ``output_policy`` says what a command means. This module gets the output there. It retries a failed command until
-it is too old, and a fail-safe value until it succeeds. In addition:
+it is too old or is given up, and a fail-safe value until it succeeds. In addition:
 
 * if an output was driven before but its command is gone or expired at startup, the lease ended while the agent was
   down, and the output is made safe. The same applies when a binding restarts after losing its device;
@@ -94,7 +94,7 @@ class Control:
         With `resume`, the value still in force afterwards is applied again. The tree counts as reachable until
         :meth:`connection` says otherwise, because it may have come back while the binding was down.
         """
-        self._resume = resume
+        self._resume = resume and not self._rules.is_action
         self._connected = True
         self._heard_since_listen = False
 
@@ -119,7 +119,7 @@ class Control:
         if command.over or what is not None:
             self._in_force = None
         if isinstance(what, Refuse):
-            self._refusal = what
+            self._refusal = replace(what, command=command)
             if self._is_abandoned or (command.over and self._may_hold_lease):  # it may have renewed that lease
                 self.make_safe(now)
             return
@@ -136,9 +136,15 @@ class Control:
             renew_by = math.inf if command.over else now + self._rules.renew_within_s
             self._renew_by = min(self._renew_by, renew_by) if is_refused else renew_by
 
-    def obey(self, value: Any, now: float) -> None:
+    def obey(self, value: Any, now: float, command: Command | None = None) -> None:
         """Request a value regardless of its age, because it answers a valid turn."""
-        self._want(Apply(value), now, None, math.inf)
+        self._want(Apply(value), now, command, math.inf)
+
+    def give_up(self, now: float) -> None:
+        """Stop trying to carry out the present command."""
+        self._wanted, self._command, self._due, self._failures = None, None, math.inf, 0
+        if self._is_abandoned:
+            self.make_safe(now)
 
     def make_safe(self, now: float) -> None:
         """Request the fail-safe value, because no writer backs the current one."""
@@ -202,11 +208,10 @@ class Control:
         if self._wanted is None or now < self._due:
             return None
         if now >= self._give_up_at:
-            self._wanted, self._command, self._due = None, None, math.inf
-            if self._is_abandoned:
-                self.make_safe(now)
-            limit_s = self._rules.command_age_s
-            return Refuse(f"the command could not be carried out within {limit_s:g} s: send it again")
+            message = f"the command could not be carried out within {self._rules.command_age_s:g} s: send it again"
+            refusal = Refuse(message, self._command)
+            self.give_up(now)
+            return refusal
         return self._wanted
 
     def deadline(self) -> float:

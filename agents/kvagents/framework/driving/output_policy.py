@@ -17,7 +17,7 @@ and the message states the computed age. Monotonic times are in seconds.
 from __future__ import annotations
 
 import math
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 from enum import Enum
 from typing import Any, Final
@@ -45,6 +45,8 @@ class OutputRules:
     restore: bool = False
     renew_within_s: float | None = None
     repeat_s: float | None = None
+    is_action: bool = False
+    """True if a command is to be done once, such as a restart, rather than a state to reach."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,6 +56,8 @@ class Command:
     value: Any
     written: datetime
     over: bool = False
+    dot: str = field(default="", compare=False)
+    """The ID of the write, under which its outcome is recorded."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,6 +73,7 @@ class Refuse:
     """Reject this command and report it."""
 
     message: str
+    command: Command | None = field(default=None, compare=False)
 
 
 class Commands:

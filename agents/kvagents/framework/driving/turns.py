@@ -25,6 +25,11 @@ _ANSWER: Final = re.compile(
 )
 
 
+def answers_a_turn(author: str) -> bool:
+    """Return True if a setpoint by this author names a turn, valid or not."""
+    return _ANSWER.fullmatch(author) is not None
+
+
 class Turn(NamedTuple):
     """A turn: the session of the device's agent, and a number within that session."""
 

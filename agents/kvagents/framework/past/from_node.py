@@ -12,6 +12,7 @@ from kvnode.core.path import Path
 from kvnode.data.about import ABOUT, About
 from kvnode.data.kinds import kinds
 from kvnode.data.sources import SOURCES, Source
+from kvnode.data.units import unit_in_force
 
 MOST_VERSIONS: Final = 10_000
 LARGEST: Final = 1e200
@@ -64,6 +65,6 @@ async def meaning_of(kv: Client, path: Path) -> tuple[str | None, str | None]:
 
 
 def unit_of(kind: str | None, unit: str | None) -> str | None:
-    """Return the unit fixed by the kind, or else the given unit."""
+    """Return the unit of a value of this kind for which `unit` is given."""
     known = kinds().get(kind) if kind else None
-    return known.unit if known is not None else unit
+    return unit if known is None else known.unit and unit_in_force(known.unit, unit)

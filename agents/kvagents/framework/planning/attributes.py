@@ -8,6 +8,8 @@ prefix, to which the rest of the binding's own path is appended::
     agent.gpio.house.relays       {"src": "home.relays", "state": "state.relays"}
     agent.gpio.house.relays.pump  {"line": 17, "fail_safe": false}     src is home.relays.pump
 
+``"src": true`` takes commands just below the value itself, at ``PATH.set``.
+
 ``schema/agent-binding.schema.json`` describes them all; schemas of agents refer to it.
 """
 
@@ -32,12 +34,27 @@ from kvagents.framework.readings.deadband import Filter
 from kvnode.core.path import Path, PathError, Pattern
 from kvnode.data.kinds import KindError
 from kvnode.data.kinds import kind as find_kind
+from kvnode.data.sources import PartOf
+from kvnode.data.units import unit_in_force
 
 Spec = TypeVar("Spec")
 
 DEFAULT_FILTER: Final = Filter()
 STALE_HEARTBEATS: Final = 2.2
 """A value is stale after this many heartbeats: two were missed."""
+
+
+@dataclass(frozen=True, slots=True)
+class Details:
+    """The rest of a point's declaration; see :class:`kvnode.data.sources.Source`."""
+
+    min: float | None = None
+    max: float | None = None
+    device: PartOf | None = None
+    category: str | None = None
+
+
+NO_DETAILS: Final = Details()
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,6 +74,9 @@ class Input:
     unit: str | None = None
     set: Path | None = None
     """Where commands for this value go."""
+    is_event: bool = False
+    """True if each report of the device is an occurrence, such as a press, rather than a state."""
+    details: Details = NO_DETAILS
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,6 +90,10 @@ class Output:
     rules: OutputRules
     turn: Path | None = None
     """The path at which turns are published. If set, the output obeys one writer at a time; see :mod:`.turns`."""
+    kind: str | None = None
+    unit: str | None = None
+    details: Details = NO_DETAILS
+    """With `kind` and `unit`, describes the value at `state` if no input reads the device."""
 
 
 def read_input(config: Config, path: Path, *, speaks: bool = False) -> Input | None:
@@ -86,22 +110,46 @@ def read_input(config: Config, path: Path, *, speaks: bool = False) -> Input | N
     converter = read_converter(attributes, both_ways="src" in attributes)
     kind, unit = read_meaning(attributes)
     good_for_s = None if speaks and "stale_after" not in attributes else stale_after(attributes, filter)
-    return Input(path, dest, converter, filter, good_for_s, kind, unit, read_path(config, path, "src"))
+    return Input(
+        path, dest, converter, filter, good_for_s, kind, unit, read_src(config, path), details=read_details(attributes)
+    )
 
 
-def read_output(config: Config, path: Path) -> Output | None:
+def read_output(config: Config, path: Path, *, is_action: bool = False) -> Output | None:
     """Parse the output configured at `path`, or return None if it has no ``src``.
 
-    Raises :class:`AttributeProblem`.
+    `is_action` is the default of the attribute ``action``. Raises :class:`AttributeProblem`.
     """
-    src, state = read_path(config, path, "src"), read_path(config, path, "state")
+    src, state = read_src(config, path), read_path(config, path, "state")
     if src is None:
         return None
     if src in (state, read_path(config, path, "dest")):
         raise AttributeProblem("src", f"{src} is also written by this binding: it would answer its own commands")
     attributes = config.inherited(path)
-    converter, rules = read_converter(attributes, both_ways=True), read_rules(attributes)
-    return Output(path, src, state, converter, rules, read_turn(attributes))
+    converter, rules = read_converter(attributes, both_ways=True), read_rules(attributes, is_action=is_action)
+    kind, unit = read_meaning(attributes)
+    return Output(path, src, state, converter, rules, read_turn(attributes), kind, unit, read_details(attributes))
+
+
+def read_src(config: Config, path: Path) -> Path | None:
+    """Resolve the command path of the binding at `path`. Raises :class:`AttributeProblem`."""
+    giver = config.above(path, "src")
+    given = False if giver is None else config.own(giver)["src"]
+    if not isinstance(given, bool):
+        return read_path(config, path, "src")
+    return src_below(read_path(config, path, "dest") or read_path(config, path, "state")) if given else None
+
+
+def src_below(point: Path | None) -> Path:
+    """Return the command path that ``"src": true`` stands for. Raises :class:`AttributeProblem`."""
+    if point is None:
+        raise AttributeProblem("src", "true takes commands below dest or state, so give one of them")
+    return point / ("set",)
+
+
+def read_details(attributes: dict[str, Any]) -> Details:
+    """Parse the details that all agents understand."""
+    return Details(category=attributes["category"]) if "category" in attributes else NO_DETAILS
 
 
 def read_filter(attributes: dict[str, Any]) -> Filter:
@@ -119,26 +167,32 @@ def stale_after(attributes: dict[str, Any], filter: Filter) -> float | None:
 
 
 def read_meaning(attributes: dict[str, Any]) -> tuple[str | None, str | None]:
-    """The kind of a value, and its unit, which the kind fixes if there is one. Raises :class:`AttributeProblem`."""
+    """The kind of a value, and its unit, which follows from the kind unless another of the same quantity is given.
+
+    Raises :class:`AttributeProblem`.
+    """
     name = attributes.get("kind")
     if name is None:
         return None, attributes.get("unit")
     try:
-        return name, find_kind(name).unit
+        usual = find_kind(name).unit
     except KindError as error:
         raise AttributeProblem("kind", str(error)) from None
+    return name, usual and unit_in_force(usual, attributes.get("unit"))
 
 
-def read_rules(attributes: dict[str, Any]) -> OutputRules:
-    """Parse the rules for commands."""
+def read_rules(attributes: dict[str, Any], *, is_action: bool = False) -> OutputRules:
+    """Parse the rules for commands. An action is neither restored nor repeated, whatever it inherits."""
     age_s = attributes.get("command_age", DEFAULT_COMMAND_AGE_S)
+    is_action = attributes.get("action", is_action or attributes.get("kind") == "button")
     return OutputRules(
         command_age_s=math.inf if age_s is None else age_s,
         fail_safe=attributes.get("fail_safe", NOTHING),
         fail_safe_after_s=attributes.get("fail_safe_after", DEFAULT_FAIL_SAFE_AFTER_S),
-        restore=attributes.get("restore", False),
+        restore=attributes.get("restore", False) and not is_action,
         renew_within_s=attributes.get("renew_within"),
-        repeat_s=attributes.get("repeat"),
+        repeat_s=None if is_action else attributes.get("repeat"),
+        is_action=is_action,
     )
 
 

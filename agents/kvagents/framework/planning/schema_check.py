@@ -17,6 +17,7 @@ from kvagents.framework.planning.config import Config, Problem
 from kvnode.core.path import Path
 from kvnode.data.conforms import conforms, without_annotations
 from kvnode.data.schemas import read_schema
+from kvnode.data.spelling import did_you_mean
 
 
 class Checker:
@@ -42,7 +43,8 @@ class Checker:
         properties: dict[str, Any] = self._schema["properties"]
         for key in value:
             if key not in properties:
-                yield Problem(path, f"unknown key; known are {', '.join(sorted(properties))}", str(key))
+                hint = did_you_mean(str(key), properties) or f"; known are {', '.join(sorted(properties))}"
+                yield Problem(path, f"unknown key{hint}", str(key))
         plain = {key: _plain(item) for key, item in value.items() if key in properties}
         if all(conforms(item, self._rules[key]) for key, item in plain.items()):
             return  # the common case, twenty times as fast as the validator
@@ -51,7 +53,8 @@ class Checker:
         wrong |= {key for key, item in plain.items() if isinstance(item, float) and not math.isfinite(item)}
         for key in sorted(wrong):
             expected = properties[key].get("x-expected", "something else")
-            yield Problem(path, f"expected {expected}, not {shown(plain[key])}", str(key))
+            hint = did_you_mean(plain[key], properties[key].get("enum", ())) if isinstance(plain[key], str) else ""
+            yield Problem(path, f"expected {expected}, not {shown(plain[key])}{hint}", str(key))
 
 
 @cache

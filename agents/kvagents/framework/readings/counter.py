@@ -9,13 +9,14 @@ from weakref import WeakKeyDictionary
 
 import anyio
 
-from kvagents.framework.driving.drive import Feed, drive
+from kvagents.framework.driving.drive import drive
 from kvagents.framework.errors import Failed, shown
 from kvagents.framework.link import Link
 from kvagents.framework.planning.attributes import Input, Output, read_meaning, read_path
 from kvagents.framework.planning.config import Config
 from kvagents.framework.planning.convert import AttributeProblem, ConversionError, Converter
 from kvagents.framework.readings.deadband import Filter, is_number
+from kvagents.framework.readings.feed import Feed
 from kvagents.framework.readings.pulses import Rate
 from kvnode.client import Change, Uptodate
 from kvnode.core.path import Path

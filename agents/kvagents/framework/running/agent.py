@@ -35,6 +35,7 @@ from kvagents.framework.running.config_watch import CAS_ATTEMPTS, QUIET_S, Confi
 from kvagents.framework.running.connection import Connections
 from kvagents.framework.running.machine import Machine, default_data
 from kvagents.framework.running.retry import DEFAULT_POLICY, UNTRIED, RetryPolicy
+from kvagents.framework.tree.followed_points import FollowedPoints
 from kvagents.framework.tree.follower import Follower
 from kvagents.framework.tree.grants import Grants
 from kvagents.framework.tree.kv import FullKv, Kv
@@ -50,6 +51,8 @@ log = logging.getLogger(__name__)
 __all__ = ["CAS_ATTEMPTS", "QUIET_S", "ROOT", "STAND_BY_S", "Agent", "AgentKind", "Option"]  # includes re-exports
 
 ROOT: Final = Path(("agent",))
+START_UP_PERIODS: Final = 3
+"""Other agents get this many times ``working_after_s`` to provide a starting agent's inputs: 15 s by default."""
 
 
 class Agent(Generic[Spec]):
@@ -162,6 +165,7 @@ class Agent(Generic[Spec]):
             await self._retry(volatile.load, "read which paths are volatile")
             await services.grants.load()
             tasks.start_soon(services.grants.run)
+            tasks.start_soon(self._reporter.hold_back, self._policy.working_after_s * START_UP_PERIODS)
             for part in (services.life.run, self._reporter.run, self._writer.run, services.follower.run):
                 tasks.start_soon(part)
             tasks.start_soon(configuration.follow, partial(self._retry, what="watch the configuration"))
@@ -185,6 +189,7 @@ class Agent(Generic[Spec]):
             since=self._wall(),
             random=self._random,
             policy=self._policy,
+            recorded={one.set for one in self._reporter.points.sources.values() if one.set and one.accepts},
         )
         kv = cast("FullKv", self._kv)  # the framework itself uses only the Kv subset
         follower = Follower(self._kv, self._reporter)
@@ -203,6 +208,8 @@ class Agent(Generic[Spec]):
             policy=self._policy,
             life=Life(),
             grants=Grants(self._kv, self._reporter, follower),
+            targets=FollowedPoints(follower, config=self.root),
+            volatile=volatile,
         )
 
     async def _retry(self, call: Callable[[], Awaitable[object]], what: str) -> None:

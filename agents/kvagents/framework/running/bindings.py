@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import logging
-from dataclasses import dataclass
+from collections.abc import Mapping
+from dataclasses import dataclass, field
 from typing import Final, Generic
 
 import anyio
@@ -16,11 +17,13 @@ from kvagents.framework.claims.unclaimed import Unclaimed
 from kvagents.framework.kind import AgentKind, Spec
 from kvagents.framework.link import Link, Services
 from kvagents.framework.planning.config import Config, Plan, Problem
+from kvagents.framework.planning.declare import sources_of
 from kvagents.framework.running.connection import Connections, Session
 from kvagents.framework.running.supervise import Run, Supervisor, describe
 from kvagents.framework.tree.volatile import Volatile
 from kvnode.core.path import Path
 from kvnode.data.errors import Severity
+from kvnode.data.sources import Source
 
 log = logging.getLogger(__name__)
 
@@ -32,11 +35,12 @@ STAND_BY_S: Final = 2.0
 
 @dataclass(frozen=True, slots=True)
 class Planned(Generic[Spec]):
-    """A plan, the buses for it, and the entries that configure its connections."""
+    """A plan, the buses for it, the entries that configure its connections, and the points of each binding."""
 
     plan: Plan[Spec]
     buses: frozenset[Path] = frozenset()
     connections: frozenset[Path] = frozenset()
+    points: Mapping[Path, Mapping[Path, Source]] = field(default_factory=dict)
 
 
 def planned(kind: AgentKind[Spec], config: Config) -> Planned[Spec]:
@@ -49,7 +53,9 @@ def planned(kind: AgentKind[Spec], config: Config) -> Planned[Spec]:
         specs = plan.bindings.values()
         buses = frozenset(bus for bus in map(kind.bus, specs) if bus is not None)
         connections = frozenset(found.path for found in map(kind.connection, specs) if found is not None)
-        return Planned(plan, buses, connections)
+        agent = "/".join(map(str, config.root[1:]))
+        points = {path: sources_of(agent, kind.flows(spec)) for path, spec in plan.bindings.items()}
+        return Planned(plan, buses, connections, points)
     except Exception as error:
         code, message, _ = describe(error)
         return Planned(Plan({}, (Problem(config.root, message, code=code),)))
@@ -91,6 +97,7 @@ class Bindings(Generic[Spec]):
         # Prune before the bindings start. Each then prunes the records below its own path.
         reporter.tell_problems(plan.problems, config)
         reporter.keep_below(plan.bindings, config, found.connections)
+        reporter.declare(found.points)
         self._volatile.keep(plan.volatile)
         self._buses.keep(found.buses, self._tasks)
         await self._supervisor.apply(plan.bindings)
@@ -115,6 +122,8 @@ class Bindings(Generic[Spec]):
         while not has_ended:
             await self._stand_by(keeper, bus, path if connection is None else connection.path)
             await keeper.while_it_drives(drive)
+            if not has_ended:
+                self._services.reporter.points.deactivate(path)
 
     async def _stand_by(self, keeper: Keeper, bus: Path, path: Path) -> None:
         """Wait for the bus. A long wait is reported once at `path`, which bindings may share."""
@@ -149,6 +158,12 @@ class Bindings(Generic[Spec]):
             )
             await self._kind.run(path, spec, link)
 
+        reporter = self._services.reporter
+        if run.first:
+            reporter.points.doubt(path)
+        reporter.points.activate(path)
+        if reporter.points.has_changed:
+            reporter.status_changed()
         connection = self._kind.connection(spec)
         if connection is None:
             await self._kind.run(path, spec, Link(self._services, path, run, drives=drives, token=keeper.token))

@@ -14,7 +14,8 @@ import anyio
 from anyio.abc import TaskStatus
 
 from kvagents.framework.running.agent import Agent, AgentKind, Option
-from kvagents.framework.running.farewell import FAREWELL_S, say_goodbye
+from kvagents.framework.running.farewell import FAREWELL_S as FAREWELL_S
+from kvagents.framework.running.farewell import say_goodbye
 from kvagents.framework.running.health import report_health
 from kvagents.framework.running.machine import Machine, default_data
 from kvagents.framework.running.process import run_loop, until_signal

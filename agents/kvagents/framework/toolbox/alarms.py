@@ -46,6 +46,8 @@ class Alarms:
         self._tree = Mirror(link, self._author)
         self._alarms: Mapping[str, Alarm] | None = None
         self._missed: list[Record] | None = None
+        self._targets: dict[Path, Path] = {}
+        """The command path of each output that takes commands."""
         self.records: Mapping[str, Record] = {}
         self.parts = self._missed_part, self._steps_part = link.path / ("alarm",), link.path / ("steps",)
 
@@ -64,12 +66,29 @@ class Alarms:
             try:
                 while True:
                     await tree.wait(min(filter(None, (one.deadline for one in self.records.values())), default=None))
+                    await self._find_targets(outputs)
                     if self._alarms is not None:
                         await self._advance(self._alarms, self._link.wall())
             finally:
                 if not self._link.is_configured:  # the new configuration may not know these outputs
                     with anyio.move_on_after(WRITE_TIMEOUT_S, shield=True):
                         await self._write_each(self._outputs({}, ()))
+
+    async def _find_targets(self, followed: set[Path]) -> None:
+        """Look up where the commands for each output go, and follow those paths too."""
+        for path in {step.set for step in self._steps if step.set}:
+            try:
+                self._targets |= await self._link.command_paths([path]) or {}
+            except Failed as error:
+                self._targets.pop(path, None)
+                self._link.failed(self._steps_part, error.code, error.message)
+        for path in set(self._targets.values()) - followed:
+            followed.add(path)
+            self._tree.follow(path)
+        await self._tree.loaded()
+
+    def _lacks_target(self) -> bool:
+        return any(step.set and step.set not in self._targets for step in self._steps)
 
     def _ack(self, key: str, alarm: Alarm) -> Ack | None:
         every = self._tree.entries.get(self._acks / (ALL,))
@@ -96,7 +115,7 @@ class Alarms:
         try:
             if not await tree.write(writes | outputs):
                 return
-            if any(record.step == 1 for _, record in taken):
+            if any(record.step == 1 for _, record in taken) and not self._lacks_target():
                 self._link.works(self._steps_part)
         except Failed:  # one forbidden output must not stop the escalation
             if not await tree.write(writes):
@@ -113,15 +132,17 @@ class Alarms:
     def _outputs(self, records: Mapping[str, Record], taken: Sequence[Step]) -> dict[Path, Any]:
         """The writes that bring the outputs in line. A value that a person has set stays until the next step."""
         reached = max((record.step for record in records.values() if record.state == "ringing"), default=0)
-        active = {step.set: step.value for step in self._steps[:reached] if step.set}
+        targets = self._targets
+        active = {targets[step.set]: step.value for step in self._steps[:reached] if step.set in targets}
         wanted = {}
-        for path, idle in {step.set: step.idle for step in self._steps if step.set}.items():
+        for path, idle in {targets[step.set]: step.idle for step in self._steps if step.set in targets}.items():
             entry = self._tree.entries.get(path)
             if entry and entry.author == self._author:
                 wanted[path] = active.get(path, idle)
             elif entry and entry.author.startswith(_AUTHOR) and entry.value == idle and path in active:
                 wanted[path] = active[path]  # shared with other alarms, which have ended
-        return self._tree.differing(wanted) | {step.set: active[step.set] for step in taken if step.set}
+        begun = {targets[step.set] for step in taken if step.set in targets}
+        return self._tree.differing(wanted) | {path: active[path] for path in begun}
 
     async def _write_each(self, outputs: Mapping[Path, Any]) -> None:
         for path, value in outputs.items():

@@ -22,7 +22,7 @@ from __future__ import annotations
 import logging
 import secrets
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterator, Mapping, Sequence
-from contextlib import asynccontextmanager, contextmanager
+from contextlib import ExitStack, asynccontextmanager, contextmanager
 from itertools import count
 from typing import Any, Final, cast
 
@@ -35,13 +35,13 @@ from kvagents.framework.tree.follower import Follower
 from kvagents.framework.tree.kv import FullKv, WatchItem
 from kvnode.client import Client, EventItem, KvError, Uptodate
 from kvnode.core.path import Path
+from kvnode.data.questions import ANSWER as ANSWER
+from kvnode.data.questions import ANYBODY as ANYBODY
+from kvnode.data.questions import ASK as ASK
+from kvnode.data.questions import CAUSE
 
 log = logging.getLogger(__name__)
 
-ASK: Final = Path(("@", "ask"))
-ANSWER: Final = Path(("@", "answer"))
-ANYBODY: Final = "any"
-"""Stands in for the user's name in a cluster without logins."""
 MAX_ID: Final = 64
 TIMEOUT_S: Final = 10.0
 MAX_AT_ONCE: Final = 16
@@ -66,6 +66,8 @@ class Question(dict[str, Any]):
 
 Answer = Callable[[Question], AsyncIterator[Any]]
 """A handler: takes the arguments and yields the parts of the answer. Raises :class:`Failed` to refuse."""
+Explain = Callable[[Path], str | None]
+"""Returns the reason for the present command at a path, or None if the binding does not command that path."""
 
 
 @asynccontextmanager
@@ -115,6 +117,8 @@ class Questions:
         self._place: Final = ASK / agent
         self._root: Final = root
         self._answers: Final[dict[str, tuple[Answer, bool]]] = {}
+        self._explainers: Final[list[Explain]] = []
+        self._explaining: Final = ExitStack()
         self._in_progress = 0
         self.listening = anyio.Event()
         """Set once the node passes questions on; earlier ones are lost."""
@@ -132,6 +136,26 @@ class Questions:
             del self._answers[call]
             if not self._answers:
                 self._end()
+
+    @contextmanager
+    def explaining(self, explain: Explain) -> Iterator[None]:
+        """Let `explain` answer ``kv why`` for the duration of the block. Each binding may have its own."""
+        if not self._explainers:
+            self._explaining.enter_context(self.answering(CAUSE, self._causes))
+        self._explainers.append(explain)
+        try:
+            yield
+        finally:
+            self._explainers.remove(explain)
+            if not self._explainers:
+                self._explaining.close()
+
+    async def _causes(self, question: Question) -> AsyncIterator[str]:
+        given = question.get("paths")
+        paths = [path for path in given if isinstance(path, Path)] if isinstance(given, list) else []
+        for reason in dict.fromkeys([explain(path) for explain in self._explainers for path in paths]):
+            if reason:
+                yield reason
 
     def _hear(self, item: WatchItem) -> None:
         """Handle a question. Excess questions are dropped; the caller times out and may retry."""

@@ -1,4 +1,7 @@
-"""Writes an agent's errors below ``@.errors`` and its status below ``@.status.agent``."""
+"""Writes an agent's errors below ``@.errors``, its points below ``@.sources``, and its status.
+
+The status lists under ``down`` the entries whose readings cannot be trusted, so that readers need not follow errors.
+"""
 
 from __future__ import annotations
 
@@ -13,18 +16,26 @@ import anyio
 
 from kvagents.framework.planning.config import Config, Problem
 from kvagents.framework.running.supervise import Watcher
+from kvagents.framework.tree.declarations import Declarations
+from kvagents.framework.tree.declarations import is_below_any as is_below_any
 from kvagents.framework.tree.kv import Kv
+from kvagents.framework.tree.source_writes import load_sources, source_writes
 from kvagents.framework.tree.writer import write_all
 from kvnode.client import ABSENT, KvError
 from kvnode.core.path import Path
 from kvnode.data.errors import ErrorBook, Severity, acknowledgement_of
-from kvnode.data.sources import SOURCES, STATUS, Source, source_of
+from kvnode.data.quality import NOT_AVAILABLE, Verdict, covering, down_of, down_value
+from kvnode.data.sources import SOURCES, STATUS, Quality, Source
 
 log = logging.getLogger(__name__)
 
 STATUS_EVERY_S: Final = 60.0
 """The status entry is written at least this often; an older one means that the agent is gone."""
 RETRY_S: Final = 1.0
+COMMAND: Final = "command"
+"""Failures of commands are recorded at this name below an entry, so that they stay apart from its readings."""
+SILENCE: Final = "silence"
+"""The same for a device whose readings are overdue."""
 _DENIED: Final = re.compile(r"you may not (read|write) (?!all of |anything here|this$)(.+)$")
 
 
@@ -53,11 +64,13 @@ class Reporter(Watcher):
         self._since = wall()
         self._problems: dict[Path, Problem] = {}
         self.book = ErrorBook(self.agent, root)
-        self._sources: dict[Path, Source] = {}
-        self._written_sources: dict[Path, Source] = {}
-        self._unconfirmed: set[Path] = set()
-        self._refused_sources: set[Path] = set()
-        self._retry_sources = False
+        self.points: Final = Declarations()
+        self._unavailable: Final[dict[Path, Verdict]] = {}
+        self._routes: Final[dict[Path, Path]] = {}
+        self._heard_at: Final[dict[Path, float]] = {}
+        """The time of the last reading of each point that can go stale."""
+        self._held_back: dict[Path, tuple[str, str]] | None = {}
+        """Errors of inputs that wait until other agents have had time to start. None after that."""
         self.grants: Final = root / "missing-grants"
         """The path of the record that lists missing grants. It outlives changes to the bindings."""
         self.grantee = ""
@@ -75,15 +88,55 @@ class Reporter(Watcher):
             log.warning("%s", message, extra={"path": str(path), "code": code})
         self._wake.set()
 
+    def lacks(self, path: Path, code: str, message: str) -> None:
+        """Like :meth:`failed`, for an input that another agent provides. See :meth:`hold_back`."""
+        if self._held_back is None:
+            self.failed(path, code, message)
+        else:
+            self._held_back[path] = code, message
+
+    async def hold_back(self, seconds: float) -> None:
+        """Wait for agents that started at the same time as this one, then report the inputs that are still lacking."""
+        await anyio.sleep(seconds)
+        held_back, self._held_back = self._held_back or {}, None
+        for path, (code, message) in held_back.items():
+            self.failed(path, code, message)
+
+    def unavailable(self, path: Path) -> None:
+        """Mark the readings of an entry as faulty until it works again, without an error: the device has none."""
+        if path not in self._unavailable:
+            self.works(path)
+            self._unavailable[path] = Verdict(Quality.FAULT, NOT_AVAILABLE, self._wall())
+            self._wake.set()
+
+    def routed(self, entry: Path, through: Path | None) -> None:
+        """Note that the readings of an entry come through another one, such as a bridge, and are lost with it."""
+        if through is None:
+            self._routes.pop(entry, None)
+        else:
+            self._routes[entry] = through
+
+    def expects(self, point: Path) -> None:
+        """Report the silence of a point's device unless :meth:`heard` is called before the value goes stale."""
+        self._heard_at[point] = anyio.current_time()
+
+    def heard(self, point: Path, entry: Path) -> None:
+        """Note a reading of a point that is configured at `entry`."""
+        self._heard_at[point] = anyio.current_time()
+        silence = (*entry, SILENCE)
+        if silence in self.book:
+            self.works(Path(silence))
+
     def works(self, path: Path) -> None:
-        """Resolve the open record of `path`, if any. Remove the sources of values that are no longer fed.
+        """Resolve the open record of `path`, if any. Withdraw the points below it that were not declared again.
 
         If the entry at `path` has a configuration problem, the record stays open and shows that problem.
         """
-        for dest in [dest for dest in self._unconfirmed if self._sources[dest].config.is_below(path)]:
-            self._unconfirmed.discard(dest)
-            del self._sources[dest]
+        self.points.settle(path)
+        if self._unavailable.pop(path, None) is not None or self.points.has_changed:
             self._wake.set()
+        if self._held_back:
+            self._held_back.pop(path, None)
         problem = self._problems.get(path)
         if problem is not None:
             if path in self.book and self.book[path].code != problem.code:
@@ -101,12 +154,13 @@ class Reporter(Watcher):
     def rights_changed(self, grantee: str) -> None:
         """Write again the sources that the node refused."""
         self.grantee = grantee
-        self._retry_sources = True
+        self.points.retry_refused()
         self._wake.set()
 
     def fed_paths(self) -> set[Path]:
         """The paths that the agent must be allowed to write in order to publish its sources."""
-        return {*self._sources, *(source.set for source in self._sources.values() if source.set is not None)}
+        sources = self.points.sources
+        return {*sources, *(source.set for source in sources.values() if source.set is not None)}
 
     def tell_problems(self, problems: Iterable[Problem], config: Config) -> None:
         """Report configuration problems, and resolve those that were fixed.
@@ -124,14 +178,11 @@ class Reporter(Watcher):
             (self.works if path in config else self.dropped)(path)
 
     def keep_only(self, place: Path, parts: Iterable[Path]) -> None:
-        """Remove the records below `place`, except those for its `parts` or its configuration.
-
-        Sources below it must be declared again. Any that are still undeclared when it works are removed too.
-        """
-        self._unconfirmed |= {dest for dest, source in self._sources.items() if source.config.is_below(place)}
+        """Remove the records below `place`, except those for its `parts` or its configuration."""
         kept = {place, *parts, *self._problems}
         for path in self.book.paths():
-            if path.is_below(place) and path not in kept:
+            is_kept = path in kept or (path[-1] in (COMMAND, SILENCE) and path[:-1] in kept)
+            if path.is_below(place) and not is_kept:
                 self.dropped(path)
 
     def keep_below(self, bindings: Iterable[Path], config: Config, connections: Container[Path] = ()) -> None:
@@ -141,11 +192,15 @@ class Reporter(Watcher):
             mended = path in config and self.book[path].resolved is not None
             if path not in self._problems and not mended and path not in connections and not is_below_any(path, tops):
                 self.dropped(path)
+        for waiting in (self._unavailable, self._routes, self._held_back or {}):
+            for path in [path for path in waiting if not is_below_any(path, tops)]:
+                del waiting[path]
 
-        for dest, source in list(self._sources.items()):
-            if not is_below_any(source.config, tops):
-                del self._sources[dest]
-                self._unconfirmed.discard(dest)
+    def declare(self, bindings: Mapping[Path, Mapping[Path, Source]]) -> None:
+        """Set the planned points of all bindings. Call :meth:`tell_problems` first."""
+        broken = {path for path, problem in self._problems.items() if problem.code != "not_configured"}
+        self.points.plan(bindings, broken)
+        self._wake.set()
 
     def feeds(
         self,
@@ -158,11 +213,17 @@ class Reporter(Watcher):
         set: Path | None = None,
     ) -> None:
         """Declare the source of the values at `dest`."""
-        self._unconfirmed.discard(dest)
-        source = Source(self.book.subsystem, config, stale_after_s, kind, unit, set)
-        if self._sources.get(dest) != source:
-            self._sources[dest] = source
+        self.discover(dest, Source(self.book.subsystem, config, stale_after_s, kind, unit, set))
+
+    def discover(self, dest: Path, source: Source) -> None:
+        """Declare a point that the plan does not have."""
+        self.points.discover(dest, source)
+        if self.points.has_changed:
             self._wake.set()
+
+    def cause_at(self, entry: Path) -> Verdict | None:
+        """Return the reason why the readings of an entry cannot be trusted, if there is one."""
+        return covering(self._causes(), entry)
 
     def tell_facts(self, facts: Mapping[str, Any]) -> None:
         """Add fields to the status entry, and schedule a write if they changed. None removes a field."""
@@ -180,22 +241,38 @@ class Reporter(Watcher):
         async with self._kv.tree(self.book.top) as rows:
             async for row in rows:
                 self.book.adopt(row.path, row.value)
-        async with self._kv.tree(SOURCES) as rows:
-            async for row in rows:
-                source = Source.from_value(row.value)
-                if source is not None and source.agent == self.book.subsystem:
-                    dest = Path(row.path[len(SOURCES) :])
-                    self._sources[dest] = self._written_sources[dest] = source
+        await load_sources(self._kv, self.book.subsystem, self.points)
+        self._held_back = {}
 
     async def run(self) -> None:
         """Write until cancelled."""
+        look_at = anyio.current_time() + STATUS_EVERY_S
         while True:
+            if anyio.current_time() >= look_at:
+                self._report_silence()
+                look_at = anyio.current_time() + STATUS_EVERY_S
             self._wake = anyio.Event()
             if not await self._write():
                 await anyio.sleep(RETRY_S)
                 continue
+            if self.points.has_changed:
+                continue
             with anyio.move_on_after(STATUS_EVERY_S):
                 await self._wake.wait()
+
+    def _report_silence(self) -> None:
+        """Open an error for each point whose readings are overdue for no known reason."""
+        now, down = anyio.current_time(), self._down()
+        for point, heard_at in list(self._heard_at.items()):
+            source = self.points.sources.get(point)
+            if source is None or source.stale_after_s is None:
+                del self._heard_at[point]
+                continue
+            place = source.config / (SILENCE,)
+            is_reported = place in self.book and self.book[place].is_open
+            is_explained = covering(down, source.config) is not None
+            if now - heard_at > source.stale_after_s and not is_reported and not is_explained:
+                self.failed(place, "silent", f"no reading of {point} for more than {source.stale_after_s:g} s")
 
     async def farewell(self, kv: Kv) -> None:
         """Mark the agent as stopped and flush pending reports. Raises KvError."""
@@ -229,20 +306,31 @@ class Reporter(Watcher):
             writes[place] = ABSENT if value is None else value
             if value is None:
                 writes[acknowledgement_of(place)] = ABSENT
-        if self._retry_sources:
-            self._retry_sources = False
-            while self._refused_sources:
-                self._written_sources.pop(self._refused_sources.pop(), None)
-        sources = dict(self._sources)
-        for dest in sources.keys() | self._written_sources.keys():
-            if self._written_sources.get(dest) != sources.get(dest):
-                writes[source_of(dest)] = sources[dest].value() if dest in sources else ABSENT
-        writes[self._status_path] = self._status(state)
-        for path, error in (await write_all(kv, writes)).items():
+        changed = self.points.take_changed()
+        try:
+            writes |= await source_writes(kv, self.book.subsystem, changed, self._wall())
+            writes[self._status_path] = self._status(state)
+            refusals = await write_all(kv, writes)
+        except BaseException:
+            self.points.not_written(changed)
+            raise
+        for path, error in refusals.items():
             log.warning("the node refuses a report: %s", error, extra={"path": str(path)})
             if path.is_below(SOURCES):
-                self._refused_sources.add(Path(path[len(SOURCES) :]))
-        self._written_sources = sources
+                self.points.refused(Path(path[len(SOURCES) :]))
+
+    def _causes(self) -> dict[Path, Verdict]:
+        causes = self._unavailable | down_of(self.book.open())
+        return causes | {entry: causes[through] for entry, through in self._routes.items() if through in causes}
+
+    def _down(self) -> dict[Path, Verdict]:
+        """The topmost entries that points depend on and that do not work."""
+        down = self._causes()
+        return {
+            path: verdict
+            for path, verdict in down.items()
+            if self.points.depends_on(path) and covering(down, path.parent) is None
+        }
 
     def _status(self, state: str) -> dict[str, Any]:
         return {
@@ -252,10 +340,6 @@ class Reporter(Watcher):
             "seen": self._wall(),
             "every": STATUS_EVERY_S,
             "errors": len(self.book.open()),
+            "down": down_value(self._down()),
             **self.facts,
         }
-
-
-def is_below_any(path: Path, tops: Container[Path]) -> bool:
-    """Return whether `path` is one of `tops` or lies below one."""
-    return any(Path(path[:size]) in tops for size in range(len(path) + 1))

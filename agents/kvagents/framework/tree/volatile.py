@@ -45,8 +45,9 @@ class Volatile:
 
     def add(self, pattern: str) -> None:
         """Make this pattern volatile for as long as the agent runs."""
-        self._always.add(pattern)
-        self.keep(self._written)
+        if pattern not in self._always:
+            self._always.add(pattern)
+            self.keep(self._written)
 
     def _refused(self, pattern: str, error: KvError) -> None:
         place = self._place / pattern

@@ -65,7 +65,7 @@ def _planned(
                     if (count := places[device, name]) > 1:
                         name = f"{name}_{count}"
                     try:
-                        binding = binding_of(entity, dest / (device, name), dest / (device, "set", name))
+                        binding = binding_of(entity, dest / (device, name), dest / (device, name, "set"))
                         note = READ_ONLY if is_control(entity) and "src" not in binding else ""
                         found.append((root / (device, name), binding, note))
                     except NotUnderstood as error:

@@ -15,7 +15,7 @@ from typing import Any, Final
 import anyio
 
 from kvagents.mqtt.codec import Connect, Reason
-from kvagents.mqtt.tree.paths import TopicError, path_of
+from kvagents.mqtt.tree.paths import STATUSES, TopicError, path_of
 from kvagents.mqtt.tree.upstream import Problem
 from kvnode.client import Client, KvError
 from kvnode.security.identity import set_of
@@ -86,6 +86,8 @@ class ClusterUsers:
         if rights is None:
             rights = self._rights[user] = rights_of(self._trust, user)
         try:
+            if not write and topic.startswith(f"{STATUSES}/"):
+                return rights.may(path_of(topic.removeprefix("$")), READ)
             return rights.may(path_of(topic), WRITE if write else READ)
         except TopicError:
             return False

@@ -22,6 +22,8 @@ EXACT: Final = "mqtt"
 """The subtree that holds verbatim payloads."""
 TYPED: Final = "kv/"
 """The topic prefix for typed values."""
+STATUSES: Final = "$kv"
+"""The first level of the topics on which the broker reports the quality of typed values."""
 NOT_TYPED: Final = frozenset({"@", "agent", EXACT})
 _FORBIDDEN: Final = {"/": ":u002f", "+": ":u002b", "#": ":u0023"}
 _REMEMBERED: Final = 256

@@ -1,61 +1,110 @@
-"""The typed topics below ``kv/``: the kinds of their values, and when they become stale."""
+"""The typed topics below ``kv/``: the kinds of their values, their quality, and where their commands go.
+
+For each point, the retained topic ``$kv/PATH`` has its quality and the outcome of its last command, as JSON.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Callable
+import json
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
 from datetime import datetime
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from kvagents.mqtt.session import Message
+from kvagents.mqtt.tree.paths import TYPED, topic_of
+from kvagents.mqtt.tree.payloads import payload_of, type_of, typed_value
+from kvagents.mqtt.tree.retained import RetainedIndex
 from kvnode.client import Change
 from kvnode.core.path import Path
-from kvnode.data.sources import SOURCES, Source
+from kvnode.data.about import ABOUT as ABOUT
+from kvnode.data.errors import ERRORS
+from kvnode.data.outcomes import COMMANDS
+from kvnode.data.points import Points
+from kvnode.data.sources import STATUS, Quality
 
-from .payloads import payload_of, type_of, typed_value
+_WITHHELD: Final = frozenset({Quality.LOST, Quality.FAULT, Quality.MISSING})
+"""A new subscriber does not get these values. Stale ones expire by themselves."""
 
-ABOUT: Final = Path(("@", "about"))
+
+class _Written(NamedTuple):
+    """A write without its value."""
+
+    time: datetime
+    author: str
+    until: datetime | None
+    expired: bool
+    dot: object
+    lease: object
 
 
 class TypedValues:
-    """Tracks the kind and type of each path. `type_of_kind` returns a kind's type, or None if it is unknown."""
+    """Tracks the meaning of each path. `type_of_kind` returns a kind's type, or None if it is unknown."""
 
     def __init__(self, type_of_kind: Callable[[str], str | None], wall: Callable[[], datetime]) -> None:
         self._type_of_kind: Final = type_of_kind
         self._wall: Final = wall
-        self._kinds: dict[tuple[bool, Path], str] = {}
-        """Kinds by (set in ``@.about``, path). A kind in ``@.about`` overrides the source's."""
-        self._types: dict[Path, str] = {}
-        self._sources: dict[Path, Source] = {}
+        self._points: Final = Points()
+        self._types: Final[dict[Path, str]] = {}
+        self._written: Final[dict[Path, _Written]] = {}
+        self._commanded: Final[dict[Path, Path]] = {}
+        """The point for each command path."""
+        self._qualities: Final[dict[Path, Quality]] = {}
+        self._due: Final[set[Path]] = set()
+        self._reports: Final[dict[str, Any]] = {}
+        self.statuses: Final = RetainedIndex()
+        """The messages below ``$kv/``."""
 
     def note(self, change: Change) -> None:
-        """Apply a change below ``@.about`` or ``@.sources``. Other changes are ignored."""
-        path = change.path
-        is_about = path[:2] == ABOUT
-        if not (is_about or path[:2] == SOURCES):
-            return
-        place, value = Path(path[2:]), change.value
-        kind = value.get("kind") if isinstance(value, dict) else None
-        if isinstance(kind, str):
-            self._kinds[is_about, place] = kind
-        else:
-            self._kinds.pop((is_about, place), None)
-        if not is_about:
-            source = Source.from_value(value)
-            if source is None:
-                self._sources.pop(place, None)
-            else:
-                self._sources[place] = source
+        """Apply a change below ``@``."""
+        path, points = change.path, self._points
+        if (point := points.take(path, change.value)) is not None:
+            self._due.add(point)
+            source = points.sources.get(point)
+            if source is not None and source.set is not None:
+                self._commanded[source.set] = point
+        elif path[:2] == COMMANDS:
+            self._touch(Path(path[4:]))
+        elif path.is_below(STATUS) or path[:2] == ERRORS:
+            self._note_report(path)
+
+    def _note_report(self, path: Path) -> None:
+        """Judge an agent's points again, unless its status has only been renewed."""
+        agent = "/".join(map(str, path[3:] if path.is_below(STATUS) else path[2:4]))
+        status = self._points.status(agent)
+        report = status and (status.entry["state"], status.entry.get("since"), status.down)
+        if self._reports.get(agent) != report:
+            self._reports[agent] = report
+            self._due.update(point for point, source in self._points.sources.items() if source.agent == agent)
+
+    def _touch(self, command_path: Path) -> None:
+        if command_path in self._commanded:
+            self._due.add(self._commanded[command_path])
 
     def _type(self, path: Path) -> str | None:
-        kind = self._kinds.get((True, path)) or self._kinds.get((False, path))
+        if path not in self._points.sources and path not in self._points.abouts:
+            return None
+        kind = self._points.point(path).kind_name
         return None if kind is None else self._type_of_kind(kind)
 
     def is_event(self, path: Path) -> bool:
         """Return True if the path stores no value, as for a button."""
-        return bool(self._kinds) and self._type(path) == "event"
+        return self._type(path) == "event"
+
+    def repeats_a_write(self, path: Path, author: str) -> bool:
+        """Return True if an event is the twin of a write, which subscribers have received already."""
+        return path in self._points.sources and self._points.point(path).repeats_a_write(author)
+
+    def command_topic(self, path: Path) -> str | None:
+        """Return the topic that takes the commands for a point, or None if there is no other than its own."""
+        source = self._points.sources.get(path)
+        return None if source is None or source.set is None or source.set == path else topic_of(source.set)
 
     def value(self, path: Path, payload: bytes) -> Any:
-        """Interpret a payload for this path. Raises ValueError."""
+        """Interpret a payload for this path. A command has the type of its point if it can. Raises ValueError."""
+        if path in self._commanded and (type_ := self._type(self._commanded[path])) is not None:
+            with suppress(ValueError):
+                return typed_value(payload, type_)
         return typed_value(payload, self._type(path) or self._types.get(path))
 
     def message(self, topic: str, change: Change, now: float) -> Message:
@@ -66,8 +115,62 @@ class TypedValues:
             self._types.pop(path, None)
         else:
             self._types[path] = kind
-        source = self._sources.get(path)
+        if change.deleted:
+            self._written.pop(path, None)
+        else:
+            self._written[path] = _Written(
+                change.time, change.author, change.until, change.expired, change.dot, change.lease
+            )
+        if path in self._qualities and (change.deleted or self._qualities[path] is not Quality.FRESH):
+            self._due.add(path)
+        self._touch(path)
+        source = self._points.sources.get(path)
         if source is not None and source.stale_after_s is not None and not change.deleted:
             age = max((self._wall() - change.time).total_seconds(), 0.0)
             expires = now + source.stale_after_s - age
         return Message(topic, payload_of(change.value), 1, True, b"", expires)
+
+    def is_withheld(self, path: Path) -> bool:
+        """Return True if a new subscriber must not get this value: it cannot be trusted, or it is an old press."""
+        if not self._points.is_declared(path):
+            return False
+        verdict = self._points.judge(path, self._written.get(path), self._wall())
+        return verdict.quality in _WITHHELD or self._points.point(path).is_event
+
+    def judge_all(self) -> None:
+        """Have the next :meth:`news` look at all points, because time alone changes their quality."""
+        self._due.update(self._points.sources)
+
+    def news(self) -> Iterator[tuple[Message, bool]]:
+        """Yield the messages below ``$kv/`` that have changed, each with True if its value is no longer withheld."""
+        due, now = list(self._due), self._wall()
+        self._due.clear()
+        for path, topic in _with_topics(due):
+            before, payload = self._qualities.pop(path, None), self._status(path, now)
+            old = self.statuses.get(topic)
+            if payload == (b"" if old is None else old.payload):
+                continue
+            message = Message(topic, payload, 1, True)
+            if payload:
+                self.statuses.put(message)
+            else:
+                self.statuses.remove(topic)
+            yield message, before in (Quality.LOST, Quality.FAULT) and not self.is_withheld(path)
+
+    def _status(self, path: Path, now: datetime) -> bytes:
+        source = self._points.sources.get(path)
+        if source is None:
+            return b""
+        verdict = self._points.judge(path, self._written.get(path), now)
+        self._qualities[path] = verdict.quality
+        command = None if source.set is None else self._written.get(source.set)
+        result = None if command is None else self._points.result(path, command, now)
+        row = verdict.row() | ({} if result is None else result.row())
+        return json.dumps(row, ensure_ascii=False).encode()
+
+
+def _with_topics(paths: Iterable[Path]) -> Iterator[tuple[Path, str]]:
+    for path in paths:
+        topic = topic_of(path) if path else None
+        if topic is not None and topic.startswith(TYPED):
+            yield path, f"${topic}"

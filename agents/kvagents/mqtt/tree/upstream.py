@@ -8,6 +8,7 @@ from typing import Any, Final, NamedTuple
 
 from kvagents.mqtt.codec import Reason
 from kvagents.mqtt.session import Answer, Broker, Connection, Message
+from kvagents.mqtt.tree.paths import STATUSES
 from kvnode.client import ABSENT, Change, Del, EventItem, Put, Uptodate
 from kvnode.core.path import Path
 
@@ -43,6 +44,8 @@ class _Item(NamedTuple):
     user: str
     present: Present | None
     answer: Answer | None
+    is_command: bool = False
+    """True if it was published to a point, and now goes to that point's command path."""
 
 
 class TreeUpstream:
@@ -111,7 +114,15 @@ class TreeUpstream:
 
     def retained(self, levels: tuple[str, ...]) -> Iterator[Message | None]:
         """See :class:`~kvagents.mqtt.session.Upstream`."""
-        return self._view.index.matching(levels) if self._is_caught_up else iter(())
+        if not self._is_caught_up:
+            return iter(())
+        if levels[0] == STATUSES:
+            return self._view.typed.statuses.matching(levels)
+        return (None if self._is_withheld(message) else message for message in self._view.index.matching(levels))
+
+    def _is_withheld(self, message: Message | None) -> bool:
+        is_typed = message is not None and message.topic.startswith(TYPED)
+        return message is not None and is_typed and self._view.typed.is_withheld(path_of(message.topic))
 
     def publish(self, message: Message, connection: Connection, answer: Answer | None) -> None:
         """See :class:`~kvagents.mqtt.session.Upstream`."""
@@ -128,6 +139,10 @@ class TreeUpstream:
             access = self.broker.access
             if access is not None and item.present is not None and not access.may(item.user, topic, write=True):
                 self._refuse(item, Reason.NOT_AUTHORIZED, f"{item.user} may not write there")
+            elif message.payload and not item.is_command and (target := self._view.typed.command_topic(path)):
+                self._view.typed.value(path, message.payload)  # refuses a payload of the wrong type
+                command = Message(target, message.payload, message.qos, retain=True, source=message.source)
+                self._publish(item._replace(message=command, is_command=True))
             elif stored and topic.startswith(TYPED) and self._view.typed.is_event(path):
                 self._live(item, path, self._view.typed.value(path, message.payload))
             elif stored:
@@ -272,10 +287,19 @@ class TreeUpstream:
                     self._changed(item)
             elif isinstance(item, EventItem):
                 topic = topic_of(item.path) if item.path else None
-                if topic is not None:
+                if topic is not None and not self._view.typed.repeats_a_write(item.path, item.author):
                     self.broker.deliver(event_message(topic, item.value))
             elif isinstance(item, Uptodate):
                 self._caught_up()
+        if self._is_caught_up:
+            self._report_points()
+
+    def _report_points(self) -> None:
+        """Publish changes of quality and outcome. Subscribers that came while a value was withheld get it now."""
+        for status, is_back in self._view.typed.news():
+            self.broker.deliver(status)
+            if is_back and (message := self._view.index.get(status.topic.removeprefix("$"))) is not None:
+                self.broker.deliver(message)
 
     def _changed(self, change: Change) -> None:
         message = self._view.take(change)
@@ -340,6 +364,8 @@ class TreeUpstream:
                 self._judged(client, self.presence.judge(client))
         if now - self._last_heartbeat >= BEAT_S:
             self._last_heartbeat = now
+            self._view.typed.judge_all()
+            self._report_points()
             self._node.write([Put(BROKERS / self.host, {"run": self._run, "beat": int(now)})], EXACT, _ignore)
         if (self._waiting or self._goodbyes) and now - self._since > GRACE_S:
             self._write_waiting()

@@ -56,7 +56,7 @@ const LOOKS = new Map(
     ["energy", "violet", "power energy voltage current frequency power_factor"],
     ["drop", "blue", "humidity rain water flow volume leak"],
     ["air", "blue", "co2 dust wind_speed wind_direction fan air_pressure"],
-    ["window", "blue", "open cover"],
+    ["window", "blue", "open cover move"],
     ["power", "accent", "switch running"],
     ["battery", "good", "battery"],
     ["lock", "accent", "lock"],

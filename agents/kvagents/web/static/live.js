@@ -7,8 +7,8 @@
  * @typedef {(row: Row, before: Row | undefined) => void} Hear
  */
 
-/** The entries that every page needs: statuses and errors. */
-const HOUSE = { patterns: ["@.status.#", "@.errors.#", "@.acknowledged.#"] };
+/** The entries that every page needs: statuses, errors and types. */
+const HOUSE = { patterns: ["@.status.#", "@.errors.#", "@.acknowledged.#", "@.types.#"] };
 const AGAIN_MS = [200, 500, 1000, 2000, 5000];
 const pause = (/** @type {number} */ failures) => AGAIN_MS[Math.min(failures, AGAIN_MS.length - 1)];
 /** Two missed heartbeats. A pulled cable does not close the socket. */

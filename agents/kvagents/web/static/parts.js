@@ -3,7 +3,7 @@
 import { ApiError, ask, place, set } from "./api.js";
 import { icon, lookOf } from "./icons.js";
 import { changed, live } from "./live.js";
-import { number, plain, text } from "./values.js";
+import { number, plain, text, withUnit } from "./values.js";
 import { html, live as bound, nothing, svg } from "./vendor/lit.js";
 
 export { icon, lookOf };
@@ -156,13 +156,27 @@ export async function command(path, what, value) {
   commands.set(path, asked);
   changed();
   // No compare-and-set: the last command to a device wins.
-  if ((await attempt(() => set(to, value))) === undefined) commands.delete(path);
+  const result = await attempt(() => ask(`commands/${place(path)}`, { method: "POST", body: value }).catch((error) => notCarriedOut(error, what)));
+  if (commands.get(path) !== asked) return;
+  if (result?.outcome === "adjusted") say(`${what.name} took ${withUnit({ path, value: result.took }, what)}.`);
+  // Without a read-back, the value may yet arrive as a reading. An action has none to wait for.
+  if (!result || result.outcome === "adjusted" || what.source?.accepts === "action") return void (commands.delete(path), changed());
   setTimeout(() => {
     if (commands.get(path) !== asked) return;
     commands.delete(path);
-    if (live.get(path)?.value !== value) say(`${what.name} has not responded.`);
+    if (result.outcome !== "done" && live.get(path)?.value !== value) say(`${what.name} has not responded.`);
     changed();
-  }, WAIT_MS);
+  }, result.outcome === "done" ? SETTLE_MS : WAIT_MS);
+}
+
+/**
+ * Show why a device did not carry out a command. Other errors are thrown again.
+ * @param {unknown} error
+ * @param {About} what
+ */
+function notCarriedOut(error, what) {
+  if (!(error instanceof ApiError) || error.code !== "not_carried_out") throw error;
+  say(`${what.name}: ${error.problem.outcome}: ${error.problem.message}`);
 }
 
 /** @type {Map<string, Promise<string[] | undefined>>} The dots of our own latest write, until the watch shows it. */
@@ -210,6 +224,11 @@ export function control(path, what, { isWide = false } = {}) {
   const value = asked ? asked.value : plain(row?.value);
   const label = `${what.name}, ${what.area}`;
   const give = (/** @type {any} */ next) => command(path, what, next);
+  if (what.source && what.kind?.type === "event") return html`<button aria-label=${label} @click=${() => give(true)}>${what.name}</button>`;
+  if (what.source?.accepts === "action" && what.kind?.states) {
+    const press = (/** @type {string} */ state, /** @type {number} */ at) => html`<button aria-label="${state}: ${label}" @click=${() => give(!!at)}>${state}</button>`;
+    return html`<span class="steps">${what.kind.states.map(press)}</span>`;
+  }
   if (typeof value === "boolean" || (!row && what.source && what.kind?.type === "boolean")) {
     return html`<input type="checkbox" role="switch" class="switch" aria-label=${label} .checked=${bound(!!value)}
       @change=${(/** @type {any} */ event) => give(event.target.checked)} />`;
@@ -219,6 +238,10 @@ export function control(path, what, { isWide = false } = {}) {
       ${what.options.includes(value) ? nothing : html`<option selected disabled>${text(row)}</option>`}
       ${what.options.map((option) => html`<option .selected=${bound(option === value)} value=${option}>${option}</option>`)}
     </select>`;
+  }
+  if (!row && !asked && what.source && what.kind?.type === "number") {
+    return html`<input type="number" class="first" step="any" aria-label=${label} min=${what.min ?? nothing} max=${what.max ?? nothing}
+      @change=${(/** @type {any} */ event) => event.target.value !== "" && give(Number(event.target.value))} />`;
   }
   if (typeof value !== "number") return nothing;
   return numberControl(value, what, label, give, isWide);
@@ -232,15 +255,17 @@ export function control(path, what, { isWide = false } = {}) {
  * @param {boolean} isWide
  */
 function numberControl(value, what, label, give, isWide) {
-  const { min, max } = what.kind ?? {};
+  // A slider needs ends. Those of the kind are a hint, so they are used only while they enclose the value.
+  const [min, max] = [what.min ?? what.kind?.min, what.max ?? what.kind?.max];
   const step = what.unit === "°C" ? 0.5 : what.digits ? 10 ** -what.digits : 1;
-  if (isWide && min !== undefined && max !== undefined) {
+  if (isWide && min !== undefined && max !== undefined && min <= value && value <= max) {
     return html`<input type="range" aria-label=${label} min=${min} max=${max} step=${step} .value=${String(value)}
       @change=${(/** @type {any} */ event) => give(Number(event.target.value))} />`;
   }
   const by = (/** @type {number} */ change) => () => {
     const next = Number((value + change).toFixed(6));
-    give(Math.min(max ?? Infinity, Math.max(min ?? -Infinity, next)));
+    const limited = Math.min(what.max ?? Infinity, Math.max(what.min ?? -Infinity, next));
+    if ((limited - value) * change > 0) give(limited);
   };
   return html`<span class="steps">
     <button aria-label="Lower ${label}" @click=${by(-step)}>−</button>

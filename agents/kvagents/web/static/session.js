@@ -8,7 +8,7 @@ import { matches, split } from "./paths.js";
 export const session = { login: false, user: null };
 
 /**
- * Mirrors kvnode/security/rights.py.
+ * Mirrors kvnode/security/rights.py, except for statuses and outcomes, which pages show if they arrive.
  * @param {"read" | "write"} mode
  * @param {string} path
  * @returns {boolean}

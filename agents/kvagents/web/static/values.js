@@ -1,29 +1,38 @@
-// The meaning, freshness and formatting of values, derived from `@.about`, `@.sources`, the agent's status and
-// the catalogue of kinds. The same rules are in kvnode/data/sources.py; both pass tests/agents/web/examples.json.
+// The meaning, quality and formatting of values. A port of kvnode/data/points.py, quality.py and outcomes.py;
+// both pass tests/agents/web/examples.json.
 
 import { ask, parseExact } from "./api.js";
 import { changed, live } from "./live.js";
-import { escape, shown, split } from "./paths.js";
+import { escape, matches, shown, split } from "./paths.js";
 import { may } from "./session.js";
 
 /**
  * @typedef {import("./live.js").Row} Row
  * @typedef {{title: string, type: string, record: string, unit?: string, digits?: number, min?: number, max?: number,
  *   states?: [string, string], part_of?: string}} Kind
- * @typedef {{agent: string, config: string, stale_after: number | null, kind?: string, unit?: string, set?: string}} Source
+ * @typedef {{agent: string, config: string, stale_after: number | null, kind?: string, unit?: string, set?: string, accepts?: string,
+ *   min?: number, max?: number, options?: string[], category?: string, device?: {path: any, type?: string, name?: string, model?: string}}} Source
  * @typedef {{name: string, area: string, title: string, subtitle: string, kind: Kind | null, kindName: string, unit: string, digits: number | null,
- *   options: string[], source: Source | null, writes: string | null}} About
- * @typedef {"fresh" | "stale" | "lost" | "missing"} Freshness
+ *   options: string[], source: Source | null, writes: string | null, min?: number, max?: number}} About
+ * @typedef {"fresh" | "stale" | "fault" | "lost" | "missing" | "unknown"} Quality
+ * @typedef {{quality: Quality, reason: string}} Verdict
+ * @typedef {{outcome: string, message?: string, took?: any}} Result
  */
 
 const MISSED = 2.5;
+const STARTING_MS = 10_000;
 const DIGITS = 3;
+/** The error codes of a device that answers, for agents of release 0.2. */
+const FAULTS = ["bad_message", "bad_reading", "conversion", "power_on_value", "type", "no_data", "no_value"];
 
 /** @type {Record<string, Kind>} */
 export let kinds = {};
 
+/** @type {Record<string, {main: string, parts: Record<string, string | null>}>} */
+export let deviceTypes = {};
+
 export async function loadKinds() {
-  kinds = await ask("kinds");
+  [kinds, deviceTypes] = await Promise.all([ask("kinds"), ask("device-types")]);
   changed();
 }
 
@@ -63,7 +72,13 @@ export function about(path) {
   const kind = Object.hasOwn(kinds, kindName) ? kinds[kindName] : null;
   const parts = split(path);
   const above = live.get(`@.about.${parts.slice(0, -1).join(".")}`)?.value;
-  const [name, area] = [words(said.name) ?? title(parts), words(said.area) ?? words(above?.name) ?? title(parts.slice(0, -1))];
+  // The main part of `home.hall.lamp` is the hall's lamp, not the lamp's switch.
+  const isMain = plain(source?.device?.path) === parts.slice(0, -1).join(".") && deviceTypes[source?.device?.type ?? ""]?.main === parts.at(-1) && parts.at(-1) !== "power";
+  const named = isMain ? parts.slice(0, -1) : parts;
+  const name = words(said.name) ?? (isMain ? words(above?.name) : undefined) ?? title(named);
+  const area = words(said.area) ?? words(isMain ? above?.area : above?.name) ?? title(named.slice(0, -1));
+  const given = words(said.unit) ?? words(source?.unit);
+  const unit = (kind?.unit && !(given && sameQuantity(given, kind.unit)) ? kind.unit : given) ?? "";
   const target = source ? source.set : path;
   // `home.attic.temp` is the attic's temperature, but `home.power.grid` is the grid.
   const isPlace = !!kind && !said.name && !!area && kindName.startsWith(name.toLowerCase());
@@ -74,12 +89,50 @@ export function about(path) {
     subtitle: isPlace ? kind.title : area,
     kind,
     kindName,
-    unit: kind?.unit ?? words(said.unit) ?? words(source?.unit) ?? "",
+    unit,
+    ...limitsOf(path, source, kind?.min === 0 && kind.max === 100 && unit === "%"),
     digits: Number.isInteger(said.digits) && said.digits >= 0 && said.digits <= 12 ? said.digits : (kind?.digits ?? null),
-    options: Array.isArray(said.options) ? said.options.map(String) : [],
+    options: Array.isArray(said.options) ? said.options.map(String) : (source?.options ?? []),
     source,
     writes: target && may("write", target) ? target : null,
   };
+}
+
+/** Units that measure the same. */
+const QUANTITIES = ["mW W kW MW", "Wh kWh MWh MJ GJ", "°C °F", "mV V kV", "mA A", "Pa hPa mbar kPa bar psi inHg", "mL L l m³ ft³", "L/h l/h L/min l/min m³/h",
+  "mm cm m km in", "m/s km/h mph", "ms s min h"].map((units) => units.split(" "));
+
+/** @type {(one: string, other: string) => boolean} */
+const sameQuantity = (one, other) => QUANTITIES.some((units) => units.includes(one) && units.includes(other));
+
+/**
+ * The limits for commands: those of the device and of `@.types`. The range of a kind is only a hint.
+ * @param {string} path
+ * @param {Source | null} source
+ * @param {boolean} isPercent
+ */
+function limitsOf(path, source, isPercent) {
+  const types = house().types.filter((one) => matches(one.pattern, path));
+  const all = [source, ...types, isPercent ? { min: 0, max: 100 } : null];
+  const [lows, highs] = [all.map((one) => one?.min), all.map((one) => one?.max)].map((found) => found.filter((one) => typeof one === "number"));
+  return { min: lows.length ? Math.max(...lows) : undefined, max: highs.length ? Math.min(...highs) : undefined };
+}
+
+/**
+ * Return the path and type of the device that a point belongs to, or null.
+ * @param {string} path
+ * @param {(path: string) => {kind?: string, device?: Source["device"]} | null | undefined} sourceAt
+ */
+export function deviceOf(path, sourceAt = (at) => ({ ...sourceOf(live.get(`@.sources.${at}`)?.value), kind: about(at).kindName })) {
+  const parts = split(path);
+  const [own, above] = [sourceAt(path), parts.slice(0, -1).join(".")];
+  if (own?.device?.type && Object.hasOwn(deviceTypes, own.device.type)) return { path: String(plain(own.device.path)), type: own.device.type };
+  const whole = sourceAt(above)?.kind ?? "";
+  if (Object.hasOwn(deviceTypes, whole)) {
+    const known = deviceTypes[whole].parts;
+    if (Object.hasOwn(known, parts.at(-1) ?? "") || Object.values(known).includes(own?.kind ?? "")) return { path: above, type: whole };
+  }
+  return own?.kind && Object.hasOwn(deviceTypes, own.kind) ? { path, type: own.kind } : null;
 }
 
 /** @param {unknown} value */
@@ -199,46 +252,130 @@ export function stateOf(status, now) {
 }
 
 /**
+ * Rate a value.
+ * @param {any} entry its entry in `@.sources`, if any
  * @param {Row | undefined} row
- * @param {Source | null} source
- * @param {any} status of the source's agent
+ * @param {any} status of its agent, if that can be read
  * @param {number} now in milliseconds
- * @param {boolean} isDown whether an error is open at the value's configuration entry, or above it
- * @returns {Freshness}
+ * @returns {Verdict}
  */
-export function freshness(row, source, status, now, isDown = false) {
-  if (!row) return "missing";
-  if (row.expired) return "stale";
-  if (!source) return "fresh";
-  if (typeof source.stale_after === "number" && now - Date.parse(row.time ?? "") > source.stale_after * 1000) return "stale";
-  return isDown || stateOf(status, now) !== "running" ? "lost" : "fresh";
+export function verdictOf(entry, row, status, now) {
+  const is = (/** @type {Quality} */ quality, reason = "") => ({ quality, reason });
+  const source = sourceOf(entry);
+  const isKnown = typeof status?.state === "string";
+  const written = Date.parse(row?.time ?? "");
+  const isOld = typeof source?.stale_after === "number" && now - written > source.stale_after * 1000;
+  if (source && isKnown) {
+    const state = stateOf(status, now);
+    if (state !== "running") return is("lost", `the agent ${source.agent} ${state === "lost" ? "has stopped reporting" : "is not running"}`);
+    const cause = covering(status.down, source.config);
+    if (cause) return is(cause.quality === "fault" ? "fault" : "lost", String(cause.reason ?? ""));
+    const started = Date.parse(plain(status.since));
+    const isUnconfirmed = !row || (written < started && (typeof source.stale_after !== "number" || isOld));
+    if (Math.abs(now - started) < STARTING_MS && isUnconfirmed) return is("unknown", `the agent ${source.agent} is starting`);
+  }
+  if (!row) return is("missing", source ? "the device has not reported it yet" : "it has no value");
+  if (!source && entry?.withdrawn && row.author === entry.withdrawn) return is("missing", `the agent ${entry.withdrawn} no longer provides it`);
+  if (row.expired) return is("stale", "its lease has run out");
+  if (!source) return is("fresh");
+  if (isOld) return is("stale", `no reading for more than ${source.stale_after} s`);
+  if (!isKnown) return is("unknown", `the status of the agent ${source.agent} cannot be read`);
+  return !Array.isArray(status.down) && status.errors ? is("unknown", `the agent ${source.agent} has errors that cannot be read`) : is("fresh");
+}
+
+/** @type {WeakMap<object, Map<string, any>>} */
+const downByPath = new WeakMap();
+
+/**
+ * The topmost item of a status's `down` at or above a configuration entry.
+ * @param {any} down
+ * @param {string} config
+ */
+function covering(down, config) {
+  if (!Array.isArray(down) || !down.length) return undefined;
+  if (!downByPath.has(down)) downByPath.set(down, new Map(down.map((one) => [plain(one?.path), one])));
+  return split(config).map((_, at, parts) => downByPath.get(down)?.get(parts.slice(0, at + 1).join("."))).find(Boolean);
 }
 
 /**
- * Return the freshness of a path in the live tree.
- * @param {string} path
- * @param {About} what
+ * For pages written against release 0.2. New code uses {@link verdictOf}.
+ * @param {Row | undefined} row
+ * @param {Source | null} source
+ * @param {any} status
+ * @param {number} now
  */
-export function judge(path, what) {
-  const at = what.source && `@.status.agent.${what.source.agent.split("/").map(escape).join(".")}`;
-  // Without the agent's status, only the value's age can be judged.
-  const status = at && live.house.isComplete && may("read", at) ? live.get(at)?.value : { state: "running" };
-  return freshness(live.get(path), what.source, status, live.now(), !!what.source && isTroubled(what.source.config));
+export function freshness(row, source, status, now, isDown = false) {
+  const { quality } = verdictOf(source && { agent: "", config: "", ...source }, row, { state: "running" }, now);
+  return quality === "fresh" && source && (isDown || stateOf(status, now) !== "running") ? "lost" : quality;
 }
 
-/** @type {Set<string>} */
-let troubled = new Set();
-let lookedAt = -1;
+/** @param {string} agent */
+const agentPath = (agent) => agent.split(/\/(.*)/s, 2).map(escape).join(".");
 
-/** @param {string} config */
-function isTroubled(config) {
-  if (lookedAt !== live.house.version) {
-    lookedAt = live.house.version;
-    troubled = new Set(openErrors().map(({ value }) => String(plain(value.path))));
+/**
+ * Rate a path of the live tree.
+ * @param {string} path
+ */
+export function verdict(path) {
+  const entry = live.get(`@.sources.${path}`)?.value;
+  const agent = sourceOf(entry)?.agent;
+  const status = agent ? live.get(`@.status.agent.${agentPath(agent)}`)?.value : undefined;
+  const down = agent && status && !status.down ? house().down.get(agent) : undefined;
+  return verdictOf(entry, live.get(path), down ? { ...status, down } : status, live.now());
+}
+
+/**
+ * Return the quality of a path in the live tree.
+ * @param {string} path
+ */
+export const judge = (path) => verdict(path).quality;
+
+/**
+ * Return the entries that {@link result} needs: a point's command, and the record of its outcome.
+ * @param {Source | null} source
+ */
+export const commandPaths = (source) => (source?.set ? [source.set, `@.commands.${agentPath(source.agent)}.${source.set}`] : []);
+
+/**
+ * Return what has become of the last command for a point, or null if there is none.
+ * @param {string} path
+ * @param {Source | null} source
+ * @returns {Result | null}
+ */
+export function result(path, source) {
+  const [command, record] = commandPaths(source).map((one) => live.get(one));
+  return source && command ? resultOf(source, command, record?.value?.last, verdict(path)) : null;
+}
+
+/**
+ * @param {Source} source
+ * @param {Row} command
+ * @param {any} last of the agent's record
+ * @param {Verdict} found the present quality of the point
+ * @returns {Result}
+ */
+export function resultOf(source, command, last, found) {
+  const holder = command.until && command.author?.includes("/") ? command.author.split(" [")[0] : undefined;
+  if (last?.outcome && (command.dots?.includes(last.dot) || (last.holder && last.holder === holder))) return { outcome: last.outcome, message: last.message ?? "", took: last.took };
+  if (found.quality === "lost") return { outcome: "failed", message: found.reason };
+  if (!source.accepts) return { outcome: "sent", message: `the agent ${source.agent} is too old to report outcomes` };
+  return { outcome: "pending", message: `the agent ${source.agent} has not answered yet` };
+}
+
+/** @type {{version: number, types: any[], down: Map<string, any[]>}} */
+let derived = { version: -1, types: [], down: new Map() };
+
+/** The types, and for agents of release 0.2 the `down` that their errors imply. */
+function house() {
+  if (derived.version === live.house.version) return derived;
+  const types = [...live.house.rows.values()].filter((row) => row.path.startsWith("@.types.") && typeof row.value?.pattern === "string");
+  derived = { version: live.house.version, types: types.map((row) => row.value), down: new Map() };
+  for (const { value } of openErrors()) {
+    const down = derived.down.get(value.subsystem) ?? [];
+    derived.down.set(value.subsystem, down);
+    if (["error", "critical"].includes(value.severity)) down.push({ path: value.path, quality: FAULTS.includes(value.code) ? "fault" : "lost", reason: value.message });
   }
-  if (!troubled.size) return false;
-  const parts = split(config);
-  return parts.some((_, at) => troubled.has(parts.slice(0, at + 1).join(".")));
+  return derived;
 }
 
 /** Return the open error records, most severe first. */

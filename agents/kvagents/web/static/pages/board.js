@@ -79,7 +79,7 @@ export default function board(kv) {
     if (live.get(entry()) || name !== FIRST) return;
     const sources = (await api.ask("entries", { query: { path: "@.sources", limit: 500 } })).rows;
     /** @type {{path: string, kind: string}[]} */
-    let wanted = sources.map((/** @type {any} */ row) => ({ path: row.path.slice("@.sources.".length), kind: row.value?.kind ?? "" }));
+    let wanted = everyday(new Map(sources.map((/** @type {any} */ row) => [row.path.slice("@.sources.".length), values.sourceOf(row.value)])));
     if (!wanted.length) wanted = (await candidates(MOST_FOUND)).map((path) => ({ path, kind: "" }));
     // The kinds take turns, so that forty lights leave room for a thermometer.
     /** @type {Map<string, number>} */
@@ -89,6 +89,24 @@ export default function board(kv) {
     const picked = turns.sort((a, b) => a.turn - b.turn).slice(0, MOST_FOUND);
     found = picked.sort((a, b) => rank(a) - rank(b)).map(({ path, kind }) => ({ path, size: WIDE.includes(kind) ? "2x1" : "1x1" }));
     hasLooked = true;
+  }
+
+  /**
+   * The points that deserve a tile. A device gets one, for the part that is used most; its page has the others.
+   * @param {Map<string, import("../values.js").Source | null>} sources
+   */
+  function everyday(sources) {
+    /** @type {Map<string, {path: string, kind: string, rank: number}>} */
+    const chosen = new Map();
+    for (const [path, source] of sources) {
+      if (!source || source.category) continue;
+      const device = values.deviceOf(path, (at) => sources.get(at));
+      const name = device ? path.slice(device.path.length + 1) : "";
+      const rank = source.kind === "setpoint" ? 0 : !name || name === values.deviceTypes[device?.type ?? ""].main ? 1 : 2;
+      const key = device && source.kind !== "temperature" ? device.path : path;
+      if (rank < (chosen.get(key)?.rank ?? Infinity)) chosen.set(key, { path, kind: source.kind ?? "", rank });
+    }
+    return [...chosen.values()];
   }
 
   /**
@@ -192,7 +210,7 @@ export default function board(kv) {
   function draw(tile, at) {
     const row = live.get(tile.path);
     const what = values.about(tile.path);
-    const state = watch?.isComplete ? values.judge(tile.path, what) : "fresh";
+    const { quality: state, reason } = watch?.isComplete && live.house.isComplete ? values.verdict(tile.path) : { quality: "fresh", reason: "" };
     const look = parts.lookOf(what.kindName);
     const note = what.source && parts.awaited(tile.path) ? "waiting" : row?.conflict ? "conflict" : state === "fresh" ? "" : mark(state, row);
     const [width, height] = (SIZES.find((size) => size === tile.size) ?? "1x1").split("x");
@@ -212,7 +230,7 @@ export default function board(kv) {
       <div class="label">
         <span class="symbol">${parts.icon(look.icon)}</span>
         <a class="name" href=${parts.href(tile.path)} title=${tile.path} draggable="false" tabindex=${draft ? -1 : 0}>${tile.title ?? what.title}</a>
-        <span class="area ${note ? "note" : ""}">${note || what.subtitle}</span>
+        <span class="area ${note ? "note" : ""}" title=${reason || nothing}>${note || what.subtitle}</span>
       </div>
       ${draft ? tools(tile, at, what) : html`<div class="bottom">${what.writes && what.options.length ? nothing : parts.big(row, what)}${parts.control(tile.path, what)}</div>`}
       ${draft || typeof value !== "number" || (what.writes && height === "1") ? nothing : parts.spark(tile.path, height === "2" ? what : undefined)}
@@ -223,7 +241,7 @@ export default function board(kv) {
    * @param {string} state
    * @param {import("../live.js").Row | undefined} row
    */
-  const mark = (state, row) => (state === "missing" ? "no value" : state === "lost" ? "no contact" : `${values.age(row?.time)} old`);
+  const mark = (state, row) => ({ missing: "no value", lost: "no contact", fault: "faulty", unknown: "unconfirmed" })[state] ?? `${values.age(row?.time)} old`;
 
   /**
    * @param {Tile} tile

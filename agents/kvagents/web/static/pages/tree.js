@@ -126,7 +126,7 @@ export default function tree(kv) {
   function cells(branch) {
     if (!branch.row) return { value: "", age: "", from: "", state: "" };
     const what = values.about(branch.path);
-    const state = branch.row.conflict ? "conflict" : values.judge(branch.path, what);
+    const state = branch.row.conflict ? "conflict" : values.judge(branch.path);
     return {
       value: `${values.withUnit(branch.row, what)}${state === "fresh" ? "" : ` (${state})`}`,
       age: values.age(branch.row.time),

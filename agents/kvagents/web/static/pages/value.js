@@ -2,6 +2,7 @@
 
 /** @typedef {{dot: string, value?: any, deleted?: boolean, time: string, node: string, author: string, after: Record<string, number>, replaced_by: string | null}} Version */
 
+const QUALITIES = { fresh: "up to date", stale: "out of date", fault: "the device reports a fault", lost: "no contact with the device", missing: "no value", unknown: "not confirmed" };
 const SPANS = /** @type {const} */ ([["Hour", "1h"], ["Day", "24h"], ["Week", "7d"], ["Month", "31d"], ["Year", "365d"], ["Decade", "3653d"]]);
 const DEFAULT_SPAN = "24h";
 const VERSIONS = 20;
@@ -20,6 +21,8 @@ export default function value(kv) {
   let span = DEFAULT_SPAN;
   /** Whether there are points to plot although the path has no value, as after an import. */
   let hasSeries = false;
+  /** @type {{key: string, watch: import("../live.js").Watch} | null} */
+  let related = null;
   let isEditing = false;
   let text = "";
   let dots = "";
@@ -43,8 +46,38 @@ export default function value(kv) {
   }
 
   function close() {
-    if (watch) live.drop(watch);
-    watch = null;
+    for (const one of [watch, related?.watch]) if (one) live.drop(one);
+    watch = related = null;
+  }
+
+  /**
+   * Follow the point's command and its outcome, and the other parts of its device. Returns the paths of those parts.
+   * @param {import("../values.js").About} what
+   */
+  function followRelated(what) {
+    const above = paths.split(path).slice(0, -1).join(".");
+    const device = values.deviceOf(path);
+    const names = device ? Object.keys(values.deviceTypes[device.type].parts) : [];
+    const others = device ? [device.path, ...names.map((name) => `${device.path}.${name}`)].filter((one) => one !== path) : [];
+    const wanted = [...values.commandPaths(what.source), ...values.around([...(above ? [above] : []), ...others])];
+    if (related?.key !== wanted.join()) {
+      const former = related;
+      related = wanted.length ? { key: wanted.join(), watch: live.watch({ patterns: [...new Set(wanted)].map(paths.pattern) }) } : null;
+      if (former) live.drop(former.watch);
+    }
+    return others.filter((one) => live.get(one) || values.about(one).source);
+  }
+
+  /** @param {string[]} others */
+  function device(others) {
+    if (!others.length) return nothing;
+    const part = (/** @type {string} */ one, what = values.about(one)) =>
+      html`<dt><a href=${parts.href(one)}>${what.name}</a></dt>
+        <dd class="part"><span>${values.withUnit(live.get(one), what)}</span>${parts.control(one, what, { isWide: true })}</dd>`;
+    return html`<section class="card">
+      <h2>Same device</h2>
+      <dl class="facts">${others.map((one) => part(one))}</dl>
+    </section>`;
   }
 
   /** Reload the history when the value has changed. */
@@ -130,7 +163,8 @@ export default function value(kv) {
   /** @param {import("../values.js").About} what */
   function hero(what) {
     const row = live.get(path);
-    const state = values.judge(path, what);
+    const { quality: state, reason } = values.verdict(path);
+    const last = values.result(path, what.source);
     const asked = parts.awaited(path);
     const look = parts.lookOf(what.kindName);
     return html`<section class="card hero" data-colour=${look.colour}>
@@ -138,9 +172,11 @@ export default function value(kv) {
       <div>
         ${parts.big(row, what)}
         <p class="quiet">
-          <span class="dot ${state}"></span> ${{ fresh: "up to date", stale: "out of date", lost: "no contact with the device", missing: "no value" }[state]}${row?.time ? html`, written ${values.ago(row.time)}` : nothing}
+          <span class="dot ${state}"></span> ${QUALITIES[state]}${row?.time ? html`, written ${values.ago(row.time)}` : nothing}
           ${asked && what.source ? html`<span class="tag warn">waiting for the device</span>` : nothing}
         </p>
+        ${what.source && reason ? html`<p class="quiet small reason">${reason}</p>` : nothing}
+        ${last ? html`<p class="quiet small outcome">Last command: ${last.outcome}${last.message ? `: ${last.message}` : ""}</p>` : nothing}
       </div>
       ${what.writes === null ? html`<p class="quiet small">${what.source && !what.source.set ? `Read-only: reported by ${what.source.agent}` : "You may not change this value"}</p>` : html`<div class="control">${parts.control(path, what, { isWide: true })}</div>`}
     </section>`;
@@ -247,6 +283,7 @@ export default function value(kv) {
       follow();
       const row = live.get(path);
       const what = values.about(path);
+      const others = followRelated(what);
       return html`<div class="stack">
         ${crumbs()}
         <div class="page-head">
@@ -257,8 +294,8 @@ export default function value(kv) {
           ${kv.may("write", path) ? html`<button class="danger" @click=${remove}>${parts.icon("trash")}Delete</button>` : nothing}
         </div>
         ${row?.conflict ? html`<p class="notice">This value has conflicting versions.<a class="button" href="#/inbox">Resolve</a></p>` : nothing}
-        ${row ? hero(what) : html`<section class="card">${missing()}</section>`}
-        ${editor()} ${past()} ${versions()} ${facts(what)}
+        ${row || what.source ? hero(what) : html`<section class="card">${missing()}</section>`}
+        ${device(others)} ${editor()} ${past()} ${versions()} ${facts(what)}
       </div>`;
     },
   };

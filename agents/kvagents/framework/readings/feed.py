@@ -1,0 +1,88 @@
+"""Writes a device's readings to the tree."""
+
+from __future__ import annotations
+
+import math
+from dataclasses import replace
+from typing import Any, Final
+
+import anyio
+
+from kvagents.framework.driving.output_policy import NOTHING
+from kvagents.framework.errors import Failed
+from kvagents.framework.link import Link
+from kvagents.framework.planning.attributes import STALE_HEARTBEATS, Input
+from kvagents.framework.planning.declare import sources_of
+from kvagents.framework.readings.deadband import Filter, Written
+from kvnode.data.sources import LEVEL
+
+
+class Feed:
+    """Converts and filters a device's readings, and writes them to the tree.
+
+    Use :meth:`take` for polled devices and :meth:`tell` for devices that push their readings.
+    """
+
+    def __init__(self, link: Link, input: Input) -> None:
+        self._link: Final = link
+        self._input: Final = input
+        self._filter: Final = _filter_of(input)
+        self._written: Written | None = None
+        for dest, source in sources_of(link.reporter.book.subsystem, [input]).items():
+            link.reporter.discover(dest, replace(source, set=input.set, accepts=LEVEL if input.set else None))
+        if input.stale_after_s is not None:
+            link.reporter.expects(input.dest)
+        if input.set is not None:
+            link.outputs.reported(input.path, NOTHING)
+
+    async def take(self, raw: Any) -> None:
+        """Write the reading `raw`, or drop it if no node is reachable. A failure to convert or write it is
+        reported for this input only.
+        """
+        try:
+            value = self._input.converter.to_tree(raw)
+            if self._is_wanted(value) and await self._link.put(self._input.dest, value):
+                self._written = Written(value, anyio.current_time())
+        except Failed as error:
+            self._link.failed(self._input.path, error.code, error.message, error.severity)
+        else:
+            self._heard(value)
+
+    def tell(self, raw: Any) -> None:
+        """Write a reading that the device will not repeat. The newest one is kept until a node is reachable."""
+        try:
+            value = self._input.converter.to_tree(raw)
+        except Failed as error:
+            self._link.failed(self._input.path, error.code, error.message, error.severity)
+            return
+        if self._is_wanted(value) or self._link.is_refused(self._input.path):
+            self._written = Written(value, anyio.current_time())
+            self._link.tell(self._input.dest, value, config=self._input.path)
+        self._heard(value)
+
+    def unavailable(self) -> None:
+        """Report that the device answers with "not available". The quality is ``fault`` until the next reading."""
+        self._written = None
+        self._link.reporter.unavailable(self._input.path)
+
+    def _is_wanted(self, value: Any) -> bool:
+        return self._filter.wants(value, anyio.current_time(), self._written)
+
+    def _heard(self, value: Any) -> None:
+        input = self._input
+        self._link.works(input.path)
+        if input.stale_after_s is not None:
+            self._link.reporter.heard(input.dest, input.path)
+        if input.set is not None:
+            self._link.outputs.reported(input.path, value)
+
+
+def _filter_of(input: Input) -> Filter:
+    """Adapt the heartbeat. Each write to a button counts as a press, so only real ones may be written."""
+    if input.is_event:
+        return Filter(heartbeat_s=0.0)
+    if input.kind == "button":
+        return Filter(heartbeat_s=math.inf)
+    if input.stale_after_s is not None and input.stale_after_s <= input.filter.heartbeat_s:
+        return Filter(input.filter.delta, input.stale_after_s / STALE_HEARTBEATS)  # or a steady value would go stale
+    return input.filter

@@ -1,0 +1,143 @@
+"""The points that an agent has declared, and the changes that ``@.sources`` still lacks. Pure.
+
+Most points come from the plan, and are withdrawn when a later plan lacks them. Others are *discovered* by a running
+binding. When that binding starts anew, it has to declare them again by the time it works.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Container, Iterable, Mapping
+from dataclasses import replace
+from typing import Final
+
+from kvnode.core.path import Path
+from kvnode.data.sources import Source
+
+
+def is_below_any(path: Path, tops: Container[Path]) -> bool:
+    """Return whether `path` is one of `tops` or lies below one."""
+    return any(path[:size] in tops for size in range(len(path) + 1))
+
+
+class Declarations:
+    """One agent's declarations. `sources` has those in force, by the path of their point."""
+
+    def __init__(self) -> None:
+        self.sources: Final[dict[Path, Source]] = {}
+        self._plan: Mapping[Path, Mapping[Path, Source]] = {}
+        self._planned: set[Path] = set()
+        self._discovered: Final[set[Path]] = set()
+        self._unconfirmed: Final[set[Path]] = set()
+        self._changed: dict[Path, None] = {}
+        self._refused: Final[set[Path]] = set()
+        self._entries: set[tuple[object, ...]] | None = None
+
+    @property
+    def has_changed(self) -> bool:
+        """True if :meth:`take_changed` has something to return."""
+        return bool(self._changed)
+
+    def adopt(self, path: Path, source: Source | None) -> None:
+        """Take over a source that an earlier run left. None stands for a withdrawal, which is checked again."""
+        if source is None:
+            self._changed[path] = None
+        elif path not in self.sources:
+            self.sources[path] = source
+            self._discovered.add(path)
+            self._unconfirmed.add(path)
+            self._entries = None
+
+    def plan(self, bindings: Mapping[Path, Mapping[Path, Source]], broken: Container[Path]) -> None:
+        """Set the points of all bindings, and withdraw the others.
+
+        Points configured at or below a `broken` entry stay, so that a typo does not make them vanish.
+        """
+        self._plan = bindings
+        self._planned = {path for sources in bindings.values() for path in sources}
+        self._discovered.difference_update(self._planned)
+        self._unconfirmed.difference_update(self._planned)
+        configs = {source.config for sources in bindings.values() for source in sources.values()}
+        for path in self.sources.keys() - self._planned:
+            config = self.sources[path].config
+            may_return = path in self._discovered and config not in configs and is_below_any(config, bindings)
+            if is_below_any(config, broken) and not may_return:
+                self._unconfirmed.discard(path)
+            elif not may_return:
+                self._withdraw(path)
+
+    def has_planned(self, binding: Path) -> bool:
+        """Return True if the plan knows points of this binding."""
+        return bool(self._plan.get(binding))
+
+    def activate(self, binding: Path) -> None:
+        """Declare the planned points of a binding."""
+        for path, source in self._plan.get(binding, {}).items():
+            self._declare(path, source)
+
+    def deactivate(self, binding: Path) -> None:
+        """Leave the planned points of a binding to another agent, which has taken over its bus."""
+        for path in self._plan.get(binding, ()):
+            self.sources.pop(path, None)
+            self._changed.pop(path, None)
+
+    def discover(self, path: Path, source: Source) -> None:
+        """Declare a point while its binding runs, unless the plan has it."""
+        if path not in self._planned:
+            self._discovered.add(path)
+            self._unconfirmed.discard(path)
+            self._declare(path, source)
+
+    def doubt(self, binding: Path) -> None:
+        """Expect the points that were discovered below a binding to be declared again."""
+        self._unconfirmed.update(path for path in self._discovered if self.sources[path].config.is_below(binding))
+
+    def settle(self, entry: Path) -> None:
+        """Withdraw the points at and below a working entry that were not declared again."""
+        for path in [path for path in self._unconfirmed if self.sources[path].config.is_below(entry)]:
+            self._withdraw(path)
+
+    def depends_on(self, entry: Path) -> bool:
+        """Return True if a point is configured at or below this entry."""
+        if self._entries is None:
+            configs = {source.config for source in self.sources.values()}
+            self._entries = {config[: size + 1] for config in configs for size in range(len(config))}
+        return entry in self._entries
+
+    def take_changed(self) -> dict[Path, Source | None]:
+        """Return the changes since the last call: a source to write, or None for a withdrawal."""
+        changed, self._changed = self._changed, {}
+        return {path: self._allowed(path) for path in changed}
+
+    def not_written(self, paths: Iterable[Path]) -> None:
+        """Mark these points as changed again after a failed write."""
+        self._changed = dict.fromkeys(paths) | self._changed
+
+    def refused(self, path: Path) -> None:
+        """Note that the node refused a source. It does so if the agent may not write to the command path."""
+        if path in self.sources and path not in self._refused:
+            self._refused.add(path)
+            if self.sources[path].set is not None:
+                self._changed[path] = None
+
+    def retry_refused(self) -> None:
+        """Declare the refused points in full once more, because the agent's rights have changed."""
+        self.not_written(self._refused)
+        self._refused.clear()
+
+    def _allowed(self, path: Path) -> Source | None:
+        source = self.sources.get(path)
+        return replace(source, set=None, accepts=None) if source is not None and path in self._refused else source
+
+    def _declare(self, path: Path, source: Source) -> None:
+        if self.sources.get(path) != source:
+            self.sources[path] = source
+            self._refused.discard(path)
+            self._changed[path] = None
+            self._entries = None
+
+    def _withdraw(self, path: Path) -> None:
+        del self.sources[path]
+        for paths in (self._discovered, self._unconfirmed, self._refused):
+            paths.discard(path)
+        self._changed[path] = None
+        self._entries = None

@@ -1,0 +1,38 @@
+"""The part of the API that reads points and commands them."""
+
+from __future__ import annotations
+
+from http import HTTPStatus
+from typing import Any, Final
+
+from aiohttp import web
+
+from kvagents.web.arguments import duration_of, place_of, value_in
+from kvagents.web.problem import Problem, answer
+from kvagents.web.visitors import Visitor
+from kvnode.client import Outcome
+from kvnode.client.api import WRITE_TIMEOUT_S
+from kvnode.client.rows import point_row
+
+MAX_WAIT_S: Final = 60.0
+
+
+async def get(request: web.Request, visitor: Visitor) -> web.Response:
+    """``GET points/PATH``."""
+    return answer(point_row(await visitor.kv.point(place_of(request))))
+
+
+async def command(request: web.Request, visitor: Visitor) -> web.Response:
+    """``POST commands/PATH``: command a point, and wait for the outcome."""
+    path, wait_s, ttl = place_of(request), duration_of(request, "wait"), duration_of(request, "ttl")
+    if wait_s is not None and wait_s > MAX_WAIT_S:
+        raise Problem("bad_request", f"wait must be at most {MAX_WAIT_S:g} s")
+    value = await value_in(request)
+    visitor.count_write()
+    result = await visitor.kv.command(
+        path, value, timeout=wait_s or WRITE_TIMEOUT_S, ttl=ttl, author=request.query.get("author")
+    )
+    row: dict[str, Any] = {"path": str(path)} | result.row()
+    if result.is_carried_out or result.outcome is Outcome.PENDING:
+        return answer(row, HTTPStatus.OK if result.is_carried_out else HTTPStatus.ACCEPTED)
+    raise Problem("not_carried_out", f"{path}: {result}", **row)

@@ -1,0 +1,40 @@
+"""Commands a device for ``kv set``, and prints the outcome."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from kvnode.cli.errors import CliError, Exit
+from kvnode.cli.render import Output, short_value
+from kvnode.cli.session import Session
+from kvnode.cli.writing import write_limit
+from kvnode.core.path import Path
+
+if TYPE_CHECKING:
+    from kvnode.data.points import Points
+
+
+async def command_point(link: Session, out: Output, points: Points, path: Path, value: Any, **options: Any) -> None:
+    """Command the point at `path`. Raises CliError unless the device's agent carries the command out."""
+    from kvnode.client import Outcome
+    from kvnode.client.points import command_path, outcomes
+    from kvnode.client.rows import written_row
+
+    target = command_path(path, points.sources[path])
+    with write_limit(link, out, path):
+        written = await link.client.set(target, value, timeout=link.timeout_s, **options)
+    asked = f"{path} = {short_value(value)}"
+    if written.unchanged:
+        out.one(written_row(path, written), lambda: f"{asked}  (unchanged, {written.dot})")
+        return
+    result = (await outcomes(link.client, points, {path: written.dot}, link.timeout_s))[path]
+    row = written_row(path, written) | {"command": str(target)} | result.row()
+    if result.outcome is Outcome.ADJUSTED:
+        out.one(row, lambda: f"{path} = {short_value(result.took)}  (adjusted from {short_value(value)})")
+    elif result.is_carried_out:
+        out.one(row, lambda: f"{asked}  ({result})")
+    else:
+        if not out.human:
+            out.one(row, str)
+        code = Exit.ACK_TIMEOUT if result.outcome is Outcome.PENDING else Exit.REFUSED
+        raise CliError(f"{asked}: {result}", code)

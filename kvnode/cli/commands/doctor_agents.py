@@ -1,0 +1,78 @@
+"""The findings of ``kv doctor`` about agents and their configuration, which the node does not interpret."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from datetime import UTC, datetime
+from typing import TYPE_CHECKING, Any, Final
+
+from kvnode.cli.entry_checks import KEYS, system_mistakes
+from kvnode.core.path import Path
+from kvnode.data.entry_points import AGENTS, installed
+from kvnode.data.errors import ERRORS, ErrorRecord, Severity
+from kvnode.data.plural import counted
+from kvnode.data.sources import STATUS, is_device_status, state_of
+from kvnode.data.spelling import did_you_mean
+
+if TYPE_CHECKING:
+    from kvnode.client import Client
+
+_CONFIGURATION: Final = Path(("agent",))
+_SYSTEM: Final = Path(("@",))
+
+Finding = tuple[str, str, str, str]
+"""Severity, area, problem and remedy."""
+
+
+async def agent_findings(client: Client) -> list[Finding]:
+    """Find agents with open errors, and configuration that nothing reads."""
+    return [found for find in (_open_errors, _unread, _ignored) async for found in find(client)]
+
+
+async def _open_errors(client: Client) -> AsyncIterator[Finding]:
+    by_agent: dict[str, list[ErrorRecord]] = {}
+    async with client.tree(ERRORS) as rows:
+        async for row in rows:
+            record = ErrorRecord.from_value(row.value)
+            if record is not None and record.is_open and row.path[2:3] != ("node",):
+                by_agent.setdefault(record.subsystem, []).append(record)
+    for agent, records in by_agent.items():
+        worst = max(records, key=lambda record: record.severity)
+        severity = "error" if worst.severity >= Severity.ERROR else "warning"
+        yield severity, "agents", f"{agent} has {counted(len(records), 'open error')}: {worst.message}", "see kv errors"
+
+
+async def _unread(client: Client) -> AsyncIterator[Finding]:
+    now = datetime.now(UTC)
+    states: dict[tuple[Any, ...], set[str]] = {}
+    async with client.tree(STATUS) as rows:
+        async for row in rows:
+            if not is_device_status(row.path, row.value):
+                states.setdefault(row.path[len(STATUS) :][:2], set()).add(state_of(row.value, now))
+    kinds = {entry.name for entry in installed(AGENTS)}
+    for below in await client.children(_CONFIGURATION):
+        kind = str(below.path[-1])
+        for child in await client.children(below.path):
+            name, found = child.path[-1], states.get(child.path[1:], set())
+            if "running" in found:
+                continue
+            what = "has stopped reporting" if "lost" in found else "is stopped" if found else "has never run"
+            way = f"start it with kv agent run {kind} {name}, or delete the configuration"
+            if not found and kind in kinds:
+                way += did_you_mean(str(name), [agent[-1] for agent in states if agent[0] == kind])
+            elif not found:
+                way = f"no such kind of agent is installed here{did_you_mean(kind, kinds)}"
+            yield "warning", "agents", f"no agent reads {child.path}: {kind}/{name} {what}", way
+
+
+async def _ignored(client: Client) -> AsyncIterator[Finding]:
+    for child in await client.children(_SYSTEM):
+        if child.path[1] not in KEYS:
+            lines = list(system_mistakes(child.path, None))
+        elif child.path[1] in ("about", "volatile"):  # nodes report their invalid policies and retention rules
+            async with client.tree(child.path) as rows:
+                lines = [line async for row in rows for line in system_mistakes(row.path, row.value)]
+        else:
+            continue
+        for line in lines:
+            yield "warning", "configuration", line, "correct or delete the entry"

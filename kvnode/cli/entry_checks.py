@@ -1,0 +1,136 @@
+"""Finds out whether an entry below ``agent`` or ``@`` will be rejected or ignored by the program that reads it."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping
+from typing import TYPE_CHECKING, Any, Final
+
+import anyio
+
+from kvnode.client import KvError
+from kvnode.core.history import Keep
+from kvnode.core.path import ROOT, Path, Pattern
+from kvnode.core.policy import KINDS, Policy
+from kvnode.data.about import About
+from kvnode.data.entry_points import AGENTS, installed
+from kvnode.data.kinds import kind
+from kvnode.data.sources import STATUS
+from kvnode.data.spelling import did_you_mean
+
+if TYPE_CHECKING:
+    from kvnode.cli.session import Session
+    from kvnode.client import Client
+
+KEYS: Final[Mapping[str, tuple[str, ...]]] = {
+    "about": ("name", "kind", "unit", "digits", "area", "hass", "id", "options"),
+    "history": ("pattern", "versions", "days"),
+    "policy": ("pattern", "policy"),
+    "volatile": ("pattern",),
+}
+"""The subtrees of ``@`` that users write and nodes accept unchecked, with the keys of their entries."""
+_OTHERS: Final = [
+    "acknowledged",
+    "answer",
+    "ask",
+    "buses",
+    "claims",
+    "commands",
+    "console",
+    "errors",
+    "jobs",
+    "moat",
+    "mqtt",
+    "nodes",
+    "notify",
+    "partial",
+    "rules",
+    "sources",
+    "status",
+    "types",
+]
+
+
+async def review(link: Session, path: Path, value: Any) -> list[str]:
+    """Return one line for each mistake in an entry that has just been written. What cannot be read is not checked."""
+    if path[0] == "@":
+        return list(system_mistakes(path, value))
+    with anyio.move_on_after(link.timeout_s):
+        try:
+            return await _agent_mistakes(link.client, path)
+        except KvError:
+            pass
+    return []
+
+
+def system_mistakes(path: Path, value: Any) -> Iterator[str]:
+    """Yield the mistakes in an entry below ``@``."""
+    subtree = str(path[1]) if len(path) > 1 else ""
+    if subtree not in KEYS:
+        if subtree not in _OTHERS:
+            yield f"nothing reads @.{subtree}{did_you_mean(subtree, (*KEYS, 'types'))}"
+        return
+    if not isinstance(value, dict):
+        yield f"{path} is ignored: expected a map with {', '.join(KEYS[subtree])}"
+        return
+    unknown = [str(key) for key in value if key not in KEYS[subtree]]
+    for key in unknown:
+        yield f"{path}: {key}: unknown key{_hint(key, KEYS[subtree])}"
+    try:
+        _check(subtree, value)
+    except ValueError as error:
+        if not unknown:
+            yield f"{path}: {error}"
+
+
+def _hint(word: str, known: Collection[str]) -> str:
+    return did_you_mean(word, known) or f"; known are {', '.join(sorted(known))}"
+
+
+def _check(subtree: str, value: dict[str, Any]) -> None:
+    """Raise ValueError as the reader of the entry would, or where it would pass over a key."""
+    if subtree == "about":
+        about = About.from_value(value)
+        for key, given in value.items():
+            if given not in (None, []) and getattr(about, key, given) in (None, ()):
+                raise ValueError(f"{key}: {given!r} is not valid, and is ignored")
+        if about.kind is not None:
+            kind(about.kind)
+        return
+    if not isinstance(value.get("pattern"), str):
+        raise ValueError("the entry is ignored without a pattern, such as home.#")
+    Pattern(value["pattern"])
+    if subtree == "history":
+        Keep.parse(value)
+    elif subtree == "policy":
+        text = str(value.get("policy", ""))
+        try:
+            Policy.parse(text)
+        except ValueError as error:
+            raise ValueError(f"{error}{did_you_mean(text, KINDS)}") from None
+
+
+async def _agent_mistakes(client: Client, path: Path) -> list[str]:
+    if len(path) < 3:
+        return [f"no agent reads {path}: configuration lies at and below agent.KIND.NAME"]
+    root, name = Path(path[:3]), str(path[1])
+    entries = {entry.name: entry for entry in installed(AGENTS)}
+    names = [str(child.path[-1]) for child in await client.children(STATUS / (name,))]
+    if name not in entries:
+        return [] if names else [f"no kind of agent called {name} is installed here{did_you_mean(name, entries)}"]
+    lines = []
+    if str(root[2]) not in names and (hint := did_you_mean(str(root[2]), names)):
+        lines.append(f"the agent {name}/{root[2]} has never run{hint}")
+    try:
+        agent = entries[name].load()()
+    except ImportError:
+        return lines  # the agent runs on a machine that has its libraries
+    own = await _values(client, root, None)
+    tree: dict[Path, Any] = {}
+    for pattern in agent.reads:
+        tree |= await _values(client, ROOT, Pattern(pattern))
+    return [*lines, *agent.review(path, own, tree)] if path in own else lines
+
+
+async def _values(client: Client, top: Path, pattern: Pattern | None) -> dict[Path, Any]:
+    async with client.tree(top, pattern) as rows:
+        return {row.path: row.value async for row in rows}

@@ -1,0 +1,211 @@
+"""Reads points and commands them: the requests behind :meth:`Client.point` and :meth:`Client.command`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from contextlib import suppress
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from typing import TYPE_CHECKING, Any, Final
+
+import anyio
+
+from kvnode.core.path import Path, Pattern
+from kvnode.core.ticks import Dot
+from kvnode.data.about import ABOUT
+from kvnode.data.errors import ERRORS
+from kvnode.data.outcomes import Outcome, Result, record_of
+from kvnode.data.points import TYPES, Point, Points
+from kvnode.data.quality import Verdict
+from kvnode.data.sources import SOURCES, STATUS, Source
+
+from .errors import NotFound, Refused, refused
+from .items import Change, Reading, Uptodate, Written
+
+if TYPE_CHECKING:
+    from .api import Client
+
+LOST_GRACE_S: Final = 2.0
+"""The wait for the outcome of a command to a lost point. Its device may just have come back."""
+
+
+@dataclass(frozen=True, slots=True)
+class PointState:
+    """A point as it is now: its value and that value's quality, and the last command with its result."""
+
+    point: Point
+    reading: Reading | None
+    verdict: Verdict
+    command: Reading | None = None
+    result: Result | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Commanded:
+    """A command that was written to `path`, and what became of it."""
+
+    path: Path
+    written: Written
+    result: Result
+
+
+@dataclass(frozen=True, slots=True)
+class _Sent:
+    dot: Dot
+    author: str = ""
+    lease: None = None
+
+
+async def visible(client: Client, path: Path) -> Reading | None:
+    """Read an entry. Return None if it is missing, or outside the user's rights or the node's view."""
+    try:
+        return await client.get(path)
+    except (NotFound, Refused):
+        return None
+
+
+async def load_subtree(client: Client, points: Points, top: Path, depth: int | None = None) -> None:
+    """Add the visible entries at and below `top` to the index."""
+    with suppress(Refused):
+        async with client.tree(top, depth=depth) as rows:
+            async for row in rows:
+                points.take(row.path, row.value)
+
+
+async def load_points(client: Client, paths: Iterable[Path]) -> Points:
+    """Return an index that can judge the values at these paths."""
+    points, loaded = Points(), set[Path]()
+    for path in paths:
+        if path[:1] == ("@",):
+            continue
+        for entry, is_subtree in points.needs(path):
+            if entry in loaded:
+                continue
+            loaded.add(entry)
+            if is_subtree:
+                await load_subtree(client, points, entry)
+            elif (reading := await visible(client, entry)) is not None:
+                points.take(entry, reading.value)
+    return points
+
+
+async def load_points_below(client: Client, top: Path, depth: int | None = None) -> Points:
+    """Return an index that can judge all values at and below `top`."""
+    points = Points()
+    if top[:1] != ("@",):
+        await load_subtree(client, points, SOURCES / top, depth)
+    if points.sources:
+        await load_subtree(client, points, STATUS)
+    if any(status.down is None for status in points.statuses.values()):
+        await load_subtree(client, points, ERRORS)
+    return points
+
+
+async def read_point(client: Client, path: Path) -> PointState:
+    """See :meth:`Client.point`."""
+    try:
+        reading = await client.get(path)
+    except NotFound:
+        reading = None
+    points = await load_points(client, [path])
+    await load_subtree(client, points, ABOUT / path, 0)
+    await load_subtree(client, points, TYPES)
+    point, now = points.point(path), datetime.now(UTC)
+    verdict = points.judge(path, reading, now)
+    record = None if point.source is None else record_of(point.source)
+    if record is None or point.command is None:
+        return PointState(point, reading, verdict)
+    command = await visible(client, point.command)
+    await load_subtree(client, points, record, 0)
+    return PointState(point, reading, verdict, command, None if command is None else points.result(path, command, now))
+
+
+def command_path(path: Path, source: Source | None) -> Path:
+    """Return the path that takes commands for the value at `path`. Raises Refused (``read_only``)."""
+    if source is None:
+        return path
+    if source.set is None:
+        raise refused("read_only", f"{path} is a reading of {source.agent}, which takes no commands for it")
+    return source.set
+
+
+async def send_command(
+    client: Client, points: Points, path: Path, value: Any, wait_s: float, **options: Any
+) -> Commanded:
+    """Command a point that `points` knows, and wait for the outcome. `options` are those of :meth:`Client.set`."""
+    target = command_path(path, points.sources.get(path))
+    written = await client.set(target, value, **options)
+    results = await outcomes(client, points, {path: written.dot}, wait_s)
+    return Commanded(target, written, results[path])
+
+
+async def outcomes(client: Client, points: Points, dots: Mapping[Path, Dot], wait_s: float) -> dict[Path, Result]:
+    """Wait up to `wait_s` for the results of commands, given by the path of their point. Updates `points`."""
+    waiting = _Waiting(points, dots)
+    with anyio.move_on_after(wait_s) as limit:
+        if wait_s > 0 and waiting.open():
+            async with client.follow(waiting.patterns(), events=False) as stream:
+                grace_ends, deadline = anyio.current_time() + LOST_GRACE_S, limit.deadline
+                while open_ := waiting.open():
+                    are_lost = all(waiting.result(path).outcome is Outcome.FAILED for path in open_)
+                    limit.deadline = min(deadline, grace_ends) if are_lost else deadline
+                    for item in await stream.take():
+                        waiting.take(item)
+    return {path: waiting.result(path) for path in dots}
+
+
+class _Waiting:
+    """The commands whose outcomes are awaited."""
+
+    def __init__(self, points: Points, dots: Mapping[Path, Dot]) -> None:
+        self._points: Final = points
+        self._dots: Final = dots
+        self._sources: Final = {
+            path: source for path in dots if (source := points.sources.get(path)) is not None and source.set is not None
+        }
+        self._newest: Final[dict[Path | None, Change]] = {}
+        self._answered: Final[dict[Path, Result]] = {}
+        self._is_live = False
+
+    def patterns(self) -> list[Path | Pattern]:
+        """The entries to follow: statuses, records, and the commands themselves."""
+        paths = [record_of(source) for source in self._sources.values()]
+        paths += [source.set for source in self._sources.values()]
+        paths += [entry for path in self._sources for entry, _ in self._points.needs(path) if entry.is_below(STATUS)]
+        return [path for path in dict.fromkeys(paths) if path is not None]
+
+    def take(self, item: object) -> None:
+        """Note an item of the stream."""
+        self._is_live |= isinstance(item, Uptodate)
+        if isinstance(item, Change):
+            self._newest[item.path] = item
+            self._points.take(item.path, item.value)
+        for path in self._sources.keys() - self._answered.keys():
+            last, newest = self._points.last(path), self._newest.get(self._sources[path].set)
+            is_mine = newest is not None and newest.dot == self._dots[path]
+            if last is not None and last.answers(newest if newest and is_mine else _Sent(self._dots[path])):
+                self._answered[path] = last.result
+            elif last is not None and newest is not None and self._is_live and last.dot == str(newest.dot):
+                self._answered[path] = Result(Outcome.OVERRULED, f"a command by {newest.author} has replaced it")
+
+    def open(self) -> list[Path]:
+        """The points from which an answer may still come."""
+        return [
+            path
+            for path, source in self._sources.items()
+            if path not in self._answered and source.accepts is not None and self._is_visible(source)
+        ]
+
+    def _is_visible(self, source: Source) -> bool:
+        return source.agent in self._points.statuses
+
+    def result(self, path: Path) -> Result:
+        """The result so far. A value that no agent provides is done once it is written."""
+        source = self._sources.get(path)
+        if source is None:
+            return Result(Outcome.DONE)
+        if not self._is_visible(source):
+            return Result(Outcome.SENT, f"the reports of the agent {source.agent} cannot be read here")
+        found = self._answered.get(path) or self._points.result(path, _Sent(self._dots[path]), datetime.now(UTC))
+        assert found is not None
+        return found

@@ -1,0 +1,140 @@
+"""The outcomes of commands: entries below ``@.commands``. Pure.
+
+A command is a write to a point's command path, SRC. The device's agent records what became of the last one::
+
+    @.commands.KIND.NAME.SRC   {"time": ..., "last": {"dot": "attic~12ab:7", "outcome": "adjusted", "took": 80}}
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from enum import StrEnum
+from typing import Any, Final, Protocol, Self
+
+from kvnode.core.path import Path
+
+from .quality import Verdict
+from .sources import Quality, Source, agent_path
+from .value_text import to_data
+
+COMMANDS: Final = Path(("@", "commands"))
+
+
+class Outcome(StrEnum):
+    """The fate of a command."""
+
+    PENDING = "pending"
+    """The device's agent has not answered yet."""
+    DONE = "done"
+    """The device has confirmed the value."""
+    SENT = "sent"
+    """The command went out, and there is no read-back."""
+    ADJUSTED = "adjusted"
+    """The device answered with another number, as a dimmer does that is limited to 80 %."""
+    FAILED = "failed"
+    EXPIRED = "expired"
+    """The command was too old when it reached the agent."""
+    OVERRULED = "overruled"
+    """The device obeys another command."""
+
+
+class Command(Protocol):
+    """The attributes of a written command that identify it. A client's ``Reading`` has them."""
+
+    @property
+    def dot(self) -> object:
+        """The ID of the write."""
+
+    @property
+    def author(self) -> str:
+        """The program that wrote it."""
+
+    @property
+    def lease(self) -> object:
+        """Its lease, or None."""
+
+
+@dataclass(frozen=True, slots=True)
+class Result:
+    """An outcome, with the reason unless it is ``done``. `took` is the device's value after ``adjusted``."""
+
+    outcome: Outcome
+    message: str = ""
+    took: Any = None
+
+    @property
+    def is_carried_out(self) -> bool:
+        """True for ``done``, ``sent`` and ``adjusted``."""
+        return self.outcome in (Outcome.DONE, Outcome.SENT, Outcome.ADJUSTED)
+
+    def row(self) -> dict[str, Any]:
+        """Return the fields that scripts and pages get."""
+        row: dict[str, Any] = {"outcome": str(self.outcome)}
+        if self.message:
+            row["message"] = self.message
+        if self.took is not None:
+            row["took"] = to_data(self.took)
+        return row
+
+    def __str__(self) -> str:
+        return f"{self.outcome}: {self.message}" if self.message else str(self.outcome)
+
+
+@dataclass(frozen=True, slots=True)
+class Last:
+    """The result of the command written as `dot`.
+
+    If that is a lease of another agent, the `holder`, the result also stands for the leases that follow from it. A
+    control loop would otherwise cause a write to disk in every cycle.
+    """
+
+    dot: str
+    result: Result
+    holder: str | None = None
+
+    def value(self) -> dict[str, Any]:
+        """Return the ``last`` of a record."""
+        result = self.result
+        more = {"message": result.message or None, "took": result.took, "holder": self.holder}
+        return {"dot": self.dot, "outcome": str(result.outcome)} | {k: v for k, v in more.items() if v is not None}
+
+    @classmethod
+    def from_record(cls, record: Any) -> Self | None:
+        """Parse the ``last`` of a record. Return None if it has none."""
+        last = record.get("last") if isinstance(record, dict) else None
+        if not isinstance(last, dict) or last.get("outcome") not in tuple(Outcome):
+            return None
+        result = Result(Outcome(last["outcome"]), str(last.get("message", "")), last.get("took"))
+        holder = last.get("holder")
+        return cls(str(last.get("dot")), result, holder if isinstance(holder, str) else None)
+
+    def answers(self, command: Command) -> bool:
+        """Return True if this is the result of `command`."""
+        return self.dot == str(command.dot) or (self.holder is not None and self.holder == holder_of(command))
+
+
+def holder_of(command: Command) -> str | None:
+    """Return the agent that holds a command as a lease. None for other commands, and for those of people."""
+    author = unmarked(command.author)
+    return author if command.lease is not None and "/" in author else None
+
+
+def unmarked(author: str) -> str:
+    """Return an author without the marks in brackets that follow it, such as the turn that it answers."""
+    return author.partition(" [")[0]
+
+
+def record_of(source: Source) -> Path | None:
+    """Return the path of the record for a point's commands, or None if it takes none."""
+    return None if source.set is None else COMMANDS / agent_path(source.agent) / source.set
+
+
+def result_of(source: Source, command: Command, last: Last | None, verdict: Verdict) -> Result:
+    """Return what has become of a command so far. `verdict` is the present quality of its point."""
+    if last is not None and last.answers(command):
+        return last.result
+    if verdict.quality is Quality.LOST:
+        return Result(Outcome.FAILED, verdict.reason)
+    if source.accepts is None:
+        return Result(Outcome.SENT, f"the agent {source.agent} is too old to report outcomes")
+    return Result(Outcome.PENDING, f"the agent {source.agent} has not answered yet")

@@ -1,0 +1,208 @@
+"""Points: the one way to read what a value is, whether to trust it, and where its commands go. Pure.
+
+:class:`Points` is an index that is fed entries, by whatever means a program follows the tree::
+
+    points = Points()
+    for change in changes:                       # at and below the paths in SUBTREES
+        points.take(change.path, change.value)
+    points.point(path).unit                      # "°C"
+    points.judge(path, reading, now)             # Verdict(Quality.LOST, "no answer from 28.67452301EF00", ...)
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, replace
+from datetime import datetime
+from typing import Any, Final, TypeVar
+
+from kvnode.core.path import Path, PathError, Pattern
+
+from .about import ABOUT, About
+from .errors import ERRORS, ErrorRecord
+from .kinds import Kind, kinds
+from .outcomes import COMMANDS, Command, Last, Result, record_of, result_of
+from .quality import AgentStatus, Verdict, Version, down_of, judge
+from .sources import SOURCES, STATUS, Source, Withdrawn, agent_path, number_in
+from .units import unit_in_force
+
+K = TypeVar("K")
+V = TypeVar("V")
+
+TYPES: Final = Path(("@", "types"))
+SUBTREES: Final = (SOURCES, ABOUT, STATUS, ERRORS)
+"""The entries that meaning and quality depend on. Limits also depend on ``@.types``, outcomes on ``@.commands``."""
+
+Limits = tuple[float | None, float | None]
+_NO_ABOUT: Final = About()
+_PERCENT: Final[Limits] = (0, 100)
+
+
+@dataclass(frozen=True, slots=True)
+class Point:
+    """A value's meaning. `source` is None if no agent provides it. `min` and `max` limit its commands."""
+
+    path: Path
+    source: Source | None = None
+    about: About = _NO_ABOUT
+    kind: Kind | None = None
+    unit: str | None = None
+    min: float | None = None
+    max: float | None = None
+
+    @property
+    def kind_name(self) -> str | None:
+        """The name of its kind, even one that this version does not know."""
+        return self.about.kind or (self.source.kind if self.source else None)
+
+    @property
+    def command(self) -> Path | None:
+        """The path to write in order to set the value: its own if no agent provides it, None if it is read-only."""
+        return self.path if self.source is None else self.source.set
+
+    @property
+    def digits(self) -> int | None:
+        """The number of decimal places to show."""
+        return self.kind.digits if self.about.digits is None and self.kind else self.about.digits
+
+    @property
+    def options(self) -> tuple[str, ...]:
+        """The texts of a choice."""
+        return self.about.options or (self.source.options if self.source else ())
+
+    @property
+    def is_event(self) -> bool:
+        """True if each write is an occurrence, even if the value is unchanged; but see :meth:`is_release`."""
+        return bool(self.source and self.source.event) or bool(self.kind and self.kind.type == "event")
+
+    def is_release(self, value: Any) -> bool:
+        """Return True if `value` only says that a button is no longer pressed."""
+        return value is False and self.kind is not None and self.kind.type == "event"
+
+    def repeats_a_write(self, author: str) -> bool:
+        """Return True if an event by `author` is the twin of a write. Some agents send both for each press."""
+        return self.is_event and self.source is not None and author == self.source.agent
+
+
+def describe(path: Path, source: Source | None, about: About = _NO_ABOUT, types: Iterable[Limits] = ()) -> Point:
+    """Join a source with a user's annotations, which take precedence, and with the limits of matching types."""
+    kind = kinds().get(about.kind or (source.kind if source else None) or "")
+    unit = unit_in_force(kind.unit if kind else None, about.unit or (source.unit if source else None))
+    limits = [*types, (source.min, source.max)] if source else [*types]
+    if kind is not None and (kind.min, kind.max) == _PERCENT and unit == "%":
+        limits.append(_PERCENT)
+    low = max((low for low, _ in limits if low is not None), default=None)
+    high = min((high for _, high in limits if high is not None), default=None)
+    return Point(path, source, about, kind, unit, low, high)
+
+
+class Points:
+    """An index of the entries that describe points."""
+
+    def __init__(self) -> None:
+        self.sources: Final[dict[Path, Source]] = {}
+        self.abouts: Final[dict[Path, About]] = {}
+        self.statuses: Final[dict[str, AgentStatus]] = {}
+        """By the agent's name, ``KIND/NAME``."""
+        self._withdrawn: Final[dict[Path, Withdrawn]] = {}
+        self._errors: Final[dict[str, dict[Path, ErrorRecord]]] = {}
+        self._completed: Final[dict[str, AgentStatus]] = {}
+        self._types: Final[dict[Path, tuple[Pattern, Limits]]] = {}
+        self._last: Final[dict[Path, Last]] = {}
+
+    def take(self, path: Path, value: Any) -> Path | None:
+        """Note an entry; anything but a map counts as deleted. Returns the point that it describes, if just one."""
+        top, rest = path[:2], Path(path[2:])
+        if top == SOURCES:
+            _keep(self.sources, rest, Source.from_value(value))
+            _keep(self._withdrawn, rest, Withdrawn.from_value(value))
+            return rest
+        if top == ABOUT:
+            _keep(self.abouts, rest, About.from_value(value) if isinstance(value, Mapping) else None)
+            return rest
+        if path.is_below(STATUS):
+            agent = _name(rest[1:])
+            _keep(self.statuses, agent, AgentStatus.from_value(value))
+            self._completed.pop(agent, None)
+        elif top == ERRORS:
+            agent, record = _name(rest[:2]), ErrorRecord.from_value(value)
+            _keep(self._errors.setdefault(agent, {}), path, record if record and record.is_open else None)
+            self._completed.pop(agent, None)
+        elif top == TYPES:
+            _keep(self._types, path, _type(value))
+        elif top == COMMANDS:
+            _keep(self._last, path, Last.from_record(value))
+        return None
+
+    def point(self, path: Path) -> Point:
+        """Describe the value at `path`."""
+        return describe(path, self.sources.get(path), self.abouts.get(path, _NO_ABOUT), self.limits(path))
+
+    def limits(self, path: Path) -> list[Limits]:
+        """Return the limits of the types that apply to `path`."""
+        return [limits for pattern, limits in self._types.values() if pattern.matches(path)]
+
+    def is_declared(self, path: Path) -> bool:
+        """Return True if an agent provides the value at `path`, or has withdrawn it."""
+        return path in self.sources or path in self._withdrawn
+
+    def judge(self, path: Path, written: Version | None, now: datetime) -> Verdict:
+        """Rate the value at `path`. `written` is None if there is none."""
+        source = self.sources.get(path)
+        if source is None:
+            return judge(self._withdrawn.get(path), written, None, now)
+        return judge(source, written, self.status(source.agent), now)
+
+    def result(self, path: Path, command: Command, now: datetime) -> Result | None:
+        """Return what has become of a command for the point at `path`, or None if it takes no commands."""
+        source = self.sources.get(path)
+        if source is None or (record := record_of(source)) is None:
+            return None
+        return result_of(source, command, self._last.get(record), self.judge(path, None, now))
+
+    def last(self, path: Path) -> Last | None:
+        """Return the last result that the agent of a point has recorded."""
+        source = self.sources.get(path)
+        record = None if source is None else record_of(source)
+        return None if record is None else self._last.get(record)
+
+    def status(self, agent: str) -> AgentStatus | None:
+        """Return an agent's status. For an agent of release 0.2, ``down`` is derived from its error records."""
+        status = self.statuses.get(agent)
+        if status is None or status.down is not None or not self._errors.get(agent):
+            return status
+        if agent not in self._completed:
+            self._completed[agent] = replace(status, down=down_of(self._errors[agent].values()))
+        return self._completed[agent]
+
+    def needs(self, path: Path) -> Iterator[tuple[Path, bool]]:
+        """Yield the entries that the quality of `path` depends on, each with True if its subtree counts too.
+
+        For programs that follow single points. More may be needed once those have been taken.
+        """
+        yield SOURCES / path, False
+        if (source := self.sources.get(path)) is not None:
+            agent = agent_path(source.agent)
+            yield STATUS / agent, False
+            if (status := self.statuses.get(source.agent)) is not None and status.down is None:
+                yield ERRORS / agent, True
+
+
+def _name(elements: Iterable[object]) -> str:
+    return "/".join(map(str, elements))
+
+
+def _type(value: Any) -> tuple[Pattern, Limits] | None:
+    if not isinstance(value, dict) or not isinstance(value.get("pattern"), str):
+        return None
+    try:
+        return Pattern(value["pattern"]), (number_in(value, "min"), number_in(value, "max"))
+    except PathError:
+        return None
+
+
+def _keep(known: dict[K, V], key: K, value: V | None) -> None:
+    if value is None:
+        known.pop(key, None)
+    else:
+        known[key] = value

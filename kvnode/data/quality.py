@@ -1,0 +1,203 @@
+"""The judge: how far a value can be trusted, why, and since when. Pure.
+
+It weighs the value's age, its source, and the status of the source's agent. The status lists under ``down`` the
+configuration entries whose readings cannot be trusted. ``values.js`` of the web interface has a port; both pass
+``tests/agents/web/examples.json``.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from typing import Any, Final, Protocol, Self
+
+from kvnode.core.path import Path
+
+from .errors import ErrorRecord, Severity
+from .sources import Quality, Source, Withdrawn, state_of
+from .times import rfc3339
+
+STARTING: Final = timedelta(seconds=10)
+"""An agent has this long after its start to confirm the values that an earlier run left."""
+_ROUNDING: Final = timedelta(milliseconds=1)
+"""Writes are dated in whole milliseconds."""
+_NONSENSE: Final = "the device reports something that is not a valid value"
+NOT_AVAILABLE: Final = "the device says that the value is not available"
+_FAULTS: Final = {
+    **dict.fromkeys(("bad_message", "bad_reading", "conversion", "power_on_value", "type"), _NONSENSE),
+    **dict.fromkeys(("no_data", "no_value"), NOT_AVAILABLE),
+}
+"""Error codes of a device that answers. Their messages may quote values, and all users can read a status."""
+_MISCONFIGURED: Final = "its configuration has a mistake"
+MAX_REASON_CHARS: Final = 160
+
+
+class Version(Protocol):
+    """The attributes of a written value that the judge needs. A client's ``Reading`` has them."""
+
+    @property
+    def time(self) -> datetime:
+        """The time of the write."""
+
+    @property
+    def author(self) -> str:
+        """The program that wrote it."""
+
+    @property
+    def until(self) -> datetime | None:
+        """The end of its lease, if it has one."""
+
+    @property
+    def expired(self) -> bool:
+        """True if the node has seen that lease run out."""
+
+
+@dataclass(frozen=True, slots=True)
+class Verdict:
+    """A quality. All but ``fresh`` have a `reason`, and a time `since` which they apply if that is known."""
+
+    quality: Quality
+    reason: str = ""
+    since: datetime | None = None
+
+    @property
+    def is_fresh(self) -> bool:
+        """True if the value can be acted on."""
+        return self.quality is Quality.FRESH
+
+    def row(self) -> dict[str, Any]:
+        """Return the fields that scripts and pages get."""
+        row: dict[str, Any] = {"quality": str(self.quality)}
+        if self.reason:
+            row["reason"] = self.reason
+        if self.since is not None:
+            row["since"] = rfc3339(self.since)
+        return row
+
+    def __str__(self) -> str:
+        return f"{self.quality}: {self.reason}" if self.reason else str(self.quality)
+
+
+FRESH: Final = Verdict(Quality.FRESH)
+
+
+def down_of(errors: Iterable[ErrorRecord]) -> dict[Path, Verdict]:
+    """Return the verdicts that error records imply for the values configured at and below their paths."""
+    down = {}
+    for record in errors:
+        if not record.is_open or record.severity < Severity.ERROR:
+            continue
+        if record.code in _FAULTS:
+            down[record.path] = Verdict(Quality.FAULT, _FAULTS[record.code], record.opened)
+        else:
+            reason = _MISCONFIGURED if record.code == "config" else record.message[:MAX_REASON_CHARS]
+            down[record.path] = Verdict(Quality.LOST, reason, record.opened)
+    return down
+
+
+def down_value(down: Mapping[Path, Verdict]) -> list[dict[str, Any]]:
+    """Return the ``down`` of a status entry."""
+    return [
+        {"path": path, "quality": str(verdict.quality), "reason": verdict.reason, "since": verdict.since}
+        for path, verdict in down.items()
+    ]
+
+
+def covering(down: Mapping[Path, Verdict], config: Path) -> Verdict | None:
+    """Return the topmost verdict at or above the entry `config`."""
+    if not down:
+        return None
+    plain: Mapping[Any, Verdict] = down  # a slice of a path equals that path
+    for size in range(1, len(config) + 1):
+        if config[:size] in plain:
+            return plain[config[:size]]
+    return None
+
+
+@dataclass(frozen=True, slots=True)
+class AgentStatus:
+    """An agent's status `entry`. `down` is None if the agent is of release 0.2, and does not publish it."""
+
+    entry: Mapping[str, Any]
+    down: Mapping[Path, Verdict] | None
+
+    @classmethod
+    def from_value(cls, value: Any) -> Self | None:
+        """Parse a status entry. Return None for anything else."""
+        if not isinstance(value, dict) or not isinstance(value.get("state"), str):
+            return None
+        rows = value.get("down")
+        if not isinstance(rows, list):
+            return cls(value, None)
+        down = {}
+        for row in rows:
+            if isinstance(row, dict) and isinstance(row.get("path"), Path):
+                quality = Quality.FAULT if row.get("quality") == Quality.FAULT else Quality.LOST
+                down[row["path"]] = Verdict(quality, str(row.get("reason", "")), _time(row, "since"))
+        return cls(value, down)
+
+    def absence(self, agent: str, now: datetime) -> Verdict | None:
+        """Return the verdict on all values of an agent that is not running."""
+        state = state_of(self.entry, now)
+        if state == "running":
+            return None
+        what = "has stopped reporting" if state == "lost" else "is not running"
+        return Verdict(Quality.LOST, f"the agent {agent} {what}", _time(self.entry, "seen"))
+
+
+def _time(entry: Mapping[str, Any], key: str) -> datetime | None:
+    found = entry.get(key)
+    return found if isinstance(found, datetime) else None
+
+
+def judge(
+    source: Source | Withdrawn | None, written: Version | None, status: AgentStatus | None, now: datetime
+) -> Verdict:
+    """Rate a value. `written` is None if the path has none, and `status` if that of its agent cannot be read.
+
+    A value without a source was written by a person or a rule, and is fresh until its lease ends.
+    """
+    if isinstance(source, Source):
+        return _of_source(source, written, status, now)
+    if written is None:
+        return Verdict(Quality.MISSING, "it has no value")
+    if source is not None and written.author == source.agent:
+        return Verdict(Quality.MISSING, f"the agent {source.agent} no longer provides it", source.since)
+    return _of_lease(written) or FRESH
+
+
+def _of_source(source: Source, written: Version | None, status: AgentStatus | None, now: datetime) -> Verdict:
+    if status is not None:
+        if cause := status.absence(source.agent, now) or covering(status.down or {}, source.config):
+            return cause
+        if _awaits_confirmation(source, written, status, now):
+            return Verdict(Quality.UNKNOWN, f"the agent {source.agent} is starting", _time(status.entry, "since"))
+    if written is None:
+        return Verdict(Quality.MISSING, "the device has not reported it yet")
+    if ended := _of_lease(written):
+        return ended
+    if source.stale_after_s is not None and source.is_stale(written.time, now):
+        since = written.time + timedelta(seconds=source.stale_after_s)
+        return Verdict(Quality.STALE, f"no reading for more than {source.stale_after_s:g} s", since)
+    if status is None:
+        return Verdict(Quality.UNKNOWN, f"the status of the agent {source.agent} cannot be read")
+    if status.down is None and status.entry.get("errors"):
+        return Verdict(Quality.UNKNOWN, f"the agent {source.agent} has errors that cannot be read")
+    return FRESH
+
+
+def _of_lease(written: Version) -> Verdict | None:
+    return Verdict(Quality.STALE, "its lease has run out", written.until) if written.expired else None
+
+
+def _awaits_confirmation(source: Source, written: Version | None, status: AgentStatus, now: datetime) -> bool:
+    """Return True while a starting agent has yet to report the value. One within its age limit stays good."""
+    started = _time(status.entry, "since")
+    if started is None or abs(now - started) >= STARTING:
+        return False
+    if written is None:
+        return True
+    if written.time + _ROUNDING > started:
+        return False
+    return source.stale_after_s is None or source.is_stale(written.time, now)
