@@ -1,4 +1,8 @@
-"""Loads the admin key of a secured cluster and signs with it."""
+"""Loads the admin key of a secured cluster and signs with it.
+
+A statement replaces the whole value of a name, such as all rules of a group. Commands that share a key therefore take
+turns: each locks the key's folder before it reads the trust set, and unlocks it once the node has the new statements.
+"""
 
 from __future__ import annotations
 
@@ -9,6 +13,8 @@ from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
 from typing import TYPE_CHECKING, Any, Final
 
+from kvnode.data.folder_lock import FolderLock
+from kvnode.data.private_files import make_private_folder
 from kvnode.data.prompts import ask_secret
 
 from .errors import CliError, Exit
@@ -86,6 +92,27 @@ def load_admin() -> Identity:
     return found
 
 
+def refuse_second_admin() -> None:
+    """Raise CliError if this user already has an admin key."""
+    if is_admin():
+        raise CliError(
+            f"an admin key already exists in {admin_folder()}; to add hosts, use kv cluster invite; "
+            "to start another cluster, move that folder away",
+            Exit.REFUSED,
+        )
+
+
+async def create_admin(key: PrivateKey, trust: TrustSet) -> Identity:
+    """Save a new admin key. Raises CliError if there is one, which another command may just have created."""
+    from kvnode.security.identity import Identity
+
+    folder = admin_folder()
+    make_private_folder(folder)
+    async with FolderLock(folder):
+        refuse_second_admin()
+        return Identity.create(folder, key, trust)
+
+
 def discard_admin() -> None:
     """Delete a new admin key that the node has refused. It would block the next attempt."""
     from kvnode.security.identity import KEY, TRUST
@@ -98,7 +125,16 @@ def discard_admin() -> None:
 
 
 def catch_up(admin: Identity, held: Sequence[TrustSet]) -> None:
-    """Merge the nodes' trust sets into the admin's. Raises CliError unless the key is valid in their cluster."""
+    """Merge the saved trust set and those of the nodes into the admin's. The caller has locked the key's folder.
+
+    Raises CliError unless the key is valid in the nodes' cluster.
+    """
+    from kvnode.security.identity import IdentityError
+
+    try:
+        admin.reload()
+    except IdentityError as error:
+        raise CliError(str(error), Exit.REFUSED) from None
     for trust in held:
         if trust.cluster != admin.trust.cluster:
             raise CliError(f"the admin key in {admin.folder} belongs to another cluster", Exit.REFUSED)
@@ -117,11 +153,32 @@ async def held_by(link: Session) -> TrustSet:
 
 
 class Admin:
-    """An admin session, which merges the node's trust set with the admin's copy at each step."""
+    """An admin session. Read and sign only during a :meth:`turn`."""
 
     def __init__(self, link: Session, identity: Identity) -> None:
         self._link: Final = link
         self._identity: Final = identity
+        self._lock: Final = FolderLock(identity.folder)
+
+    @asynccontextmanager
+    async def turn(self) -> AsyncIterator[None]:
+        """Keep other commands from using the key during the block, which starts with an up-to-date trust set."""
+        async with self._lock:
+            await self._catch_up()
+            yield
+
+    @asynccontextmanager
+    async def paused(self) -> AsyncIterator[None]:
+        """Let other commands have their turn during a long wait. The trust set may be different afterwards."""
+        self._lock.release()
+        yield
+        await self._lock.acquire()
+        await self._catch_up()
+
+    async def _catch_up(self) -> None:
+        catch_up(self._identity, [await held_by(self._link)])
+        with self._link.limit():
+            await self._link.client.trust.put(self.trust)  # the node may have missed some statements
 
     @property
     def trust(self) -> TrustSet:
@@ -181,10 +238,9 @@ class Admin:
 
 @asynccontextmanager
 async def administering(ctx: click.Context | Settings) -> AsyncIterator[tuple[Session, Admin]]:
-    """Open a node session as the admin. Raises CliError if the key is missing or no longer an admin's."""
+    """Open a node session as the admin, for one turn. Raises CliError if the key is missing or no longer valid."""
     identity = load_admin()
     async with open_session(ctx if isinstance(ctx, Settings) else settings_of(ctx)) as link:
-        catch_up(identity, [await held_by(link)])
-        with link.limit():
-            await link.client.trust.put(identity.trust)  # the node may have missed some statements
-        yield link, Admin(link, identity)
+        admin = Admin(link, identity)
+        async with admin.turn():
+            yield link, admin

@@ -27,9 +27,8 @@ from kvnode.transport.address import DEFAULT_PORT, AddressError, parse_address
 from kvnode.transport.base import ConnectionClosed, DialFailed
 from kvnode.transport.tcp import TcpTransport
 
-from .admin import Admin, is_admin, now_us, own_label, owner_of
+from .admin import Admin, now_us, own_label, owner_of, refuse_second_admin
 from .errors import CliError, Exit, complain, usage
-from .key_files import admin_folder
 from .session import Session
 
 KNOCK_S: Final = 15.0
@@ -55,12 +54,7 @@ def issue_key(trust: TrustSet, admin: PrivateKey, kind: str, name: str, value: M
 
 async def found_cluster(node: str, *, sure: bool, plain: bool = False) -> tuple[PrivateKey, PrivateKey, TrustSet]:
     """Show a new recovery code. Returns the keys of the admin and of the first node, and the set. Writes nothing."""
-    if is_admin():
-        raise CliError(
-            f"an admin key already exists in {admin_folder()}; to add hosts, use kv cluster invite; "
-            "to start another cluster, move that folder away",
-            Exit.REFUSED,
-        )
+    refuse_second_admin()
     recovery = secrets.token_bytes(RECOVERY_BYTES)
     await _show_recovery_code(written(recovery), sure)
     admin, trust = new_cluster(recovery)
@@ -85,7 +79,13 @@ async def wait_for(link: Session, admin: Admin, names: Sequence[str], how: str, 
     click.echo(f"on {', '.join(names)}:  {how.replace('CODE', written(secret), 1)}")
     left, admitted = set(names), dict[str, bytes]()
     while left:
-        for number, knock in await link.client.trust.newcomers():
+        async with admin.paused():
+            newcomers = await link.client.trust.newcomers()
+        if kind == USER and (removed := left.difference(admin.trust.names(USER))):
+            for number, _ in newcomers:
+                await link.client.trust.admit(number, None)
+            raise CliError(f"the user {', '.join(sorted(removed))} has been removed", Exit.NOT_FOUND)
+        for number, knock in newcomers:
             wanted = knock.name in names and admitted.get(knock.name, knock.dialler) == knock.dialler
             is_free = admin.trust.whose(knock.dialler) in (None, (kind, knock.name))
             if not (wanted and is_free and is_invited(secret, knock, admin.trust)):

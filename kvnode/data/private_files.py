@@ -25,7 +25,7 @@ def make_private_folder(folder: Path) -> None:
     """Create a missing folder for the owner of its parent only. Raises OSError."""
     if folder.is_dir():
         return
-    folder.mkdir(mode=0o700, parents=True)
+    folder.mkdir(mode=0o700, parents=True, exist_ok=True)
     if hasattr(os, "O_DIRECTORY"):
         fd = os.open(folder, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW)
         try:
@@ -55,23 +55,22 @@ def sync_directory(path: str) -> None:
 
 
 def write_private(path: Path, data: bytes) -> None:
-    """Replace a file atomically and sync it, so that readers see the old or the new content. Raises OSError."""
-    new = path.with_name(f"{path.name}.new")
-    new.unlink(missing_ok=True)
-    with os.fdopen(new_file(str(new)), "wb") as file:
-        file.write(data)
-        file.flush()
-        os.fsync(file.fileno())
-    new.replace(path)
-    sync_directory(str(path.parent))
+    """Replace a file atomically and sync it, so that readers see the old or the new content. Raises OSError.
+
+    If several processes write at once, the content of one of them remains.
+    """
+    _replace(path, data, None, keep_mode=False)
 
 
 def rewrite(path: Path, data: bytes, *, keep_mode: bool = False) -> None:
-    """Like :func:`write_private`, for a file that users edit with commands, possibly several at once. Raises OSError.
+    """Like :func:`write_private`, for a file that users edit with commands. Raises OSError.
 
     An existing file keeps its owner when root writes it. With `keep_mode`, it also keeps its permissions.
     """
-    old = path.stat() if path.exists() else None
+    _replace(path, data, path.stat() if path.exists() else None, keep_mode=keep_mode)
+
+
+def _replace(path: Path, data: bytes, old: os.stat_result | None, *, keep_mode: bool) -> None:
     new = path.with_name(f".{path.name}.{os.urandom(8).hex()}")
     try:
         with os.fdopen(new_file(str(new)), "wb") as file:

@@ -12,7 +12,8 @@ invitation  both in one text, for joining unattended; it replaces the other two 
 from __future__ import annotations
 
 from base64 import b64decode, b64encode
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Final, Self
 
@@ -59,17 +60,14 @@ class Identity:
                 raise IdentityError(f"{invited}: {error}") from None
         if not key_file.exists() and not trust_file.exists():
             return None
-        try:
-            key = PrivateKey.read(key_file, passphrase)
-            data = trust_file.read_bytes()
-        except FileNotFoundError as error:
-            raise IdentityError(f"{error.filename} is missing: {_AGAIN}") from None
-        except (OSError, ValueError) as error:
-            raise IdentityError(str(error)) from None
-        try:
-            return cls(folder, key, set_of(decode_all(data)))
-        except StatementError as error:
-            raise IdentityError(f"{trust_file} is damaged ({error}): {_AGAIN}") from None
+        with _reading(trust_file):
+            return cls(folder, PrivateKey.read(key_file, passphrase), set_of(decode_all(trust_file.read_bytes())))
+
+    def reload(self) -> None:
+        """Merge the statements that other processes have saved since :meth:`load`. Raises IdentityError."""
+        file = self.folder / TRUST
+        with _reading(file):
+            self.trust.take(decode_all(file.read_bytes()))
 
     @classmethod
     def create(cls, folder: Path, key: PrivateKey, trust: TrustSet) -> Self:
@@ -101,6 +99,19 @@ class Identity:
 
     def _write(self, data: bytes) -> None:
         write_private(self.folder / TRUST, data)
+
+
+@contextmanager
+def _reading(trust_file: Path) -> Iterator[None]:
+    """Turn the errors of reading a key or a trust set into IdentityError."""
+    try:
+        yield
+    except FileNotFoundError as error:
+        raise IdentityError(f"{error.filename} is missing: {_AGAIN}") from None
+    except StatementError as error:
+        raise IdentityError(f"{trust_file} is damaged ({error}): {_AGAIN}") from None
+    except (OSError, ValueError) as error:
+        raise IdentityError(str(error)) from None
 
 
 def invitation(key: PrivateKey, trust: TrustSet) -> bytes:

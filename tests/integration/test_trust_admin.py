@@ -14,7 +14,10 @@ import anyio
 import asyncclick as click
 import pytest
 
-from kvnode.cli.admin import admin_folder
+from kvnode.cli.admin import admin_folder, administering, create_admin, load_admin
+from kvnode.cli.admission import new_cluster
+from kvnode.cli.errors import CliError
+from kvnode.cli.settings import Settings
 from kvnode.client import KvError, connect
 from kvnode.security.identity import Identity
 from kvnode.security.statements import LOGIN
@@ -122,6 +125,47 @@ def test_an_installed_agent_has_a_key_and_only_its_own_rights(kv, attic, tmp_pat
         said = kv("cluster remove attic --stolen --node", cellar.address)
     assert "removed the user onewire-house-attic" in said
     assert "to renew: eva phone" in said
+
+
+def test_commands_that_run_at_once_keep_each_others_grants(kv, attic):
+    kv("user add eva")
+    paths = [f"home.room{number}" for number in range(4)]
+
+    async def grant(path):
+        async with administering(Settings()) as (_, admin):
+            await admin.grant("eva", [[[path], [], "read"]])
+
+    async def work():
+        async with anyio.create_task_group() as tasks:
+            for path in paths:
+                tasks.start_soon(grant, path)
+
+    anyio.run(work)
+    for path in paths:
+        kv("may eva read", path)
+
+
+def test_a_waiting_invitation_neither_blocks_nor_undoes_other_commands(kv, attic, tmp_path):
+    kv("user add eva")
+    with code_of("user", "invite", "eva") as code:
+        kv("user add eva --group family")
+        kv("grant family read home.#")
+        kv("user join --name eva", code, "--folder", tmp_path / "eva", "--node", attic.listen)
+    kv("may eva read home.lamp")
+
+    with code_of("user", "invite", "eva") as code:
+        kv("user remove eva")
+        words = ("user", "join", code, "--name=eva", f"--folder={tmp_path}/again", f"--node={attic.listen}")
+        assert run_kv(*words, check=False).returncode == 3
+    assert "eva" not in kv("user list")
+
+
+def test_a_new_admin_key_never_replaces_one_that_has_just_been_created(kv):
+    first, second = new_cluster(b"first"), new_cluster(b"second")
+    anyio.run(create_admin, *first)
+    with pytest.raises(CliError, match="already exists"):
+        anyio.run(create_admin, *second)
+    assert load_admin().key.id == first[0].id
 
 
 def test_a_withdrawn_token_ends_its_own_connection_only(kv, attic):

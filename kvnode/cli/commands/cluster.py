@@ -8,7 +8,7 @@ from typing import Any, Final
 
 import asyncclick as click
 
-from kvnode.cli.admin import Admin, administering, discard_admin, held_by
+from kvnode.cli.admin import Admin, administering, create_admin, discard_admin, held_by
 from kvnode.cli.command import KvGroup, Lazy, command
 from kvnode.cli.errors import CliError, Exit, complain, usage
 from kvnode.cli.key_files import admin_folder
@@ -99,9 +99,7 @@ async def secure(ctx: click.Context, sure: bool, new: bool) -> None:
     """See the help text above."""
     from kvnode.cli.admission import found_cluster, wait_for
     from kvnode.client import Refused
-    from kvnode.security.identity import Identity
 
-    folder = admin_folder()
     async with session(ctx) as link:
         if not link.address.startswith("unix:"):
             raise usage("a node is secured through its Unix socket: run this on its host, with --node unix:PATH")
@@ -110,17 +108,18 @@ async def secure(ctx: click.Context, sure: bool, new: bool) -> None:
                 raise CliError(f"{link.client.node} is already in a secured cluster", Exit.REFUSED)
         others = await _other_nodes(link)
         key, own, trust = await found_cluster(link.client.node, sure=sure, plain=bool(others) and not new)
-        identity = Identity.create(folder, key, trust)
+        admin = Admin(link, await create_admin(key, trust))
         try:
             with link.limit():
                 await link.client.trust.secure(own, trust, replace=new)
         except Refused:
             discard_admin()
             raise
-        complain(f"{link.client.node} is secured; the admin key is in {folder}")
+        complain(f"{link.client.node} is secured; the admin key is in {admin_folder()}")
         complain("agents need keys from now on: repeat kv agent install for each")
         if others:
-            await wait_for(link, Admin(link, identity), others, "kv node join CODE" + " --new" * new)
+            async with admin.turn():
+                await wait_for(link, admin, others, "kv node join CODE" + " --new" * new)
 
 
 @command(

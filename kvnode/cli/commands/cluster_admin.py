@@ -9,9 +9,9 @@ import asyncclick as click
 
 from kvnode.cli.admin import (
     administering,
+    create_admin,
     discard_admin,
     held_by,
-    is_admin,
     load_admin,
     now_us,
     own_label,
@@ -74,7 +74,6 @@ async def add(ctx: click.Context) -> None:
 async def _become_admin(ctx: click.Context, *, check: bool, members: str | None = None) -> None:
     from kvnode.cli.admission import issue_key
     from kvnode.client import Refused
-    from kvnode.security.identity import Identity
     from kvnode.security.keys import PrivateKey
     from kvnode.security.statements import NODE
     from kvnode.security.trustset import add_admin
@@ -86,12 +85,9 @@ async def _become_admin(ctx: click.Context, *, check: bool, members: str | None 
         if check:
             out.one({"fits": True}, lambda: "the code belongs to this cluster")
             return
-        folder = admin_folder()
-        if is_admin():
-            raise CliError(f"an admin key already exists in {folder}", Exit.REFUSED)
         key = PrivateKey.generate()
         statement = add_admin(trust, owner, key, own_label(), now_us())
-        Identity.create(folder, key, trust)
+        await create_admin(key, trust)
         try:
             with link.limit():
                 if members is None:
@@ -101,7 +97,7 @@ async def _become_admin(ctx: click.Context, *, check: bool, members: str | None 
         except Refused:
             discard_admin()
             raise
-    out.one({"admin": key.id.hex()}, lambda: f"the admin key is in {folder}")
+    out.one({"admin": key.id.hex()}, lambda: f"the admin key is in {admin_folder()}")
 
 
 def _read_members(file: str) -> TrustSet:

@@ -21,6 +21,7 @@ from kvnode.cli.session import Session, open_session
 from kvnode.cli.settings import settings_of
 from kvnode.core.path import Pattern, typed
 from kvnode.core.ticks import check_name
+from kvnode.data.folder_lock import FolderLock
 from kvnode.data.private_files import write_private
 from kvnode.security.agent_rights import agent_rules
 from kvnode.security.codes import RECOVERY_BYTES, written
@@ -73,10 +74,14 @@ async def provision(
     rules = _rules(users, grants)
     settings = settings_of(ctx)
     async with AsyncExitStack() as stack:
-        held: dict[Session, TrustSet | None] = {}
+        links = []
         for path in sockets:
             settings.node = f"unix:{path.removeprefix('unix:')}"
-            link = await stack.enter_async_context(open_session(settings))
+            links.append(await stack.enter_async_context(open_session(settings)))
+        admin_folder().mkdir(parents=True, exist_ok=True, mode=0o700)
+        await stack.enter_async_context(FolderLock(admin_folder()))
+        held: dict[Session, TrustSet | None] = {}
+        for link in links:
             with link.limit():
                 held[link] = await link.client.trust.get()
         admin = _admin([trust for trust in held.values() if trust is not None])
@@ -122,7 +127,6 @@ def _admin(held: Sequence[TrustSet]) -> Identity:
     if not held and not (folder / KEY).exists():
         recovery = secrets.token_bytes(RECOVERY_BYTES)
         key, trust = new_cluster(recovery)
-        folder.mkdir(parents=True, exist_ok=True, mode=0o700)
         write_private(folder / "recovery-code", f"{written(recovery)}\n".encode())
         complain(f"the recovery code is in {folder}/recovery-code; write it down, and delete the file")
         return Identity.create(folder, key, trust)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import platform
 from typing import TYPE_CHECKING, NamedTuple
 
-from kvnode.cli.admin import administering
+from kvnode.cli.admin import administering, create_admin
 from kvnode.cli.errors import CliError, Exit, complain, usage
 from kvnode.cli.key_files import admin_folder
 from kvnode.cli.rows import check_names
@@ -53,7 +53,7 @@ class Securing(NamedTuple):
         assert config.data_dir is not None
         if self.secure:
             admin, key, trust = await found_cluster(config.name, sure=self.yes)
-            Identity.create(admin_folder(), admin, trust)
+            await create_admin(admin, trust)
             complain(f"the admin key is in {admin_folder()}")
         else:
             secret = await read_code(None if self.join == "-" else self.join)

@@ -1,10 +1,11 @@
 """Atomic replacement of files."""
 
+import os
 from pathlib import Path
 
 import pytest
 
-from kvnode.data.private_files import rewrite
+from kvnode.data.private_files import rewrite, write_private
 
 
 @pytest.mark.parametrize(("keep_mode", "mode"), [(False, 0o600), (True, 0o640)])
@@ -15,6 +16,18 @@ def test_rewrite_is_private_unless_the_mode_is_kept(tmp_path: Path, keep_mode: b
     file.chmod(0o640)
     rewrite(file, b"new", keep_mode=keep_mode)
     assert (file.read_bytes(), file.stat().st_mode & 0o777) == (b"new", mode)
+
+
+def test_two_writers_do_not_disturb_each_other(tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
+    file = tmp_path / "trust"
+
+    def let_the_other_write(fd: int) -> None:
+        monkeypatch.undo()
+        write_private(file, b"quick")
+
+    monkeypatch.setattr(os, "fsync", let_the_other_write)
+    write_private(file, b"slow")
+    assert {path.name: path.read_bytes() for path in tmp_path.iterdir()} == {"trust": b"slow"}
 
 
 def test_a_failed_rewrite_leaves_no_temporary_file(tmp_path: Path):
