@@ -127,6 +127,12 @@ def test_an_installed_agent_has_a_key_and_only_its_own_rights(kv, attic, tmp_pat
     assert "to renew: eva phone" in said
 
 
+def test_a_single_host_serves_programs_without_a_key_until_it_is_locked(kv, attic):
+    kv("set home.lamp on --node", attic.listen)
+    kv("cluster lock")
+    assert "secured" in kv("get home.lamp --node", attic.listen, expect=4)
+
+
 def test_commands_that_run_at_once_keep_each_others_grants(kv, attic):
     kv("user add eva")
     paths = [f"home.room{number}" for number in range(4)]

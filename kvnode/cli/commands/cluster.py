@@ -89,7 +89,7 @@ async def members(ctx: click.Context) -> None:
     so write it down. The node keeps running.
 
     The command then prints a join code and waits for the other hosts; run kv node join CODE on each. Hosts that have
-    not joined can still connect until you run kv cluster lock.""",
+    not joined, and agents without a key, can still connect until you run kv cluster lock.""",
     examples=("kv cluster secure",),
 )
 @click.option("--yes", "sure", is_flag=True, help="Do not ask to confirm the recovery code.")
@@ -104,10 +104,11 @@ async def secure(ctx: click.Context, sure: bool, new: bool) -> None:
         if not link.address.startswith("unix:"):
             raise usage("a node is secured through its Unix socket: run this on its host, with --node unix:PATH")
         with link.limit():
-            if await link.client.trust.get() is not None and not new:
-                raise CliError(f"{link.client.node} is already in a secured cluster", Exit.REFUSED)
+            is_open = await link.client.trust.get() is None
+        if not (is_open or new):
+            raise CliError(f"{link.client.node} is already in a secured cluster", Exit.REFUSED)
         others = await _other_nodes(link)
-        key, own, trust = await found_cluster(link.client.node, sure=sure, plain=bool(others) and not new)
+        key, own, trust = await found_cluster(link.client.node, sure=sure, plain=is_open)
         admin = Admin(link, await create_admin(key, trust))
         try:
             with link.limit():
@@ -116,7 +117,9 @@ async def secure(ctx: click.Context, sure: bool, new: bool) -> None:
             discard_admin()
             raise
         complain(f"{link.client.node} is secured; the admin key is in {admin_folder()}")
-        complain("agents need keys from now on: repeat kv agent install for each")
+        complain("agents need keys: repeat kv agent install for each")
+        if is_open:
+            complain("unencrypted connections are accepted until you run kv cluster lock")
         if others:
             async with admin.turn():
                 await wait_for(link, admin, others, "kv node join CODE" + " --new" * new)
