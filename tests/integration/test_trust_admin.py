@@ -127,6 +127,19 @@ def test_an_installed_agent_has_a_key_and_only_its_own_rights(kv, attic, tmp_pat
     assert "to renew: eva phone" in said
 
 
+def test_users_with_a_key_on_a_host_are_removed_with_it(kv, attic, tmp_path):
+    kv("cluster invite shed --file", tmp_path / "shed")
+    assert "no host 'sched'" in kv("user add door --host sched")
+    kv("user add door --agent gpio/door --host shed")
+    kv("user add door --group doors")
+    kv("user add gate-shed")
+    for user in ("door", "gate-shed"):
+        kv("user invite", user, "--file", tmp_path / user)
+    assert re.search(r"^door .* shed$", kv("user list"), re.MULTILINE)
+    assert kv("cluster remove shed").endswith("replace it with kv user invite: gate-shed")
+    assert "door" not in kv("user list")
+
+
 def test_a_single_host_serves_programs_without_a_key_until_it_is_locked(kv, attic):
     kv("set home.lamp on --node", attic.listen)
     kv("cluster lock")

@@ -195,8 +195,8 @@ async def admit(ctx: click.Context, name: str, user: bool) -> None:
     "remove",
     help="""Remove the host NAME from the cluster. Each node disconnects from it as soon as it learns of the removal.
 
-    The host keeps its copy of the data. It is also retired, as by kv node retire. --stolen lists the passwords and
-    tokens that a thief may have learned from it. Replace them.""",
+    The host keeps its copy of the data. It is also retired, as by kv node retire, and the users of the agents installed
+    on it are removed. --stolen lists the passwords and tokens that a thief may have learned from it. Replace them.""",
     examples=("kv cluster remove garage", "kv cluster remove garage --stolen"),
 )
 @click.argument("name")
@@ -232,8 +232,8 @@ async def remove(ctx: click.Context, name: str, stolen: bool) -> None:
         complain(f"{other} is not linked to this node, and accepts {name} until the removal reaches it")
     for login in logins:
         complain(f"to renew: {login}")
-    if stolen and elsewhere:
-        complain(f"if one of these users kept a key on {name}, replace it with kv user invite: {', '.join(elsewhere)}")
+    if suspects := [user for user in elsewhere if stolen or user.endswith(f"-{name}")]:
+        complain(f"if one of these users kept a key on {name}, replace it with kv user invite: {', '.join(suspects)}")
 
 
 @command(

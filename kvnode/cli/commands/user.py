@@ -10,7 +10,7 @@ import asyncclick as click
 
 from kvnode.cli.admin import administering, held_by, read_secret
 from kvnode.cli.command import KvGroup, Lazy, command
-from kvnode.cli.errors import CliError, Exit, usage
+from kvnode.cli.errors import CliError, Exit, complain, usage
 from kvnode.cli.render import Output
 from kvnode.cli.rows import check_names
 from kvnode.cli.session import session
@@ -55,8 +55,8 @@ async def list_(ctx: click.Context) -> None:
         kind = "operator" if value.get("operator") else ""
         cells = (name, kind, ", ".join(groups) or "-", "yes" if "key" in value else "no", ", ".join(logins) or "-")
         row = {"user": name, "operator": bool(kind), "groups": groups, "key": "key" in value, "logins": logins}
-        rows.append((cells, row))
-    print_rows(Output(settings_of(ctx).format), ("USER", "", "GROUPS", "KEY", "LOGINS"), rows)
+        rows.append(((*cells, str(value.get("host", "-"))), row | {"host": value.get("host")}))
+    print_rows(Output(settings_of(ctx).format), ("USER", "", "GROUPS", "KEY", "LOGINS", "HOST"), rows)
 
 
 @command(
@@ -64,26 +64,40 @@ async def list_(ctx: click.Context) -> None:
     help="""Add the user NAME, or replace their groups and operator status.
 
     An operator has full access, but cannot admit others. --agent grants the rights that an agent needs to read its
-    configuration and report its status. Use kv grant for the other paths that it reads and writes.""",
-    examples=("kv user add eva", "kv user add eva --group family", "kv user add meters --agent modbus/meters"),
+    configuration and report its status. Use kv grant for the other paths that it reads and writes.
+
+    --host names the node on whose machine the user's key is kept. kv cluster remove then removes the user too.""",
+    examples=(
+        "kv user add eva",
+        "kv user add eva --group family",
+        "kv user add meters --agent modbus/meters --host cellar",
+    ),
 )
 @click.argument("name")
 @click.option("--operator", is_flag=True, help="Allow everything except admitting others.")
 @click.option("--group", "groups", multiple=True, metavar="GROUP", help="Add the user to this group. Can be repeated.")
 @click.option("--agent", metavar="KIND/NAME", help="Grant the basic rights of this agent.")
+@click.option("--host", metavar="NODE", help="Remove the user when this host is removed.")
 @click.pass_context
-async def add(ctx: click.Context, name: str, operator: bool, groups: tuple[str, ...], agent: str | None) -> None:
+async def add(
+    ctx: click.Context, name: str, operator: bool, groups: tuple[str, ...], agent: str | None, host: str | None
+) -> None:
     """See the help text above."""
     from kvnode.security.agent_rights import agent_rules
-    from kvnode.security.statements import USER
+    from kvnode.security.statements import NODE, USER
 
     _check_name(name)
+    check_names([] if host is None else [host])
     kind, _, own = (agent or "").partition("/")
     if agent is not None and not (kind and own):
         raise usage("--agent: expected KIND/NAME, such as modbus/meters")
     async with administering(ctx) as (_, admin):
         old = admin.trust.value(USER, name) or {}
         value: dict[str, Any] = {key: old[key] for key in ("key", "host") if key in old}
+        if host is not None:
+            value["host"] = host
+            if admin.trust.value(NODE, host) is None:
+                complain(f"there is no host {host!r} in the cluster yet; kv cluster members lists the hosts")
         if operator:
             value["operator"] = True
         if groups:
