@@ -188,7 +188,7 @@ async def _let_in(connection: Connection, knock: Knock, admit: Admission) -> Non
 
 def _identify(identity: Identity, key: bytes | None, said: g.Who) -> Other:
     """Identify the holder of this key, after merging the statements that it presented."""
-    with suppress(StatementError):  # the key may be known even without these statements
+    with suppress(StatementError, OSError):  # the key may be known even without these statements
         identity.take(read_statements(said.chain))
     found = identity.trust.whose(key) if key is not None else None
     return Other(key, *found) if found is not None else Other(key)
@@ -212,6 +212,8 @@ async def _sync_sets(connection: Connection, frames: Frames, identity: Identity)
         identity.take(read_statements(told.statements))
     except StatementError as error:
         raise Stranger(f"{connection.peer}: {error}") from None
+    except OSError:
+        pass  # a full disk must not cut the node off; the periodic comparison brings these statements again
 
 
 def expected(payload: bytes, kind: type[M]) -> M:

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import errno
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import anyio
 import pytest
@@ -97,6 +99,17 @@ async def test_nodes_know_each_other_and_bring_their_sets_together(house: House)
     assert met == [(Other(cellar.key.public, NODE, "cellar"), b"hello")]
     assert attic.trust.hash == cellar.trust.hash
     assert Identity.load(attic.folder).trust.names(USER) == ["eva", "pia", "tom"]  # type: ignore[union-attr]
+
+
+async def test_a_node_with_a_full_disk_links_although_it_cannot_save_news(house: House, monkeypatch) -> None:
+    cellar = house.identity("cellar")
+    house.trust.sign(ADMIN_KEY, NODE, "attic", {"key": house.keys["attic"].public}, 10)
+    attic, met = house.identity("attic"), []
+    monkeypatch.setattr(cellar, "_write", Mock(side_effect=OSError(errno.ENOSPC, "No space left on device")))
+    async with listening(attic, "attic", met) as call, call() as connection:
+        other, _ = await dial(connection, dialler(cellar.key), cellar, NODE, "cellar")
+    assert other.name == "attic"
+    assert cellar.trust.hash == Identity.load(cellar.folder).trust.hash, "only what is on disk is in effect"
 
 
 async def test_a_user_is_known_by_a_key_and_a_stranger_by_nothing(house: House) -> None:
