@@ -20,3 +20,7 @@ class Options:
     """Idle time before a ping. After twice this time without an answer, the client reconnects."""
     max_calls: int = 10_000
     """The limit on calls in flight."""
+    write_without_disk: bool = False
+    """If the node's store is failing, apply a write with ``ack="disk"`` anyway, so that it reaches watchers and peers.
+    The call then raises AckTimeout instead of StoreUnavailable. This suits readings, which cannot be repeated later.
+    """

@@ -14,6 +14,7 @@ from typing import Final, Protocol
 
 import anyio
 import anyio.lowlevel
+import msgspec
 from anyio.abc import SocketAttribute
 
 from kvnode.codec import client_messages as p
@@ -23,8 +24,8 @@ from kvnode.transport.address import Address
 from kvnode.transport.base import Connection, ConnectionClosed
 from kvnode.transport.wakeups import clock, endings
 
-from .calls import Call, Calls, result_of
-from .errors import NOT_DONE, UNKNOWN, Closed, KvError, ProtocolError, error, unavailable
+from .calls import Call, Calls, result_of, unexpected
+from .errors import NOT_DONE, UNKNOWN, Closed, KvError, ProtocolError, StoreUnavailable, error, unavailable
 from .options import Options
 
 READS_AT_ONCE: Final = 32
@@ -233,7 +234,26 @@ class Session:
             if calls.pop(request.id, None) is not None and call.sent:
                 self.send(p.Cancel(request.id))
             raise
-        return result_of(call)
+        try:
+            return result_of(call)
+        except StoreUnavailable as err:
+            if self.options.write_without_disk and isinstance(request, p.Batch) and request.ack == "disk":
+                raise await self._write_without_disk(request, err, timeout_s, again=again) from None
+            raise
+
+    async def _write_without_disk(
+        self, request: p.Batch, failure: StoreUnavailable, timeout_s: float, *, again: bool
+    ) -> KvError:
+        """Make sure that a write which failed for lack of a disk is applied, and return the error that says so."""
+        dots = list(failure.fields.get("dots", ()))
+        if not dots:
+            in_memory = msgspec.structs.replace(request, id=self.next_id(), ack="memory")
+            answer = await self.call(in_memory, timeout_s, again=again)
+            if not isinstance(answer, p.Wrote):
+                raise unexpected(answer)
+            dots = [(incarnation, tick) for incarnation, tick, _ in answer.writes]
+        fields = {"dots": dots, "level": request.ack, "missing": [self.node.name] if self.node else []}
+        return error("ack_timeout", "the change was applied, but is not on disk: the node's store is failing", fields)
 
     def _post(self, call: Call) -> None:
         """Send a call now, or leave it waiting until there is a connection with room in its queue."""

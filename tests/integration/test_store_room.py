@@ -14,7 +14,7 @@ from typing import Any, Protocol
 
 import pytest
 
-from kvnode.client import Client, NotFound, StoreUnavailable
+from kvnode.client import AckTimeout, Client, NotFound, Options, StoreUnavailable, sync
 from kvnode.testing.processes import NodeProcess, ProcessError, free_port
 from tests.support.nodes import ask, dump_of, linked, put, status, values, wait_for
 
@@ -156,6 +156,9 @@ def test_a_node_goes_on_while_its_disk_is_full(tmp_path: Path) -> None:
         put(a, "in-memory", 1, ack="memory")
         put(a, "at-a-peer", 1, ack="peer:1")
         assert value(b, "in-memory") == 1
+        with sync.connect(a.address, options=Options(write_without_disk=True)) as agent, pytest.raises(AckTimeout):
+            agent.set("reading", 1)
+        wait_for(lambda: value(b, "reading") == 1, "the reading at b")
         put(b, "from-b", 1)
         wait_for(lambda: value(a, "from-b") == 1, "a change of b at a")
 

@@ -277,6 +277,19 @@ async def test_a_write_to_a_node_that_stops_goes_to_the_next() -> None:
         assert len(seen) == 3
 
 
+async def test_a_write_without_disk_is_applied_once_and_never_confirmed() -> None:
+    applied = p.Fail(0, "store_unavailable", "applied in memory", {"dots": [[INC, 7]]})
+    refused = p.Fail(0, "store_unavailable", "not written", {"dots": []})
+    script = answering(applied, refused, p.Wrote(0, WROTE), refused)
+    async with client_of(script, options=Options(write_without_disk=True)) as (client, _):
+        for tick in (7, 1):
+            with pytest.raises(AckTimeout, match="not on disk") as caught:
+                await client.set("x", 1)
+            assert caught.value.dots == (Dot(INC, tick),)
+        with pytest.raises(errors.StoreUnavailable):
+            await client.set("x", 1, ack="all")
+
+
 async def test_errors_keep_their_code_and_fields() -> None:
     script = answering(
         p.Fail(0, "cas_failed", "no longer as it was read", {"dots": [[INC, 4]], "path": "x"}),
