@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import ipaddress
 import logging
+import math
 import secrets
 from collections import Counter
 from collections.abc import Callable
@@ -34,6 +35,9 @@ GREETING_TIMEOUT_S: Final = 10.0
 MAX_UNFINISHED: Final = 64
 MAX_OF_ONE_PLACE: Final = 8
 """The limits on greetings in progress: in total, and per IPv4 address or IPv6 /64 network."""
+LOG_PERIOD_S: Final = 3600.0
+MAX_LOGGED_PLACES: Final = 16
+"""In each period, the first failed greeting from each place is logged, for this many places."""
 
 _log: Final = logging.getLogger(__name__)
 
@@ -59,6 +63,7 @@ class Reception:
         self._peers: Final = peers
         self._clients: Final = clients
         self._greeting: Final = Unfinished(choose)
+        self._failures: Final = FailureLog()
         self.connections: Final[set[Connection]] = set()
 
     async def receive(self, connection: Connection, user: str | None = None) -> None:
@@ -67,8 +72,7 @@ class Reception:
         try:
             await self._dispatch(connection, user)
         except ConnectionClosed as err:
-            level = logging.DEBUG if connection.peer == LOCAL else logging.INFO  # every kv command probes the socket
-            _log.log(level, "connection ended early", extra={"address": connection.peer, "why": str(err)})
+            self._failures.add("connection ended early", connection.peer, err, anyio.current_time())
         finally:
             self._greeting.done(connection)
             self._membership.forget(connection)
@@ -81,10 +85,15 @@ class Reception:
             self._greeting.begins(connection)
         with anyio.move_on_after(GREETING_TIMEOUT_S):
             try:
-                caller, frames, first = await self._greet(connection, frames, user)
+                data = await connection.receive()
+            except ConnectionClosed:  # a health check or a port scan; every kv command probes the socket, too
+                _log.debug("connection closed without data", extra={"address": connection.peer})
+                return
+            try:
+                caller, frames, first = await self._greet(connection, frames, data, user)
                 hello = first_frame(first)
             except (FrameError, WireError) as err:
-                _log.info("connection refused", extra={"address": connection.peer, "why": str(err)})
+                self._failures.add("connection refused", connection.peer, err, anyio.current_time())
         self._greeting.done(connection)
         if isinstance(hello, ClientHello):
             await self._clients.serve(connection, frames, hello, caller)
@@ -96,9 +105,10 @@ class Reception:
             return False
         return caller.is_known and bool(caller.node or not caller.user)
 
-    async def _greet(self, connection: Connection, frames: Frames, user: str | None) -> tuple[Caller, Frames, bytes]:
-        """Identify the caller, and return it with its first payload."""
-        data = await connection.receive()
+    async def _greet(
+        self, connection: Connection, frames: Frames, data: bytes, user: str | None
+    ) -> tuple[Caller, Frames, bytes]:
+        """Identify the caller, which has sent `data` so far, and return it with its first payload."""
         if data[0] == FIRST_BYTE and self._membership.is_secured:
             return await self._membership.accept(connection, data)
         connection.unread(data)
@@ -111,6 +121,25 @@ class Reception:
         is_exposed = self._membership.is_secured and not self._insecure and place_of(connection.peer)
         is_open = is_local or (self._membership.allows_plain and not is_exposed)
         return Caller(is_local=is_local) if is_open else STRANGER, frames, await frames.first()
+
+
+class FailureLog:
+    """Logs failed greetings. Repeats get the level debug, so that strangers cannot fill the log."""
+
+    def __init__(self) -> None:
+        self._logged: Final[set[str]] = set()
+        self._period_ends_s = -math.inf
+
+    def add(self, message: str, peer: str, error: Exception, now_s: float) -> None:
+        """Log a failed greeting from the address `peer`."""
+        if now_s >= self._period_ends_s:
+            self._period_ends_s = now_s + LOG_PERIOD_S
+            self._logged.clear()
+        place, level = place_of(peer), logging.DEBUG
+        if peer != LOCAL and place not in self._logged and len(self._logged) < MAX_LOGGED_PLACES:
+            self._logged.add(place)
+            level = logging.INFO
+        _log.log(level, message, extra={"address": peer, "why": str(error)})
 
 
 class Unfinished:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 from unittest.mock import AsyncMock, Mock
 
 import pytest
@@ -11,8 +12,18 @@ from hypothesis import strategies as st
 from kvnode.codec.client import framed
 from kvnode.codec.client_messages import PROTOCOL_MAX, PROTOCOL_MIN, ClientHello
 from kvnode.node.membership import Membership
-from kvnode.node.reception import MAX_OF_ONE_PLACE, MAX_UNFINISHED, Reception, Unfinished, place_of
+from kvnode.node.reception import (
+    LOG_PERIOD_S,
+    MAX_LOGGED_PLACES,
+    MAX_OF_ONE_PLACE,
+    MAX_UNFINISHED,
+    FailureLog,
+    Reception,
+    Unfinished,
+    place_of,
+)
 from kvnode.security.identity import Identity
+from kvnode.transport.base import ConnectionClosed
 from tests.integration.test_secured_cluster import cluster
 
 
@@ -74,3 +85,32 @@ async def test_before_the_lock_only_an_insecure_node_is_open_to_other_machines(t
     membership = Membership(tmp_path, "a", Identity(tmp_path, keys["a"], trust))
     await Reception(membership, Mock(), clients, insecure=insecure).receive(connection)
     assert clients.serve.await_args.args[-1].is_known == admitted
+
+
+@pytest.fixture
+def logged(monkeypatch: pytest.MonkeyPatch) -> list[str]:
+    """The addresses in the lines that a node logs by default."""
+    addresses: list[str] = []
+    handler, log = logging.Handler(), logging.getLoggerClass()("reception", logging.INFO)
+    monkeypatch.setattr(handler, "emit", lambda record: addresses.append(record.address))
+    log.addHandler(handler)
+    monkeypatch.setattr("kvnode.node.reception._log", log)
+    return addresses
+
+
+@pytest.mark.anyio
+@pytest.mark.parametrize(("sent", "lines"), [([], 0), ([b"GET / HTTP/1.1\r\n\r\n"] * 2, 1), ([b"\0"] * 2, 1)])
+async def test_probes_do_not_fill_the_log(logged: list[str], sent: list[bytes], lines: int) -> None:
+    reception = Reception(Membership(None, "a", None), Mock(), Mock())
+    for port in range(1, 20):
+        receive = AsyncMock(side_effect=[*sent, ConnectionClosed("closed by the other side")])
+        await reception.receive(Mock(peer=f"192.0.2.7:{port}", receive=receive))
+    assert len(logged) == lines
+
+
+def test_failed_greetings_are_logged_for_a_few_places_in_each_period(logged: list[str]) -> None:
+    failures, peers = FailureLog(), [f"192.0.2.{number}:1" for number in range(2 * MAX_LOGGED_PLACES)]
+    for now_s in (0, LOG_PERIOD_S - 1, LOG_PERIOD_S):
+        for peer in peers:
+            failures.add("connection refused", peer, ValueError("garbage"), now_s)
+    assert logged == 2 * peers[:MAX_LOGGED_PLACES]
