@@ -18,7 +18,7 @@ A node takes its settings from four places. Later ones override earlier ones:
 
 1. its defaults;
 2. the YAML file that `--config` or the variable `KVNODE_CONFIG` names;
-3. the environment, `KVNODE_...`;
+3. the environment, `KVNODE_...`, where an empty variable counts as unset;
 4. the command line of `kv node run`.
 
 `kv node run --show-config` with the same options prints each effective setting and its source, then exits.

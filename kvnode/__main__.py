@@ -13,6 +13,8 @@ _FILES: Final = ("stdin", "stdout", "stderr")
 def run() -> None:
     """The console script."""
     _open_standard_files()
+    if os.environ.get("HOME") == "":  # Python would take it for the root folder
+        del os.environ["HOME"]
     # Ctrl-C while modules are loaded, or while Python ends, would print a traceback. (A shell may have it ignored.)
     heeded = signal.getsignal(signal.SIGINT) is signal.default_int_handler
     if heeded:

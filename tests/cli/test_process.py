@@ -512,3 +512,12 @@ def test_a_conflict_is_listed_and_resolved(tmp_path: Path, kv_here: Kv) -> None:
             assert a.kv("get", "home.target").stdout == "21\n"
             assert kv_here("conflicts", "list", "--node", a.address).out == "no conflicts\n"
             assert kv_here("status", "--format", "json", "--node", a.address).json["peers"][0]["name"] == "b"
+
+
+def test_an_empty_home_is_not_the_root_folder() -> None:
+    def folder(env: dict[str, str]) -> str:
+        words = ["node", "install", "--user", "--name", "a", "--dry-run"]
+        return subprocess.run([*KV, *words], env=env, capture_output=True, text=True, check=True).stdout.split()[1]
+
+    unset = {name: text for name, text in environment().items() if name not in ("HOME", "XDG_CONFIG_HOME")}
+    assert folder(unset | {"HOME": "", "XDG_CONFIG_HOME": ""}) == folder(unset)

@@ -116,7 +116,7 @@ def _env_source(env: Mapping[str, str]) -> _Source:
     names: dict[str, str] = {}
     for key, schema in leaves():
         variable = variable_of(key)
-        if variable in env:
+        if env.get(variable):  # Compose passes an unset variable as an empty one
             _put(document, key, _from_text(env[variable], schema))
             names[key] = variable
     return _Source(document, names=names)

@@ -131,7 +131,7 @@ def own_command() -> list[str]:
 
 def start_again() -> None:
     """Replace this process with a new one. Under systemd, return instead: it restarts the service itself."""
-    if "NOTIFY_SOCKET" not in os.environ:
+    if not os.environ.get("NOTIFY_SOCKET"):
         os.execv(sys.executable, own_command())  # noqa: S606  # our own command line
 
 

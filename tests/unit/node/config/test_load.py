@@ -113,7 +113,7 @@ def test_a_variable_names_the_file(tmp_path: Path) -> None:
     ("variable", "text", "key", "value"),
     [
         ("KVNODE_PEERS", "a:1, b:2,[::1]:3", "peers", ("a:1", "b:2", "[::1]:3")),
-        ("KVNODE_PEERS", "", "peers", ()),
+        ("KVNODE_PEERS", ",", "peers", ()),
         ("KVNODE_INSECURE", "true", "insecure", True),
         ("KVNODE_LOG_FORMAT", "json", "log.format", "json"),
         ("KVNODE_LIMITS_MAX_SKEW_MS", "500", "limits.max_skew_ms", 500),
@@ -123,6 +123,12 @@ def test_a_variable_names_the_file(tmp_path: Path) -> None:
 def test_variables_are_read_by_the_type_of_their_key(variable: str, text: str, key: str, value: object) -> None:
     rows = load(env={"KVNODE_NAME": "n", "KVNODE_STORE": "memory", variable: text}).rows()
     assert (value, variable) in [(v, origin) for k, v, origin in rows if k == key]
+
+
+def test_an_empty_variable_counts_as_unset(tmp_path: Path) -> None:
+    file = write(tmp_path, "name: attic\nstore: memory\npeers: [cellar:27590]\n")
+    empty = dict.fromkeys(["KVNODE_CONFIG", *(variable_of(key) for key, _ in leaves())], "")
+    assert list(load(file, env=empty).rows()) == list(load(file, env={}).rows())
 
 
 def test_every_setting_has_a_variable_of_its_own() -> None:
