@@ -1,4 +1,8 @@
-"""The systemd units of nodes and agents, as text (systemd.service(5), systemd.exec(5)). Pure."""
+"""The systemd units of nodes and agents, as text (systemd.service(5), systemd.exec(5)). Pure.
+
+Agents write their last values when they stop, so they must stop before their node. Neither unit knows the name of the
+other. Instead, all agents run in one slice, and each node is ordered before that slice, which needs no unit file.
+"""
 
 from __future__ import annotations
 
@@ -89,13 +93,14 @@ class Unit:
     def text(self) -> str:
         """The unit file."""
         lines = ("Type=notify", f"WatchdogSec={WATCHDOG_S}", "TimeoutStartSec=infinity", "TimeoutStopSec=30")
+        order = ("# Agents start after the node, and stop before it.", f"Before={_agent_slice(user=self.user)}")
         own = [*_NODE, *_device_lines(self.devices, self.groups)]
         if self.devices:
             own += [
                 "# Give the node any serial key files that root created.",
                 "ExecStartPre=+/bin/chown -R --reference=%S/private/kvnode %S/private/kvnode",
             ]
-        return _text(self, f"kvnode {self.name}", "kv node", lines, own)
+        return _text(self, f"kvnode {self.name}", "kv node", order, lines, own)
 
 
 @dataclass(frozen=True, slots=True)
@@ -137,9 +142,13 @@ class AgentUnit:
             f"ExecStartPre=+/bin/chown -R --reference=%S/private/{state} %S/private/{state}",
             *_device_lines(self.devices, self.groups),
         )
-        return _text(
-            self, f"kvnode agent {self.kind}/{self.name}".rstrip("/"), self.by, ("Type=exec", "TimeoutStopSec=30"), own
-        )
+        lines = ("Type=exec", "TimeoutStopSec=30", f"Slice={_agent_slice(user=self.user)}")
+        return _text(self, f"kvnode agent {self.kind}/{self.name}".rstrip("/"), self.by, (), lines, own)
+
+
+def _agent_slice(*, user: bool) -> str:
+    """Return the agents' slice. It is inside the default one, whose resource limits therefore still apply."""
+    return f"{'app' if user else 'system'}-kvagents.slice"
 
 
 def _device_lines(devices: Sequence[str], existing_groups: Collection[str]) -> list[str]:
@@ -154,8 +163,10 @@ def _device_lines(devices: Sequence[str], existing_groups: Collection[str]) -> l
     ]
 
 
-def _text(unit: Unit | AgentUnit, title: str, by: str, lines: Sequence[str], own: Sequence[str]) -> str:
-    """Build a unit file. `lines` apply to every service, and `own` only to a system service."""
+def _text(
+    unit: Unit | AgentUnit, title: str, by: str, order: Sequence[str], lines: Sequence[str], own: Sequence[str]
+) -> str:
+    """Build a unit file. `order` and `lines` apply to every service, and `own` only to a system service."""
     network = [] if unit.user else ["Wants=network-online.target", "After=network-online.target"]
     system = (*own, *_SANDBOX, f"ProtectHome={'read-only' if unit.homes else 'yes'}")
     text = [
@@ -164,6 +175,7 @@ def _text(unit: Unit | AgentUnit, title: str, by: str, lines: Sequence[str], own
         "[Unit]",
         f"Description={title}",
         *network,
+        *order,
         "StartLimitIntervalSec=0",
         "",
         "[Service]",

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import signal
 import socket
 import subprocess
@@ -16,7 +17,7 @@ import pytest
 from kvnode.cli.main import main
 from kvnode.node.config.load import load
 from kvnode.service import install, whereabouts
-from kvnode.service.unit import Unit, quoted
+from kvnode.service.unit import AgentUnit, Unit, quoted
 from kvnode.service.whereabouts import barrier
 from kvnode.testing.processes import NodeProcess
 
@@ -212,6 +213,12 @@ def test_systemd_takes_the_unit(tmp_path: Path, user: bool) -> None:
     done = subprocess.run(["systemd-analyze", *mode, "verify", str(file)], capture_output=True, text=True, check=False)
     said = [line for line in done.stderr.splitlines() if unit.file_name in line]
     assert said == []
+
+
+@pytest.mark.parametrize("user", [False, True])
+def test_agents_stop_before_the_node(user: bool) -> None:
+    (agents,) = re.findall(r"(?m)^Slice=(.+)", AgentUnit("gpio", "house", (), user=user).text())
+    assert f"\nBefore={agents}\n" in Unit("a", (), user=user).text().partition("[Service]")[0]
 
 
 @pytest.mark.needs("systemd-analyze")
