@@ -57,14 +57,25 @@ _NODE: Final = (
 
 @dataclass(frozen=True, slots=True)
 class Device:
-    """A class of devices: their names in /proc/devices, and the group that may open them."""
+    """A class of devices: patterns for their names in /proc/devices, and the group that may open them.
+
+    systemd looks names up when the service starts, and misses drivers that load later. Drivers with a fixed number are
+    therefore also allowed by their `majors`, and the kernel `modules` of the others are loaded first.
+    """
 
     names: Sequence[str]
     group: str
+    majors: Sequence[int] = ()
+    modules: Sequence[str] = ()
 
 
 DEVICES: Final = {
-    "serial": Device(("ttyUSB", "ttyACM", "ttyAMA", "ttyS"), "dialout"),
+    "serial": Device(
+        ("ttyUSB", "ttyACM", "ttyAMA", "ttyS", "ttySC", "tty*"),
+        "dialout",
+        majors=(166, 188, 204),  # ttyACM, ttyUSB, and the UARTs of many boards
+        modules=("sc16is7xx",),  # ttySC, the UART on most RS-485 hats
+    ),
     "gpio": Device(("gpiochip",), "gpio"),
 }
 """The device classes that an agent can request."""
@@ -158,7 +169,7 @@ def _device_lines(devices: Sequence[str], existing_groups: Collection[str]) -> l
     groups = [device.group for device in wanted if device.group in existing_groups]
     return [
         "DevicePolicy=closed",
-        *(f"DeviceAllow=char-{name} rw" for device in wanted for name in device.names),
+        *(f"DeviceAllow=char-{name} rw" for device in wanted for name in (*device.names, *device.majors)),
         *([f"SupplementaryGroups={' '.join(groups)}"] if groups else []),
     ]
 
@@ -167,14 +178,15 @@ def _text(
     unit: Unit | AgentUnit, title: str, by: str, order: Sequence[str], lines: Sequence[str], own: Sequence[str]
 ) -> str:
     """Build a unit file. `order` and `lines` apply to every service, and `own` only to a system service."""
-    network = [] if unit.user else ["Wants=network-online.target", "After=network-online.target"]
+    drivers = [f"modprobe@{module}.service" for key in unit.devices for module in DEVICES[key].modules]
+    needs = " ".join(["network-online.target", *drivers])
     system = (*own, *_SANDBOX, f"ProtectHome={'read-only' if unit.homes else 'yes'}")
     text = [
         f"# Written by `{by} install`; `{by} uninstall` removes it. Put changes in a drop-in:",
         f"# systemctl {'--user ' if unit.user else ''}edit {unit.file_name}",
         "[Unit]",
         f"Description={title}",
-        *network,
+        *(() if unit.user else (f"Wants={needs}", f"After={needs}")),
         *order,
         "StartLimitIntervalSec=0",
         "",

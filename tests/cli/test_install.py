@@ -221,6 +221,13 @@ def test_agents_stop_before_the_node(user: bool) -> None:
     assert f"\nBefore={agents}\n" in Unit("a", (), user=user).text().partition("[Service]")[0]
 
 
+@pytest.mark.parametrize("unit", [Unit("a", (), devices=["serial"]), AgentUnit("modbus", "a", (), devices=["serial"])])
+def test_serial_drivers_may_load_after_the_service_has_started(unit: Unit | AgentUnit) -> None:
+    text = unit.text()
+    assert {"166", "188", "ttySC"} <= set(re.findall(r"(?m)^DeviceAllow=char-(\S+) rw$", text))
+    assert re.findall(r"(?m)^(\w+)=.*modprobe@sc16is7xx.service", text) == ["Wants", "After"]
+
+
 @pytest.mark.needs("systemd-analyze")
 def test_the_service_may_do_little(tmp_path: Path) -> None:
     unit = Unit("a", ["/bin/true"])
