@@ -71,6 +71,10 @@ def test_install_extend_upgrade_and_remove(podman: Podman, dist: Path, tmp_path:
     pid = sh("systemctl show --property=MainPID --value kvagent-boiler-house")
     eventually(sh, f"kv get @.status.agent.boiler.house --format json | grep -w {pid}")
 
+    sh("apt-get remove -y kvnode; apt-get install -y /mnt/later.deb")
+    assert sh("systemctl is-enabled kvnode-attic kvagent-boiler-house").split() == ["enabled", "enabled"]
+    assert eventually(sh, "kv get home.temp") == "21.5"
+
     assert "boiler" not in sh("kv plugins remove kvnode-agent-boiler >/dev/null; kv plugins")
     sh("apt-get purge -y kvnode")
     assert sh("systemctl list-units --no-legend --state=active,activating 'kv*'") == ""
