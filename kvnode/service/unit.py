@@ -1,4 +1,8 @@
-"""The systemd units of nodes and agents, as text (systemd.service(5), systemd.exec(5)). Pure."""
+"""The systemd units of nodes and agents, as text (systemd.service(5), systemd.exec(5)). Pure.
+
+Agents write their last values when they stop, so they must stop before their node. Neither unit knows the name of the
+other. Instead, all agents run in one slice, and each node is ordered before that slice, which needs no unit file.
+"""
 
 from __future__ import annotations
 
@@ -53,14 +57,25 @@ _NODE: Final = (
 
 @dataclass(frozen=True, slots=True)
 class Device:
-    """A class of devices: their names in /proc/devices, and the group that may open them."""
+    """A class of devices: patterns for their names in /proc/devices, and the group that may open them.
+
+    systemd looks names up when the service starts, and misses drivers that load later. Drivers with a fixed number are
+    therefore also allowed by their `majors`, and the kernel `modules` of the others are loaded first.
+    """
 
     names: Sequence[str]
     group: str
+    majors: Sequence[int] = ()
+    modules: Sequence[str] = ()
 
 
 DEVICES: Final = {
-    "serial": Device(("ttyUSB", "ttyACM", "ttyAMA", "ttyS"), "dialout"),
+    "serial": Device(
+        ("ttyUSB", "ttyACM", "ttyAMA", "ttyS", "ttySC", "tty*"),
+        "dialout",
+        majors=(166, 188, 204),  # ttyACM, ttyUSB, and the UARTs of many boards
+        modules=("sc16is7xx",),  # ttySC, the UART on most RS-485 hats
+    ),
     "gpio": Device(("gpiochip",), "gpio"),
 }
 """The device classes that an agent can request."""
@@ -89,13 +104,14 @@ class Unit:
     def text(self) -> str:
         """The unit file."""
         lines = ("Type=notify", f"WatchdogSec={WATCHDOG_S}", "TimeoutStartSec=infinity", "TimeoutStopSec=30")
+        order = ("# Agents start after the node, and stop before it.", f"Before={_agent_slice(user=self.user)}")
         own = [*_NODE, *_device_lines(self.devices, self.groups)]
         if self.devices:
             own += [
                 "# Give the node any serial key files that root created.",
                 "ExecStartPre=+/bin/chown -R --reference=%S/private/kvnode %S/private/kvnode",
             ]
-        return _text(self, f"kvnode {self.name}", "kv node", lines, own)
+        return _text(self, f"kvnode {self.name}", "kv node", order, lines, own)
 
 
 @dataclass(frozen=True, slots=True)
@@ -137,9 +153,13 @@ class AgentUnit:
             f"ExecStartPre=+/bin/chown -R --reference=%S/private/{state} %S/private/{state}",
             *_device_lines(self.devices, self.groups),
         )
-        return _text(
-            self, f"kvnode agent {self.kind}/{self.name}".rstrip("/"), self.by, ("Type=exec", "TimeoutStopSec=30"), own
-        )
+        lines = ("Type=exec", "TimeoutStopSec=30", f"Slice={_agent_slice(user=self.user)}")
+        return _text(self, f"kvnode agent {self.kind}/{self.name}".rstrip("/"), self.by, (), lines, own)
+
+
+def _agent_slice(*, user: bool) -> str:
+    """Return the agents' slice. It is inside the default one, whose resource limits therefore still apply."""
+    return f"{'app' if user else 'system'}-kvagents.slice"
 
 
 def _device_lines(devices: Sequence[str], existing_groups: Collection[str]) -> list[str]:
@@ -149,21 +169,25 @@ def _device_lines(devices: Sequence[str], existing_groups: Collection[str]) -> l
     groups = [device.group for device in wanted if device.group in existing_groups]
     return [
         "DevicePolicy=closed",
-        *(f"DeviceAllow=char-{name} rw" for device in wanted for name in device.names),
+        *(f"DeviceAllow=char-{name} rw" for device in wanted for name in (*device.names, *device.majors)),
         *([f"SupplementaryGroups={' '.join(groups)}"] if groups else []),
     ]
 
 
-def _text(unit: Unit | AgentUnit, title: str, by: str, lines: Sequence[str], own: Sequence[str]) -> str:
-    """Build a unit file. `lines` apply to every service, and `own` only to a system service."""
-    network = [] if unit.user else ["Wants=network-online.target", "After=network-online.target"]
+def _text(
+    unit: Unit | AgentUnit, title: str, by: str, order: Sequence[str], lines: Sequence[str], own: Sequence[str]
+) -> str:
+    """Build a unit file. `order` and `lines` apply to every service, and `own` only to a system service."""
+    drivers = [f"modprobe@{module}.service" for key in unit.devices for module in DEVICES[key].modules]
+    needs = " ".join(["network-online.target", *drivers])
     system = (*own, *_SANDBOX, f"ProtectHome={'read-only' if unit.homes else 'yes'}")
     text = [
         f"# Written by `{by} install`; `{by} uninstall` removes it. Put changes in a drop-in:",
         f"# systemctl {'--user ' if unit.user else ''}edit {unit.file_name}",
         "[Unit]",
         f"Description={title}",
-        *network,
+        *(() if unit.user else (f"Wants={needs}", f"After={needs}")),
+        *order,
         "StartLimitIntervalSec=0",
         "",
         "[Service]",

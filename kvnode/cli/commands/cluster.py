@@ -8,7 +8,7 @@ from typing import Any, Final
 
 import asyncclick as click
 
-from kvnode.cli.admin import Admin, administering, discard_admin, held_by
+from kvnode.cli.admin import Admin, administering, create_admin, discard_admin, held_by
 from kvnode.cli.command import KvGroup, Lazy, command
 from kvnode.cli.errors import CliError, Exit, complain, usage
 from kvnode.cli.key_files import admin_folder
@@ -89,7 +89,7 @@ async def members(ctx: click.Context) -> None:
     so write it down. The node keeps running.
 
     The command then prints a join code and waits for the other hosts; run kv node join CODE on each. Hosts that have
-    not joined can still connect until you run kv cluster lock.""",
+    not joined, and agents without a key, can still connect until you run kv cluster lock.""",
     examples=("kv cluster secure",),
 )
 @click.option("--yes", "sure", is_flag=True, help="Do not ask to confirm the recovery code.")
@@ -99,28 +99,30 @@ async def secure(ctx: click.Context, sure: bool, new: bool) -> None:
     """See the help text above."""
     from kvnode.cli.admission import found_cluster, wait_for
     from kvnode.client import Refused
-    from kvnode.security.identity import Identity
 
-    folder = admin_folder()
     async with session(ctx) as link:
         if not link.address.startswith("unix:"):
             raise usage("a node is secured through its Unix socket: run this on its host, with --node unix:PATH")
         with link.limit():
-            if await link.client.trust.get() is not None and not new:
-                raise CliError(f"{link.client.node} is already in a secured cluster", Exit.REFUSED)
+            is_open = await link.client.trust.get() is None
+        if not (is_open or new):
+            raise CliError(f"{link.client.node} is already in a secured cluster", Exit.REFUSED)
         others = await _other_nodes(link)
-        key, own, trust = await found_cluster(link.client.node, sure=sure, plain=bool(others) and not new)
-        identity = Identity.create(folder, key, trust)
+        key, own, trust = await found_cluster(link.client.node, sure=sure, plain=is_open)
+        admin = Admin(link, await create_admin(key, trust))
         try:
             with link.limit():
                 await link.client.trust.secure(own, trust, replace=new)
         except Refused:
             discard_admin()
             raise
-        complain(f"{link.client.node} is secured; the admin key is in {folder}")
-        complain("agents need keys from now on: repeat kv agent install for each")
+        complain(f"{link.client.node} is secured; the admin key is in {admin_folder()}")
+        complain("agents need keys: repeat kv agent install for each")
+        if is_open:
+            complain("unencrypted connections are accepted until you run kv cluster lock")
         if others:
-            await wait_for(link, Admin(link, identity), others, "kv node join CODE" + " --new" * new)
+            async with admin.turn():
+                await wait_for(link, admin, others, "kv node join CODE" + " --new" * new)
 
 
 @command(
@@ -193,8 +195,8 @@ async def admit(ctx: click.Context, name: str, user: bool) -> None:
     "remove",
     help="""Remove the host NAME from the cluster. Each node disconnects from it as soon as it learns of the removal.
 
-    The host keeps its copy of the data. It is also retired, as by kv node retire. --stolen lists the passwords and
-    tokens that a thief may have learned from it. Replace them.""",
+    The host keeps its copy of the data. It is also retired, as by kv node retire, and the users of the agents installed
+    on it are removed. --stolen lists the passwords and tokens that a thief may have learned from it. Replace them.""",
     examples=("kv cluster remove garage", "kv cluster remove garage --stolen"),
 )
 @click.argument("name")
@@ -230,8 +232,8 @@ async def remove(ctx: click.Context, name: str, stolen: bool) -> None:
         complain(f"{other} is not linked to this node, and accepts {name} until the removal reaches it")
     for login in logins:
         complain(f"to renew: {login}")
-    if stolen and elsewhere:
-        complain(f"if one of these users kept a key on {name}, replace it with kv user invite: {', '.join(elsewhere)}")
+    if suspects := [user for user in elsewhere if stolen or user.endswith(f"-{name}")]:
+        complain(f"if one of these users kept a key on {name}, replace it with kv user invite: {', '.join(suspects)}")
 
 
 @command(
