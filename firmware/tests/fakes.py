@@ -13,6 +13,7 @@ class World:
         self.cause = PWRON_RESET
         self.levels, self.handlers, self.scratchpads, self.chips = {}, {}, {}, {}
         self.calls = []
+        self.driven = set()  # each pin and level that was ever put out
 
     def set(self, pin, level):
         self.levels[pin] = level
@@ -63,6 +64,7 @@ class Pin:
         self.number = number
         if mode == Pin.OUT:
             world.levels[number] = int(value)
+            world.driven.add((number, int(value)))
         elif mode == Pin.IN:
             world.levels.setdefault(number, int(pull == Pin.PULL_UP))
 

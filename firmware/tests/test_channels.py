@@ -89,3 +89,39 @@ def test_the_clock_runs_for_a_year():
     for _ in range(365):
         rig.after(86400000)
     assert rig.port.now() == 365 * 86400000
+
+
+def guarded_pump(*lines, safe=False):
+    guard = rule("interlock", 2, 0, True, True, True, 0)
+    return Rig(relay(1, 2, fail_safe=True), ["input", {}, [3]], *(lines + (guard,)), safe=safe)
+
+
+def test_an_interlock_beats_fail_safe_from_start_to_end():
+    world.set(3, 1)
+    rig = guarded_pump()
+    rig.after(1)
+    rig.close()
+    assert world.driven == {(1, 0), (2, 1)}
+
+
+def test_an_output_with_an_interlock_is_on_only_while_its_input_is_read():
+    rig = guarded_pump()
+    assert not world.levels[1]
+    assert rig.after(1)[0]
+    rig.close()
+    assert not world.levels[1]
+
+
+def test_interlocks_hold_in_safe_mode_and_after_a_failed_start():
+    assert guarded_pump(safe=True).after(1) == [False, True, None]
+    try:
+        guarded_pump(["missing", {}, [4]])
+    except ImportError:
+        world.calls.append("failed")
+    assert (world.calls, world.driven) == (["failed"], {(1, 0), (2, 1)})
+
+
+def test_mutual_interlocks_beat_two_fail_safe_values():
+    rules = rule("interlock", 0, 1, True, True, True, 0), rule("interlock", 1, 0, True, True, True, 0)
+    assert Rig(relay(1, 2, fail_safe=True), *rules).after(1) == [True, False]
+    assert (2, 1) not in world.driven

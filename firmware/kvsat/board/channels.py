@@ -29,22 +29,27 @@ class Channels:
         self.rules: list[Rule] = []
 
     def load(self, lines: "Iterator[str]", safe: bool) -> None:
-        """Open the channels of a configuration. In `safe` mode, only set the outputs to their fail-safe values."""
+        """Open the channels of a configuration. In `safe` mode, only open the outputs, with their interlocks."""
         count, self.host_required = json.loads(next(lines))
         self.safe = safe
         self.drivers: list[Any] = [None] * count
         self.values: list[Any] = [None] * count  # None is unknown, and a string is an error
         self.pending: list[Any] = [None] * count  # an output's command, or True while an input measures
         self.due = [0] * count  # when an input is read next, or an output may switch again
-        for line in lines:
-            name, options, pins = json.loads(line)
+        groups = []
+        for line in lines:  # the rules come last, but the interlocks must be known before any output is set
+            if not line.startswith('["rule"'):
+                groups.append(line)
+                continue
+            from .rules import Rule
+
+            rule = Rule(*json.loads(line)[1])
+            if rule.kind == "interlock" or not safe:
+                self.rules.append(rule)
+        while groups:
+            name, options, pins = json.loads(groups.pop(0))
             if safe and "fail_safe" not in options:
                 break  # outputs come first
-            if name == "rule":
-                from .rules import Rule
-
-                self.rules.append(Rule(*options))
-                continue
             driver = __import__("kvsat.drivers." + name, None, None, ("Driver",)).Driver(self.port, options)
             for pin in pins:
                 index = len(self.pins)
@@ -53,7 +58,7 @@ class Channels:
                 self.pins.append(pin)
                 self.changed.append(0)
                 if driver.fail_safe is not None:
-                    self.write(index, driver.fail_safe, 0)
+                    self.rest(index)
 
     def set(self, index: int, value: float | None) -> None:
         """Command an output; None releases it. For a counter, give the total from which it continues."""
@@ -119,11 +124,19 @@ class Channels:
         self.values[index], self.changed[index] = value, 1
         self.due[index] = now + (driver.min_on if value else driver.min_off)
 
+    def rest(self, index: int) -> None:
+        """Set an output for a time when no input is read: off if it has an interlock, or else to `fail_safe`."""
+        value = self.drivers[index].fail_safe
+        for rule in self.rules:
+            if rule.output == index and rule.kind == "interlock":
+                value = type(value)(0)
+        self.write(index, value, 0)
+
     def close(self) -> None:
-        """Set all outputs to their fail-safe values at once."""
+        """Put all outputs to rest at once."""
         for index in range(len(self.pins)):
             if self.drivers[index].fail_safe is not None:
                 try:
-                    self.write(index, self.drivers[index].fail_safe, 0)
+                    self.rest(index)
                 except Exception:  # noqa: S112  # one broken driver must not leave the others on
                     continue
