@@ -125,3 +125,32 @@ def test_mutual_interlocks_beat_two_fail_safe_values():
     rules = rule("interlock", 0, 1, True, True, True, 0), rule("interlock", 1, 0, True, True, True, 0)
     assert Rig(relay(1, 2, fail_safe=True), *rules).after(1) == [True, False]
     assert (2, 1) not in world.driven
+
+
+def test_an_interlock_on_a_number_is_a_limit():
+    for arguments, readings, running in (
+        ((2, 2, True, 0), (1.9, 2, 3, 1.9), [True, False, False, True]),
+        ((2, 1, True, 0, 1), (0.5, 1.9, 3, 1.5, 0.5), [True, True, False, False, True]),
+        ((1, 2, True, 0, -1), (3, 1.5, 0.5, 1.5, 3), [True, True, False, False, True]),
+        ((True, True, True, 0), (0, 0.5, 3), [True, False, False]),
+    ):
+        world.set(2, readings[0])
+        rig = Rig(relay(1, fail_safe=True), ["adc", {"interval": 0}, [2]], rule("interlock", 1, 0, *arguments))
+        for volts, expected in zip(readings, running):  # noqa: B905  # MicroPython has no strict
+            world.set(2, volts)
+            assert rig.after(1)[0] == expected, (arguments, volts)
+
+
+def test_a_reading_that_is_not_a_number_engages_an_interlock():
+    rig = Rig(relay(1, fail_safe=True), ["adc", {"interval": 0}, [2]], rule("interlock", 1, 0, 2, 2, True, 0))
+    rig.drivers[1].read = lambda pin: float("nan")
+    assert not rig.after(1)[0]
+
+
+def test_an_interlock_follows_whether_a_dimmed_output_is_on():
+    for limit, with_fan in ((True, False), (False, True), (0, True)):
+        guard = rule("interlock", 0, 1, limit, limit, True, 0)
+        rig = Rig(["pwm", {"fail_safe": 0}, [1]], relay(2, fail_safe=True), guard)
+        assert rig.after(1)[1] != with_fan
+        rig.set(0, 12.5)
+        assert rig.after(1)[1] == with_fan

@@ -59,6 +59,9 @@ class Channels:
                 self.changed.append(0)
                 if driver.fail_safe is not None:
                     self.rest(index)
+                    for rule in self.rules:
+                        if rule.input == index and rule.limits == (0, 0):
+                            rule.limits = (False, False)  # no output is below 0, so this limit means "off"
 
     def set(self, index: int, value: float | None) -> None:
         """Command an output; None releases it. For a counter, give the total from which it continues."""
