@@ -13,6 +13,7 @@ class World:
         self.cause = PWRON_RESET
         self.levels, self.handlers, self.scratchpads, self.chips = {}, {}, {}, {}
         self.calls = []
+        self.radio = lambda: None  # runs whenever the Wi-Fi driver is used
         self.driven = set()  # each pin and level that was ever put out
 
     def set(self, pin, level):
@@ -29,7 +30,7 @@ def install():
     import kvsat.ports
 
     kvsat.ports.clock = sys.modules[__name__]
-    for name in ("machine", "onewire", "ds18x20", "dht", "network"):
+    for name in ("machine", "onewire", "ds18x20", "dht", "network", "socket"):
         sys.modules[name] = sys.modules[__name__]
 
 
@@ -134,7 +135,16 @@ class WLAN:
     PM_NONE = 0
 
     def __init__(self, interface):
+        world.radio()
         self.active = self.config = lambda *arguments, **keywords: None
         self.isconnected = lambda: "connected" in world.calls
         self.status = lambda: STAT_CONNECTING if world.calls else 1000
         self.connect = lambda *login: world.calls.append(login)
+
+
+class socket:  # noqa: N801  # MicroPython's name
+    def setblocking(self, flag):
+        raise MemoryError
+
+    def close(self):
+        raise OSError(9)

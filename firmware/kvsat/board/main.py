@@ -28,7 +28,7 @@ def run(boot: "Boot") -> str:
         if identity.get("agents"):
             from kvsat.ports.tcp import Dialer
 
-            line = Dialer(port, identity)
+            line = Dialer(port, identity, boot)
         server = Server(boot, channels, identity, line.baud, line.window)
         link = server.link
         while True:

@@ -1,18 +1,20 @@
-"""A TCP connection to an agent. It never blocks, so rules keep running while the network is down."""
+"""A TCP connection to an agent. It neither blocks nor raises, so rules keep running whatever the network does."""
 
 import errno
 import select
-import socket
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import Any
+
+    from kvsat.board.boot import Boot
 
     from .hardware import Hardware
 
 DIAL_TIMEOUT_MS = 5000
 IDLE_TIMEOUT_MS = 20000
 REDIAL_MS = 1000
+RADIO_REST_MS = 300000  # how long a board works without Wi-Fi after starting it has caused a reset
 IPPROTO_TCP = 6
 
 
@@ -22,12 +24,14 @@ class Dialer:
     baud = 0
     window = 2
 
-    def __init__(self, port: "Hardware", identity: "dict[str, Any]") -> None:
+    def __init__(self, port: "Hardware", identity: "dict[str, Any]", boot: "Boot") -> None:
         self.port = port
         self.identity = identity
         self.socket: Any = None
         self.data = b""  # not sent yet
-        self.due = 0  # when to dial, or to give up on a silent connection
+        self.boot = boot
+        self.joined = False  # true once joining has been tried
+        self.due = RADIO_REST_MS if boot.reason == "wifi" else 0  # when to dial, or to give up on a silent connection
 
     def receive(self, wait_ms: int) -> bytes | None:
         """Wait for input, and return it. None means that the connection has ended."""
@@ -51,16 +55,23 @@ class Dialer:
         except OSError as error:
             if error.errno in (errno.EAGAIN, errno.EINPROGRESS) and now < self.due:
                 return b""
-        if self.socket:
-            self.socket.close()
+        except Exception as error:  # an ESP32 raises RuntimeError for Wi-Fi errors that have no name
+            self.port.log("network: " + repr(error))
+        try:
+            if self.socket:
+                self.socket.close()
+        except OSError:
+            pass
         self.socket, self.due = None, now + REDIAL_MS
         return None
 
     def open(self, now: int) -> None:
         """Start connecting to the next agent."""
+        import socket  # a build without networking has none
+
         identity = self.identity
         self.due = now + DIAL_TIMEOUT_MS
-        if identity.get("wifi") and not self.port.join(*identity["wifi"]):
+        if identity.get("wifi") and not self.join():
             return
         host, port = identity["agents"].pop(0)
         identity["agents"].append((host, port))
@@ -72,6 +83,24 @@ class Dialer:
         if hasattr(socket, "TCP_NODELAY"):
             self.socket.setsockopt(IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.socket.connect(socket.getaddrinfo(host, port)[0][-1])
+
+    def join(self) -> bool:
+        """Return whether Wi-Fi is up, and start it if necessary.
+
+        Starting the radio can hang, or overload a weak power supply. A note for the boot loader keeps that reset from
+        counting as a crash, unless a new version is on trial. To spare the flash, only the first attempt has the note.
+        """
+        boot = self.boot
+        noted = not self.joined and boot.state != "trial"
+        self.joined = True
+        if noted:
+            boot.save(exit=("wifi", False))
+        try:
+            return self.port.join(*self.identity["wifi"])
+        finally:
+            if noted:
+                del boot.saved["exit"]
+                boot.save()
 
     def send(self, data: bytes) -> None:
         """Queue a frame. If there is no room it is dropped, and the link repeats it."""
