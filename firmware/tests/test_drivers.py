@@ -33,6 +33,42 @@ def test_counters_continue_from_the_first_total_they_are_given():
     assert rig.after(0) == [105, 102, 101, 103]
 
 
+def test_a_counter_ignores_levels_shorter_than_its_debounce_time():
+    for options, idle, per_pulse in (
+        ({}, 0, 1),
+        ({"edges": "falling"}, 0, 1),
+        ({"active_low": True}, 1, 1),
+        ({"edges": "both"}, 0, 2),
+    ):
+        for interval in (0, 10000):
+            world.set(1, idle)
+            rig = Rig(["counter", dict(options, debounce=20, interval=interval), [1]])
+            rig.set(0, 0)
+            # A spike, a pulse that is too short, a pulse with a gap in it, and one that is just long enough.
+            for length_ms, pause_ms, pulses in ((0, 10000, 0), (19, 10000, 0), (30, 19, None), (30, 10000, 1), (20, 10000, 2)):
+                world.set(1, 1 - idle)
+                rig.after(length_ms)
+                world.set(1, idle)
+                (count,) = rig.after(pause_ms)
+                assert pulses is None or count == pulses * per_pulse, (options, length_ms)
+
+
+def test_a_press_is_reported_while_the_button_is_held():
+    rig = Rig(["counter", {"debounce": 20, "interval": 0}, [1]])
+    rig.set(0, 0)
+    world.set(1, 1)
+    assert [rig.after(ms)[0] for ms in (19, 1, 1000)] == [0, 1, 1]
+
+
+def test_a_spike_that_is_over_before_the_handler_runs_is_not_counted():
+    rig = Rig(["counter", {"debounce": 20, "interval": 0}, [1]])
+    rig.set(0, 0)
+    rig.after(100)
+    for _ in range(2):
+        world.handlers[1][0](None)
+    assert rig.after(100) == [0]
+
+
 def test_adc_and_pwm_on_both_ports():
     for port in (esp32, rp2):
         world.set(2, 2.5)
