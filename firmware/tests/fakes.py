@@ -115,7 +115,8 @@ class OneWire:
 
 class DS18X20:
     def __init__(self, bus):
-        self.ow, self.scan = bus, bus.scan
+        self.ow = bus
+        self.scan = lambda: [rom for rom in bus.scan() if rom[0] in (0x10, 0x22, 0x28)]
 
     def convert_temp(self):
         if not world.scratchpads:

@@ -86,10 +86,27 @@ def test_ds18b20_values_from_the_data_sheet():
         rig = Rig(["ds18b20", {}, [4]])
         assert rig.after(749) == [None]
         assert rig.after(1) == [expected]
-    world.scratchpads[b"\x29"] = bytes(9)
-    rig = Rig(*[["ds18b20", {"address": address}, [4]] for address in ("", "29", "30")])
+    world.scratchpads[b"\x28\x01"] = bytes(9)
+    rig = Rig(*[["ds18b20", {"address": address}, [4]] for address in ("", "2801", "2802")])
     assert rig.after(750) == ["several sensors; set address", power, "no valid answer"]
-    assert rig.port.scan(4) == [b"\x28", b"\x29"]
+    assert rig.port.scan(4) == [b"\x28", b"\x28\x01"]
+
+
+def test_thermometers_of_other_families_are_read_rightly_or_reported():
+    for family, raw, byte4, expected in (
+        (0x10, 0x0032, 0xFF, 25),
+        (0x10, 0xFFFF, 0xFF, -0.5),
+        (0x10, 0xFF92, 0xFF, -55),
+        (0x10, 0x00AA, 0xFF, "check the sensor's power"),
+        (0x22, 0x0191, 0x7F, 25.0625),
+        (0x42, 0x0191, 0x7F, 25.0625),
+        (0x3B, 0x0191, 0x70, 25.0625),
+        (0x3B, 0x7FFD, 0xF0, "unsupported device of family 0x3b"),
+        (0x26, 0x0191, 0x7F, "unsupported device of family 0x26"),
+    ):
+        world.scratchpads = {bytes([family]): pack("<HHBBBH", raw, 0, byte4, 0xFF, 0x0C, 0x10)}
+        rig = Rig(["ds18b20", {}, [4]], ["ds18b20", {"address": hex(family)[2:]}, [4]])
+        assert rig.after(750) == [expected] * 2, (family, raw)
 
 
 def test_dht22_channels_share_a_measurement():
