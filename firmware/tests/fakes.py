@@ -143,7 +143,7 @@ class WLAN:
         self.connect = lambda *login: world.calls.append(login)
 
 
-class socket:  # noqa: N801  # MicroPython's name
+class socket:  # MicroPython's name
     def setblocking(self, flag):
         raise MemoryError
 

@@ -136,7 +136,7 @@ def test_an_interlock_on_a_number_is_a_limit():
     ):
         world.set(2, readings[0])
         rig = Rig(relay(1, fail_safe=True), ["adc", {"interval": 0}, [2]], rule("interlock", 1, 0, *arguments))
-        for volts, expected in zip(readings, running):  # noqa: B905  # MicroPython has no strict
+        for volts, expected in zip(readings, running):  # MicroPython has no strict
             world.set(2, volts)
             assert rig.after(1)[0] == expected, (arguments, volts)
 

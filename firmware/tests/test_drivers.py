@@ -45,7 +45,13 @@ def test_a_counter_ignores_levels_shorter_than_its_debounce_time():
             rig = Rig(["counter", dict(options, debounce=20, interval=interval), [1]])
             rig.set(0, 0)
             # A spike, a pulse that is too short, a pulse with a gap in it, and one that is just long enough.
-            for length_ms, pause_ms, pulses in ((0, 10000, 0), (19, 10000, 0), (30, 19, None), (30, 10000, 1), (20, 10000, 2)):
+            for length_ms, pause_ms, pulses in (
+                (0, 10000, 0),
+                (19, 10000, 0),
+                (30, 19, None),
+                (30, 10000, 1),
+                (20, 10000, 2),
+            ):
                 world.set(1, 1 - idle)
                 rig.after(length_ms)
                 world.set(1, idle)
