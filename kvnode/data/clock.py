@@ -1,0 +1,138 @@
+"""The clocks of a machine, and a detector for steps of its wall clock.
+
+The *wall clock* names moments, and can be wrong: a board without a battery boots with yesterday's time or in 1970, and
+a time server then steps it. The *steady clock* measures durations. It never steps, and it counts the time for which the
+machine was suspended. So the difference between the two changes only when the wall clock is set.
+
+Take a :class:`Clock` as an argument, with :data:`SYSTEM` as the default, and use
+
+* `steady` for delays, timeouts and ages within one process,
+* `wall` for timestamps and times of day,
+* :meth:`StepDetector.trusted` for anything that cannot be undone, such as deleting old data.
+
+All times are in seconds.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from typing import Final
+
+import anyio
+
+SET_SINCE_S: Final = 1_735_689_600
+"""2025-01-01. A wall clock that shows an earlier date was never set."""
+STEP_S: Final = 30.0
+"""The smallest change of the wall clock that counts as a step."""
+SETTLE_S: Final = 3_600.0
+"""How long the wall clock must run without a step before it is trusted again."""
+GAP_S: Final = 86_400.0
+"""The longest pause between two runs of a program that is believed at once."""
+LOOK_S: Final = 1.0
+"""The interval for reading the clocks during a wait. The event loop's timers notice neither steps nor suspension."""
+_NOISE_S: Final = 0.1
+
+
+def _system_wall() -> float:
+    return time.time_ns() / 1e9
+
+
+def _system_suspended() -> float:
+    """Measure the time that this machine has slept. A delay between the two readings makes the result too small."""
+    return time.clock_gettime(time.CLOCK_BOOTTIME) - time.clock_gettime(time.CLOCK_MONOTONIC)
+
+
+def suspension_meter(measure: Callable[[], float]) -> Callable[[], float]:
+    """Turn measurements of suspension, which may be too small, into a total that starts at 0 and never falls."""
+    start, most = measure(), 0.0
+
+    def suspended() -> float:
+        nonlocal most
+        measured = measure() - start
+        if measured > most + _NOISE_S:
+            most = measured
+        return most
+
+    return suspended
+
+
+@dataclass(frozen=True, slots=True)
+class Clock:
+    """The clocks of one machine.
+
+    `wall` returns the time since 1970 UTC, and `suspended` the total time that the machine has slept. The steady clock
+    adds that to the event loop's clock, so it follows a loop that runs in virtual time.
+    """
+
+    wall: Callable[[], float]
+    suspended: Callable[[], float] = lambda: 0.0
+
+    def steady(self) -> float:
+        """Return the steady time, which starts at an arbitrary value. This needs a running event loop."""
+        return anyio.current_time() + self.suspended()
+
+    def now(self) -> datetime:
+        """Return the wall time, in UTC."""
+        return datetime.fromtimestamp(self.wall(), UTC)
+
+    async def sleep(self, seconds: float) -> None:
+        """Wait on the steady clock. A wait that runs out during a suspension ends within :data:`LOOK_S` of waking."""
+        end = self.steady() + seconds
+        while (left := end - self.steady()) > LOOK_S:  # noqa: ASYNC110  # waking from suspension sets no event
+            await anyio.sleep(LOOK_S)
+        await anyio.sleep(max(left, 0))
+
+
+SYSTEM: Final = (
+    Clock(_system_wall, suspension_meter(_system_suspended)) if hasattr(time, "CLOCK_BOOTTIME") else Clock(_system_wall)
+)
+"""The clocks of this machine. Without ``CLOCK_BOOTTIME``, a suspension looks like a step of the wall clock."""
+
+
+class StepDetector:
+    """Finds steps of the wall clock in pairs of wall and steady readings. Pure.
+
+    After a step, the old time may be the right one. Both are kept until the wall clock returns to the old time, or has
+    run for `settle_s` without another step. Meanwhile, the earlier of the two is trusted.
+    """
+
+    def __init__(self, wall: float, steady: float, *, step_s: float = STEP_S, settle_s: float = SETTLE_S) -> None:
+        self._step_s: Final = step_s
+        self._settle_s: Final = settle_s
+        self._offset = self._old_offset = wall - steady
+        self.settles_at: float | None = None
+        """The steady time at which the wall clock will be trusted again, or None if it is trusted."""
+        self.doubt_s = 0.0
+        """How far the wall clock may be ahead. This changes only at a step, and when the clock settles."""
+
+    def resume(self, last_wall: float, steady: float) -> None:
+        """Take over the last trusted time of an earlier run. A pause of more than :data:`GAP_S` counts as a step."""
+        if steady + self._offset - last_wall > GAP_S:
+            self._old_offset = last_wall - steady
+            self._stepped(steady)
+
+    def observe(self, wall: float, steady: float) -> float:
+        """Take a reading. Return the size of the step since the last one: positive if forward, and 0 for no step."""
+        offset = wall - steady
+        step, self._offset = offset - self._offset, offset
+        if not -self._step_s < step < self._step_s:
+            self._stepped(steady)
+            return step
+        if self.settles_at is None or steady >= self.settles_at:
+            self._old_offset, self.settles_at, self.doubt_s = offset, None, 0.0
+        return 0.0
+
+    def trusted(self, wall: float, steady: float) -> float:
+        """Take a reading, and return the latest wall time that can be relied on to have passed."""
+        self.observe(wall, steady)
+        return wall - self.doubt_s
+
+    def _stepped(self, steady: float) -> None:
+        ahead = self._offset - self._old_offset
+        if abs(ahead) < self._step_s:
+            self._old_offset, self.settles_at, self.doubt_s = self._offset, None, 0.0
+        else:
+            self.settles_at, self.doubt_s = steady + self._settle_s, max(ahead, 0.0)
