@@ -19,6 +19,7 @@ class Call(msgspec.Struct, eq=False):
 
     `limit` is its deadline on the event loop's clock, and `ended` completes when the call does. A `read` changes
     nothing. `again` means that the call is safe to resend, and `resent` that a connection broke while it was in flight.
+    `suspended_s` is how long the machine had been suspended when the call began.
     """
 
     request: AnyRequest
@@ -32,6 +33,7 @@ class Call(msgspec.Struct, eq=False):
     answer: p.Answer | None = None
     refusal: p.Fail | None = None
     error: KvError | None = None
+    suspended_s: float = 0.0
 
     @property
     def id(self) -> int:
@@ -90,9 +92,9 @@ class Calls:
         """Return the earliest deadline."""
         return min(map(self.limit_of, self.by_id.values()), default=float("inf"))
 
-    def overdue(self, now: float) -> list[Call]:
-        """Remove and return the calls that have timed out."""
-        late = [call for call in self.by_id.values() if self.limit_of(call) <= now]
+    def overdue(self, now: float, suspended_s: float = 0.0) -> list[Call]:
+        """Remove and return the calls that have timed out. The time that the machine slept during a call counts."""
+        late = [call for call in self.by_id.values() if self.limit_of(call) <= now + suspended_s - call.suspended_s]
         for call in late:
             del self.by_id[call.id]
         return late

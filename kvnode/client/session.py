@@ -19,9 +19,11 @@ from anyio.abc import SocketAttribute
 from kvnode.codec import client_messages as p
 from kvnode.codec.client import AnyRequest, Needs, decode_answer, framed, is_served, needs_of, serves_all
 from kvnode.codec.framing import FrameError
+from kvnode.data.clock import SYSTEM, Clock
 from kvnode.transport.address import Address
 from kvnode.transport.base import Connection, ConnectionClosed
-from kvnode.transport.wakeups import clock, endings
+from kvnode.transport.wakeups import clock as loop_clock
+from kvnode.transport.wakeups import endings
 
 from .calls import Call, Calls, result_of
 from .errors import NOT_DONE, UNKNOWN, Closed, KvError, ProtocolError, error, unavailable
@@ -53,7 +55,7 @@ class Fed(Protocol):
 class Session:
     """A client's calls and streams, across connections. See the module docstring."""
 
-    def __init__(self, options: Options | None = None) -> None:
+    def __init__(self, options: Options | None = None, clock: Clock = SYSTEM) -> None:
         self.options: Final = options or Options()
         self._max_calls: Final = self.options.max_calls
         self.node: p.ServerHello | None = None
@@ -66,7 +68,8 @@ class Session:
         self._serves_all = False
         """True if the connected node supports every request type."""
         self._ending: Final = endings()
-        self._time: Final = clock()
+        self._time: Final = loop_clock()
+        self._suspended: Final = clock.suspended
         self._calls: Final = Calls(self.options.grace)
         self._streams: dict[int, Fed] = {}
         self._last_id = 0
@@ -134,6 +137,7 @@ class Session:
             raise error(hello.code, f"{connection.peer}: {hello.message}", hello.fields)
         if not isinstance(hello, p.ServerHello):
             raise ProtocolError("protocol_error", f"{connection.peer} is not a kvnode node")
+        self._fail_overdue(self._time())  # after a suspension, calls may be overdue before their timer fires
         self.node = hello
         self._serves_all = serves_all(hello)
         self.connections += 1
@@ -222,7 +226,7 @@ class Session:
         except FrameError as err:
             raise error("too_large", str(err)) from None
         limit = self._time() + timeout_s
-        call = Call(request, frame, limit, self._ending(), read, again or read)
+        call = Call(request, frame, limit, self._ending(), read, again or read, suspended_s=self._suspended())
         calls[request.id] = call
         self._post(call)
         if self._calls.limit_of(call) < self._next_check:
@@ -326,7 +330,7 @@ class Session:
                 await self._wake.wait()
 
     def _fail_overdue(self, now: float) -> None:
-        for call in self._calls.overdue(now):
+        for call in self._calls.overdue(now, self._suspended()):
             if call.sent:
                 self.send(p.Cancel(call.id))
                 call.fail(unavailable("the node did not answer in time", call.outcome, "timeout"))
