@@ -90,6 +90,7 @@ nav:
       - Replication: explanation/replication.md
       - How cost grows: explanation/growth.md
       - The store: explanation/store.md
+      - Wrong clocks: explanation/clocks.md
       - What is promised, and how it is tested: explanation/promises.md
   - Internals:
       - Architecture: internals/architecture.md

@@ -27,10 +27,28 @@ if TYPE_CHECKING:
 
 
 class Now(NamedTuple):
-    """The current time in milliseconds: `mono` for intervals, and `wall` (since 1970 UTC) for stamps."""
+    """The current time in milliseconds: `mono` for intervals, and `wall` (since 1970 UTC) for stamps.
+
+    `doubt` is how far `wall` may be ahead, because it has just been stepped. When it changes, call
+    :meth:`~.replica.Replica.follow_clock` before any other input.
+    """
 
     mono: int
     wall: int
+    doubt: int = 0
+
+    @property
+    def trusted(self) -> int:
+        """The latest wall time that can be relied on to have passed. Anything irreversible goes by this."""
+        return self.wall - self.doubt
+
+    def step_since(self, earlier: Now) -> int:
+        """Return how far the wall clock was set forward since an earlier reading."""
+        return (self.wall - earlier.wall) - (self.mono - earlier.mono)
+
+    def is_reset_since(self, earlier: Now) -> bool:
+        """Return whether deadlines that were derived from an earlier reading of the wall clock are out of date."""
+        return self.doubt != earlier.doubt or abs(self.step_since(earlier)) > 1_000
 
 
 LinkId = int

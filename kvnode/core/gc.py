@@ -83,7 +83,7 @@ class GarbageCollector:
             self.blocked.pop(key, None)
             return True
         # An expiry is decided by each node's own clock: wait until it has passed on all of them.
-        gone_by = now.wall - state.limits.max_skew_ms
+        gone_by = now.trusted - state.limits.max_skew_ms
         new: Siblings = tuple(v.stripped() if v.vector and self.is_stable(v) else v for v in siblings)
         new = self._forget(new, gone_by)
         self._note_blocked(key, new, gone_by)

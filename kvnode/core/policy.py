@@ -156,6 +156,10 @@ class Rules(Generic[R]):
     def __bool__(self) -> bool:
         return bool(self._rules)
 
+    def values(self) -> list[R]:
+        """Return all rules but the default."""
+        return [rule for _, rule in self._rules]
+
     def of(self, path: tuple[str | int, ...]) -> R:
         """Return the rule that applies to a path."""
         return next((rule for pattern, rule in self._rules if pattern.matches(path)), self._default)

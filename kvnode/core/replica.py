@@ -317,12 +317,16 @@ class Replica:
             self.forget.soon(now)
             self.state.note(Acked())
 
-    def wake(self, now: Now) -> None:
-        """Run any work that is due."""
+    def follow_clock(self, now: Now) -> None:
+        """Bring stamps and expiries in line with the wall clock, which may have been stepped."""
         self._last = now
         self.state.clock.follow(now.wall)
         if self.state.expire(now):
             self.forget.soon(now)
+
+    def wake(self, now: Now) -> None:
+        """Run any work that is due."""
+        self.follow_clock(now)
         self.sync.wake(now)
         voided = self.forget.wake(now)
         self.sync.dirty_others(voided, None, now)

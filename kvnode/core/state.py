@@ -98,6 +98,7 @@ class State:
         self._deferred: dict[bytes, None] = {}
         self._expiries = Deadlines()
         self._wall = now.wall
+        self._doubt = now.doubt
         load(self, loaded, now)
 
     # -- the tree --------------------------------------------------------------------------------------------
@@ -118,7 +119,7 @@ class State:
         if _differs_on_disk(old, new):
             self._rows[key] = None
             if old and self.history.keeps:
-                self.history.replaced(old, new, wall_ms(self.clock.last))
+                self.history.replaced(old, new, wall_ms(self.clock.last) - self._doubt)
         if key.startswith(SYSTEM_KEY):
             self.read_system(key)
         if notify and not self.rejoining:
@@ -133,7 +134,7 @@ class State:
             self._unindex(key, old)
             durable = durable or not is_volatile(old.inc)
             if self.history.keeps:
-                self.history.replaced((old,), (new,), wall_ms(self.clock.last))
+                self.history.replaced((old,), (new,), wall_ms(self.clock.last) - self._doubt)
         self.tree.put_one(key, new)
         self.index(key, new)
         if durable:
@@ -198,7 +199,7 @@ class State:
 
     def isolate(self, version: Version, why: str, now: Now) -> None:
         """Quarantine a version that is not, or no longer, in the tree."""
-        if not version.is_gone(now.wall):
+        if not version.is_gone(now.trusted):
             self.quarantine.add(version, why, now.wall)
             self.report("quarantine", str(version.dot), f"{version!r} was set aside: {why}")
 
@@ -351,18 +352,21 @@ class State:
         """Notify watchers of expired entries. Return whether any may now be forgotten.
 
         A version may be forgotten `max_skew_ms` after it expires: each node uses its own clock, and the version must
-        have expired on all of them.
+        have expired on all of them. Reads follow the wall clock at once, but forgetting waits for the trusted time.
         """
-        if now.wall < self._wall - 1_000:  # the clock was set back, so expired versions may be live again
+        looked, self._wall = self._wall, now.wall
+        doubt, self._doubt = self._doubt, now.doubt
+        if now.wall < looked - 1_000 or now.doubt < doubt:  # the clock was set back, or is trusted again
             for key, version in self.tree.versions():
                 if version.expiry is not None:
                     self._expiries.expect(version.expiry, key)
-        looked, self._wall = self._wall, now.wall
+                    if now.wall < version.expiry <= looked:
+                        self.notify(key)  # it is live again
         forgettable = False
         while due := self._expiries.pop(now.wall):
             _, key = due  # the deadline's version may have been superseded, so check the current ones
             for expiry in {v.expiry for v in self.tree.get(key) if v.expiry is not None}:
-                forget_at = expiry + self.limits.max_skew_ms
+                forget_at = expiry + self.limits.max_skew_ms + now.doubt
                 if looked < expiry <= now.wall:
                     self.notify(key)
                 if forget_at <= now.wall:

@@ -8,7 +8,6 @@ inbox.
 
 from __future__ import annotations
 
-import time
 from collections import deque
 from collections.abc import Callable, Sequence
 from typing import Any, Final, TypeVar
@@ -17,16 +16,18 @@ import anyio
 from anyio.abc import TaskStatus
 
 from kvnode.core.effects import Change, LinkId, Notify, Now, Refused, Report, Wrote
+from kvnode.core.entry import Version
 from kvnode.core.messages import Event, Message
 from kvnode.core.replica import Replica
 from kvnode.core.ticks import Known
+from kvnode.data.clock import SYSTEM
 from kvnode.data.logs import dropped_lines
 from kvnode.transport.callbacks import Callback, callback
-from kvnode.transport.wakeups import clock
 
 from . import acks
 from .ack_waiters import Waiting
 from .acks import AckLevel
+from .clock import NodeClock
 from .conditions import Conditions
 from .effect_runner import Outlet
 from .errors import NodeError, Overloaded, RefusedError, Stopping, StoreUnavailable
@@ -48,18 +49,17 @@ T = TypeVar("T")
 
 def system_wall_ms() -> int:
     """Return the system time in milliseconds since 1970 UTC."""
-    return time.time_ns() // 1_000_000
+    return int(SYSTEM.wall() * 1000)
 
 
 def system_clock() -> Now:
-    """Return the system time. `mono` is the event loop's clock, so virtual time works."""
-    return Now(int(anyio.current_time() * 1000), system_wall_ms())
+    """Return the system time, without looking for steps."""
+    return Now(int(SYSTEM.steady() * 1000), system_wall_ms())
 
 
 def running_clock() -> Callable[[], Now]:
-    """Return a :func:`system_clock` bound to the running event loop, which saves a lookup per call."""
-    mono = clock()
-    return lambda: Now(int(mono() * 1000), time.time_ns() // 1_000_000)
+    """Return a :func:`system_clock` that is bound to the running event loop, and looks for steps."""
+    return NodeClock().now
 
 
 class Driver:
@@ -87,7 +87,10 @@ class Driver:
         self.store: Final = Writer(store, self._durable, self._store_failing)
         self.peer_rows: Callable[[], list[PeerRow]] = list
         """Returns the status of each peer. The peer manager installs this callback."""
+        self.lease_end: Callable[[Version], int | None] = lambda version: None
+        """Returns the `Now.mono` at which a lease of this process ends. The keeper of leases installs this callback."""
         self._clock: Final = clock
+        self._doubt = 0
         self._inbox: deque[tuple[Callable[..., None], tuple[Any, ...]]] = deque()
         self._turns: Callback | None = None
         """Schedules turns; None until :meth:`run` is called."""
@@ -148,6 +151,9 @@ class Driver:
 
     def _turn(self) -> None:
         now = self._clock()
+        if now.doubt != self._doubt:
+            self._doubt = now.doubt
+            self.replica.follow_clock(now)
         inbox, self._inbox = self._inbox, deque()
         for handler, args in inbox:
             handler(now, *args)
@@ -228,6 +234,15 @@ class Driver:
     def now(self) -> Now:
         """Return the time on this node's clock."""
         return self._clock()
+
+    def wall_ms(self) -> int:
+        """Return the wall time on this node's clock."""
+        return self._clock().wall
+
+    def is_stale(self, version: Version, wall_ms: int) -> bool:
+        """Return whether a version's lease has run out. For a lease of this process, the wall time does not matter."""
+        end = self.lease_end(version)
+        return version.is_stale(wall_ms) if end is None else end <= self._clock().mono
 
     def report(self, kind: str, subject: str, text: str, *, resolved: bool = False) -> None:
         """Add to :attr:`reports` from outside the replica."""

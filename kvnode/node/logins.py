@@ -16,6 +16,7 @@ from typing import Any, Final
 import anyio
 import anyio.to_thread
 
+from kvnode.data.clock import SYSTEM, Clock
 from kvnode.security.logins import find_password, find_token, logins_of
 from kvnode.security.trustset import TrustSet
 
@@ -31,7 +32,8 @@ Login = Mapping[str, Any]
 class Logins:
     """Authenticates logins. `trust` returns the current trust set."""
 
-    def __init__(self, trust: Callable[[], TrustSet | None]) -> None:
+    def __init__(self, trust: Callable[[], TrustSet | None], clock: Clock = SYSTEM) -> None:
+        self._clock: Final = clock
         self._trust: Final = trust
         self._key: Final = secrets.token_bytes(16)
         self._verified: Final[OrderedDict[bytes, tuple[float, Login]]] = OrderedDict()
@@ -64,7 +66,7 @@ class Logins:
             return token
         mark = blake2b(repr((name, secret, trust.hash)).encode("utf-8", "replace"), key=self._key).digest()
         remembered = self._verified.get(mark)
-        if remembered is not None and remembered[0] > anyio.current_time():
+        if remembered is not None and remembered[0] > self._clock.steady():
             return remembered[1]
         if self._waiting >= MAX_WAITING:
             return None
@@ -75,7 +77,7 @@ class Logins:
         finally:
             self._waiting -= 1
         if found:
-            self._verified[mark] = anyio.current_time() + REMEMBERED_S, found
+            self._verified[mark] = self._clock.steady() + REMEMBERED_S, found
             if len(self._verified) > MAX_REMEMBERED:
                 self._verified.popitem(last=False)
         return found

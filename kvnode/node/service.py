@@ -25,6 +25,7 @@ from anyio.abc import TaskGroup, TaskStatus
 
 from kvnode.core.effects import Now, Report
 from kvnode.core.replica import Replica
+from kvnode.data.clock import SYSTEM, Clock
 from kvnode.data.line_writer import writer_to
 from kvnode.data.logs import FLUSH_TIMEOUT_S, RecentLines, set_up_logging
 from kvnode.node.clients.admin import Inspector
@@ -37,6 +38,7 @@ from kvnode.node.diagnosis.metrics import metrics_of, reasons_not_ready
 from kvnode.node.peers.discovery import is_wildcard, own_addresses
 from kvnode.node.peers.manager import Peers
 from kvnode.node.peers.mdns import announced, keep_announced, machine_hosts
+from kvnode.node.upkeep.clock_watch import CLOCK, ClockWatch
 from kvnode.node.upkeep.error_records import Troubles
 from kvnode.node.upkeep.history_sweep import keep_swept
 from kvnode.node.upkeep.leases import keep_leases
@@ -50,8 +52,9 @@ from kvnode.transport.address import Address, parse_address
 from kvnode.transport.base import Listener
 from kvnode.transport.by_kind import TransportByKind
 
+from .clock import NodeClock
 from .descriptors import have_descriptors
-from .driver import Driver, running_clock
+from .driver import Driver
 from .errors import StartError, Stopping
 from .membership import Membership
 from .reception import GREETING_TIMEOUT_S as GREETING_TIMEOUT_S
@@ -80,7 +83,7 @@ class Node:
     """A node running in this process.
 
     `advertise` lists the addresses that it announces (None to detect them). With `discover`, it dials those that others
-    announce. `recent_lines` returns the most recent log lines.
+    announce. `recent_lines` returns the most recent log lines, and `clock` is the machine's.
     """
 
     def __init__(
@@ -94,11 +97,13 @@ class Node:
         discover: bool = True,
         recent_lines: Callable[[], list[str]] = list,
         identity: Identity | None = None,
+        clock: Clock = SYSTEM,
     ) -> None:
         self.config: Final = config
         self.membership: Final = Membership(config.data_dir, config.name, identity)
         self.replica: Final = replica
-        self._clock: Final = running_clock()
+        node_clock = NodeClock(clock)
+        self._clock: Final = node_clock.now
         self.driver: Final = Driver(replica, store, clock=self._clock)
         self.address: Final = listeners[0].address
         self._transport: Final = TransportByKind()
@@ -132,6 +137,7 @@ class Node:
         self.peers.on_local_host = self._local_host.set
         self.driver.reports.listen(_log_report)
         self._troubles: Final = Troubles(self.driver, self._clock)
+        self._clock_watch: Final = ClockWatch(self.driver, node_clock.steps, was_waiting=self._troubles.is_open(CLOCK))
         tell_when_retired(self.driver, join=lambda: self._local_host.set())
 
     # -- running ---------------------------------------------------------------------------------------------
@@ -145,6 +151,7 @@ class Node:
                 await tasks.start(self._announce_mdns)
             tasks.start_soon(self._announce)
             tasks.start_soon(self._troubles.run)
+            tasks.start_soon(self._clock_watch.run)
             tasks.start_soon(self._link_peers)
             if self.config.data_dir is not None:
                 tasks.start_soon(Scrubber(self.driver).run)
@@ -283,13 +290,14 @@ async def run_node(
     ready: Ready = lambda address: None,
     stop: anyio.Event | None = None,
     restart: Callable[[], None] | None = None,
+    clock: Clock = SYSTEM,
 ) -> None:
     """Run a node until `stop` is set. Raises StartError, alone or in a group."""
     recent = RecentLines(config.name)
     recent.attach()
     try:
         identity = identity_of(config)
-        async with listening(config, identity) as listeners, opened(config) as (store, replica):
+        async with listening(config, identity) as listeners, opened(config, clock) as (store, replica):
             node = Node(
                 config,
                 store,
@@ -299,6 +307,7 @@ async def run_node(
                 discover=config.discover,
                 recent_lines=recent.lines,
                 identity=identity,
+                clock=clock,
             )
             await node.run(stop or anyio.Event(), ready, restart)
     finally:

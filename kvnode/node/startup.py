@@ -18,6 +18,7 @@ from kvnode.core.effects import Now
 from kvnode.core.limits import Limits
 from kvnode.core.path import Path as TreePath
 from kvnode.core.replica import Replica
+from kvnode.data.clock import SYSTEM, Clock
 from kvnode.data.versions import installed_version
 from kvnode.node.config.model import SERVICE_SOCKET_DIR, NodeConfig
 from kvnode.node.config.view import expand_view
@@ -30,7 +31,7 @@ from kvnode.transport.address import Address
 from kvnode.transport.base import Listener, ListenFailed
 from kvnode.transport.tcp import TcpTransport
 
-from .driver import system_clock
+from .clock import NodeClock
 from .errors import StartError
 from .status import software_feature
 
@@ -75,12 +76,12 @@ def _check_new_view(replica: Replica) -> None:
 
 
 @asynccontextmanager
-async def opened(config: NodeConfig) -> AsyncIterator[tuple[Store, Replica]]:
+async def opened(config: NodeConfig, clock: Clock = SYSTEM) -> AsyncIterator[tuple[Store, Replica]]:
     """Open the store, and yield it with the replica loaded from it. Raises StartError."""
     store: Store = MemoryStore() if config.data_dir is None else WalStore(config.data_dir)
     try:
         try:
-            replica = await anyio.to_thread.run_sync(_open, config, store, system_clock())
+            replica = await anyio.to_thread.run_sync(_open, config, store, NodeClock(clock).now())
         except StoreError as err:
             raise StartError(str(err)) from err
         yield store, replica

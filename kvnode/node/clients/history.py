@@ -11,7 +11,7 @@ from kvnode.codec import admin_messages as ip
 from kvnode.codec.client import encode_part
 from kvnode.core.history import parts_of, place_at, read_past, row_key, rows_end
 from kvnode.core.path import path_key
-from kvnode.node.driver import Driver, system_wall_ms
+from kvnode.node.driver import Driver
 from kvnode.store.base import StoreError
 
 from .rows import RowEncoder
@@ -25,11 +25,11 @@ TRIES: Final = 3
 
 
 class Recall:
-    """Handler for :class:`~kvnode.codec.admin_messages.History`. `wall_ms` is the clock used for expiry."""
+    """Handler for :class:`~kvnode.codec.admin_messages.History`. `wall_ms` replaces the driver's clock for expiry."""
 
-    def __init__(self, driver: Driver, wall_ms: Callable[[], int] = system_wall_ms) -> None:
+    def __init__(self, driver: Driver, wall_ms: Callable[[], int] | None = None) -> None:
         self._driver: Final = driver
-        self._encoder: Final = RowEncoder(driver.replica, wall_ms)
+        self._encoder: Final = RowEncoder(driver.replica, wall_ms or driver.wall_ms, is_stale=driver.is_stale)
 
     async def answer(self, request: ip.History, author: str) -> ip.Recalled:
         """Return the path's current and past versions. Raises RequestError, NodeError."""

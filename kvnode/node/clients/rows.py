@@ -95,10 +95,18 @@ class RowEncoder:
     """Encodes entries as :class:`~kvnode.codec.client_messages.Row`.
 
     `wall_ms` is the clock used for expiry. Without `values`, rows show who wrote each entry and when, but omit the
-    value.
+    value. `is_stale` decides whether a lease has run out.
     """
 
-    def __init__(self, replica: Readable, wall_ms: Callable[[], int], *, values: bool = True) -> None:
+    def __init__(
+        self,
+        replica: Readable,
+        wall_ms: Callable[[], int],
+        *,
+        values: bool = True,
+        is_stale: Callable[[Version, int], bool] = Version.is_stale,
+    ) -> None:
+        self._is_stale: Final = is_stale
         self._replica: Final = replica
         self._wall_ms: Final = wall_ms
         self._values: Final = values
@@ -172,7 +180,7 @@ class RowEncoder:
         joined: bytes | None = None
         if len(values) > 1:
             values, joined = self._by_policy(siblings, values, now)
-        if values and values[0].is_stale(now):
+        if values and self._is_stale(values[0], now):
             flags |= EXPIRED
         gone = sorted((v for v in siblings if v.is_gone(now)), key=lambda v: v.order, reverse=True)
         versions = [*values, *gone]

@@ -12,7 +12,7 @@ from kvnode.codec.client import choose_protocol, framed
 from kvnode.core.effects import Notify
 from kvnode.core.messages import Event
 from kvnode.data.plural import counted
-from kvnode.node.driver import Driver, system_wall_ms
+from kvnode.node.driver import Driver
 from kvnode.node.membership import OPERATOR, Caller, Membership
 from kvnode.transport.base import Connection
 from kvnode.transport.frame_reader import Frames
@@ -29,7 +29,7 @@ from .watch import WatchIndex
 
 
 class ClientServer:
-    """Serves clients from `driver`. `wall_ms` is the clock used for expiry."""
+    """Serves clients from `driver`. `wall_ms` is the clock used for expiry, by default the driver's."""
 
     def __init__(
         self,
@@ -38,12 +38,13 @@ class ClientServer:
         limits: ClientLimits | None = None,
         inspector: Inspector | None = None,
         membership: Membership | None = None,
-        wall_ms: Callable[[], int] = system_wall_ms,
+        wall_ms: Callable[[], int] | None = None,
     ) -> None:
         self.driver: Final = driver
         self.limits: Final = limits or ClientLimits()
-        self.encoder: Final = RowEncoder(driver.replica, wall_ms)
-        self.key_encoder: Final = RowEncoder(driver.replica, wall_ms, values=False)
+        wall_ms = wall_ms or driver.wall_ms
+        self.encoder: Final = RowEncoder(driver.replica, wall_ms, is_stale=driver.is_stale)
+        self.key_encoder: Final = RowEncoder(driver.replica, wall_ms, values=False, is_stale=driver.is_stale)
         self.watches: Final = WatchIndex()
         self.followers: Final = Followers()
         self.events: Final[dict[EventStream, None]] = {}

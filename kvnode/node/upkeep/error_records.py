@@ -23,9 +23,15 @@ from kvnode.node import acks
 from kvnode.node.driver import Driver
 from kvnode.node.errors import NodeError, Stopping
 
+from .clock_watch import CLOCK
+
 STORE_FAILED: Final = "store_failed"
 STORE_DOUBT: Final = "store_doubt"
-SHOWN: Final[Mapping[str, Severity]] = {STORE_FAILED: Severity.CRITICAL, STORE_DOUBT: Severity.WARNING}
+SHOWN: Final[Mapping[str, Severity]] = {
+    STORE_FAILED: Severity.CRITICAL,
+    STORE_DOUBT: Severity.WARNING,
+    CLOCK: Severity.WARNING,
+}
 """The kinds of reports that get a record. Each has only one subject, so the kind serves as the record's path."""
 WRITE_EVERY_S: Final = 1.0
 """The minimum interval between writes. Changes within it are batched."""
@@ -46,6 +52,10 @@ class Troubles:
         self._wake = anyio.Event()
         self._adopt(driver.replica)
         driver.reports.listen(self._take)
+
+    def is_open(self, kind: str) -> bool:
+        """Return whether there is an unresolved record of this kind. At the start, it is an earlier process's."""
+        return any(record.code == kind for record in self.book.open())
 
     async def run(self) -> None:
         """Write changed records until the node stops."""

@@ -18,7 +18,7 @@ import anyio
 from kvnode.core.history import Recorder, parts_of, place_at
 from kvnode.core.path import Path
 from kvnode.data.plural import counted
-from kvnode.node.driver import Driver, system_wall_ms
+from kvnode.node.driver import Driver
 from kvnode.node.errors import Stopping
 from kvnode.store.base import StoreError
 
@@ -36,16 +36,19 @@ _log: Final = logging.getLogger(__name__)
 
 
 async def keep_swept(
-    driver: Driver, max_bytes: int, wall_ms: Callable[[], int] = system_wall_ms, every_s: float = SWEEP_EVERY_S
+    driver: Driver, max_bytes: int, wall_ms: Callable[[], int] | None = None, every_s: float = SWEEP_EVERY_S
 ) -> None:
-    """Sweep soon after startup, periodically, and whenever the size may exceed `max_bytes`, until cancelled."""
+    """Sweep soon after startup, periodically, and whenever the size may exceed `max_bytes`, until cancelled.
+
+    Ages are measured against `wall_ms`, by default the driver's trusted time.
+    """
     wait_s = min(FIRST_SWEEP_S, every_s)
     while True:
         with anyio.move_on_after(wait_s):
             await driver.store.past_use.until_over(max_bytes)
         wait_s = every_s
         try:
-            await keep_within(driver, max_bytes, wall_ms())
+            await keep_within(driver, max_bytes, wall_ms() if wall_ms else driver.now().trusted)
         except StoreError as err:
             _log.warning("history not swept", extra={"why": str(err)})
             await anyio.sleep(AGAIN_S)

@@ -1,11 +1,11 @@
 """Leases: values that are deleted unless they are renewed.
 
 A lease names its holder, the node that accepted the write. The holder deletes the value `ttl_ms` after accepting it,
-measured by its monotonic clock, regardless of the wall clock. Other nodes show the value as stale once their own wall
-clock reaches the version's stamp plus `ttl_ms`, but do not delete it. A node whose clock is a year ahead thus shows
-leases as stale too early, but never ends one.
+measured by its steady clock, which counts suspension and ignores the wall clock. Other nodes show the value as stale
+once their own wall clock reaches the version's stamp plus `ttl_ms`, but do not delete it. A node whose clock is a year
+ahead thus shows other nodes' leases as stale too early, but never ends one.
 
-After a restart the holder has only the stamp to go by. It waits for the time remaining on its wall clock, at most
+After a restart the holder has only the stamp to go by. It waits for what remains by its trusted time, at most
 `ttl_ms` and at least :data:`GRACE_MS`, so that a renewal sent to another node in the meantime arrives first. If the
 holder is no longer a member, the first node by name among those that can reach one another does the same.
 
@@ -27,6 +27,7 @@ from kvnode.core.path import Path
 from kvnode.core.policy import live
 from kvnode.core.replica import Replica
 from kvnode.core.ticks import Dot, durable_twin
+from kvnode.data.clock import LOOK_S
 from kvnode.node import acks
 from kvnode.node.driver import Driver
 from kvnode.node.errors import NodeError
@@ -56,6 +57,7 @@ class Leases:
         self._reported: dict[bytes, frozenset[Dot]] = {}
         """The versions that have been reported as stale, by key."""
         self._deadlines: Final = Deadlines()
+        self._looked = now
         for key in replica.tree.leased():
             self._note(key, replica.tree.get(key), now, grace_ms)
 
@@ -77,15 +79,20 @@ class Leases:
         """The time at which :meth:`due` next has work, on the `Now.mono` clock."""
         return self._deadlines.next()
 
+    def own_end(self, version: Version) -> int | None:
+        """Return when a lease that this process accepted ends, on the `Now.mono` clock; None for any other version."""
+        return self._ends.get(version.key, {}).get(version.dot) if self._is_of_this_run(version) else None
+
     def due(self, now: Now) -> Due:
         """Return the work that is due now."""
+        self._follow_clock(now)
         out = Due([], [])
         while found := self._deadlines.pop(now.mono):
             _, key = found
             siblings = self._replica.tree.get(key)
             if key not in self._ends:
                 continue
-            stale = frozenset(v.dot for v in siblings if v.is_stale(now.wall))
+            stale = frozenset(v.dot for v in siblings if self._is_stale(v, now))
             if stale != self._reported.get(key, frozenset()):
                 self._reported[key] = stale
                 out.stale.append(key)
@@ -96,6 +103,25 @@ class Leases:
         return out
 
     # -- helpers ---------------------------------------------------------------------------------------------
+
+    def _follow_clock(self, now: Now) -> None:
+        """Check all leases again after a step of the wall clock. Those that waited for it to settle may end sooner."""
+        looked, self._looked = self._looked, now
+        if not now.is_reset_since(looked):
+            return
+        for key, ends in self._ends.items():
+            self._deadlines.expect(now.mono, key)
+            if now.doubt < looked.doubt:
+                for version in self._replica.tree.get(key):
+                    if version.dot in ends:
+                        ends[version.dot] = min(ends[version.dot], self._end(version, now, GRACE_MS))
+
+    def _is_of_this_run(self, version: Version) -> bool:
+        return durable_twin(version.inc) == self._replica.state.inc
+
+    def _is_stale(self, version: Version, now: Now) -> bool:
+        end = self.own_end(version)
+        return version.is_stale(now.wall) if end is None else end <= now.mono
 
     def _note(self, key: bytes, siblings: Siblings, now: Now, grace_ms: int) -> None:
         leased = [v for v in siblings if v.until is not None]
@@ -112,9 +138,9 @@ class Leases:
         lease, until = version.details.lease, version.until
         assert lease is not None
         assert until is not None
-        if durable_twin(version.inc) == self._replica.state.inc:
+        if self._is_of_this_run(version):
             return now.mono + lease.ttl_ms
-        return now.mono + max(min(until - now.wall, lease.ttl_ms), grace_ms, 0)
+        return now.mono + max(min(until - now.trusted, lease.ttl_ms), grace_ms, 0)
 
     def _expect(self, key: bytes, siblings: Siblings, now: Now) -> None:
         """Schedule the next check of `key`."""
@@ -160,6 +186,7 @@ async def keep_leases(driver: Driver, clock: Callable[[], Now], stale: Callable[
                 changed.set()
 
     remove = driver.on_notify(note)
+    driver.lease_end = leases.own_end
     try:
         while True:
             due = leases.due(clock())
@@ -169,7 +196,8 @@ async def keep_leases(driver: Driver, clock: Callable[[], Now], stale: Callable[
                 await _delete(driver, change)
             deadline = leases.next_deadline
             changed = anyio.Event()
-            with anyio.move_on_after(None if deadline is None else max(deadline - clock().mono, 1) / 1000):
+            wait_s = None if deadline is None else min(max(deadline - clock().mono, 1) / 1000, LOOK_S)
+            with anyio.move_on_after(wait_s):
                 await changed.wait()
     finally:
         remove()
