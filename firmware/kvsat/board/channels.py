@@ -60,7 +60,7 @@ class Channels:
                 if driver.fail_safe is not None:
                     self.rest(index)
                     for rule in self.rules:
-                        if rule.input == index and rule.limits == (0, 0):
+                        if rule.input == index and not any(rule.limits):
                             rule.limits = (False, False)  # no output is below 0, so this limit means "off"
 
     def set(self, index: int, value: float | None) -> None:
