@@ -13,6 +13,8 @@ class World:
         self.cause = PWRON_RESET
         self.levels, self.handlers, self.scratchpads, self.chips = {}, {}, {}, {}
         self.calls = []
+        self.radio = lambda: None  # runs whenever the Wi-Fi driver is used
+        self.driven = set()  # each pin and level that was ever put out
 
     def set(self, pin, level):
         self.levels[pin] = level
@@ -28,7 +30,7 @@ def install():
     import kvsat.ports
 
     kvsat.ports.clock = sys.modules[__name__]
-    for name in ("machine", "onewire", "ds18x20", "dht", "network"):
+    for name in ("machine", "onewire", "ds18x20", "dht", "network", "socket"):
         sys.modules[name] = sys.modules[__name__]
 
 
@@ -63,6 +65,7 @@ class Pin:
         self.number = number
         if mode == Pin.OUT:
             world.levels[number] = int(value)
+            world.driven.add((number, int(value)))
         elif mode == Pin.IN:
             world.levels.setdefault(number, int(pull == Pin.PULL_UP))
 
@@ -112,7 +115,8 @@ class OneWire:
 
 class DS18X20:
     def __init__(self, bus):
-        self.ow, self.scan = bus, bus.scan
+        self.ow = bus
+        self.scan = lambda: [rom for rom in bus.scan() if rom[0] in (0x10, 0x22, 0x28)]
 
     def convert_temp(self):
         if not world.scratchpads:
@@ -132,7 +136,16 @@ class WLAN:
     PM_NONE = 0
 
     def __init__(self, interface):
+        world.radio()
         self.active = self.config = lambda *arguments, **keywords: None
         self.isconnected = lambda: "connected" in world.calls
         self.status = lambda: STAT_CONNECTING if world.calls else 1000
         self.connect = lambda *login: world.calls.append(login)
+
+
+class socket:  # MicroPython's name
+    def setblocking(self, flag):
+        raise MemoryError
+
+    def close(self):
+        raise OSError(9)

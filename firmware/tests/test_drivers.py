@@ -33,6 +33,48 @@ def test_counters_continue_from_the_first_total_they_are_given():
     assert rig.after(0) == [105, 102, 101, 103]
 
 
+def test_a_counter_ignores_levels_shorter_than_its_debounce_time():
+    for options, idle, per_pulse in (
+        ({}, 0, 1),
+        ({"edges": "falling"}, 0, 1),
+        ({"active_low": True}, 1, 1),
+        ({"edges": "both"}, 0, 2),
+    ):
+        for interval in (0, 10000):
+            world.set(1, idle)
+            rig = Rig(["counter", dict(options, debounce=20, interval=interval), [1]])
+            rig.set(0, 0)
+            # A spike, a pulse that is too short, a pulse with a gap in it, and one that is just long enough.
+            for length_ms, pause_ms, pulses in (
+                (0, 10000, 0),
+                (19, 10000, 0),
+                (30, 19, None),
+                (30, 10000, 1),
+                (20, 10000, 2),
+            ):
+                world.set(1, 1 - idle)
+                rig.after(length_ms)
+                world.set(1, idle)
+                (count,) = rig.after(pause_ms)
+                assert pulses is None or count == pulses * per_pulse, (options, length_ms)
+
+
+def test_a_press_is_reported_while_the_button_is_held():
+    rig = Rig(["counter", {"debounce": 20, "interval": 0}, [1]])
+    rig.set(0, 0)
+    world.set(1, 1)
+    assert [rig.after(ms)[0] for ms in (19, 1, 1000)] == [0, 1, 1]
+
+
+def test_a_spike_that_is_over_before_the_handler_runs_is_not_counted():
+    rig = Rig(["counter", {"debounce": 20, "interval": 0}, [1]])
+    rig.set(0, 0)
+    rig.after(100)
+    for _ in range(2):
+        world.handlers[1][0](None)
+    assert rig.after(100) == [0]
+
+
 def test_adc_and_pwm_on_both_ports():
     for port in (esp32, rp2):
         world.set(2, 2.5)
@@ -50,10 +92,27 @@ def test_ds18b20_values_from_the_data_sheet():
         rig = Rig(["ds18b20", {}, [4]])
         assert rig.after(749) == [None]
         assert rig.after(1) == [expected]
-    world.scratchpads[b"\x29"] = bytes(9)
-    rig = Rig(*[["ds18b20", {"address": address}, [4]] for address in ("", "29", "30")])
+    world.scratchpads[b"\x28\x01"] = bytes(9)
+    rig = Rig(*[["ds18b20", {"address": address}, [4]] for address in ("", "2801", "2802")])
     assert rig.after(750) == ["several sensors; set address", power, "no valid answer"]
-    assert rig.port.scan(4) == [b"\x28", b"\x29"]
+    assert rig.port.scan(4) == [b"\x28", b"\x28\x01"]
+
+
+def test_thermometers_of_other_families_are_read_rightly_or_reported():
+    for family, raw, byte4, expected in (
+        (0x10, 0x0032, 0xFF, 25),
+        (0x10, 0xFFFF, 0xFF, -0.5),
+        (0x10, 0xFF92, 0xFF, -55),
+        (0x10, 0x00AA, 0xFF, "check the sensor's power"),
+        (0x22, 0x0191, 0x7F, 25.0625),
+        (0x42, 0x0191, 0x7F, 25.0625),
+        (0x3B, 0x0191, 0x70, 25.0625),
+        (0x3B, 0x7FFD, 0xF0, "unsupported device of family 0x3b"),
+        (0x26, 0x0191, 0x7F, "unsupported device of family 0x26"),
+    ):
+        world.scratchpads = {bytes([family]): pack("<HHBBBH", raw, 0, byte4, 0xFF, 0x0C, 0x10)}
+        rig = Rig(["ds18b20", {}, [4]], ["ds18b20", {"address": hex(family)[2:]}, [4]])
+        assert rig.after(750) == [expected] * 2, (family, raw)
 
 
 def test_dht22_channels_share_a_measurement():
