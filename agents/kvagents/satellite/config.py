@@ -24,6 +24,7 @@ HINT: Final = '{"port": "/dev/ttyUSB0", "dest": "home.attic"}, and below it {"dr
 BUSES: Final = {"ds18b20": "1-Wire", "bme280": "I2C", "sht3x": "I2C", "dht22": "DHT"}
 """Channels on the same kind of bus may share pins."""
 
+_MEASURING: Final = frozenset({*BUSES, "adc", "counter"})
 _LEVEL: Final = ("active_low", "bias", "debounce")
 _I2C: Final = ("interval", "scl", "address", "quantity")
 _OPTIONS: Final = {
@@ -212,13 +213,21 @@ def _read_rule(given: Mapping[str, Any], top: Path, channels: Sequence[Channel])
     if source.converter.expr is not None and source.converter.inverse is None:
         raise AttributeProblem("input", "the board compares raw readings, so this channel's expr needs an inverse")
     raw = source.converter.to_device
+    on_number = kind == "interlock" and source.wiring.driver not in ("input", "relay")
+    if on_number and isinstance(given.get("limit", True), bool) and source.wiring.driver in _MEASURING:
+        raise AttributeProblem("limit", "this input is a number; give the value at which the output must be off")
+    direction = []
     with _blamed("limit"):
         limit = release = raw(given["limit"]) if "limit" in given else True
         if kind in ("below", "above"):
             sign = 1 if kind == "below" else -1
             release = raw(_required(given, "limit") + sign * given.get("hysteresis", 0))
             kind = "below" if raw(given["limit"] + sign) > limit else "above"  # a falling scale reverses it
-    return [kind, input, output, limit, release, value, _ms(given.get("for", 0))]
+        elif on_number and not isinstance(limit, bool):
+            release = raw(given["limit"] - given.get("hysteresis", 0))
+            # Firmware that cannot compare with a limit rejects this argument, instead of ignoring the interlock.
+            direction = [1 if raw(given["limit"] - 1) < limit else -1]
+    return [kind, input, output, limit, release, value, _ms(given.get("for", 0)), *direction]
 
 
 def _required(attributes: Mapping[str, Any], key: str) -> Any:

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import platform
 import ssl
-from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Final
 
+from kvnode.data.clock import SET_SINCE_S, SYSTEM, Clock
+
 OWN: Final = "web.pem"
-LASTS: Final = timedelta(days=3650)
 
 
 class CertificateError(Exception):
@@ -17,7 +17,7 @@ class CertificateError(Exception):
 
 
 def context_of(
-    certfile: Path | None, keyfile: Path | None, data: Path | None, *, is_needed: bool
+    certfile: Path | None, keyfile: Path | None, data: Path | None, *, is_needed: bool, clock: Clock = SYSTEM
 ) -> ssl.SSLContext | None:
     """Return the TLS context, or None for plain HTTP. Raises CertificateError.
 
@@ -31,7 +31,7 @@ def context_of(
                 "other machines can reach this address: give --certfile, or --data to generate a certificate"
             )
         certfile = data / OWN
-        if not certfile.exists():
+        if not certfile.exists() or _is_out_of_date(certfile, clock):
             _make(certfile)
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     try:
@@ -41,30 +41,28 @@ def context_of(
     return context
 
 
-def _make(file: Path) -> None:
-    """Write a new key and self-signed certificate to a private file."""
+def _is_out_of_date(file: Path, clock: Clock) -> bool:
+    """Return whether a generated certificate has run out or is not valid yet. A clock that was never set cannot say."""
     from cryptography import x509
-    from cryptography.hazmat.primitives import hashes, serialization
-    from cryptography.hazmat.primitives.asymmetric import ec
 
+    try:
+        found = x509.load_pem_x509_certificate(file.read_bytes())
+    except (OSError, ValueError):
+        return False  # loading it reports the fault
+    is_valid = found.not_valid_before_utc <= clock.now() <= found.not_valid_after_utc
+    return not is_valid and found.issuer == found.subject and clock.wall() >= SET_SINCE_S
+
+
+def _make(file: Path) -> None:
+    """Write a new key and a self-signed certificate, which is valid at any date, to a private file."""
     from kvnode.data.private_files import write_private
+    from kvnode.security.certificates import self_signed
+    from kvnode.security.keys import PrivateKey
 
-    key = ec.generate_private_key(ec.SECP256R1())
-    host = platform.node() or "kvnode"
-    name = x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, host[:64])])
-    names = [x509.DNSName(text) for text in dict.fromkeys((host, f"{host}.local", "localhost")) if text.isascii()]
-    now = datetime.now(UTC)
-    certificate = (
-        x509.CertificateBuilder(name, name, key.public_key(), x509.random_serial_number())
-        .not_valid_before(now - timedelta(days=1))
-        .not_valid_after(now + LASTS)
-        .add_extension(x509.SubjectAlternativeName(names), critical=False)
-        .sign(key, hashes.SHA256())
-    )
-    form = serialization.Encoding.PEM
-    pem = key.private_bytes(form, serialization.PrivateFormat.PKCS8, serialization.NoEncryption())
+    key, host = PrivateKey.generate(), platform.node() or "kvnode"
+    names = [name for name in dict.fromkeys((host, f"{host}.local", "localhost")) if name.isascii()]
     try:
         file.parent.mkdir(parents=True, exist_ok=True)
-        write_private(file, pem + certificate.public_bytes(form))
+        write_private(file, key.pem() + self_signed(key, names))
     except OSError as error:
         raise CertificateError(f"{file}: {error.strerror}") from None

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import json
+
 import msgpack
 import pytest
 from hypothesis import given
@@ -45,6 +47,13 @@ def test_limits_are_converted_to_raw_readings():
     assert b'["above",1,0,-2' in plan(temp={**TEMP, "scale": -2}, frost=RULE)[0].file
 
 
+def test_an_interlock_on_a_number_has_hysteresis_and_follows_the_scale():
+    guard = {**RULE, "rule": "interlock", "limit": 80, "hysteresis": 4}
+    assert b'["interlock",1,0,80,76,true,0,1]' in plan(guard=guard)[0].file
+    rule = json.loads(plan(temp={**TEMP, "scale": -2}, guard=guard)[0].file.splitlines()[-1])[1]
+    assert rule == ["interlock", 1, 0, -40, -38, True, 0, -1]
+
+
 def test_channels_inherit_a_shared_sensor():
     air = {"driver": "bme280", "pin": 21, "scl": 22, "address": "0x77"}
     board, problems = plan(air=air, **{f"air.{one}": {"quantity": one} for one in ("humidity", "pressure")})
@@ -68,6 +77,7 @@ def test_channels_inherit_a_shared_sensor():
         ({**RULE, "input": "tmp"}, "input: this board has no channel 'tmp'"),
         ({**RULE, "output": "temp"}, "output:"),
         ({"rule": "above", "input": "temp", "output": "pump"}, "limit: missing"),
+        ({"rule": "interlock", "input": "temp", "output": "pump"}, "limit: this input is a number"),
     ],
 )
 def test_a_mistake_is_named_and_nothing_is_sent(entry, text):

@@ -9,6 +9,7 @@ import pytest
 
 from kvagents.web.app import API
 from kvagents.web.certificate import context_of
+from kvnode.data.clock import Clock
 from kvnode.security.logins import new_password
 from kvnode.security.statements import GRANT, LOGIN, USER
 from tests.agents.web.server import WebProcess
@@ -131,6 +132,18 @@ def test_a_script_may_begin_with_parallel_requests(web, admin):
     with ThreadPoolExecutor(10) as pool:
         assert set(pool.map(lambda _: web.ask("GET", "status", headers=header).status, range(10))) == {200}
     assert web.ask("GET", "status", headers={"Cookie": f"kvnode={login}"}).status == 401
+
+
+def test_a_certificate_from_1970_is_replaced_by_one_for_any_date(tmp_path, monkeypatch):
+    file = tmp_path / "web.pem"
+    with monkeypatch.context() as patch:
+        patch.setattr("kvnode.security.certificates._LAST", Clock(lambda: 315_360_000).now())
+        context_of(None, None, tmp_path, is_needed=True)
+    seen = [file.read_bytes()]
+    for wall in (0, 1.8e9, 4e9):
+        context_of(None, None, tmp_path, is_needed=True, clock=Clock(lambda wall=wall: wall))
+        seen.append(file.read_bytes())
+    assert seen[0] == seen[1] != seen[2] == seen[3]
 
 
 def test_https_with_its_own_certificate_and_a_node_over_tcp(node, admin, tmp_path):

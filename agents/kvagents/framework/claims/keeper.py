@@ -18,7 +18,7 @@ import anyio
 
 from kvagents.framework.claims.claim import WRITE_TIMEOUT_S, Claim, Claimant, Terms
 from kvagents.framework.tree.kv import Kv
-from kvnode.client import ABSENT, CasFailed, Expect, KvError, NotFound
+from kvnode.client import ABSENT, AckTimeout, CasFailed, Expect, KvError, NotFound
 from kvnode.core.path import Path
 
 log = logging.getLogger(__name__)
@@ -215,9 +215,13 @@ class Keeper:
         began = anyio.current_time()
         claim = self._claimant.to_write(began, self._wall())
         if claim is not None:
-            await self._kv.set(
-                self._path, claim.value(), timeout=WRITE_TIMEOUT_S, expect=self._expect, ack=self._terms.ack
-            )
+            try:
+                await self._kv.set(
+                    self._path, claim.value(), timeout=WRITE_TIMEOUT_S, expect=self._expect, ack=self._terms.ack
+                )
+            except AckTimeout:  # the claim stands, which is enough unless peers have to confirm it
+                if self._terms.ack != "disk":
+                    raise
             self._claimant.wrote(claim, began)
             await self._read()
 

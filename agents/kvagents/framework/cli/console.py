@@ -40,6 +40,11 @@ class Session(Protocol):
     """A connection to a node."""
 
     @property
+    def address(self) -> str:
+        """The node's address."""
+        ...
+
+    @property
     def client(self) -> Client:
         """The client."""
         ...

@@ -6,6 +6,7 @@ import platform
 import re
 import sys
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path as FilePath
 from typing import Any, Final
@@ -13,7 +14,7 @@ from typing import Any, Final
 import asyncclick as click
 
 from kvagents.framework.cli.console import Console
-from kvnode.client import KvError
+from kvnode.client import KvError, parse_address
 from kvnode.service import install
 from kvnode.service.install import Places, Plan, is_below_home
 from kvnode.service.unit import DEVICES, AgentUnit
@@ -168,23 +169,36 @@ async def give_key(console: Console, places: Places, kind: str, name: str, *, op
     folder = folder_of(places, kind, name)
     holder = await console.enrol(kind, name, folder, operator=operator)
     if holder is None:
-        return [] if (folder / "key.pem").exists() else key_hints(kind, name, places, operator=operator)
+        if (folder / "key.pem").exists():
+            return []
+        return key_hints(kind, name, places, operator=operator, host=await _local_node(console))
     grants = f"kv grant {holder} read 'PATTERN', kv grant {holder} write 'PATTERN'"
     return [] if not name else [f"the agent has a key of its own; grant it access to its values: {grants}"]
 
 
-def key_hints(kind: str, name: str, places: Places, *, operator: bool = False) -> list[str]:
+async def _local_node(console: Console) -> str:
+    """Return the name of the node on this machine, or an empty string if the command does not use one."""
+    with suppress(KvError):
+        async with console.session() as session:
+            address = parse_address(session.address)
+            if address.kind == "unix" or address.is_loopback:
+                return session.client.node
+    return ""
+
+
+def key_hints(kind: str, name: str, places: Places, *, operator: bool = False, host: str = "") -> list[str]:
     """Return instructions for giving an agent its own user in a secured cluster."""
     folder = str(folder_of(places, kind, name))
     group = re.sub(r"[^A-Za-z0-9_-]", "-", f"{kind}-{name}" if name else kind)
-    user = f"{group}-{platform.node().partition('.')[0]}"  # a user has one key, so no two services can share one
+    host = host or platform.node().partition(".")[0]
+    user = f"{group}-{host}".replace(".", "-")  # a user has one key, so no two services can share one
     join = ["user", "join", "CODE", "--name", user, "--folder", folder, "--node", "ADMIN-HOST:PORT"]
     restart = places.systemctl("restart", AgentUnit(kind, name, ()).file_name)
     rights = "--operator" if operator else f"--agent {kind}/{name or 'NODE'}"
     rights += f" --group {group}, kv grant {group} write 'PATTERN'" if name else ""
     return [
-        f"the cluster is secured, so give the agent a user of its own. As an admin: kv user add {user} {rights}, "
-        f"kv user invite {user}",
+        f"the cluster is secured, so give the agent a user of its own. As an admin: kv user add {user} --host {host} "
+        f"{rights}, kv user invite {user}",
         f"then here: {'kv ' + ' '.join(join) if places.user else sudo(*join)}, "
         f"and {'' if places.user else 'sudo '}{' '.join(restart)}",
     ]

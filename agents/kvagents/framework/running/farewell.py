@@ -8,7 +8,7 @@ from typing import Final
 
 import anyio
 
-from kvnode.client import Client, KvError, connect
+from kvnode.client import Client, KvError, Options, connect
 from kvnode.client.identity import Identity
 
 log: Final = logging.getLogger(__name__)
@@ -23,7 +23,8 @@ async def say_goodbye(
     """Call `write` with a new connection, even if the task has been cancelled."""
     with anyio.move_on_after(FAREWELL_S, shield=True):
         try:
-            async with connect(nodes, author=author, timeout=FAREWELL_S, identity=identity) as kv:
+            options = Options(write_without_disk=True)
+            async with connect(nodes, author=author, timeout=FAREWELL_S, identity=identity, options=options) as kv:
                 await write(kv)
         except KvError as error:
             log.debug("cannot record the shutdown: %s", error)

@@ -19,7 +19,7 @@ from kvagents.framework.running.farewell import say_goodbye
 from kvagents.framework.running.health import report_health
 from kvagents.framework.running.machine import Machine, default_data
 from kvagents.framework.running.process import run_loop, until_signal
-from kvnode.client import KvError, connect, parse_address
+from kvnode.client import KvError, Options, connect, parse_address
 from kvnode.client.identity import Identity, identity_in
 from kvnode.core.path import Path
 from kvnode.data.logs import set_up_logging
@@ -67,7 +67,8 @@ async def serve(
     agent: Agent[Any] | None = None
     author = f"{kind.kind}/{name}"
     try:
-        async with connect(addresses, author=author, patient=True, identity=identity) as kv:
+        options = Options(write_without_disk=True)
+        async with connect(addresses, author=author, patient=True, identity=identity, options=options) as kv:
             here = partial(_name_of_node, addresses[0], author, identity)
             agent = Agent(kind, name, kv, overrides=overrides, machine=machine, here=here)
             async with anyio.create_task_group() as tasks:

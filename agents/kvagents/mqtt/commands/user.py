@@ -19,6 +19,7 @@ from kvagents.mqtt.passwords import (
     parse_password_file,
     password_file,
 )
+from kvnode.data.folder_lock import FolderLock
 from kvnode.data.private_files import rewrite
 from kvnode.data.prompts import ask
 
@@ -44,27 +45,36 @@ def _write(path: FilePath, users: Mapping[str, Hash]) -> None:
         raise click.UsageError(f"{path}: {error.strerror}") from None
 
 
+def _turn(path: FilePath) -> FolderLock:
+    """Return the lock that keeps commands from overwriting each other's changes to the file."""
+    if not path.parent.is_dir():
+        raise click.UsageError(f"{path}: No such file or directory")
+    return FolderLock(path.parent)
+
+
 async def _add(ctx: click.Context, name: str, users: str) -> None:
     if problem := name_problem(name):
         raise click.UsageError(problem)
     path = FilePath(users)
-    known = _read(path, missing_ok=True)
+    _read(path, missing_ok=True)  # report a damaged file before asking
     if sys.stdin.isatty():
         password = await ask(f"Password of {name}", hidden=True, twice=True)
     else:
         password = sys.stdin.readline().rstrip("\r\n")
     if not password:
         raise click.UsageError("the password must not be empty; it is read from the first line of standard input")
-    known[name] = Hash.of(password.encode(), os.urandom(SALT_BYTES))
-    _write(path, known)
+    hashed = Hash.of(password.encode(), os.urandom(SALT_BYTES))
+    async with _turn(path):
+        _write(path, _read(path, missing_ok=True) | {name: hashed})
 
 
 async def _remove(ctx: click.Context, name: str, users: str) -> None:
     path = FilePath(users)
-    known = _read(path)
-    if known.pop(name, None) is None:
-        raise click.UsageError(f"{path} has no user {name}")
-    _write(path, known)
+    async with _turn(path):
+        known = _read(path)
+        if known.pop(name, None) is None:
+            raise click.UsageError(f"{path} has no user {name}")
+        _write(path, known)
 
 
 async def _list(ctx: click.Context, users: str) -> None:

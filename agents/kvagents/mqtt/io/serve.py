@@ -23,6 +23,7 @@ from kvagents.mqtt.passwords import PasswordFileError
 from kvagents.mqtt.session import Broker, Limits, Message
 from kvagents.mqtt.tree import TreeUpstream, TreeView, TypedValues
 from kvnode.client import Address, Client, connect
+from kvnode.client import Options as ClientOptions
 from kvnode.client.identity import Identity, identity_in
 from kvnode.data.kinds import kinds
 from kvnode.data.versions import software
@@ -118,7 +119,10 @@ async def serve(options: Options, *, task_status: TaskStatus[list[Address]] = an
         for listener in listeners:
             stack.push_async_callback(_shielded, listener.aclose)
         identity = await _identity(options.data)
-        kv = await stack.enter_async_context(connect(options.nodes, author="mqtt", patient=True, identity=identity))
+        writing = ClientOptions(write_without_disk=True)
+        kv = await stack.enter_async_context(
+            connect(options.nodes, author="mqtt", patient=True, identity=identity, options=writing)
+        )
         parts = Parts(options, kv, login, wants_login=wants_login)
         stack.push_async_callback(parts.report.say_goodbye, options.nodes, identity)
         async with anyio.create_task_group() as tasks:
