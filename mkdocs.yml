@@ -79,6 +79,7 @@ nav:
       - Configuration: reference/config.md
       - Metrics: reference/metrics.md
       - Reserved subtrees: reference/subtrees.md
+      - Points and commands: reference/points.md
       - Kinds of values: reference/kinds.md
       - Error codes: reference/errors.md
       - Flash wear: reference/flash-wear.md

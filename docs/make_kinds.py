@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from kvnode.data.kinds import Kind, kinds
+from kvnode.data.kinds import Kind, catalogue, kinds
 
 TARGET = Path(__file__).parent / "reference" / "kinds.md"
 
@@ -13,8 +13,8 @@ HEAD = """\
 
 <!-- Made by `make reference` from schema/kinds.json: change that file, not this one. -->
 
-The kind of a value says what the value means. It fixes the unit, so readers never convert: the agent that writes the
-value does, with `scale`, `offset` or `table`. The web interface, time series, Home Assistant and KNX derive their
+The kind of a value says what the value means. It fixes the unit. The agent that writes the
+value converts to it, with `scale`, `offset` or `table`. The web interface, time series, Home Assistant and KNX derive their
 settings from the kind.
 
 Give the kind in the binding of the agent that writes the value:
@@ -43,9 +43,16 @@ Where a factor is shown, KNX values are multiplied by it to get the kind's unit.
 |---|---|---|---|
 """
 
-FOOT = """
-`brightness` and `colour_temp` belong to a light and go directly below it: `home.attic.lamp.brightness`.
+DEVICES = """
+## Devices
 
+A [device](points.md#devices) has any of the parts of its type, directly below its path. The first part is the main one.
+
+| type | parts, with their kinds |
+|---|---|
+"""
+
+FOOT = """
 Programs read the catalogue with `kvnode.data.kinds`, pages from `schema/kinds.json`, which is part of the package.
 """
 
@@ -90,6 +97,10 @@ def text() -> str:
     out += OTHERS
     for kind in kinds().values():
         out += f"| `{kind.name}` | {kind.record} | {hass(kind)} | {knx(kind)} |\n"
+    out += DEVICES
+    for name, device in catalogue()["devices"].items():
+        parts = (f"`{part}`" + ("" if of in (part, None) else f" ({of})") for part, of in device["parts"].items())
+        out += f"| `{name}` | {', '.join(parts)} |\n"
     return out + FOOT
 
 

@@ -409,7 +409,22 @@ components:
         options: {type: array, items: {type: string}}
         agent: {type: string}
         accepts: {enum: [level, action]}
-        command: {$ref: "#/components/schemas/Result"}
+        command:
+          description: The last command, as an entry, and its outcome.
+          type: object
+          required: [path, value, outcome]
+          properties:
+            path: {$ref: "#/components/schemas/Path"}
+            value: {$ref: "#/components/schemas/Value"}
+            node: {type: string}
+            tick: {type: integer}
+            time: {type: string}
+            author: {type: string}
+            until: {type: string}
+            expired: {type: boolean}
+            outcome: {enum: [pending, done, sent, adjusted, failed, expired, overruled]}
+            message: {type: string}
+            took: {$ref: "#/components/schemas/Value"}
     Written:
       type: object
       required: [path, dot]

@@ -122,7 +122,8 @@ class _Parser(_OptionParser):
             return False
         name = arg.partition("=")[0]
         options = [*self._long_opt, *self._short_opt]
-        return name not in options and not (name.startswith("--") and get_close_matches(name, options))
+        is_misspelt = name.startswith("--") and get_close_matches(name[2:], [one.lstrip("-") for one in options])
+        return name not in options and not is_misspelt
 
 
 class KvCommand(click.Command):

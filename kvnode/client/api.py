@@ -45,7 +45,7 @@ from .inspection import Inspection
 from .items import ABSENT, Del, Put, Reading, Sibling, Written, reading_of, written_of
 from .mirror import LiveMirror
 from .options import Options
-from .points import PointState, load_points, read_point, send_command
+from .points import PointState, command_path, load_points, outcomes, read_point
 from .reconnect import Reconnect
 from .session import LinkChanges, Session
 from .streams import RESUME_WAIT_S, BackupStream, DumpStream, EventStream, TreeStream, WatchStream
@@ -356,7 +356,8 @@ class Client:
         """
         where = path_of(path)
         points = await load_points(self, [where])
-        return (await send_command(self, points, where, value, timeout, ttl=ttl, author=author)).result
+        written = await self.set(command_path(where, points.sources.get(where)), value, ttl=ttl, author=author)
+        return (await outcomes(self, points, {where: written.dot}, timeout))[where]
 
     # -- history ---------------------------------------------------------------------------------------------
 

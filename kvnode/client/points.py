@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Final
 
 import anyio
 
@@ -20,13 +20,13 @@ from kvnode.data.quality import Verdict
 from kvnode.data.sources import SOURCES, STATUS, Source
 
 from .errors import NotFound, Refused, refused
-from .items import Change, Reading, Uptodate, Written
+from .items import Change, Reading, Uptodate
 
 if TYPE_CHECKING:
     from .api import Client
 
-LOST_GRACE_S: Final = 2.0
-"""The wait for the outcome of a command to a lost point. Its device may just have come back."""
+GRACE_S: Final = 2.0
+"""The wait for an agent to contradict a likely outcome: a lost device may be back, and a lease's renewal may fail."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,15 +38,6 @@ class PointState:
     verdict: Verdict
     command: Reading | None = None
     result: Result | None = None
-
-
-@dataclass(frozen=True, slots=True)
-class Commanded:
-    """A command that was written to `path`, and what became of it."""
-
-    path: Path
-    written: Written
-    result: Result
 
 
 @dataclass(frozen=True, slots=True)
@@ -129,26 +120,16 @@ def command_path(path: Path, source: Source | None) -> Path:
     return source.set
 
 
-async def send_command(
-    client: Client, points: Points, path: Path, value: Any, wait_s: float, **options: Any
-) -> Commanded:
-    """Command a point that `points` knows, and wait for the outcome. `options` are those of :meth:`Client.set`."""
-    target = command_path(path, points.sources.get(path))
-    written = await client.set(target, value, **options)
-    results = await outcomes(client, points, {path: written.dot}, wait_s)
-    return Commanded(target, written, results[path])
-
-
 async def outcomes(client: Client, points: Points, dots: Mapping[Path, Dot], wait_s: float) -> dict[Path, Result]:
     """Wait up to `wait_s` for the results of commands, given by the path of their point. Updates `points`."""
     waiting = _Waiting(points, dots)
     with anyio.move_on_after(wait_s) as limit:
         if wait_s > 0 and waiting.open():
             async with client.follow(waiting.patterns(), events=False) as stream:
-                grace_ends, deadline = anyio.current_time() + LOST_GRACE_S, limit.deadline
+                grace_ends, deadline = anyio.current_time() + GRACE_S, limit.deadline
                 while open_ := waiting.open():
-                    are_lost = all(waiting.result(path).outcome is Outcome.FAILED for path in open_)
-                    limit.deadline = min(deadline, grace_ends) if are_lost else deadline
+                    are_likely = all(waiting.result(path).outcome is not Outcome.PENDING for path in open_)
+                    limit.deadline = min(deadline, grace_ends) if are_likely else deadline
                     for item in await stream.take():
                         waiting.take(item)
     return {path: waiting.result(path) for path in dots}
@@ -182,8 +163,7 @@ class _Waiting:
             self._points.take(item.path, item.value)
         for path in self._sources.keys() - self._answered.keys():
             last, newest = self._points.last(path), self._newest.get(self._sources[path].set)
-            is_mine = newest is not None and newest.dot == self._dots[path]
-            if last is not None and last.answers(newest if newest and is_mine else _Sent(self._dots[path])):
+            if last is not None and last.dot == str(self._dots[path]):
                 self._answered[path] = last.result
             elif last is not None and newest is not None and self._is_live and last.dot == str(newest.dot):
                 self._answered[path] = Result(Outcome.OVERRULED, f"a command by {newest.author} has replaced it")
@@ -206,6 +186,8 @@ class _Waiting:
             return Result(Outcome.DONE)
         if not self._is_visible(source):
             return Result(Outcome.SENT, f"the reports of the agent {source.agent} cannot be read here")
-        found = self._answered.get(path) or self._points.result(path, _Sent(self._dots[path]), datetime.now(UTC))
+        newest = self._newest.get(source.set)
+        command = newest if newest is not None and newest.dot == self._dots[path] else _Sent(self._dots[path])
+        found = self._answered.get(path) or self._points.result(path, command, datetime.now(UTC))
         assert found is not None
         return found

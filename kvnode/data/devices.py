@@ -53,12 +53,12 @@ def devices_of(points: Mapping[Path, Point]) -> dict[Path, Device]:
             device.parts[device.type.main] = points[path]
     below = [(devices[path.parent], point) for path, point in points.items() if path and path[:-1] in devices]
     for device, point in below:
-        if point.path[-1] in device.type.parts:
-            device.parts.setdefault(str(point.path[-1]), point)
-    for device, point in below:
-        name = _part_of_kind(device.type, point)
-        if name is not None and point.path[-1] not in device.type.parts:
+        name = str(point.path[-1])
+        if name in device.type.parts and (device.type.parts[name] or not _part_of_kind(device.type, point)):
             device.parts.setdefault(name, point)
+    for device, point in below:
+        if (found := _part_of_kind(device.type, point)) is not None and point not in device.parts.values():
+            device.parts.setdefault(found, point)
     return devices
 
 

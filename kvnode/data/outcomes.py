@@ -84,8 +84,8 @@ class Result:
 class Last:
     """The result of the command written as `dot`.
 
-    If that is a lease of another agent, the `holder`, the result also stands for the leases that follow from it. A
-    control loop would otherwise cause a write to disk in every cycle.
+    If that is a lease, the result also stands for the later leases of the same author, the `holder`. A control
+    loop would otherwise cause a write to disk in every cycle.
     """
 
     dot: str
@@ -114,9 +114,8 @@ class Last:
 
 
 def holder_of(command: Command) -> str | None:
-    """Return the agent that holds a command as a lease. None for other commands, and for those of people."""
-    author = unmarked(command.author)
-    return author if command.lease is not None and "/" in author else None
+    """Return the author of a command that is a lease, or None."""
+    return None if command.lease is None else unmarked(command.author)
 
 
 def unmarked(author: str) -> str:

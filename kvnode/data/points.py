@@ -175,6 +175,11 @@ class Points:
             self._completed[agent] = replace(status, down=down_of(self._errors[agent].values()))
         return self._completed[agent]
 
+    def errors(self) -> Iterator[tuple[Path, ErrorRecord]]:
+        """Yield the open error records, with their paths."""
+        for records in self._errors.values():
+            yield from records.items()
+
     def needs(self, path: Path) -> Iterator[tuple[Path, bool]]:
         """Yield the entries that the quality of `path` depends on, each with True if its subtree counts too.
 

@@ -8,7 +8,7 @@ configuration entries whose readings cannot be trusted. ``values.js`` of the web
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import Any, Final, Protocol, Self
 
@@ -168,23 +168,30 @@ def judge(
 
 
 def _of_source(source: Source, written: Version | None, status: AgentStatus | None, now: datetime) -> Verdict:
-    if status is not None:
-        if cause := status.absence(source.agent, now) or covering(status.down or {}, source.config):
-            return cause
-        if _awaits_confirmation(source, written, status, now):
-            return Verdict(Quality.UNKNOWN, f"the agent {source.agent} is starting", _time(status.entry, "since"))
+    cause = status and (status.absence(source.agent, now) or covering(status.down or {}, source.config))
+    old = None if written is None else _of_lease(written) or _of_age(source, written, now)
+    if old is not None and cause is not None and cause.quality is Quality.LOST:
+        return replace(old, reason=f"{old.reason}: {cause.reason}")
+    if cause is not None:
+        return cause
+    if status is not None and _awaits_confirmation(source, written, status, now):
+        return Verdict(Quality.UNKNOWN, f"the agent {source.agent} is starting", _time(status.entry, "since"))
     if written is None:
         return Verdict(Quality.MISSING, "the device has not reported it yet")
-    if ended := _of_lease(written):
-        return ended
-    if source.stale_after_s is not None and source.is_stale(written.time, now):
-        since = written.time + timedelta(seconds=source.stale_after_s)
-        return Verdict(Quality.STALE, f"no reading for more than {source.stale_after_s:g} s", since)
+    if old is not None:
+        return old
     if status is None:
         return Verdict(Quality.UNKNOWN, f"the status of the agent {source.agent} cannot be read")
     if status.down is None and status.entry.get("errors"):
         return Verdict(Quality.UNKNOWN, f"the agent {source.agent} has errors that cannot be read")
     return FRESH
+
+
+def _of_age(source: Source, written: Version, now: datetime) -> Verdict | None:
+    if source.stale_after_s is None or not source.is_stale(written.time, now):
+        return None
+    since = written.time + timedelta(seconds=source.stale_after_s)
+    return Verdict(Quality.STALE, f"no reading for more than {source.stale_after_s:g} s", since)
 
 
 def _of_lease(written: Version) -> Verdict | None:

@@ -46,7 +46,7 @@ async def test_the_suggested_commands_mend_a_running_agent(tmp_path, monkeypatch
     read, write = "kv grant robot read mqtt.plug.power", "kv grant robot write home.power"
     async with live_agent(Mqtt(), secured.node, entries, name="house", address=f"unix:{tmp_path}/r.sock") as agent:
         await agent.kv.set("mqtt.plug.power", 7)
-        assert (await agent.error("missing-grants", "denied"))["message"].endswith(read)
+        assert (await agent.error("missing-grants", "denied"))["message"].endswith(f"{read}; {write}")
         await anyio.to_thread.run_sync(secured.kv, *shlex.split(read)[1:])
         assert (await agent.error("plug", "denied"))["message"].endswith(write)
         await agent.until("@.errors.mqtt.house.missing-grants", lambda record: record["message"].endswith(write))

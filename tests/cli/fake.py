@@ -80,7 +80,8 @@ class FakeClient:
             raise self.fails
 
     async def get(self, path: Path) -> Reading:
-        self._called("get", path)
+        if path[:2] != ("@", "sources"):  # every get and set looks for a declaration first
+            self._called("get", path)
         if path not in self.entries:
             raise errors.error("not_found", f"no value at {path}")
         return self.entries[path]

@@ -75,7 +75,7 @@ def test_the_values_of_agents(kv: Kv, tree: FakeClient) -> None:
     assert [w[0] for w in words[1:]] == ["home.attic", "home.cellar", "home.gone"]
     assert "stale" in words[1]
     assert "lost" in words[2], "its agent has an open error"
-    assert "missing" in words[3]
+    assert "lost" in words[3], "that says more than missing"
     tree.put(reading("home.cellar", 9.5, expired=True))
     assert all(row["stale"] for row in kv("agent", "status", "onewire.house", "--values", "--format", "json").json)
 

@@ -41,7 +41,8 @@ def test_from_the_lamp_to_the_rule(kv: Kv, fake: FakeClient) -> None:
     tree(fake, "rules/house.hall")
     lines = kv("why", LAMP).out.splitlines()
     assert lines[0] == "home.hall.lamp = true"
-    command, rule, motion = lines[-3:]
+    command, outcome, rule, motion = lines[-4:]
+    assert outcome.startswith("  outcome   sent")
     assert command.startswith("  command   home.hall.lamp.set = true  (by rules/house.hall, ")
     assert rule == "  rule      house.hall: while motion and lux < 20"
     assert motion.startswith("    motion = true  (home.hall.motion, onewire/house, ")

@@ -39,5 +39,9 @@ def test_the_loop_runs(capsys: pytest.CaptureFixture[str]) -> None:
 
 def test_every_package_and_agent_is_on_the_page() -> None:
     packages = [f"kvnode/{file.parent.name}" for file in ROOT.glob("kvnode/*/__init__.py")]
-    agents = [file.parent.name for file in ROOT.glob("agents/kvagents/**/agent.py") if "simulated" not in file.parts]
+    agents = [
+        file.parent.name
+        for file in ROOT.glob("agents/kvagents/**/agent.py")
+        if not {"simulated", "framework"} & set(file.parts)
+    ]
     assert [name for name in packages + agents if f"{name}`" not in PAGES["architecture"]] == []

@@ -18,7 +18,7 @@ from kvnode.core.path import Path
 from kvnode.testing.processes import NodeProcess, environment
 from tests.support.commands import Result
 
-USERS = ("rules", "notify", "job", "cal", "mqtt", "guest")
+USERS = ("rules", "notify", "job", "cal", "mqtt", "gpio", "guest")
 
 
 class SecuredHouse:

@@ -54,7 +54,7 @@ class AgentKind(ABC, Generic[Spec]):
     schema: ClassVar[str | None] = None
     """The name of the schema of its entries, such as ``agent-onewire``."""
     reads: ClassVar[Sequence[str]] = ()
-    """Patterns of other entries that :meth:`plan` needs. It finds them in :attr:`~.config.Config.tree`."""
+    """Patterns of other entries that :meth:`plan` needs. It finds them in :attr:`~.planning.config.Config.tree`."""
 
     devices: ClassVar[Sequence[str]] = ()
     """Devices of the machine that its service may open: ``serial``, ``gpio`` (:data:`kvnode.service.unit.DEVICES`)."""

@@ -153,7 +153,8 @@ class Link:
     def lacks(self, path: Path, code: str, message: str) -> None:
         """Like :meth:`failed`, for an input that another agent should provide.
 
-        In this agent's first seconds the error is held back, because the other one may still be starting.
+        In this agent's first seconds the error is held back, unless `path` has worked already, because the other agent
+        may still be starting.
         """
         if path == self.path and self._run.is_up:
             self._run.has_reported = True
@@ -217,7 +218,7 @@ class Link:
         return self._services.grants.on_change(tell)
 
     def answering(self, call: str, answer: Answer, *, public: bool = False) -> AbstractContextManager[None]:
-        """Answer questions to this agent, see :mod:`.questions`, as long as the block lasts."""
+        """Answer questions to this agent, see :mod:`kvnode.data.questions`, as long as the block lasts."""
         return self._services.questions.answering(call, answer, public=public)
 
     def explaining(self, explain: Explain) -> AbstractContextManager[None]:

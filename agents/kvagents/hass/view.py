@@ -6,7 +6,7 @@ from collections.abc import Callable, Mapping
 from datetime import datetime
 from typing import Any, Final
 
-from kvagents.hass.availability import AGENTS, agent_entries
+from kvagents.hass.availability import AGENTS, availability_entries
 from kvagents.hass.changes import Step, next_step
 from kvagents.hass.config import Spec
 from kvagents.hass.devices import Device, devices_of
@@ -91,8 +91,8 @@ class View:
         Topics of deleted agents are removed. Others are kept, as another Home Assistant may use them.
         """
         agents = {e.value.source.agent for d in self.devices for e in d.entities if e.value.source is not None}
-        wanted = agent_entries(agents, self._points, now)
-        kept = {*wanted, *agent_entries(self._points.statuses.keys() - agents, Points(), now)}
+        wanted = availability_entries(agents, self._points, now)
+        kept = {*wanted, *availability_entries(self._points.statuses.keys() - agents, Points(), now)}
         gone = {path: ABSENT for path in self._agents if path not in kept}
         return gone | {path: text for path, text in wanted.items() if self._agents.get(path) != text}
 

@@ -246,10 +246,10 @@ class Engine:
         rule, state = running.rule, running.state
         try:
             wanted, is_known = self._wanted(running, now), True
-            if running.trouble is not None and running.trouble[0] == "input":
+            if running.trouble is not None and running.trouble[0] in ("input", "undecided"):
                 running.trouble = None
         except Undecided as error:
-            running.reason = str(error)
+            running.trouble, running.reason = ("undecided", str(error)), str(error)
             wanted, is_known = state.active, False
         except Unknown as error:
             running.trouble = ("input", str(error))

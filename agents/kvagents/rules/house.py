@@ -295,7 +295,7 @@ class House:
             member.link.works(member.rule.path)
         elif trouble[0] == "input":
             member.link.lacks(member.rule.path, *trouble)
-        else:
+        elif trouble[0] != "undecided":
             member.link.failed(member.rule.path, *trouble)
 
     # -- writing -----------------------------------------------------------------------------------------------

@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import platform
 import ssl
+from datetime import timedelta
 from pathlib import Path
 from typing import Final
 
 from kvnode.data.clock import SET_SINCE_S, SYSTEM, Clock
 
 OWN: Final = "web.pem"
+LASTS: Final = timedelta(days=3650)
+"""A generated certificate is valid for at least this long."""
 
 
 class CertificateError(Exception):

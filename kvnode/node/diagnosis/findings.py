@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from typing import Any, Final, Literal, NamedTuple
 
 from kvnode.core.handshake import ITSELF
+from kvnode.data.clock import SET_SINCE_S
 from kvnode.data.plural import counted
 
 Severity = Literal["error", "warning"]
@@ -51,7 +52,7 @@ class ClockFacts(NamedTuple):
     skew_ms: Mapping[str, int]
 
 
-PLAUSIBLE_SINCE_MS: Final = 1_735_689_600_000
+PLAUSIBLE_SINCE_MS: Final = SET_SINCE_S * 1000
 """2025-01-01. A clock that shows an earlier date was never set."""
 SKEW_WARNING_MS: Final = 2_000
 LOW_BYTES: Final = 200 << 20
@@ -66,6 +67,7 @@ _WAYS: Final[Mapping[str, tuple[str, Severity, str]]] = {
         "error",
         "stop one of the two; give the clone a name and a data folder of its own",
     ),
+    "clock": ("clock", "warning", "check the date, and turn on NTP"),
     "namesake": ("duplicates", "error", "give the other node a name and a data folder of its own"),
     "copied_process": ("duplicates", "error", "stop the copy of this machine, or start it with an empty data folder"),
     "dot_clash": ("duplicates", "error", "find the copied machine and stop it; kv quarantine list has the other value"),

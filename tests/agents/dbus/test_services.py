@@ -65,7 +65,7 @@ async def test_systemd(node):
             await agent.error("ssh", "not_allowed")
             await agent.error("raw", "not_allowed")
             await agent.kv.set("set.web", "Kill")
-            await agent.error("web", "conversion")
+            await agent.error("web.command", "conversion")
             for command, state in (("start", "active"), (False, "inactive"), ("restart", "active")):
                 await agent.kv.set("set.web", command)
                 await agent.until("pi.web", state)

@@ -95,7 +95,7 @@ class TestContract(AgentContract):
                     assert bench.box.levels[3] == 40
                     await until(kv, bench.reading, lambda value: value == 0.4)
                     await kv.set("home.lamp.set", 1.2)
-                    record = await until(kv, Path.parse("@.errors.dimmer.house"), bool)
+                    record = await until(kv, Path.parse("@.errors.dimmer.house.command"), bool)
                     assert "says to 'set 3 120': ? what" in record["message"]
                     await kv.set("home.lamp.set", 0.7, ttl=0.5)
                     await until(kv, Path.parse("home.lamp.is"), lambda value: value == 0.7)

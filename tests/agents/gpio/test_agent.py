@@ -230,7 +230,7 @@ async def test_a_command_that_means_nothing_is_an_error(
     async with running(kv):
         kv.put("set", command)
         await anyio.sleep(0.1)
-        assert kv.at("@.errors.gpio.t")["message"] == message
+        assert kv.at("@.errors.gpio.t.command")["message"] == message
         assert not chip.level(RELAY)
 
 

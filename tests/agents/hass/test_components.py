@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from dataclasses import replace
 from pathlib import Path as File
 
 import jinja2
@@ -11,7 +12,8 @@ from jsonschema import Draft202012Validator
 
 from kvagents.hass.messages import DEVICE, messages_of
 from kvnode.data.kinds import kinds
-from tests.agents.hass.house import entities, show, source
+from kvnode.data.sources import PartOf, Source
+from tests.agents.hass.house import P, entities, show, source
 
 SCHEMA = json.loads((File(__file__).parent / "discovery.schema.json").read_text(encoding="utf-8"))
 VALIDATOR = Draft202012Validator(SCHEMA)
@@ -59,7 +61,8 @@ def test_what_is_only_read_expires_and_has_a_class():
         "stat_cla": "measurement",
         "sug_dsp_prc": 1,
         "exp_aft": 661,
-        "avty_t": "kvnode/knx/house",
+        "avty": found["home.window"]["avty"],  # a dead thermometer is unavailable before its reading expires
+        "avty_mode": "all",
     }
     assert found["home.meter"]["exp_aft"] == 1
     assert found["home.meter"]["stat_cla"] == "total_increasing"
@@ -183,3 +186,34 @@ def render(template: str, value: str) -> str:
     except ValueError:
         parsed = None
     return environment.from_string(template).render(value=value, value_json=parsed)
+
+
+def part(kind: str, device: str, type: str, name: str) -> Source:
+    return replace(source(kind, f"set.{name}"), accepts="level", device=PartOf(P(device), type))
+
+
+def test_a_declared_device_is_one_entity():
+    devices = show(
+        {
+            "home.lamp.switch": part("light", "home.lamp", "light", "lamp"),
+            "home.lamp.brightness": part("brightness", "home.lamp", "light", "brightness"),
+            "home.shutter.move": part("move", "home.shutter", "cover", "move"),
+            "home.shutter.stop": part("button", "home.shutter", "cover", "stop"),
+            "home.room.setpoint": part("setpoint", "home.room", "climate", "setpoint"),
+        }
+    )
+    found = entities(devices)
+    platforms = {"home.lamp.switch": "light", "home.shutter": "cover", "home.shutter.stop": "button"}
+    assert {path: config["p"] for path, config in found.items()} == platforms | {"home.room": "climate"}
+    assert (found["home.lamp.switch"]["name"], found["home.lamp.switch"]["bri_cmd_t"]) == (None, "kv/set/brightness")
+    assert found["home.lamp.switch"]["json_attr_t"] == "$kv/home/lamp/switch"
+    assert (found["home.shutter"]["cmd_t"], found["home.shutter"]["pl_cls"]) == ("kv/set/move", "true")
+    assert found["home.room"]["min_temp"] < 55 < found["home.room"]["max_temp"]
+    check(devices)
+
+
+def test_only_the_device_limits_a_number():
+    limited = replace(source("current", "set.limit"), min=6, max=16, category="setting")
+    found = entities(show({"home.tank": source("setpoint", "set.tank"), "home.limit": limited}))
+    assert found["home.tank"]["min"] < 55 < found["home.tank"]["max"]
+    assert [found["home.limit"][key] for key in ("min", "max", "ent_cat")] == [6, 16, "config"]

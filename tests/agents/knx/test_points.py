@@ -126,23 +126,52 @@ async def test_a_command_overtakes_the_initial_reads(wire: Wire):
 
 
 @pytest.mark.parametrize(
-    ("entry", "before", "reports", "code"),
+    ("entry", "before", "reports", "outcome"),
     [
-        pytest.param({}, 0, [33], None, id="rounded"),
-        pytest.param({}, 0, [*range(3, 34, 3)], None, id="fading"),
-        pytest.param({}, 33, [], None, id="already there"),
-        pytest.param({"kind": "cover"}, 0, [], None, id="cover"),
-        pytest.param({"confirm": False}, 0, [], None, id="unconfirmed"),
-        pytest.param({}, 0, [], "no_answer", id="silent"),
-        pytest.param({}, 0, [20], "read_back", id="limited"),
+        pytest.param({}, 0, [33], "done", id="rounded"),
+        pytest.param({}, 0, [*range(3, 34, 3)], "done", id="fading"),
+        pytest.param({}, 33, [], "done", id="already there"),
+        pytest.param({"kind": "cover"}, 0, [], "sent", id="cover"),
+        pytest.param({"confirm": False}, 0, [], "sent", id="unconfirmed"),
+        pytest.param({}, 0, [], "failed", id="silent"),
+        pytest.param({}, 0, [20], "adjusted", id="limited"),
     ],
 )
-async def test_confirmation(wire: Wire, entry: dict[str, Any], before: int, reports: list[int], code: str | None):
+async def test_confirmation(wire: Wire, entry: dict[str, Any], before: int, reports: list[int], outcome: str):
     async with running(kv := point("5.001", src="set", state_address="1/1/1", **entry)):
         await wire.say("1/1/1", write("5.001", before))
         await command(kv, 33.1)
         for value in reports:
             await wire.say("1/1/1", write("5.001", value))
         await anyio.sleep(4)
-        assert (kv.at(ERROR) or {}).get("code") == code
-        assert len(wire.sent) == (2 if code else 1)
+        assert kv.at("@.commands.knx.t.set")["last"]["outcome"] == outcome
+        assert (kv.at(f"{ERROR}.command") or {}).get("code") == ("no_answer" if outcome == "failed" else None)
+        assert len(wire.sent) == (2 if outcome == "failed" else 1)
+
+
+BLIND = {"cover": {"move": "2/0/1", "stop": "2/1/1", "position": "2/2/1", "position_state": "2/3/1"}, "confirm": True}
+
+
+@pytest.mark.parametrize("stopped", ["at the wall", "in the tree", "not"])
+async def test_a_position_is_not_sent_again_to_a_blind_that_was_stopped(wire: Wire, stopped: str):
+    kv = FakeKv({"agent.knx.t": {"routing": True, "dest": "home", "src": True}, "agent.knx.t.blind": BLIND}, wall)
+    async with running(kv):
+        kv.put("home.blind.position.set", 0)
+        await anyio.sleep(1)
+        if stopped == "at the wall":
+            await wire.say("2/1/1", write("1.007", True))
+        elif stopped == "in the tree":
+            kv.put("home.blind.stop.set", True)
+        await anyio.sleep(30)
+        assert (wire.sent.count(write("5.001", 100)) == 1) == (stopped != "not")
+        sources = [kv.at(f"@.sources.home.blind.{part}") for part in ("position", "move", "stop")]
+        assert [source["accepts"] for source in sources] == ["level", "action", "action"]
+        assert {(str(one["device"]["path"]), one["device"]["type"]) for one in sources} == {("home.blind", "cover")}
+
+
+async def test_only_a_telegram_of_a_button_is_a_press(wire: Wire):
+    async with running(kv := point("1.017", kind="button", dest="bell")):
+        await wire.say("1/0/1", GroupValueResponse(Datapoint("1.017").encode(True)))
+        for value in (True, True, False):
+            await wire.say("1/0/1", write("1.017", value))
+        assert [value for path, value in kv.writes if str(path) == "bell"] == [True] * 3

@@ -90,7 +90,7 @@ async def test_a_command_is_written_and_read_back(node: NodeProcess):
             assert (unit.holding[1], unit.holding[2]) == (-3215 & 0xFFFF, 0xFFFF)
             assert (unit.holding[5], unit.coil[9]) == (0b1110, 1)
             await kv.set("set.power", 501)
-            record = await until(kv, Path.parse("@.errors.modbus.outputs.power"), bool)
+            record = await until(kv, Path.parse("@.errors.modbus.outputs.power.command"), bool)
             assert record["message"] == "set.power: 501 is refused; the range is -500 to 500"
 
 

@@ -183,7 +183,7 @@ async def test_the_agent_reads_and_switches(node: NodeProcess, bench: Bench):
             assert bench.eight.outputs == 0b1111_0111
             await reads("home.io.sensed.3", False)
             await kv.set("home.pump.set", "half")
-            record = await until(kv, Path.parse("@.errors.onewire.attic.io.pump.src"), bool)
+            record = await until(kv, Path.parse("@.errors.onewire.attic.io.pump.command"), bool)
             assert "no entry for half" in record["message"]
             bench.counts["counters.A"] += 1
             bench.counts["counters.B"] = 7

@@ -51,7 +51,7 @@ def test_install_mirror_command_cut_and_host_restart(site: Site):
     assert "2801000000000029" in site.command("scan").out
     assert "pin 5 is used" in site.command("scan", "--onewire", "5", code=2).err
     site.kv("set", f"{site.name}.set.pump", "7")
-    site.error("pump", "expected true or false")
+    site.error("pump command", "expected true or false")
     site.kv("set", f"{site.name}.set.pump", "true")
     site.value("pump", True)
 

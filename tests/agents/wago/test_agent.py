@@ -232,14 +232,14 @@ async def test_a_stuck_output_is_an_error():
     async with running(kv := actuator("write")), connect("rack") as other:
         await other.ask("DC")
         await command(kv, True, 7)
-        assert (kv.at(f"{ERRORS}.x")["code"], kv.at(f"{ERRORS}.x")["resolved"]) == ("read_back", None)
+        assert (kv.at(f"{ERRORS}.x.command")["code"], kv.at(f"{ERRORS}.x.command")["resolved"]) == ("read_back", None)
 
 
 @pytest.mark.parametrize(("mode", "value"), [("write", "on"), ("pulse", 2), ("oneshot", -1), ("oneshot", 1e9)])
 async def test_a_bad_command_is_an_error(rack: Rack, mode: str, value: Any):
     async with running(kv := actuator(mode)):
         await command(kv, value)
-        assert kv.at(f"{ERRORS}.x")["message"].endswith(f"not {value!r}")
+        assert kv.at(f"{ERRORS}.x.command")["message"].endswith(f"not {value!r}")
         assert not rack.daemon.levels[OUT]
 
 

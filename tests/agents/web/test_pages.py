@@ -7,12 +7,14 @@ from pathlib import Path as FilePath
 import pytest
 
 from kvnode.core.path import ROOT, Path, Pattern
-from kvnode.data.sources import Source, freshness
+from kvnode.data.sources import PartOf, Source, freshness
+from kvnode.data.value_text import to_data
 from kvnode.security.rights import Rights, Rule
 from kvnode.testing.processes import NodeProcess
 from tests.agents.web.house import HOUSE, MARKUP, button, fill
 from tests.agents.web.users import at_node
 from tests.support.browser import expect, new_tab
+from tests.support.point_examples import NOW, SOURCE, entries_of
 
 pytestmark = [pytest.mark.integration, pytest.mark.needs("chromium")]
 
@@ -192,3 +194,59 @@ def test_freshness_agrees_with_python(tab):
         row = {"time": written.isoformat(), "expired": expired}
         given = [row, case, status | {"seen": {"$time": seen.isoformat()}}, now.timestamp() * 1000, down]
         assert page.evaluate("given => kvnode.kv.values.freshness(...given)", given) == case["is"]
+
+
+def test_verdicts_and_results_agree_with_python(tab):
+    page = tab.open("#/inbox")
+    for case in EXAMPLES["verdicts"]:
+        source, written, status = entries_of(case)
+        row = written and {"time": written.time.isoformat(), "author": written.author, "expired": written.expired}
+        given = [to_data(source), row, to_data(status), NOW.timestamp() * 1000]
+        found = page.evaluate("given => kvnode.kv.values.verdictOf(...given)", given)
+        assert found == {"quality": case["is"], "reason": case.get("reason", "")}, case
+    for case in EXAMPLES["results"]:
+        command = {"dots": ["n~1:7"], "author": case.get("lease", "kv"), "until": "lease" in case}
+        given = [{"accepts": case.get("accepts", "level")}, command, case["last"], {"quality": case.get("quality")}]
+        assert page.evaluate("given => kvnode.kv.values.resultOf(...given).outcome", given) == case["is"], case
+
+
+def test_units_and_limits_agree_with_python(tab, web):
+    for number, case in enumerate(EXAMPLES["points"]):
+        path = f"limits.x{number}"
+        entries = {f"@.sources.{path}": to_data(SOURCE | case["source"]), f"@.about.{path}": case.get("about", {})}
+        web.write(entries | ({"@.types.limits": {"pattern": path, **case["type"]}} if "type" in case else {}))
+        tab.open(f"#/value/{path}").wait_for_function(
+            "([path, wanted]) => { const found = kvnode.kv.values.about(path);"
+            " return !!found.source && String([found.unit, found.min, found.max]) === String(wanted) }",
+            arg=[path, [case["unit"], case["min"], case["max"]]],
+        )
+
+
+def test_a_target_beyond_the_range_of_its_kind_is_raised(tab, web):
+    web.write({"water.target": 55.0, "@.about.water.target": {"kind": "setpoint"}})
+    tab.open("#/value/water.target").get_by_role("button", name="Raise").click()
+    web.wait_for("water.target", 55.5)
+
+
+def test_a_device_without_values_shows_its_parts_its_quality_and_outcomes(tab, web):
+    now, device = datetime.now(UTC), PartOf(Path.parse("den.lamp"), "light")
+    status = {"state": "running", "seen": now, "every": 3600, "down": []}
+    entries = {"@.status.agent.knx.den": status}
+    for name, kind in (("switch", "light"), ("brightness", "brightness")):
+        path = Path(("den", "lamp", name))
+        source = Source("knx/den", Path.parse("agent.knx.den"), None, kind, None, path / "set", "level", device=device)
+        entries[f"@.sources.{path}"] = source.value()
+    web.write({path: to_data(value) for path, value in entries.items()})
+    page = tab.open("#/value/den.lamp.switch")
+    expect(page.locator("h1")).to_have_text("Lamp")
+    expect(page.locator(".hero")).to_contain_text("the device has not reported it yet")
+    expect(page.get_by_role("spinbutton", name="Brightness")).to_be_visible()
+    tab.allow("409")
+    page.get_by_role("switch").click()
+    web.wait_for("den.lamp.switch.set", True)
+    last = {"dot": web.ask("GET", "entries/den.lamp.switch.set").data["dot"], "outcome": "failed", "message": "<no>"}
+    web.write({"@.commands.knx.den.den.lamp.switch.set": {"last": last}})
+    expect(page.locator(".hero")).to_contain_text("Last command: failed: <no>")
+    expect(page.locator(".toasts")).to_contain_text("Lamp: failed: <no>")
+    expect(page.get_by_role("switch")).not_to_be_checked()
+    tab.check("device")

@@ -35,6 +35,9 @@ ATTEMPTS = {
     ("GET", "/schemas"): (None, 200),
     ("POST", "/check"): ({"kind": "onewire", "name": "x"}, 403),
     ("GET", "/kinds"): (None, 200),
+    ("GET", "/device-types"): (None, 200),
+    ("GET", "/points/{path:.*}"): (None, 403),
+    ("POST", "/commands/{path:.*}"): (1, 403),
 }
 STREAMS = {("GET", "/watch"), ("GET", "/socket")}
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from functools import partial
-from typing import ClassVar, Final
+from typing import Any, ClassVar, Final
 
 import anyio
 
@@ -31,6 +31,10 @@ class Pid(AgentKind[Loop]):
     summary: ClassVar[str] = "PID control between any paths"
     schema: ClassVar[str] = "agent-pid"
 
+    def __init__(self) -> None:
+        self._edited: Final[dict[Path, Any]] = {}
+        """The state of each loop that is restarting after an edit. The tree may not have it yet."""
+
     def plan(self, config: Config) -> Plan[Loop]:
         """The configured loops. Their outputs are volatile."""
         plan = plan_bindings(config, checker_for(self.schema), read_loop, EXAMPLE)
@@ -46,12 +50,16 @@ class Pid(AgentKind[Loop]):
         """Run one loop. Its last output outlives it by one lease, which bridges a restart."""
         async with link.inputs({**spec.inputs, **({"turn": spec.turn} if spec.turn else {})}) as inputs:
             link.up()
-            controller = Controller(spec, inputs.image(units=_units(inputs)))
+            controller = Controller(
+                spec, inputs.image(units=_units(inputs)), self._edited.pop(spec.inputs["saved"], None)
+            )
             try:
                 with link.explaining(partial(_reason, spec, inputs)):
                     await _control(spec, controller, inputs, link)
             finally:
                 link.tell(spec.inputs["saved"], controller.saved())
+                if not link.is_configured:
+                    self._edited[spec.inputs["saved"]] = controller.saved()
 
 
 def _reason(loop: Loop, inputs: Inputs, path: Path) -> str | None:

@@ -6,7 +6,7 @@ import math
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Final
+from typing import Any, Final
 
 from kvagents.energy.settings import optional_path, path_of, required, seconds_of
 from kvagents.framework.control import Gains, Image, Pid, clamp, finite
@@ -64,10 +64,10 @@ def read_loop(config: Config, path: Path) -> Loop | None:
 class Controller:
     """A running loop. It continues from the output in `image` if there is one, else from the saved state."""
 
-    def __init__(self, loop: Loop, image: Image) -> None:
+    def __init__(self, loop: Loop, image: Image, saved: Any = None) -> None:
         self._loop: Final = loop
         self.pid: Final = Pid(loop.gains, loop.low, loop.high)
-        saved = image.value("saved")
+        saved = saved or image.value("saved")
         self._resumes = self.pid.restore(saved)
         former = finite(saved.get("goal")) if self._resumes else None
         self.goal_change = 0.0 if former is None or loop.goal is None else loop.goal - former

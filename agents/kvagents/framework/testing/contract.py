@@ -23,11 +23,11 @@ from kvagents.framework.claims.keeper import Process
 from kvagents.framework.running.agent import ROOT, Agent, AgentKind
 from kvagents.framework.running.retry import RetryPolicy
 from kvagents.framework.running.run import machine_of
-from kvagents.framework.tree.reads import value_at
-from kvnode.client import Change, Client, Uptodate, connect
+from kvagents.framework.tree.reads import value_at, values_below
+from kvnode.client import Change, Client, Del, Outcome, Quality, Uptodate, Verdict, connect
 from kvnode.core.path import Path
 from kvnode.data.errors import ERRORS
-from kvnode.data.sources import STATUS, source_of
+from kvnode.data.sources import SOURCES, STATUS, Source, source_of
 
 QUICK: Final = RetryPolicy(first_s=0.05, factor=1.2, longest_s=0.3, working_after_s=0.3)
 """The real backoff, scaled down for tests."""
@@ -43,7 +43,8 @@ class Bench(Protocol):
 
     Checks may share a node, but each needs its own agent `name` and `reading`. If the agent's library is slow to detect
     a loss, set `patience_s` (default 30) to make checks wait longer. If the agent needs local options, such as
-    ``--allow``, give their text values by name in `options`.
+    ``--allow``, give their text values by name in `options`. Set `is_device` to false if its values stay good while
+    its service is away.
     """
 
     kind: AgentKind[Any]
@@ -145,6 +146,14 @@ async def _follows(bench: Bench, kv: Client) -> None:
     await _until(bench, kv, bench.reading, lambda value: value == wanted)
 
 
+async def _quality(bench: Bench, kv: Client, *wanted: Quality, path: Path | None = None) -> Verdict:
+    """Wait until the judge gives the bench's value, or the one at `path`, one of these qualities."""
+    with anyio.fail_after(_patience_s(bench)):
+        while (verdict := (await kv.point(path or bench.reading)).verdict).quality not in wanted:  # noqa: ASYNC110  # time alone changes it
+            await anyio.sleep(0.02)
+    return verdict
+
+
 def _below(top: Path, bench: Bench) -> Path:
     return top / (bench.kind.kind, bench.name)
 
@@ -174,6 +183,7 @@ async def starts_before_the_node(bench: Bench) -> None:
             assert status["state"] == "running"
             source = await _until(bench, kv, source_of(bench.reading), bool)
             assert source["agent"] == _agent(bench)
+            await _quality(bench, kv, Quality.FRESH)
 
 
 @contextmanager
@@ -202,12 +212,15 @@ async def survives_a_restart_of_its_node(bench: Bench) -> None:
 
 
 async def survives_a_loss_of_its_bus(bench: Bench) -> None:
-    """A lost device is reported as an error, which is resolved when the device returns."""
+    """A lost device is reported as an error and in the quality of its values, until it returns."""
     bench.start_node()
     async with _running(bench), _client(bench) as kv:
         await _follows(bench, kv)
         bench.lose_bus()
         place = await _first_open(bench, kv)
+        if getattr(bench, "is_device", True):
+            verdict = await _quality(bench, kv, Quality.LOST, Quality.STALE, Quality.FAULT)
+            assert verdict.reason
         bench.restore_bus()
         await _follows(bench, kv)
         record = await _until(bench, kv, place, lambda value: not _is_open(value))
@@ -254,6 +267,8 @@ async def ends_in_order_on_sigterm(bench: Bench) -> None:
         assert process.returncode == 0, stderr
         assert "Traceback" not in stderr, stderr
         assert (await kv.get(_reports_at(STATUS, bench))).value["state"] == "stopped"
+        state = await kv.point(bench.reading)
+        assert state.point.source is None or not state.verdict.is_fresh
         if bench.kind.instances == "one":
             claim = Claim.from_value((await kv.get(_below(CLAIMS, bench))).value)
             assert claim is not None
@@ -331,8 +346,65 @@ async def carries_out_a_command_given_while_it_restarts(bench: OutputBench) -> N
                         await anyio.sleep(0.02)
 
 
+async def withdraws_a_point_that_it_no_longer_has(bench: Bench) -> None:
+    """When the configuration is deleted, the value that is left behind no longer counts as a reading."""
+    bench.start_node()
+    async with _running(bench), _client(bench) as kv:
+        await _follows(bench, kv)
+        await _quality(bench, kv, Quality.FRESH)
+        await kv.batch([Del(path) for path in await values_below(kv, _below(ROOT, bench))])
+        await _until(bench, kv, source_of(bench.reading), lambda source: Source.from_value(source) is None)
+        state = await kv.point(bench.reading)
+        assert state.verdict.quality is Quality.MISSING or (state.reading is not None and state.reading.lease)
+
+
+async def _commanded_point(bench: OutputBench, kv: Client) -> Path:
+    """Wait for the declaration of the point that takes commands at the bench's ``src``."""
+    src = Path.parse(bench.output["src"])
+    with anyio.fail_after(_patience_s(bench)):
+        async with kv.watch(SOURCES) as items:
+            async for item in items:
+                source = Source.from_value(item.value) if isinstance(item, Change) else None
+                if isinstance(item, Change) and source is not None and source.set == src and source.accepts:
+                    return Path(item.path[len(SOURCES) :])
+    raise AssertionError("the watch of the sources ended")
+
+
+async def declares_an_output_before_it_reaches_the_device(bench: OutputBench) -> None:
+    """The point exists while the device is away. A command to it fails, and the tree does not claim otherwise."""
+    bench.start_node()
+    bench.lose_bus()
+    async with _running(bench, **bench.output), _client(bench) as kv:
+        point = await _commanded_point(bench, kv)
+        await _quality(bench, kv, Quality.LOST, path=point)
+        result = await kv.command(point, bench.commands[0], timeout=0.1)
+        assert result.outcome is Outcome.FAILED, result
+        assert result.message
+        assert await value_at(kv, point) is None
+
+
+async def is_commanded_by_the_path_of_its_point(bench: OutputBench) -> None:
+    """Commands are carried out and get outcomes. A mistyped one fails, and leaves the point's quality alone."""
+    bench.start_node()
+    async with _running(bench, **bench.output), _client(bench) as kv:
+        point = await _commanded_point(bench, kv)
+        for command in bench.commands:
+            result = await kv.command(point, command, timeout=_patience_s(bench))
+            assert result.is_carried_out, result
+            with anyio.fail_after(_patience_s(bench)):
+                while bench.obeyed() != command:  # noqa: ASYNC110  # the device can only be polled
+                    await anyio.sleep(0.02)
+        await _until(bench, kv, point, lambda value: value == bench.commands[-1])
+        await _quality(bench, kv, Quality.FRESH, path=point)
+        result = await kv.command(point, {"no": ["such", "value"]}, timeout=_patience_s(bench))
+        assert result.outcome is Outcome.FAILED, result
+        assert (await _first_open(bench, kv))[-1] == "command"
+        assert (await kv.point(point)).verdict.is_fresh
+
+
 CONTRACT: Final[tuple[Check, ...]] = (
     starts_before_the_node,
+    withdraws_a_point_that_it_no_longer_has,
     survives_a_restart_of_its_node,
     survives_a_loss_of_its_bus,
     is_told_of_a_bad_configuration_and_takes_a_good_one,
@@ -342,5 +414,9 @@ CONTRACT: Final[tuple[Check, ...]] = (
 )
 """The checks for all kinds. A kind whose bindings drive no bus omits the last one."""
 
-OUTPUT_CONTRACT: Final[tuple[Check, ...]] = (carries_out_a_command_given_while_it_restarts,)
+OUTPUT_CONTRACT: Final[tuple[Check, ...]] = (
+    carries_out_a_command_given_while_it_restarts,
+    declares_an_output_before_it_reaches_the_device,
+    is_commanded_by_the_path_of_its_point,
+)
 """Further checks for kinds with outputs. They take an :class:`OutputBench`."""

@@ -71,6 +71,7 @@ class Reporter(Watcher):
         """The time of the last reading of each point that can go stale."""
         self._held_back: dict[Path, tuple[str, str]] | None = {}
         """Errors of inputs that wait until other agents have had time to start. None after that."""
+        self._has_worked: Final[set[Path]] = set()
         self.grants: Final = root / "missing-grants"
         """The path of the record that lists missing grants. It outlives changes to the bindings."""
         self.grantee = ""
@@ -90,7 +91,7 @@ class Reporter(Watcher):
 
     def lacks(self, path: Path, code: str, message: str) -> None:
         """Like :meth:`failed`, for an input that another agent provides. See :meth:`hold_back`."""
-        if self._held_back is None:
+        if self._held_back is None or path in self._has_worked:
             self.failed(path, code, message)
         else:
             self._held_back[path] = code, message
@@ -99,6 +100,7 @@ class Reporter(Watcher):
         """Wait for agents that started at the same time as this one, then report the inputs that are still lacking."""
         await anyio.sleep(seconds)
         held_back, self._held_back = self._held_back or {}, None
+        self._has_worked.clear()
         for path, (code, message) in held_back.items():
             self.failed(path, code, message)
 
@@ -135,8 +137,9 @@ class Reporter(Watcher):
         self.points.settle(path)
         if self._unavailable.pop(path, None) is not None or self.points.has_changed:
             self._wake.set()
-        if self._held_back:
+        if self._held_back is not None:
             self._held_back.pop(path, None)
+            self._has_worked.add(path)
         problem = self._problems.get(path)
         if problem is not None:
             if path in self.book and self.book[path].code != problem.code:

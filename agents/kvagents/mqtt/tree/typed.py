@@ -23,8 +23,8 @@ from kvnode.data.outcomes import COMMANDS
 from kvnode.data.points import Points
 from kvnode.data.sources import STATUS, Quality
 
-_WITHHELD: Final = frozenset({Quality.LOST, Quality.FAULT, Quality.MISSING})
-"""A new subscriber does not get these values. Stale ones expire by themselves."""
+_SHOWN: Final = frozenset({Quality.FRESH, Quality.UNKNOWN})
+"""A new subscriber gets only values of these qualities."""
 
 
 class _Written(NamedTuple):
@@ -135,7 +135,7 @@ class TypedValues:
         if not self._points.is_declared(path):
             return False
         verdict = self._points.judge(path, self._written.get(path), self._wall())
-        return verdict.quality in _WITHHELD or self._points.point(path).is_event
+        return verdict.quality not in _SHOWN or self._points.point(path).is_event
 
     def judge_all(self) -> None:
         """Have the next :meth:`news` look at all points, because time alone changes their quality."""

@@ -1,6 +1,6 @@
 // A client for the HTTP API, which docs/reference/http.md describes.
 
-/** @typedef {{status: number, code: string, detail: string, dots?: string[], outcome?: string}} ProblemBody */
+/** @typedef {{status: number, code: string, detail: string, dots?: string[], outcome?: string, message?: string}} ProblemBody */
 
 export class ApiError extends Error {
   /** @param {ProblemBody} problem */

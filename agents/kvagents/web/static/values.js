@@ -265,20 +265,21 @@ export function verdictOf(entry, row, status, now) {
   const isKnown = typeof status?.state === "string";
   const written = Date.parse(row?.time ?? "");
   const isOld = typeof source?.stale_after === "number" && now - written > source.stale_after * 1000;
+  const old = row?.expired ? "its lease has run out" : isOld ? `no reading for more than ${source?.stale_after} s` : "";
+  const lost = (/** @type {string} */ why) => (old ? is("stale", `${old}: ${why}`) : is("lost", why));
   if (source && isKnown) {
     const state = stateOf(status, now);
-    if (state !== "running") return is("lost", `the agent ${source.agent} ${state === "lost" ? "has stopped reporting" : "is not running"}`);
+    if (state !== "running") return lost(`the agent ${source.agent} ${state === "lost" ? "has stopped reporting" : "is not running"}`);
     const cause = covering(status.down, source.config);
-    if (cause) return is(cause.quality === "fault" ? "fault" : "lost", String(cause.reason ?? ""));
+    if (cause) return cause.quality === "fault" ? is("fault", String(cause.reason ?? "")) : lost(String(cause.reason ?? ""));
     const started = Date.parse(plain(status.since));
     const isUnconfirmed = !row || (written < started && (typeof source.stale_after !== "number" || isOld));
     if (Math.abs(now - started) < STARTING_MS && isUnconfirmed) return is("unknown", `the agent ${source.agent} is starting`);
   }
   if (!row) return is("missing", source ? "the device has not reported it yet" : "it has no value");
   if (!source && entry?.withdrawn && row.author === entry.withdrawn) return is("missing", `the agent ${entry.withdrawn} no longer provides it`);
-  if (row.expired) return is("stale", "its lease has run out");
+  if (old) return is("stale", old);
   if (!source) return is("fresh");
-  if (isOld) return is("stale", `no reading for more than ${source.stale_after} s`);
   if (!isKnown) return is("unknown", `the status of the agent ${source.agent} cannot be read`);
   return !Array.isArray(status.down) && status.errors ? is("unknown", `the agent ${source.agent} has errors that cannot be read`) : is("fresh");
 }
@@ -305,7 +306,7 @@ function covering(down, config) {
  * @param {number} now
  */
 export function freshness(row, source, status, now, isDown = false) {
-  const { quality } = verdictOf(source && { agent: "", config: "", ...source }, row, { state: "running" }, now);
+  const { quality } = verdictOf(source && Object.assign({ agent: "", config: "" }, source), row, { state: "running" }, now);
   return quality === "fresh" && source && (isDown || stateOf(status, now) !== "running") ? "lost" : quality;
 }
 
@@ -315,13 +316,14 @@ const agentPath = (agent) => agent.split(/\/(.*)/s, 2).map(escape).join(".");
 /**
  * Rate a path of the live tree.
  * @param {string} path
+ * @param {Row | null | undefined} row null asks only whether the device can be reached
  */
-export function verdict(path) {
+export function verdict(path, row = live.get(path)) {
   const entry = live.get(`@.sources.${path}`)?.value;
   const agent = sourceOf(entry)?.agent;
   const status = agent ? live.get(`@.status.agent.${agentPath(agent)}`)?.value : undefined;
   const down = agent && status && !status.down ? house().down.get(agent) : undefined;
-  return verdictOf(entry, live.get(path), down ? { ...status, down } : status, live.now());
+  return verdictOf(entry, row ?? undefined, down ? { ...status, down } : status, live.now());
 }
 
 /**
@@ -344,7 +346,7 @@ export const commandPaths = (source) => (source?.set ? [source.set, `@.commands.
  */
 export function result(path, source) {
   const [command, record] = commandPaths(source).map((one) => live.get(one));
-  return source && command ? resultOf(source, command, record?.value?.last, verdict(path)) : null;
+  return source && command ? resultOf(source, command, record?.value?.last, verdict(path, null)) : null;
 }
 
 /**
@@ -355,8 +357,8 @@ export function result(path, source) {
  * @returns {Result}
  */
 export function resultOf(source, command, last, found) {
-  const holder = command.until && command.author?.includes("/") ? command.author.split(" [")[0] : undefined;
-  if (last?.outcome && (command.dots?.includes(last.dot) || (last.holder && last.holder === holder))) return { outcome: last.outcome, message: last.message ?? "", took: last.took };
+  const holder = command.until ? command.author?.split(" [")[0] : undefined;
+  if (last?.outcome && (command.dots?.includes(last.dot) || (holder !== undefined && last.holder === holder))) return { outcome: last.outcome, message: last.message ?? "", took: last.took };
   if (found.quality === "lost") return { outcome: "failed", message: found.reason };
   if (!source.accepts) return { outcome: "sent", message: `the agent ${source.agent} is too old to report outcomes` };
   return { outcome: "pending", message: `the agent ${source.agent} has not answered yet` };

@@ -12,16 +12,24 @@ from typing import ClassVar
 import anyio
 
 from kvagent_dimmer.bus import Box
-from kvagents.framework.claims.buses import network_bus
-from kvagents.framework.claims.claim import Terms
-from kvagents.framework.driving.drive import Feed, drive
-from kvagents.framework.link import Link
-from kvagents.framework.planning.attributes import Input, Output, plan_bindings, read_input, read_output
-from kvagents.framework.planning.config import Config, Plan
-from kvagents.framework.planning.schema_check import Checker
-from kvagents.framework.running.agent import AgentKind
-from kvagents.framework.running.connection import Connection
-from kvagents.framework.running.machine import Machine
+from kvagents.framework import (
+    AgentKind,
+    Checker,
+    Config,
+    Connection,
+    Feed,
+    Input,
+    Link,
+    Machine,
+    Output,
+    Plan,
+    Terms,
+    network_bus,
+    plan_bindings,
+    read_input,
+    read_output,
+)
+from kvagents.framework.driving.drive import drive
 from kvnode.core.path import Path
 
 

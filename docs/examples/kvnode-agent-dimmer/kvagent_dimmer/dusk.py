@@ -51,6 +51,6 @@ class Dusk(AgentKind[Rule]):
                 while True:
                     daylight = inputs.now()["daylight"]
                     if daylight.is_fresh:
-                        await link.write({spec.lamp: 100 if daylight.value < spec.limit else 0}, ttl=LEASE_S)
+                        await link.command({spec.lamp: 100 if daylight.value < spec.limit else 0}, ttl=LEASE_S)
                     with anyio.move_on_after(LEASE_S / 3):
                         await inputs.changed()

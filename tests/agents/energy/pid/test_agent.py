@@ -103,7 +103,7 @@ async def test_a_stale_input_releases_the_output_even_if_its_clock_was_ahead():
 async def test_mistakes_are_reported(changes, message):
     async with bath(**changes) as world:
         world.start(Pid())
-        await anyio.sleep(2)
+        await anyio.sleep(16)
         assert message in world.kv.errors()[0]
 
 

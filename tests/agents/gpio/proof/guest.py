@@ -25,6 +25,9 @@ MODULES: Final = (
     *("net/9p/9pnet", "net/9p/9pnet_virtio", "fs/9p/9p"),
 )
 """In the order in which they are loaded."""
+NETWORK: Final = ("net/core/failover", "drivers/net/net_failover", "drivers/net/virtio_net")
+HOST: Final = "10.0.2.2"
+"""The address at which a guest with a network reaches the loopback of its host, as qemu has it."""
 DONE: Final = "the guest has ended with "
 INIT: Final = f"""#!/bin/busybox sh
 /bin/busybox --install -s /bin
@@ -38,23 +41,28 @@ mount -t configfs config /host/sys/kernel/config
 mount -t devtmpfs dev /host/dev
 mount -t tmpfs run /host/run
 ip link set lo up
+[ ! -e /host/sys/class/net/eth0 ] || {{ ip address add 10.0.2.15/24 dev eth0; ip link set eth0 up; }}
 chroot /host /bin/bash -c "$(cat /command)"
 echo "{DONE}$?"
 poweroff -f
 """
 
 
-def run(command: Sequence[str], env: Mapping[str, str], folder: Path, *, timeout_s: float) -> tuple[int, str]:
+def run(
+    command: Sequence[str], env: Mapping[str, str], folder: Path, *, timeout_s: float, has_network: bool = False
+) -> tuple[int, str]:
     """Run a command in the guest; its exit code and what it printed. `folder` is for what is built."""
     release = _release()
-    image = _image(release, folder)
-    modules = [image / f"lib/modules/{release}/kernel/{name}.ko" for name in MODULES] + _build(release, folder)
+    image = download(folder)
+    names = (*MODULES, *(NETWORK if has_network else ()))
+    modules = [image / f"lib/modules/{release}/kernel/{name}.ko" for name in names] + _build(release, folder)
     settings = " ".join(f"{name}={shlex.quote(value)}" for name, value in env.items())
     text = f"cd {shlex.quote(str(Path.cwd()))} && {settings} {shlex.join(command)}"
     disk = _initramfs(modules, text, folder)
     # With one CPU, the kernel's real-time interrupt thread handles each edge before the test can make the next one.
     machine = ["qemu-system-x86_64", "-accel", "tcg", "-cpu", "max", "-smp", "1", "-m", "2048"]
-    screen = ["-no-reboot", "-nographic", "-nic", "none", "-append", "console=ttyS0 quiet panic=-1"]
+    machine += ["-nic", "user,model=virtio-net-pci,ipv6=off" if has_network else "none"]
+    screen = ["-no-reboot", "-nographic", "-append", "console=ttyS0 quiet panic=-1"]
     files = ["-virtfs", "local,path=/,mount_tag=host,security_model=none,readonly=on,multidevs=remap"]
     boot = ["-kernel", str(image / f"boot/vmlinuz-{release}"), "-initrd", str(disk)]
     told = _do(*machine, *screen, *files, *boot, at=folder, timeout_s=timeout_s)
@@ -70,9 +78,12 @@ def _release() -> str:
     )
 
 
-def _image(release: str, folder: Path) -> Path:
-    """Debian's kernel of that release, unpacked: it is not installed."""
-    image = folder / "image"
+def download(folder: Path) -> Path:
+    """Unpack Debian's kernel below `folder`, unless it is there: it is not installed."""
+    release, image = _release(), folder / "image"
+    if image.exists():
+        return image
+    folder.mkdir(exist_ok=True)
     _do("apt-get", "download", f"linux-image-{release}", at=folder)
     (package,) = folder.glob(f"linux-image-{release}_*.deb")
     _do("dpkg-deb", "-x", str(package), str(image), at=folder)

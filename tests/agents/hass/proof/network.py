@@ -19,7 +19,7 @@ def only_loopback() -> Iterator[None]:
         if libc.unshare(CLONE_NEWNET):
             raise OSError(ctypes.get_errno(), "cannot make a network namespace")
         try:
-            for command in ("link set lo up", "route add 224.0.0.0/4 dev lo"):
+            for command in ("link set lo up", "route add 224.0.0.0/4 dev lo src 127.0.0.1"):
                 subprocess.run(["ip", *command.split()], check=True)
             yield
         finally:

@@ -11,6 +11,7 @@ import urllib.error
 import urllib.parse
 import urllib.request
 from collections.abc import Callable, Iterator, Mapping
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
@@ -157,7 +158,8 @@ class HomeAssistant:
                 await socket.send_json({"id": 1, "type": type})
                 return (await socket.receive_json())["result"]
 
-        return asyncio.run(ask())
+        with ThreadPoolExecutor(1) as thread:  # Playwright keeps an event loop running in the test's own thread
+            return thread.submit(asyncio.run, ask()).result()
 
     def until(self, holds: Callable[[], Any], patience_s: float = PATIENCE_S) -> Any:
         """Ask until it holds; gives what it was then."""

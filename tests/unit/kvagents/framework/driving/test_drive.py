@@ -27,6 +27,7 @@ from tests.unit.kvagents.fake_kv import T0, FakeKv
 pytestmark = pytest.mark.anyio
 
 ERROR = "@.errors.pump.t"
+COMMAND_ERROR = f"{ERROR}.command"
 PUMP = {"src": "set", "state": "is", "fail_safe": "off", "table": {"0": "off", "1": "on"}}
 
 
@@ -105,7 +106,7 @@ async def test_a_command_is_carried_out_and_read_back():
     async with running(kv, pump):
         kv.put("set", "on")
         await anyio.sleep(0.1)
-        assert (pump.done, kv.at("is"), kv.at(ERROR)) == ([1], "on", None)
+        assert (pump.done, kv.at("is"), kv.at(COMMAND_ERROR)) == ([1], "on", None)
         kv.put("set", "off")
         await anyio.sleep(0.1)
         assert (pump.done, kv.at("is")) == ([1, 0], "off")
@@ -121,7 +122,7 @@ async def test_a_stale_command_is_reported_and_not_carried_out_until_it_is_given
     kv.put("set", "on")
     await anyio.sleep(100)
     async with running(kv, pump):
-        record = kv.at(ERROR)
+        record = kv.at(COMMAND_ERROR)
         assert (record["code"], record["severity"]) == ("stale_command", "warning")
         assert "set: a command 100 s old is not carried out" in record["message"]
         assert pump.done == []
@@ -129,7 +130,7 @@ async def test_a_stale_command_is_reported_and_not_carried_out_until_it_is_given
         await anyio.sleep(0.1)
         assert pump.done == [1]
         await anyio.sleep(0.1)
-        assert kv.at(ERROR)["resolved"] is not None
+        assert kv.at(COMMAND_ERROR)["resolved"] is not None
 
 
 @pytest.mark.parametrize("restore", [False, True])
@@ -139,7 +140,7 @@ async def test_a_command_whose_lease_had_ended_is_not_carried_out(restore: bool)
     kv.expire("set")
     async with running(kv, pump):
         assert pump.done == []
-        assert kv.at(ERROR)["message"] == "set: a command whose lease has ended is not carried out"
+        assert kv.at(COMMAND_ERROR)["message"] == "set: a command whose lease has ended is not carried out"
         kv.put("set", "on", Lease("n", 5000))
         await anyio.sleep(0.1)
         assert pump.done == [1]
@@ -159,7 +160,7 @@ async def test_when_the_lease_of_a_command_ends_the_output_is_made_safe(how: str
             await anyio.sleep(0.1)
         kv.put("set", ABSENT)
         await anyio.sleep(0.1)
-        assert (pump.done[-1], pump.done.count(0), kv.at("is"), kv.at(ERROR)) == (0, 1, "off", None)
+        assert (pump.done[-1], pump.done.count(0), kv.at("is"), kv.at(COMMAND_ERROR)) == (0, 1, "off", None)
 
 
 @pytest.mark.parametrize("lease", [Lease("n", 5000), None])
@@ -187,7 +188,7 @@ async def test_a_command_that_was_carried_out_before_is_not_repeated():
     async with running(kv, pump):
         await anyio.sleep(5)
         assert pump.done == []
-        assert kv.at(ERROR) is None
+        assert kv.at(COMMAND_ERROR) is None
 
 
 async def test_a_command_given_while_the_node_was_away_for_long_is_refused():
@@ -205,7 +206,7 @@ async def test_a_command_given_while_the_node_was_away_for_long_is_refused():
         kv.away = False
         await anyio.sleep(5)
         assert pump.done == [1, 0]
-        assert kv.at(ERROR)["code"] == "stale_command"
+        assert kv.at(COMMAND_ERROR)["code"] == "stale_command"
 
 
 async def test_only_the_latest_of_commands_that_overtake_one_another():
@@ -223,11 +224,11 @@ async def test_what_the_device_says_otherwise_is_an_error():
         kv.put("set", "on")
         await anyio.sleep(0.1)
         assert kv.at("is") == "off"
-        assert kv.at(ERROR)["message"] == "set: was set to 'on' but reports 'off'"
+        assert kv.at(COMMAND_ERROR)["message"] == "set: was set to 'on' but reports 'off'"
         pump.sticks = False
         kv.put("set", "on")
         await anyio.sleep(0.1)
-        assert kv.at(ERROR)["resolved"] is not None
+        assert kv.at(COMMAND_ERROR)["resolved"] is not None
 
 
 async def test_a_read_back_differs_not_by_rounding():
@@ -236,7 +237,7 @@ async def test_a_read_back_differs_not_by_rounding():
         for level in (0.07, 0.14, 0.7):
             kv.put("set", level)
             await anyio.sleep(0.1)
-            assert (kv.at("is"), kv.at(ERROR)) == (level, None)
+            assert (kv.at("is"), kv.at(COMMAND_ERROR)) == (level, None)
 
 
 async def test_a_device_that_fails_or_a_value_that_it_does_not_know_is_an_error_and_the_next_one_is_tried():
@@ -244,15 +245,15 @@ async def test_a_device_that_fails_or_a_value_that_it_does_not_know_is_an_error_
     async with running(kv, pump):
         kv.put("set", "on")
         await anyio.sleep(0.1)
-        assert kv.at(ERROR)["code"] == "stuck"
+        assert kv.at(COMMAND_ERROR)["code"] == "stuck"
         pump.broken = False
         kv.put("set", "half")
         await anyio.sleep(0.1)
-        assert "no entry for half" in kv.at(ERROR)["message"]
+        assert "no entry for half" in kv.at(COMMAND_ERROR)["message"]
         kv.put("set", "on")
         await anyio.sleep(0.1)
         assert pump.done == [1]
-        assert kv.at(ERROR)["resolved"] is not None
+        assert kv.at(COMMAND_ERROR)["resolved"] is not None
 
 
 async def test_the_end_of_the_agent_makes_safe_and_a_new_configuration_does_not():
@@ -270,7 +271,7 @@ async def test_the_end_of_the_agent_makes_safe_and_a_new_configuration_does_not(
     async with running(kv, pump):
         await anyio.sleep(5)
         assert pump.done[-1] == 0, "the command from before was carried out once"
-        assert kv.at(ERROR) is None
+        assert kv.at(COMMAND_ERROR) is None
 
 
 async def test_an_instance_that_loses_its_claim_leaves_the_device_to_the_other():
@@ -347,7 +348,7 @@ async def test_a_lease_that_arrives_expired_does_not_undo_a_plain_command():
         kv.expire("set")
         pump.come_back()
         await anyio.sleep(10)
-        assert (pump.raw, kv.at(ERROR)["code"]) == (1, "stale_command")
+        assert (pump.raw, kv.at(COMMAND_ERROR)["code"]) == (1, "stale_command")
 
 
 async def test_restore_does_not_bring_back_a_command_that_was_not_renewed():

@@ -80,7 +80,7 @@ def test_what_cannot_be_right(attributes: dict[str, Any], key: str, complaint: s
         ("digits", 1.5, "expected an integer from 0 to 12, not 1.5"),
         ("command_age", 0, "expected seconds from 0.1, or null, not 0"),
         ("restore", "yes", "expected true or false, not 'yes'"),
-        ("colour", "red", "unknown key; known are command_age, delta,"),
+        ("colour", "red", "unknown key; known are action, category, command_age,"),
     ],
 )
 def test_complaints_name_path_and_key(key: str, value: Any, complaint: str):
@@ -96,6 +96,7 @@ def test_everything_that_the_schema_allows_by_example():
         "delta": 0, "heartbeat": 10, "stale_after": 5, "command_age": None, "fail_safe": {"any": [1]}, "restore": False,
         "fail_safe_after": 0, "enabled": True, "inverse": "value", "src": "x", "state": "y",
         "kind": "temperature", "unit": "K", "renew_within": 30, "repeat": 60, "turn": "t", "home": "n",
+        "action": False, "category": "setting",
     }  # fmt: skip
     assert set(good) == set(read_schema("agent-binding")["properties"])
     assert Checker("agent-binding").problems(config(_=good)) == []
