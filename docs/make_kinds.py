@@ -13,8 +13,8 @@ HEAD = """\
 
 <!-- Made by `make reference` from schema/kinds.json: change that file, not this one. -->
 
-The kind of a value says what the value means. It fixes the unit. The agent that writes the
-value converts to it, with `scale`, `offset` or `table`. The web interface, time series, Home Assistant and KNX derive their
+The kind of a value says what the value means. It fixes the unit. The agent that writes the value converts to it,
+with `scale`, `offset` or `table`. The web interface, time series, Home Assistant and KNX derive their
 settings from the kind.
 
 Give the kind in the binding of the agent that writes the value:

@@ -103,11 +103,8 @@ class DevicePlan:
         if self.dest is None:
             return None
         kind, converter = self.kind, self.converter
-        if (
-            kind is None
-            and self.unit is None
-            and converter == Converter(offset=converter.offset, digits=converter.digits)
-        ):
+        is_plain = converter is IDENTITY or converter == Converter(offset=converter.offset, digits=converter.digits)
+        if kind is None and self.unit is None and is_plain:
             kind = self.quantity.kind
         unit = self.unit or (None if kind is None else find_kind(kind).unit)
         set = None if self.output is None else self.output.src

@@ -18,10 +18,15 @@ from tests.support.releases import environment_of
 pytestmark = [pytest.mark.proof, pytest.mark.integration, pytest.mark.timeout(600)]
 
 ENTRIES = {
-    "agent.gpio.house.lamp": {"line": "relay", "mode": "write", "src": "set.lamp", "state": "home.lamp"},
-    "agent.gpio.house.door": {"line": "contact", "kind": "open", "dest": "home.door"},
+    "agent.knx.house.lamp": {
+        "address": "1/0/1",
+        "state_address": "1/1/1",
+        "dpt": "1.001",
+        "dest": "home.lamp",
+        "src": "set.lamp",
+    },
     "agent.rules.house.lamp": {"in": "home", "when": "wish", "do": {"lamp": {"expr": "value"}}},
-    "agent.rules.house.door": {"in": "home", "while": "door", "do": {"is_open": True}},
+    "agent.rules.house.watch": {"in": "home", "while": "lamp", "do": {"is_lit": True}},
 }
 
 
@@ -36,15 +41,18 @@ def old(tmp_path_factory: pytest.TempPathFactory) -> dict[str, str]:
     return environment_of(place)
 
 
-@pytest.mark.parametrize("old_kind", ["gpio", "rules"])
-def test_a_rule_and_a_relay_of_different_versions(old, old_kind, chip, tmp_path):
+@pytest.mark.parametrize("old_kind", ["knx", "rules"])
+def test_a_rule_and_a_lamp_of_different_versions(old, old_kind, tmp_path):
     with ExitStack() as stack:
+        simulator = [sys.executable, "-m", "kvagents.knx.simulated", "--port", "0"]
+        bus = spawn(stack, *simulator, env=environment(), stdout=subprocess.PIPE, text=True)
+        gateway = bus.stdout.readline().split()[-1]
         before = stack.enter_context(NodeProcess("old", tmp_path, env=old))
         today = stack.enter_context(NodeProcess("new", tmp_path, peers=[before.address]))
         kv = stack.enter_context(sync.connect(today.address))
-        for path, entry in ({"agent.gpio.house": {"chip": chip.name}, "home.wish": "none"} | ENTRIES).items():
+        for path, entry in ({"agent.knx.house": {"host": gateway}, "home.wish": "none"} | ENTRIES).items():
             kv.set(path, entry)
-        for kind in ("gpio", "rules"):
+        for kind in ("knx", "rules"):
             node, env = (before, old) if kind == old_kind else (today, {})
             words = ["agent", "run", kind, "house", "--node", node.address, "--data", str(tmp_path / kind)]
             spawn(stack, sys.executable, "-m", "kvnode", *words, env=environment(env))
@@ -52,24 +60,23 @@ def test_a_rule_and_a_relay_of_different_versions(old, old_kind, chip, tmp_path)
         def value(path):
             return getattr(kv.point(path).reading, "value", None)
 
-        until(lambda: value("home.door"), False, "the contact")
-        kv.set("set.lamp", False)  # the old agent declares an output only after its first command
+        until(lambda: value("home.lamp"), False, "the lamp")
         until(lambda: kv.point("home.lamp").point.source is not None, True, "the source")
         until(lambda: value("@.status.agent.rules.house") is not None, True, "the rules")
         outcome = kv.command("home.lamp", False).outcome
-        assert outcome is (Outcome.SENT if old_kind == "gpio" else Outcome.DONE)
-        until(lambda: (kv.send("home.wish", True), value("home.is_open"))[1], True, "rule, relay, contact and rule")
-        assert kv.get("home.lamp").author == "gpio/house"
+        assert outcome is (Outcome.SENT if old_kind == "knx" else Outcome.DONE)
+        until(lambda: (kv.send("home.wish", True), value("home.is_lit"))[1], True, "rule, lamp and rule")
+        assert kv.get("home.lamp").author == "knx/house"
 
-        chip.unplug()
-        until(lambda: kv.point("home.door").verdict.quality, Quality.LOST, "today's reader")
+        bus.kill()
+        until(lambda: kv.point("home.lamp").verdict.quality, Quality.LOST, "today's reader")
 
         def old_reader():
-            words = ["agent", "status", "gpio.house", "--values", "--format", "json", "--node", before.address]
+            words = ["agent", "status", "knx.house", "--values", "--format", "json", "--node", before.address]
             done = subprocess.run(
                 [sys.executable, "-m", "kvnode", *words], env=environment(old), stdout=subprocess.PIPE, check=False
             )
             return '"lost"' in json.dumps(json.loads(done.stdout))
 
         until(old_reader, True, "the old reader")
-        until(lambda: "lost" in (value("@.errors.rules.house.door") or {}).get("message", ""), True, "the rule")
+        until(lambda: "lost" in (value("@.errors.rules.house.watch") or {}).get("message", ""), True, "the rule")

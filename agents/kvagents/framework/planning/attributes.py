@@ -89,7 +89,7 @@ class Output:
     converter: Converter
     rules: OutputRules
     turn: Path | None = None
-    """The path at which turns are published. If set, the output obeys one writer at a time; see ``driving/turns.py``."""
+    """The path at which turns are published. If set, the output obeys one writer at a time."""
     kind: str | None = None
     unit: str | None = None
     details: Details = NO_DETAILS

@@ -12,13 +12,14 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
+from types import MappingProxyType
 from typing import Any, Final, Generic, TypeVar
 
 from kvnode.core.path import Element, Path
 
 Spec = TypeVar("Spec")
 T = TypeVar("T")
-_Inheritance = tuple[Mapping[str, Any], Mapping[str, Path]]
+_Inheritance = tuple[dict[str, Any], Mapping[str, Path]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,6 +48,7 @@ class Plan(Generic[Spec]):
     volatile: tuple[str, ...] = ()
 
 
+_NO_ATTRIBUTES: Final[Mapping[str, Any]] = MappingProxyType({})
 _path: Final = tuple.__new__
 """Makes a path from a slice of another, without validating the elements again."""
 
@@ -58,6 +60,8 @@ class Config:
         self.root = root
         self.tree: Mapping[Path, Any] = dict(tree or {})
         self._entries = dict(sorted(entries.items(), key=lambda item: item[0].key))
+        self._maps = {path: value for path, value in self._entries.items() if isinstance(value, dict)}
+        self._nearest: tuple[Path | None, _Inheritance] = None, ({}, {})
         self._inheritances: dict[tuple[Element, ...], _Inheritance] = {}
         self._read: dict[tuple[object, Path], Any] = {}
 
@@ -79,8 +83,7 @@ class Config:
 
     def own(self, path: Path) -> Mapping[str, Any]:
         """Return the entry's own attributes; empty if it is not a map."""
-        value = self._entries.get(path)
-        return value if isinstance(value, dict) else {}
+        return self._maps.get(path, _NO_ATTRIBUTES)
 
     def parent(self, path: Path) -> Path:
         """Like ``path.parent``, but without validating the elements again."""
@@ -92,11 +95,20 @@ class Config:
 
     def inherited(self, path: Path) -> dict[str, Any]:
         """Return the effective attributes at `path`, both its own and inherited ones."""
-        return {**self._passed_down(path[:-1])[0], **self.own(path)}
+        return self._in_force(path)[0].copy()
 
     def above(self, path: Path, key: str) -> Path | None:
         """Find the nearest entry at or above `path` that sets `key`."""
-        return path if key in self.own(path) else self._passed_down(path[:-1])[1].get(key)
+        return self._in_force(path)[1].get(key)
+
+    def _in_force(self, path: Path) -> _Inheritance:
+        """Return the attributes at `path`, and the entry that sets each. Plans ask about one path many times."""
+        last, found = self._nearest
+        if last is not path:
+            (values, givers), own = self._passed_down(path[:-1]), self.own(path)
+            found = {**values, **own}, {**givers, **dict.fromkeys(own, path)}
+            self._nearest = path, found
+        return found
 
     def _passed_down(self, parent: tuple[Element, ...]) -> _Inheritance:
         """Return the attributes that the children of `parent` inherit, and the entry that sets each."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from kvagents.framework.planning.attributes import Input, Output
+from kvagents.framework.planning.convert import Converter
 from kvnode.core.path import Path
 from kvnode.data.sources import ACTION, LEVEL, Source
 
@@ -28,8 +29,6 @@ def sources_of(agent: str, flows: Iterable[Input | Output | None]) -> dict[Path,
 
 def _source(agent: str, flow: Input | Output, output: Output | None) -> Source:
     details = flow.details
-    options = [value for _, value in flow.converter.pairs]
-    is_choice = flow.converter.expr is None and all(isinstance(value, str) for value in options)
     return Source(
         agent,
         flow.path,
@@ -40,8 +39,15 @@ def _source(agent: str, flow: Input | Output, output: Output | None) -> Source:
         accepts=None if output is None else ACTION if output.rules.is_action else LEVEL,
         min=details.min,
         max=details.max,
-        options=tuple(dict.fromkeys(options)) if is_choice else (),
+        options=_options(flow.converter) if flow.converter.pairs else (),
         event=isinstance(flow, Input) and flow.is_event,
         device=details.device,
         category=details.category,
     )
+
+
+def _options(converter: Converter) -> tuple[str, ...]:
+    """Return the texts of a table that yields nothing but texts."""
+    values = [value for _, value in converter.pairs]
+    is_choice = converter.expr is None and all(isinstance(value, str) for value in values)
+    return tuple(dict.fromkeys(values)) if is_choice else ()
