@@ -4,11 +4,13 @@ The *wall clock* names moments, and can be wrong: a board without a battery boot
 a time server then steps it. The *steady clock* measures durations. It never steps, and it counts the time for which the
 machine was suspended. So the difference between the two changes only when the wall clock is set.
 
-Take a :class:`Clock` as an argument, with :data:`SYSTEM` as the default, and use
+Read the time from :data:`SYSTEM`, or take a :class:`Clock` as an argument with that default, and use
 
 * `steady` for delays, timeouts and ages within one process,
 * `wall` for timestamps and times of day,
-* :meth:`StepDetector.trusted` for anything that cannot be undone, such as deleting old data.
+* `trusted` for anything that cannot be undone, such as deleting old data.
+
+A test gives a task and its children other clocks with :func:`running_on`.
 
 All times are in seconds.
 """
@@ -16,8 +18,10 @@ All times are in seconds.
 from __future__ import annotations
 
 import time
-from collections.abc import Callable
-from dataclasses import dataclass
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
+from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import Final
 
@@ -33,11 +37,17 @@ GAP_S: Final = 86_400.0
 """The longest pause between two runs of a program that is believed at once."""
 LOOK_S: Final = 1.0
 """The interval for reading the clocks during a wait. The event loop's timers notice neither steps nor suspension."""
+CLOCK: Final = "clock"
+"""The error code for work that waits for the clock."""
 _NOISE_S: Final = 0.1
 
 
 def _system_wall() -> float:
     return time.time_ns() / 1e9
+
+
+def _system_uptime() -> float:
+    return time.clock_gettime(time.CLOCK_BOOTTIME)
 
 
 def _system_suspended() -> float:
@@ -59,39 +69,6 @@ def suspension_meter(measure: Callable[[], float]) -> Callable[[], float]:
     return suspended
 
 
-@dataclass(frozen=True, slots=True)
-class Clock:
-    """The clocks of one machine.
-
-    `wall` returns the time since 1970 UTC, and `suspended` the total time that the machine has slept. The steady clock
-    adds that to the event loop's clock, so it follows a loop that runs in virtual time.
-    """
-
-    wall: Callable[[], float]
-    suspended: Callable[[], float] = lambda: 0.0
-
-    def steady(self) -> float:
-        """Return the steady time, which starts at an arbitrary value. This needs a running event loop."""
-        return anyio.current_time() + self.suspended()
-
-    def now(self) -> datetime:
-        """Return the wall time, in UTC."""
-        return datetime.fromtimestamp(self.wall(), UTC)
-
-    async def sleep(self, seconds: float) -> None:
-        """Wait on the steady clock. A wait that runs out during a suspension ends within :data:`LOOK_S` of waking."""
-        end = self.steady() + seconds
-        while (left := end - self.steady()) > LOOK_S:  # noqa: ASYNC110  # waking from suspension sets no event
-            await anyio.sleep(LOOK_S)
-        await anyio.sleep(max(left, 0))
-
-
-SYSTEM: Final = (
-    Clock(_system_wall, suspension_meter(_system_suspended)) if hasattr(time, "CLOCK_BOOTTIME") else Clock(_system_wall)
-)
-"""The clocks of this machine. Without ``CLOCK_BOOTTIME``, a suspension looks like a step of the wall clock."""
-
-
 class StepDetector:
     """Finds steps of the wall clock in pairs of wall and steady readings. Pure.
 
@@ -107,6 +84,8 @@ class StepDetector:
         """The steady time at which the wall clock will be trusted again, or None if it is trusted."""
         self.doubt_s = 0.0
         """How far the wall clock may be ahead. This changes only at a step, and when the clock settles."""
+        self.total_s = 0.0
+        """The sum of all steps so far."""
 
     def resume(self, last_wall: float, steady: float) -> None:
         """Take over the last trusted time of an earlier run. A pause of more than :data:`GAP_S` counts as a step."""
@@ -119,6 +98,7 @@ class StepDetector:
         offset = wall - steady
         step, self._offset = offset - self._offset, offset
         if not -self._step_s < step < self._step_s:
+            self.total_s += step
             self._stepped(steady)
             return step
         if self.settles_at is None or steady >= self.settles_at:
@@ -136,3 +116,102 @@ class StepDetector:
             self._old_offset, self.settles_at, self.doubt_s = self._offset, None, 0.0
         else:
             self.settles_at, self.doubt_s = steady + self._settle_s, max(ahead, 0.0)
+
+
+@dataclass(frozen=True, slots=True)
+class Clock:
+    """The clocks of one machine.
+
+    `wall` returns the time since 1970 UTC, and `suspended` the total time that the machine has slept. The steady clock
+    adds that to the event loop's clock, so it follows a loop that runs in virtual time. `uptime` is a steady clock
+    that needs no event loop, for finding steps in any thread.
+    """
+
+    wall: Callable[[], float]
+    suspended: Callable[[], float] = lambda: 0.0
+    uptime: Callable[[], float] | None = None
+    _steps: list[StepDetector] = field(default_factory=list, init=False, repr=False, compare=False)
+
+    def steady(self) -> float:
+        """Return the steady time, which starts at an arbitrary value. This needs a running event loop."""
+        return anyio.current_time() + self.suspended()
+
+    def now(self) -> datetime:
+        """Return the wall time, in UTC."""
+        return datetime.fromtimestamp(self.wall(), UTC)
+
+    async def sleep(self, seconds: float) -> None:
+        """Wait on the steady clock. A wait that runs out during a suspension ends within :data:`LOOK_S` of waking."""
+        end = self.steady() + seconds
+        while (left := end - self.steady()) > LOOK_S:  # noqa: ASYNC110  # waking from suspension sets no event
+            await anyio.sleep(LOOK_S)
+        await anyio.sleep(max(left, 0))
+
+    async def wait(self, event: anyio.Event, seconds: float) -> None:
+        """Wait for `event`, for `seconds` of steady time, or for a step of the wall clock, whichever comes first."""
+        end, stepped = self.steady() + seconds, self.stepped()
+        while True:
+            with anyio.move_on_after(min(end - self.steady(), LOOK_S)):
+                await event.wait()
+            if event.is_set() or self.steady() >= end or self.stepped() != stepped:
+                return
+
+    def stepped(self) -> float:
+        """Return the sum of the wall clock's steps. The difference of two results is how far it was set in between."""
+        return self._look()[1].total_s
+
+    def trusted(self) -> float:
+        """Return the latest wall time that can be relied on to have passed. See :class:`StepDetector`."""
+        wall, steps = self._look()
+        return wall - steps.doubt_s
+
+    def is_set(self) -> bool:
+        """Return whether the wall clock shows a possible date."""
+        return self.wall() >= SET_SINCE_S
+
+    def doubt(self) -> str | None:
+        """Say why the wall clock is not to be relied on, in words for an error record. None if it is."""
+        wall, steps = self._look()
+        if wall < SET_SINCE_S:
+            return "the clock has not been set"
+        return None if steps.settles_at is None else "the clock has jumped within the last hour"
+
+    def _look(self) -> tuple[float, StepDetector]:
+        """Read the wall clock, and check the reading for a step."""
+        wall, steady = self.wall(), (self.uptime or self.steady)()
+        if not self._steps:
+            self._steps.append(StepDetector(wall, steady))
+        self._steps[0].observe(wall, steady)
+        return wall, self._steps[0]
+
+
+class _Current(Clock):
+    """Stands for the clock of the running task."""
+
+    def _look(self) -> tuple[float, StepDetector]:
+        return _current.get()._look()
+
+
+_HARDWARE: Final = (
+    Clock(_system_wall, suspension_meter(_system_suspended), _system_uptime)
+    if hasattr(time, "CLOCK_BOOTTIME")
+    else Clock(_system_wall, uptime=time.monotonic)
+)
+_HARDWARE.stepped()  # steps count from the start of the process
+_current: Final = ContextVar("clock", default=_HARDWARE)
+
+SYSTEM: Final[Clock] = _Current(lambda: _current.get().wall(), lambda: _current.get().suspended())
+"""The clocks of this machine. Without ``CLOCK_BOOTTIME``, a suspension looks like a step of the wall clock."""
+
+
+@contextmanager
+def running_on(clock: Clock) -> Iterator[None]:
+    """Make :data:`SYSTEM` read `clock`, in this block and in the tasks that it starts."""
+    if clock is SYSTEM:
+        clock = _current.get()
+    clock.stepped()
+    token = _current.set(clock)
+    try:
+        yield
+    finally:
+        _current.reset(token)

@@ -19,6 +19,7 @@ class Machine:
         self._offset = wall - anyio.current_time()
         self._slept = 0.0
         self.clock = Clock(lambda: self.clock.steady() + self._offset, lambda: self._slept)
+        self.clock.stepped()
 
     def step(self, seconds: float) -> None:
         """Set the wall clock forward or back."""

@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kvnode.data.clock import GAP_S, SETTLE_S, STEP_S, SYSTEM, Clock, StepDetector, suspension_meter
+from kvnode.data.clock import GAP_S, SETTLE_S, STEP_S, SYSTEM, Clock, StepDetector, running_on, suspension_meter
 from tests.support.clocks import DAY_S, START_S, YEAR_S, Machine
 
 
@@ -92,3 +92,29 @@ async def test_a_sleep_counts_suspension_and_ignores_steps(monkeypatch: pytest.M
             await machine.clock.sleep(0.005)
             assert not done.is_set()
             machine.suspend(DAY_S)
+
+
+@pytest.mark.anyio
+async def test_system_reads_the_clock_of_the_running_task() -> None:
+    machine = Machine(wall=0)
+    with running_on(machine.clock):
+        assert (SYSTEM.now().year, SYSTEM.is_set(), SYSTEM.doubt()) == (1970, False, "the clock has not been set")
+        machine.step(START_S)
+        assert (round(SYSTEM.stepped()), SYSTEM.is_set()) == (START_S, True)
+        assert SYSTEM.trusted() < DAY_S
+        assert SYSTEM.doubt() == "the clock has jumped within the last hour"
+        machine.suspend(SETTLE_S)
+        assert SYSTEM.trusted() > START_S
+        assert SYSTEM.doubt() is None
+    assert SYSTEM.now().year == datetime.now(UTC).year
+
+
+@pytest.mark.anyio
+async def test_a_wait_ends_at_a_step_and_after_a_suspension() -> None:
+    machine = Machine()
+    for change in (machine.step, machine.suspend):
+        with anyio.fail_after(60):
+            async with anyio.create_task_group() as tasks:
+                tasks.start_soon(machine.clock.wait, anyio.Event(), DAY_S)
+                await anyio.wait_all_tasks_blocked()
+                change(DAY_S)

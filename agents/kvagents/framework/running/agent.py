@@ -15,7 +15,7 @@ import os
 import platform
 import random as random_module
 from collections.abc import Awaitable, Callable, Mapping
-from datetime import UTC, datetime
+from datetime import datetime
 from functools import partial
 from typing import Any, Final, Generic, cast
 
@@ -45,6 +45,7 @@ from kvagents.framework.tree.volatile import Volatile
 from kvagents.framework.tree.writer import AWAY, Writer
 from kvnode.client import KvError
 from kvnode.core.path import Path
+from kvnode.data.clock import SYSTEM
 
 log = logging.getLogger(__name__)
 
@@ -69,7 +70,7 @@ class Agent(Generic[Spec]):
         kv: Kv,
         *,
         overrides: Mapping[str, Any] | None = None,
-        wall: Callable[[], datetime] = lambda: datetime.now(UTC),
+        wall: Callable[[], datetime] = SYSTEM.now,
         random: Callable[[], float] = random_module.random,
         policy: RetryPolicy = DEFAULT_POLICY,
         terms: Terms | None = None,

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Awaitable, Callable
-from datetime import UTC, datetime
 from typing import Final
 
 import anyio
@@ -16,6 +15,7 @@ from kvagents.framework.running.supervise import first_error
 from kvagents.framework.tree.reporter import Reporter
 from kvnode.client import Client, KvError
 from kvnode.core.path import Path
+from kvnode.data.clock import SYSTEM
 from kvnode.data.logs import set_up_logging
 
 log: Final = logging.getLogger(__name__)
@@ -43,7 +43,7 @@ async def first_node(kv: Client) -> str:
 
 async def load_reporter(kv: Client, kind: str, name: str) -> Reporter:
     """Return a reporter that knows the reports of earlier runs. Retries until a node answers."""
-    reporter = Reporter(kv, kind, name, Path(("agent", kind, name)), wall=lambda: datetime.now(UTC))
+    reporter = Reporter(kv, kind, name, Path(("agent", kind, name)), wall=SYSTEM.now)
     while True:
         try:
             await reporter.load()
