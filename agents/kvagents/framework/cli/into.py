@@ -1,0 +1,60 @@
+"""``--into DIR``: lets an importer write a file of a house's folder instead of the tree."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Mapping
+from pathlib import Path as FilePath
+from typing import Any, Final
+
+import asyncclick as click
+
+from kvagents.framework.cli.console import Console
+from kvnode.core.path import Path
+from kvnode.data.plural import counted
+from kvnode.data.value_text import to_data
+
+INTO: Final = click.Option(
+    ["--into"],
+    type=click.Path(file_okay=False, exists=True, path_type=FilePath),
+    metavar="DIR",
+    help="Write a new file in the folder of a house, for kv apply, instead of writing the tree.",
+)
+_UNPRINTABLE: Final = re.compile("[\x7f-\x9f\u2028\u2029\ufeff\ufffe\uffff]")
+"""Characters that JSON allows in a string, but YAML rejects or takes for a line break."""
+
+
+def flow_text(value: Any) -> str:
+    """Return a value as one line of YAML."""
+    text = json.dumps(to_data(value), ensure_ascii=False)
+    return _UNPRINTABLE.sub(lambda found: f"\\u{ord(found[0]):04x}", text)
+
+
+def section_text(name: str, items: Mapping[Path, Any]) -> str:
+    """Return a section of a house file with one line per item, or nothing if there are no items."""
+    paths = sorted(items, key=lambda path: path.key)
+    lines = [f"  {flow_text(str(path))}: {flow_text(items[path])}\n" for path in paths]
+    return f"{name}:\n{''.join(lines)}" if lines else ""
+
+
+def write_new(folder: FilePath, stem: str, text: str) -> FilePath:
+    """Create STEM.yaml or, if that exists, STEM-2.yaml and so on. Raises OSError."""
+    stem = re.sub(r"[^\w-]", "-", stem)
+    file, number = folder / f"{stem}.yaml", 1
+    while file.exists():
+        number += 1
+        file = folder / f"{stem}-{number}.yaml"
+    with file.open("x", encoding="utf-8") as out:
+        out.write(text)
+    return file
+
+
+def write_into(console: Console, folder: FilePath, stem: str, entries: Mapping[Path, Any]) -> None:
+    """Write entries to a new file in the folder of a house, and say so. Existing files are never edited."""
+    if not entries:
+        console.answer({"file": None, "entries": 0}, "nothing to write")
+        return
+    file = write_new(folder, stem, section_text("entries", entries))
+    text = f"wrote {counted(len(entries), 'entry', 'entries')} to {file}; next: kv plan {folder}"
+    console.answer({"file": str(file), "entries": len(entries)}, text)
