@@ -248,7 +248,12 @@ class Gpio(Lamp):
         return self._kv.point("rig.level").reading.value
 
     def become(self, mode: str) -> None:
+        def has_started() -> bool:
+            status, rig = (self._kv.get(path).value for path in ("@.status.agent.gpio.house", "rig.agent"))
+            return rig == {"mode": mode, "pid": status["pid"]} and bool(status["down"]) == (mode != WORKING)
+
         self._kv.set("rig.mode", mode)
+        until(has_started, True, f"the GPIO agent, {mode}", 600)
         self.mode = mode
 
 
