@@ -7,9 +7,10 @@ in spring. ``sunset..sunrise`` covers the whole day if the sun does not rise, an
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from contextlib import suppress
 from dataclasses import dataclass
-from datetime import UTC, date, datetime, time, timedelta
+from datetime import UTC, date, datetime, time, timedelta, timezone
 from functools import lru_cache
 from typing import Final, Self
 from zoneinfo import ZoneInfo
@@ -196,17 +197,37 @@ def split_days(text: str) -> tuple[str, frozenset[int]]:
 
 @lru_cache(256)
 def _sun(place: Place, day: date) -> tuple[datetime, datetime]:
-    """Return sunrise and sunset at `place`, in UTC."""
-    from astral import Observer
-    from astral.sun import elevation, noon, sunrise, sunset
+    """Return the sunrise before a day's noon and the sunset after it, in UTC. Either can fall on another date.
 
-    zone = ZoneInfo(place.zone)
+    If the sun stays up, the moment of its lowest point stands in. If it stays down, both are at noon.
+    """
+    from astral import Observer
+    from astral.sun import elevation, sunrise, sunset
+
     observer = Observer(place.latitude or 0.0, place.longitude or 0.0)
-    try:
-        return sunrise(observer, day, tzinfo=zone).astimezone(UTC), sunset(observer, day, tzinfo=zone).astimezone(UTC)
-    except ValueError:  # polar day or night
-        middle = noon(observer, day, tzinfo=zone).astimezone(UTC)
-        if elevation(observer, middle) < 0:
-            return middle, middle
-        begin = datetime.combine(day, time(), zone).astimezone(UTC)
-        return begin, datetime.combine(day + timedelta(days=1), time(), zone).astimezone(UTC)
+    middle, solar = _noon(place, day), timezone(timedelta(hours=observer.longitude / 15))
+
+    def crossing(event: Callable[..., datetime], other_day: date) -> datetime:
+        lowest = middle + (_noon(place, other_day) - middle) / 2
+        for days in (0, -1, 1):
+            with suppress(ValueError):  # there is none on that date
+                found = event(
+                    observer, middle.astimezone(solar).date() + timedelta(days=days), tzinfo=solar
+                ).astimezone(UTC)
+                if min(middle, lowest) <= found <= max(middle, lowest):
+                    return found
+        is_summer = elevation(observer, middle) + elevation(observer, lowest) > 0
+        return lowest if is_summer else middle
+
+    return crossing(sunrise, day - timedelta(days=1)), crossing(sunset, day + timedelta(days=1))
+
+
+def _noon(place: Place, day: date) -> datetime:
+    """Return the solar noon of a local date, in UTC. Near the date line, it has another date there."""
+    from astral import Observer
+    from astral.sun import noon
+
+    observer = Observer(place.latitude or 0.0, place.longitude or 0.0)
+    twelve = datetime.combine(day, time(12), ZoneInfo(place.zone))
+    noons = (noon(observer, day + timedelta(days=days), tzinfo=UTC) for days in (-1, 0, 1))
+    return min(noons, key=lambda one: abs(one - twelve))
