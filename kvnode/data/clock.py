@@ -165,6 +165,10 @@ class Clock:
         wall, steps = self._look()
         return wall - steps.doubt_s
 
+    def doubt_s(self) -> float:
+        """Return how far the wall clock is ahead of the trusted time."""
+        return self._look()[1].doubt_s
+
     def is_set(self) -> bool:
         """Return whether the wall clock shows a possible date."""
         return self.wall() >= SET_SINCE_S

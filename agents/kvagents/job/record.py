@@ -76,6 +76,10 @@ class Record:
             return latest
         return None
 
+    def shift(self, step: timedelta) -> None:
+        """Follow a step of the clock, so that the interval and the wait for a retry keep their length."""
+        self.started, self.retry = self.started and self.started + step, self.retry and self.retry + step
+
     def adopt_schedule(self, spec: Spec, now: datetime) -> None:
         """Skip the past of the times that an edit has added to ``at``: they were not missed."""
         schedule = {f"{text} {spec.place.zone}": moment for text, moment in spec.at}

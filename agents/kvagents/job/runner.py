@@ -6,6 +6,8 @@ import json
 from collections import deque
 from collections.abc import AsyncIterator, Mapping
 from contextlib import ExitStack, suppress
+from dataclasses import replace
+from datetime import datetime, timedelta
 from typing import Any, Final
 
 import anyio
@@ -20,6 +22,7 @@ from kvagents.job.process import find_program, run_program
 from kvagents.job.record import INTERRUPTED, RECORDS, STEADY_S, Outcome, Record
 from kvnode.client import ABSENT, Change, EventItem, Uptodate
 from kvnode.core.path import Path
+from kvnode.data.clock import CLOCK, SYSTEM
 from kvnode.data.errors import Severity
 from kvnode.data.value_text import ValueTextError, parse_value, to_data
 
@@ -57,6 +60,10 @@ class _Runner:
         self._watched: Any = ABSENT
         self._is_listening = spec.when is None
         self._is_overwritten = False
+        self._stepped = SYSTEM.stepped()
+        self._inherited_start: Final = self._record.started
+        self._trusted_check = self._record.checked
+        """The value of `checked` before the clock jumped."""
         self._wake = anyio.Event()
         self._ended = anyio.Event()
 
@@ -101,18 +108,16 @@ class _Runner:
             await anyio.sleep(CHECK_S)
             if self._is_overwritten:
                 link.tell(self._state.path, record.value())
-            is_steady = record.started is not None and (link.wall() - record.started).total_seconds() >= STEADY_S
+            is_steady = record.started is not None and (self._now() - record.started).total_seconds() >= STEADY_S
             if self._spec.is_service and record.running and is_steady:
                 link.works(link.path)
 
     async def _wait(self) -> str:
         """Wait for the next run, and return its cause."""
-        link, record, spec = self._link, self._record, self._spec
+        record = self._record
         while not self._pending:
-            self._wake, now = anyio.Event(), link.wall()
-            if missed := record.skip_missed(spec, now):
-                link.failed(link.path, "missed", f"the run at {spec.place.local(missed):%Y-%m-%d %H:%M} was missed")
-            record.next, cause = record.due(spec, now)
+            self._wake, now = anyio.Event(), self._now()
+            record.next, cause = self._due(now)
             wait_s = CHECK_S if record.next is None else (record.next - now).total_seconds()
             if wait_s <= 0:
                 self._stdin = self._stdin if cause == "retry" else b""
@@ -124,9 +129,49 @@ class _Runner:
         cause, self._stdin = self._pending.popleft()
         return cause
 
+    def _now(self) -> datetime:
+        """Return the wall time, after moving the record along with any step of the clock."""
+        record, stepped = self._record, SYSTEM.stepped()
+        step, self._stepped = timedelta(seconds=stepped - self._stepped), stepped
+        if record.started != self._inherited_start:  # an earlier run's clock may have been right
+            record.shift(step)
+        now, trusted = self._link.wall(), self._trusted_check
+        if step and trusted and record.checked and not trusted <= record.checked <= now:
+            record.checked = trusted
+        self._keep_check()
+        return now
+
+    def _keep_check(self) -> None:
+        if SYSTEM.doubt() is None:
+            self._trusted_check = self._record.checked
+
+    def _due(self, now: datetime) -> tuple[datetime | None, str]:
+        """Return the time and the cause of the next run. A clock that is in doubt skips nothing for good."""
+        link, record, spec = self._link, self._record, self._spec
+        waiting, checked = "", record.checked
+        if spec.at and not SYSTEM.is_set():
+            due, waiting = record.due(replace(spec, at=()), now), "the times of at wait"
+        elif SYSTEM.doubt_s() and checked is not None:
+            missed = record.skip_missed(spec, now)
+            due, waiting = (
+                record.due(spec, now),
+                "the run that it skipped does not count as missed yet" if missed else "",
+            )
+            record.checked = checked
+        else:
+            if missed := record.skip_missed(spec, now):
+                link.failed(link.path, "missed", f"the run at {spec.place.local(missed):%Y-%m-%d %H:%M} was missed")
+            due = record.due(spec, now)
+        if waiting:
+            link.failed(link.path / (CLOCK,), CLOCK, f"{SYSTEM.doubt()}, so {waiting}", Severity.WARNING)
+        else:
+            link.works(link.path / (CLOCK,))
+        return due
+
     async def _run_once(self, cause: str) -> None:
         link, record, spec = self._link, self._record, self._spec
-        record.start(cause, link.wall())
+        record.start(cause, self._now())
+        self._keep_check()
         outcome = Outcome(INTERRUPTED)
         try:
             await self._state.commit(record.value())  # first, so that a program which reboots the host runs only once
@@ -141,7 +186,7 @@ class _Runner:
         except Failed as error:
             outcome = Outcome(f"could not start: {error.message}")
         finally:
-            record.end(spec, outcome, link.wall())
+            record.end(spec, outcome, self._now())
             self._state.save(record.value())
         self._report()
         if spec.result is not None and outcome.problem is None and (result := _last_line(outcome.stdout)):

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
-from datetime import datetime
+from datetime import datetime, timedelta
 from types import TracebackType
-from typing import Any, Final, Self
+from typing import Any, Final, NamedTuple, Self
 
 import anyio
 
@@ -16,6 +16,7 @@ from kvagents.framework.tree.follower import Follower
 from kvnode.client import Change
 from kvnode.core.path import Path
 from kvnode.data.about import ABOUT
+from kvnode.data.clock import STEP_S, SYSTEM
 from kvnode.data.points import Point
 from kvnode.data.sources import Quality, Source
 from kvnode.data.units import conversion
@@ -40,6 +41,18 @@ class Known:
         return self.freshness is Quality.FRESH
 
 
+class _Arrival(NamedTuple):
+    steady: float
+    stepped: float
+
+
+class _Redated(NamedTuple):
+    time: datetime
+    author: str
+    expired: bool
+    until: datetime | None
+
+
 class Inputs:
     """Follows the named `paths` and judges their values.
 
@@ -55,7 +68,7 @@ class Inputs:
         self._wall: Final = wall
         self._followed: Final = FollowedPoints(follower, config=config, changed=lambda: self._changed.set())
         self._held: Final[dict[Path, Change]] = {}
-        self._arrived: Final[dict[Path, float]] = {}
+        self._arrived: Final[dict[Path, _Arrival]] = {}
         self._changed = anyio.Event()
 
     async def __aenter__(self) -> Self:
@@ -99,10 +112,10 @@ class Inputs:
         A value is at least as old as the time since it arrived, so a writer whose clock is ahead cannot keep it fresh.
         An input named in `units` is converted to that unit. If it measures something else, it is not fresh.
         """
-        now, samples = anyio.current_time(), {}
+        now, samples = SYSTEM.steady(), {}
         for name, known in self.now().items():
             if known.age_s is not None:
-                age_s = max(known.age_s, now - self._arrived[self._paths[name]])
+                age_s = max(known.age_s, now - self._arrived[self._paths[name]].steady)
                 fault = "" if known.is_fresh else f"{known.freshness} ({known.reason})"
                 sample = Sample(known.value, age_s, known.is_fresh, fault)
                 wanted = units.get(name) if units else None
@@ -116,10 +129,24 @@ class Inputs:
 
     def _known(self, path: Path, now: datetime) -> Known:
         points, held = self._followed.points, self._held.get(path)
-        verdict, source = points.judge(path, held, now), points.sources.get(path)
-        if held is None or verdict.quality is Quality.MISSING:
+        written = held and self._dated(held, now)
+        verdict, source = points.judge(path, written, now), points.sources.get(path)
+        if held is None or written is None or verdict.quality is Quality.MISSING:
             return Known(None, None, verdict.quality, None, source, verdict.reason)
-        return Known(held.value, (now - held.time).total_seconds(), verdict.quality, held, source, verdict.reason)
+        return Known(held.value, (now - written.time).total_seconds(), verdict.quality, held, source, verdict.reason)
+
+    def _dated(self, held: Change, now: datetime) -> Change | _Redated:
+        """Correct the time of a value that arrived before a step of the clock.
+
+        Its writer's clock agreed either with our old time or with the new one. The smaller possible age is right.
+        """
+        arrival = self._arrived[held.path]
+        step_s = SYSTEM.stepped() - arrival.stepped
+        if not step_s:
+            return held
+        here_s, age_s = SYSTEM.steady() - arrival.steady, (now - held.time).total_seconds()
+        age_s = min((age for age in (age_s, age_s - step_s) if age > here_s - STEP_S), default=here_s)
+        return _Redated(now - timedelta(seconds=max(age_s, here_s)), held.author, held.expired, held.until)
 
     def _follow(self, path: Path) -> None:
         self._followed.add(path)
@@ -134,7 +161,7 @@ class Inputs:
         else:
             held = self._held.get(item.path)
             if held is None or held.stamp != item.stamp:  # a reconnect delivers the same version again
-                self._arrived[item.path] = anyio.current_time()
+                self._arrived[item.path] = _Arrival(SYSTEM.steady(), SYSTEM.stepped())
             self._held[item.path] = item
 
 

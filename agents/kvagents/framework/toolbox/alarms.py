@@ -21,9 +21,10 @@ import anyio
 from kvagents.framework.errors import Failed, shown
 from kvagents.framework.link import WRITE_TIMEOUT_S, Link
 from kvagents.framework.toolbox.mirror import Mirror
-from kvagents.framework.toolbox.steps import Ack, Alarm, Record, Step, advance
+from kvagents.framework.toolbox.steps import GRACE, Ack, Alarm, Record, Step, advance
 from kvnode.client import ABSENT, KvError
 from kvnode.core.path import Path
+from kvnode.data.clock import CLOCK, SYSTEM
 from kvnode.data.errors import Severity
 from kvnode.data.times import rfc3339
 
@@ -48,8 +49,15 @@ class Alarms:
         self._missed: list[Record] | None = None
         self._targets: dict[Path, Path] = {}
         """The command path of each output that takes commands."""
+        self._timed: dict[str, float] = {}
+        """The alarms whose delays this run has begun, each with the sum of the clock's steps at that time."""
+        self._doubted: set[str] = set()
+        """The alarms that began to ring while the clock was in doubt."""
+        self._deadline: datetime | None = None
         self.records: Mapping[str, Record] = {}
-        self.parts = self._missed_part, self._steps_part = link.path / ("alarm",), link.path / ("steps",)
+        self._missed_part, self._steps_part = link.path / ("alarm",), link.path / ("steps",)
+        self._clock_part = link.path / ("alarm-clock",)
+        self.parts = self._missed_part, self._steps_part, self._clock_part
 
     def update(self, alarms: Mapping[str, Alarm]) -> None:
         """Set all alarms, past and future. Any other is withdrawn. Each occurrence needs a key of its own."""
@@ -65,7 +73,7 @@ class Alarms:
                 tree.follow(path)
             try:
                 while True:
-                    await tree.wait(min(filter(None, (one.deadline for one in self.records.values())), default=None))
+                    await tree.wait(self._deadline)
                     await self._find_targets(outputs)
                     if self._alarms is not None:
                         await self._advance(self._alarms, self._link.wall())
@@ -90,9 +98,9 @@ class Alarms:
     def _lacks_target(self) -> bool:
         return any(step.set and step.set not in self._targets for step in self._steps)
 
-    def _ack(self, key: str, alarm: Alarm) -> Ack | None:
+    def _ack(self, key: str, alarm: Alarm, now: datetime) -> Ack | None:
         every = self._tree.entries.get(self._acks / (ALL,))
-        if every and Ack.from_value(every.value) == Ack() and every.time >= alarm.due:
+        if every and Ack.from_value(every.value) == Ack() and alarm.due <= every.time <= now + GRACE:
             return Ack()
         return Ack.from_value(self._tree.value(self._acks / (key,)))
 
@@ -101,15 +109,22 @@ class Alarms:
 
     async def _advance(self, alarms: Mapping[str, Alarm], now: datetime) -> None:
         tree, records, taken = self._tree, {}, []
+        stepped, doubt, timed = SYSTEM.stepped(), timedelta(seconds=SYSTEM.doubt_s()), {}
         for key, alarm in alarms.items():
-            old = Record.from_value(tree.value(self._records / (key,)))
-            if new := advance(alarm, old, self._ack(key, alarm), self._steps, now, self._has_followed):
+            old = self._stored(key, now, stepped)
+            if new := advance(
+                alarm, old, self._ack(key, alarm, now), self._steps, now, self._has_followed, doubt=doubt
+            ):
                 records[key] = new
                 if new.step > (old.step if old and old.due == new.due else 0):
                     taken.append((self._steps[new.step - 1], new))
-        writes = tree.replacing(self._records, {key: record.value() for key, record in records.items()})
+                    timed[key] = stepped
+                elif key in self._timed:
+                    timed[key] = stepped
+        ended = self._ended() if doubt else {}
+        writes = tree.replacing(self._records, {key: record.value() for key, record in (ended | records).items()})
         for key in tree.children(self._acks).keys() - alarms.keys():
-            if now - tree.entries[self._acks / (key,)].time > KEEP:
+            if now - doubt - tree.entries[self._acks / (key,)].time > KEEP:
                 writes[self._acks / (key,)] = ABSENT
         outputs = self._outputs(records, [step for step, _ in taken])
         try:
@@ -121,6 +136,11 @@ class Alarms:
             if not await tree.write(writes):
                 return
             await self._write_each(outputs)
+        self._timed = timed
+        self._doubted = {
+            key for key in self._doubted | timed.keys() if doubt and key in records and records[key].due > now - doubt
+        }
+        self._wait_for(records, now if doubt else None)
         for step, record in taken:
             if step.send:
                 await self._send(step.send, record)
@@ -128,6 +148,32 @@ class Alarms:
         if records != self.records:
             self.records = records
             self._changed()
+
+    def _stored(self, key: str, now: datetime, stepped: float) -> Record | None:
+        """Return an alarm's record, corrected for steps of the clock. One that rang too early starts again."""
+        record = Record.from_value(self._tree.value(self._records / (key,)))
+        if record is None or (key in self._doubted and record.due > now):
+            return None
+        if key in self._timed:
+            return record.shifted(timedelta(seconds=stepped - self._timed[key]))
+        return record
+
+    def _ended(self) -> dict[str, Record]:
+        """The records of alarms that are over. They outlast a wrong date, or those alarms would ring again."""
+        stored = {key: Record.from_value(value) for key, value in self._tree.children(self._records).items()}
+        over = {key: one for key, one in stored.items() if one and one.state in ("acknowledged", "expired", "missed")}
+        return {key: one for key, one in over.items() if key not in self._doubted}
+
+    def _wait_for(self, records: Mapping[str, Record], doubted_now: datetime | None) -> None:
+        """Set the next deadline. One that a doubted clock has passed waits for that clock."""
+        deadlines = [record.deadline for record in records.values() if record.deadline]
+        ahead = [deadline for deadline in deadlines if doubted_now is None or deadline > doubted_now - GRACE]
+        self._deadline = min(ahead, default=None)
+        if len(ahead) < len(deadlines):
+            message = f"{SYSTEM.doubt()}, so alarms that it has skipped do not count as missed yet"
+            self._link.failed(self._clock_part, CLOCK, message, Severity.WARNING)
+        else:
+            self._link.works(self._clock_part)
 
     def _outputs(self, records: Mapping[str, Record], taken: Sequence[Step]) -> dict[Path, Any]:
         """The writes that bring the outputs in line. A value that a person has set stays until the next step."""

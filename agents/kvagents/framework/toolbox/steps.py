@@ -80,6 +80,12 @@ class Record(msgspec.Struct, frozen=True):
         """When it next changes by itself."""
         return min(filter(None, (self.next, self.check)), default=None)
 
+    def shifted(self, step: timedelta) -> Record:
+        """Return the record after a step of the clock. The delays of a ringing alarm keep their length."""
+        if self.state != "ringing":
+            return self
+        return replace(self, next=self.next and self.next + step, check=self.check and self.check + step)
+
 
 class Ack(msgspec.Struct, frozen=True):
     """An acknowledgement, or with `until` a snooze."""
@@ -102,8 +108,13 @@ def advance(
     steps: Sequence[Step],
     now: datetime,
     has_followed: Callable[[Step], bool],
+    *,
+    doubt: timedelta = timedelta(0),
 ) -> Record | None:
-    """The record as of `now`, at most one step further. None for an alarm that was long past when first seen."""
+    """The record as of `now`, at most one step further. None for an alarm that was long past when first seen.
+
+    The clock may be ahead by `doubt`. An alarm that is missed only because of that stays as it is.
+    """
     if record is None or record.due != alarm.due:
         if now - alarm.due >= GRACE:
             return None
@@ -117,7 +128,8 @@ def advance(
         record = replace(record, check=None)
     if record.deadline is None or now < record.deadline:
         return record
-    return _escalated(record, steps, now, now - record.deadline)
+    late = now - record.deadline
+    return record if late - doubt < GRACE <= late else _escalated(record, steps, now, late)
 
 
 def _escalated(record: Record, steps: Sequence[Step], now: datetime, late: timedelta) -> Record:

@@ -23,6 +23,7 @@ from kvagents.framework.tree.source_writes import load_sources, source_writes
 from kvagents.framework.tree.writer import write_all
 from kvnode.client import ABSENT, KvError
 from kvnode.core.path import Path
+from kvnode.data.clock import SYSTEM
 from kvnode.data.errors import ErrorBook, Severity, acknowledgement_of
 from kvnode.data.quality import NOT_AVAILABLE, Verdict, covering, down_of, down_value
 from kvnode.data.sources import SOURCES, STATUS, Quality, Source
@@ -260,8 +261,7 @@ class Reporter(Watcher):
                 continue
             if self.points.has_changed:
                 continue
-            with anyio.move_on_after(STATUS_EVERY_S):
-                await self._wake.wait()
+            await SYSTEM.wait(self._wake, STATUS_EVERY_S)  # after a step, the last status would look old
 
     def _report_silence(self) -> None:
         """Open an error for each point whose readings are overdue for no known reason."""

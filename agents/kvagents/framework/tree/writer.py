@@ -8,6 +8,7 @@ at a time; values that arrive meanwhile join the next one, so a burst of a thous
 from __future__ import annotations
 
 import logging
+import math
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Final, NamedTuple
 
@@ -16,6 +17,7 @@ import anyio
 from kvagents.framework.tree.kv import Kv
 from kvnode.client import ABSENT, AckTimeout, Closed, Del, KvError, NotFound, ProtocolError, Put, Unavailable
 from kvnode.core.path import Path
+from kvnode.data.clock import SYSTEM
 
 log = logging.getLogger(__name__)
 
@@ -33,6 +35,7 @@ class _Pending(NamedTuple):
     value: Any
     refused: Refused | None
     stored: Callable[[], None] | None
+    good_until: float
 
 
 class Writer:
@@ -50,18 +53,28 @@ class Writer:
         return len(self._pending)
 
     def tell(
-        self, path: Path, value: Any, refused: Refused | None = None, stored: Callable[[], None] | None = None
+        self,
+        path: Path,
+        value: Any,
+        refused: Refused | None = None,
+        stored: Callable[[], None] | None = None,
+        *,
+        good_s: float = math.inf,
     ) -> None:
         """Queue `value` for writing; ABSENT deletes.
 
-        `refused` is called if the node rejects it permanently, and `stored` if the node accepts it.
+        `refused` is called if the node rejects it permanently, and `stored` if the node accepts it. A value that has
+        waited for `good_s` seconds is dropped, because it would be taken for news.
         """
         self._pending.pop(path, None)
-        self._pending[path] = _Pending(value, refused, stored)
+        self._pending[path] = _Pending(
+            value, refused, stored, math.inf if good_s == math.inf else SYSTEM.steady() + good_s
+        )
         self._wake.set()
 
     def take(self) -> dict[Path, Any]:
         """Remove and return all pending values, so that :meth:`run` does not write them."""
+        self._drop_old()
         pending, self._pending = self._pending, {}
         return {path: write.value for path, write in pending.items()}
 
@@ -71,9 +84,17 @@ class Writer:
             while not self._pending:
                 self._wake = anyio.Event()
                 await self._wake.wait()
+            self._drop_old()
             batch = dict(list(self._pending.items())[:MAX_BATCH])
             if not await self._write(batch):
                 await anyio.sleep(RETRY_S)
+
+    def _drop_old(self) -> None:
+        timed = [(path, one.good_until) for path, one in self._pending.items() if one.good_until < math.inf]
+        for path, good_until in timed:
+            if SYSTEM.steady() > good_until:
+                log.warning("a value has waited too long for a node, and is dropped", extra={"path": str(path)})
+                del self._pending[path]
 
     async def _write(self, batch: Mapping[Path, _Pending]) -> bool:
         """Write these values. Return False if no node is reachable."""

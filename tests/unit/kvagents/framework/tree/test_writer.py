@@ -95,3 +95,16 @@ async def test_what_is_told_during_a_write_is_not_lost():
         writer.tell(Path(("a",)), 2)
         await anyio.sleep(5)
         assert (kv.at("a"), writer.waiting) == (2, 0)
+
+
+@pytest.mark.parametrize(("away_s", "found"), [(50, True), (70, None)])
+async def test_a_value_that_has_waited_too_long_is_dropped(away_s: float, found: bool | None):
+    kv = FakeKv()
+    async with running(kv) as writer:
+        kv.away = True
+        writer.tell(Path(("press",)), True, good_s=60)
+        writer.tell(Path(("level",)), 1)
+        await anyio.sleep(away_s)
+        kv.away = False
+        await anyio.sleep(5)
+        assert (kv.at("press"), kv.at("level"), writer.waiting) == (found, 1, 0)
