@@ -83,7 +83,8 @@ class Node:
     """A node running in this process.
 
     `advertise` lists the addresses that it announces (None to detect them). With `discover`, it dials those that others
-    announce. `recent_lines` returns the most recent log lines, and `clock` is the machine's.
+    announce. `recent_lines` returns the most recent log lines, and `clock` is the machine's. `rng` spreads out its
+    attempts to connect.
     """
 
     def __init__(
@@ -98,6 +99,7 @@ class Node:
         recent_lines: Callable[[], list[str]] = list,
         identity: Identity | None = None,
         clock: Clock = SYSTEM,
+        rng: random.Random | None = None,
     ) -> None:
         self.config: Final = config
         self.membership: Final = Membership(config.data_dir, config.name, identity)
@@ -112,7 +114,7 @@ class Node:
             self._transport,
             seeds=config.peer_addresses,
             clock=self._clock,
-            random=random.SystemRandom().random,
+            random=(rng or random.SystemRandom()).random,
             discover=discover,
             loopback=self.address.is_loopback,
             membership=self.membership,

@@ -6,7 +6,7 @@ import logging
 import os
 import secrets
 import socket
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 from typing import Final
@@ -38,7 +38,9 @@ from .status import software_feature
 _log: Final = logging.getLogger(__name__)
 
 
-def _open(config: NodeConfig, store: Store, now: Now) -> Replica:
+def load_replica(
+    config: NodeConfig, store: Store, now: Now, random_bits: Callable[[int], int] = secrets.randbits
+) -> Replica:
     """Load the store. This may take long, so call it on a worker thread."""
     limits = Limits(
         max_value_bytes=config.limits.max_value_bytes,
@@ -50,8 +52,8 @@ def _open(config: NodeConfig, store: Store, now: Now) -> Replica:
         _log.warning("the store is damaged", extra={"found": len(loaded.doubts), "last": loaded.doubts[-1]})
     replica = Replica(
         config.name,
-        session=secrets.randbits(64),
-        random_bits=secrets.randbits,
+        session=random_bits(64),
+        random_bits=random_bits,
         now=now,
         limits=limits,
         loaded=loaded,
@@ -81,7 +83,7 @@ async def opened(config: NodeConfig, clock: Clock = SYSTEM) -> AsyncIterator[tup
     store: Store = MemoryStore() if config.data_dir is None else WalStore(config.data_dir)
     try:
         try:
-            replica = await anyio.to_thread.run_sync(_open, config, store, NodeClock(clock).now())
+            replica = await anyio.to_thread.run_sync(load_replica, config, store, NodeClock(clock).now())
         except StoreError as err:
             raise StartError(str(err)) from err
         yield store, replica

@@ -9,7 +9,7 @@ import platform
 import secrets
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 from pathlib import Path as FilePath
 from typing import Final
@@ -20,6 +20,7 @@ from kvagents.framework.claims.claim import WRITE_TIMEOUT_S, Claim, Claimant, Te
 from kvagents.framework.tree.kv import Kv
 from kvnode.client import ABSENT, AckTimeout, CasFailed, Expect, KvError, NotFound
 from kvnode.core.path import Path
+from kvnode.data.clock import SYSTEM
 
 log = logging.getLogger(__name__)
 
@@ -38,6 +39,7 @@ class Process:
 
     host: str
     pid: int
+    new_session: Callable[[], str] = field(default=lambda: secrets.token_hex(8), compare=False, repr=False)
 
     @classmethod
     def own(cls) -> Process:
@@ -103,7 +105,7 @@ class Keeper:
         self._wall = wall
         self._terms = terms
         self._process = where = process or Process.own()
-        self.session: Final = session or secrets.token_hex(8)
+        self.session: Final = session or where.new_session()
         mine = Claim(holder, self.session, 0, wall(), terms.lease_s, host=where.host, pid=where.pid)
         self._claimant = Claimant(mine, terms, lambda claim: where.knows_dead(claim) or is_dead(claim.session))
         self._expect: Expect = ABSENT
@@ -114,7 +116,7 @@ class Keeper:
     @property
     def drives(self) -> bool:
         """Whether this session may drive now."""
-        return self._drives and self._claimant.may_drive(anyio.current_time())
+        return self._drives and self._claimant.may_drive(SYSTEM.steady())
 
     @property
     def token(self) -> int:
@@ -174,13 +176,13 @@ class Keeper:
 
     async def _bounded_step(self) -> float:
         """Take a step and return the time to wait. An unresponsive node cannot delay it past the end of driving."""
-        now = anyio.current_time()
+        now = SYSTEM.steady()
         ends = self._claimant.drives_until() if self._drives else math.inf
         wait_s = RETRY_S
         with anyio.move_on_after(max(min(ends - now, WRITE_TIMEOUT_S), 0.0)):
             wait_s = await self._step()
         self._update_drives()
-        return max(min(wait_s, (ends if self._drives else math.inf) - anyio.current_time()), 0.0)
+        return max(min(wait_s, (ends if self._drives else math.inf) - SYSTEM.steady()), 0.0)
 
     async def _step(self) -> float:
         """Read the claim, write it if necessary, and return the time to wait."""
@@ -192,7 +194,7 @@ class Keeper:
         except KvError as error:
             log.debug("cannot keep the claim: %s", error)
             return RETRY_S
-        wait_s = max(self._claimant.next_look(anyio.current_time()) - anyio.current_time(), CONTENDED_S)
+        wait_s = max(self._claimant.next_look(SYSTEM.steady()) - SYSTEM.steady(), CONTENDED_S)
         return min(wait_s, NEIGHBOUR_S) if self._holder_is_in_process() else wait_s
 
     def _holder_is_in_process(self) -> bool:
@@ -205,14 +207,14 @@ class Keeper:
             reading = await self._kv.get(self._path)
         except NotFound:
             self._expect = ABSENT
-            self._claimant.read((), anyio.current_time())
+            self._claimant.read((), SYSTEM.steady())
             return
         self._expect = reading.dots
         claims = [Claim.from_value(sibling.value) for sibling in reading.siblings]
-        self._claimant.read([claim for claim in claims if claim is not None], anyio.current_time())
+        self._claimant.read([claim for claim in claims if claim is not None], SYSTEM.steady())
 
     async def _write(self) -> None:
-        began = anyio.current_time()
+        began = SYSTEM.steady()
         claim = self._claimant.to_write(began, self._wall())
         if claim is not None:
             try:
@@ -226,7 +228,7 @@ class Keeper:
             await self._read()
 
     def _update_drives(self) -> None:
-        drives = self._claimant.may_drive(anyio.current_time())
+        drives = self._claimant.may_drive(SYSTEM.steady())
         if drives == self._drives:
             return
         self._drives = drives

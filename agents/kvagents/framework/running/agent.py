@@ -16,7 +16,7 @@ import platform
 import random as random_module
 from collections.abc import Awaitable, Callable, Mapping
 from datetime import datetime
-from functools import partial
+from functools import cache, partial
 from typing import Any, Final, Generic, cast
 
 import anyio
@@ -26,6 +26,7 @@ from kvagents.framework.claims.buses import Buses
 from kvagents.framework.claims.claim import CLAIMS, Terms
 from kvagents.framework.claims.home import Home, place_of
 from kvagents.framework.claims.keeper import Keeper, Process, running
+from kvagents.framework.claims.standby import Standby
 from kvagents.framework.claims.unclaimed import Unclaimed
 from kvagents.framework.driving.outputs import Outputs
 from kvagents.framework.kind import AgentKind, Option, Spec
@@ -93,6 +94,7 @@ class Agent(Generic[Spec]):
         claim = partial(Keeper, kv, holder=f"{kind.kind}/{name}", terms=terms or kind.terms, wall=wall, process=process)
         keeper = claim(CLAIMS / (kind.kind, name))
         self._keeper: Keeper | Unclaimed = keeper if instance is None else Unclaimed()
+        self._standby = Standby(CLAIMS / (kind.kind, name), keeper.session)
         self._buses = Buses(lambda path: claim(path, session=self._keeper.session, is_dead=keeper.outlived))
         self._home = Home(kv, self.root, place_of(kind.kind, name), here) if here is not None else None
         self._reporter.facts = {
@@ -100,7 +102,7 @@ class Agent(Generic[Spec]):
             "pid": os.getpid(),
             "session": self._keeper.session,
             "host": platform.node(),
-            **_package_of(kind),
+            **_package_of(kind.kind),
         }
 
     async def run(self) -> None:
@@ -130,7 +132,11 @@ class Agent(Generic[Spec]):
         async with anyio.create_task_group() as tasks:
             tasks.start_soon(self._keeper.run)
             while True:
-                await self._keeper.until(drives=True)
+                async with anyio.create_task_group() as waiting:
+                    waiting.start_soon(self._standby.mark, cast("FullKv", self._kv))
+                    await self._keeper.until(drives=True)
+                    waiting.cancel_scope.cancel()
+                tasks.start_soon(self._standby.unmark, self._kv)
                 await self._keeper.while_it_drives(self._drive)
                 await self._buses.keep_only((), self._kv)
 
@@ -139,6 +145,7 @@ class Agent(Generic[Spec]):
 
         `kv` is a connection of its own: the one that :meth:`run` used was cancelled along with it.
         """
+        await self._standby.unmark(kv)
         if not self._keeper.drives:
             return
         # The bindings' final values are newer than the queued ones.
@@ -227,9 +234,10 @@ class Agent(Generic[Spec]):
             await anyio.sleep(self._policy.delay_s(health.failures, self._random))
 
 
-def _package_of(kind: AgentKind[Any]) -> dict[str, str]:
+@cache
+def _package_of(kind: str) -> dict[str, str]:
     """The installed package that the kind comes from, and its version."""
     from importlib.metadata import entry_points
 
-    found = [entry.dist for entry in entry_points(group="kvnode.agents", name=kind.kind) if entry.dist is not None]
+    found = [entry.dist for entry in entry_points(group="kvnode.agents", name=kind) if entry.dist is not None]
     return {"package": found[0].name, "version": found[0].version} if found else {}

@@ -13,6 +13,7 @@ from typing import Any, Final
 import anyio
 from anyio.abc import TaskStatus
 
+from kvagents.framework.claims.keeper import Process
 from kvagents.framework.running.agent import Agent, AgentKind, Option
 from kvagents.framework.running.farewell import FAREWELL_S as FAREWELL_S
 from kvagents.framework.running.farewell import say_goodbye
@@ -50,6 +51,7 @@ async def serve(
     overrides: Mapping[str, Any] | None = None,
     *,
     machine: Machine | None = None,
+    process: Process | None = None,
     task_status: TaskStatus[None] = anyio.TASK_STATUS_IGNORED,
 ) -> None:
     """Run the agent `name` until cancelled.
@@ -58,7 +60,8 @@ async def serve(
     or else 127.0.0.1:27590.
 
     No node needs to be running yet. `overrides` are first written to the agent's own entry; `machine` holds settings
-    that never enter the tree. Raises ValueError for an invalid address or name.
+    that never enter the tree, and `process` stands in for this process in claims. Raises ValueError for an invalid
+    address or name.
     """
     addresses = _checked(kind, name, nodes)
     identity = None if machine is None else identity_in(machine.data)
@@ -70,7 +73,7 @@ async def serve(
         options = Options(write_without_disk=True)
         async with connect(addresses, author=author, patient=True, identity=identity, options=options) as kv:
             here = partial(_name_of_node, addresses[0], author, identity)
-            agent = Agent(kind, name, kv, overrides=overrides, machine=machine, here=here)
+            agent = Agent(kind, name, kv, overrides=overrides, machine=machine, process=process, here=here)
             async with anyio.create_task_group() as tasks:
                 tasks.start_soon(report_health, kv)
                 await agent.run()

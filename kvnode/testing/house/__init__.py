@@ -1,0 +1,13 @@
+"""Whole houses under test: real nodes and agents with simulated devices, in virtual time, with faults.
+
+:func:`play` runs a scenario written as text, and :func:`run_house` gives a :class:`House` to a coroutine.
+``python -m kvnode.testing.house`` checks the laws on random houses. docs/how-to/test-a-house.md has the details.
+"""
+
+from .devices import Device
+from .house import House, run_house
+from .programs import Program
+from .scenario import ScenarioError, play
+from .wiring import Channel
+
+__all__ = ["Channel", "Device", "House", "Program", "ScenarioError", "play", "run_house"]

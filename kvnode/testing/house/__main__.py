@@ -1,0 +1,107 @@
+"""Check the laws on random houses, or play scenario files.
+
+Examples:
+  python -m kvnode.testing.house --seeds 1..2000         on all cores
+  python -m kvnode.testing.house --seed 47               print one house; shrink it if it breaks a law
+  python -m kvnode.testing.house hall.txt --log          play a scenario, with the log of all programs
+"""
+
+from __future__ import annotations
+
+import argparse
+import asyncio
+import logging
+import os
+import sys
+from collections import Counter
+from concurrent.futures import ProcessPoolExecutor
+from pathlib import Path as FilePath
+
+from kvnode.testing.console import say
+
+from .generate import generate
+from .laws import Broken
+from .network import OWNER
+from .scenario import ScenarioError, play
+from .search import breaches, shrink
+
+
+def main(argv: list[str] | None = None) -> int:
+    """Run the command. Return 0 if all went well."""
+    parser = argparse.ArgumentParser(
+        "python -m kvnode.testing.house", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
+    parser.add_argument("files", nargs="*", type=FilePath, metavar="FILE", help="play these scenarios")
+    parser.add_argument("--seeds", type=_seeds, default="1..20", metavar="A..B", help="default: %(default)s")
+    parser.add_argument("--seed", type=int, help="run this house alone, or play the files with this seed")
+    parser.add_argument("--shrink", type=int, default=60, metavar="RUNS", help="default: %(default)s")
+    parser.add_argument("--jobs", type=int, default=os.cpu_count(), metavar="N", help="default: one for each core")
+    parser.add_argument("--log", action="store_true", help="show the log of all programs")
+    args = parser.parse_args(argv)
+    _set_up_logging(args.log)
+    if args.files:
+        return max([_play(file, args.seed or 0) for file in args.files])
+    if args.seed is not None:
+        return _one(args.seed, args.shrink)
+    return _many(args.seeds, args.jobs)
+
+
+def _seeds(text: str) -> range:
+    first, _, last = text.partition("..")
+    return range(int(first), int(last or first) + 1)
+
+
+class _Log(logging.Handler):
+    def emit(self, record: logging.LogRecord) -> None:
+        if (owner := OWNER.get()) is not None and not owner.is_dead and record.threadName == "MainThread":
+            time = asyncio.get_running_loop().time()
+            say(f"{time:8.2f} {owner.name:20} {record.getMessage()} {getattr(record, 'path', '')}")
+
+
+def _set_up_logging(is_shown: bool) -> None:
+    logging.basicConfig(
+        level=logging.INFO if is_shown else logging.CRITICAL, handlers=[_Log()] if is_shown else [logging.NullHandler()]
+    )
+
+
+def _play(file: FilePath, seed: int) -> int:
+    try:
+        play(file.read_text(encoding="utf-8-sig"), seed=seed)
+    except (ScenarioError, OSError, UnicodeError) as error:
+        say(f"{file}: {error}")
+        return 1
+    say(f"{file}: ok")
+    return 0
+
+
+def _one(seed: int, budget: int) -> int:
+    text = generate(seed)
+    broken = breaches(text, seed)
+    if broken and budget:
+        say(f"# {broken[0].law} is broken; shrinking")
+        text = shrink(text, broken[0].law, seed, budget)
+        broken = breaches(text, seed)
+    say(text + ("\n".join(f"# {one}" for one in broken) or "# all laws hold"))
+    return int(bool(broken))
+
+
+def _judge(seed: int) -> list[Broken]:
+    return breaches(generate(seed), seed)
+
+
+def _many(seeds: range, jobs: int) -> int:
+    laws, failed = Counter[str](), 0
+    with ProcessPoolExecutor(jobs, initializer=_set_up_logging, initargs=(False,)) as pool:
+        for done, (seed, broken) in enumerate(zip(seeds, pool.map(_judge, seeds), strict=True), 1):
+            failed += bool(broken)
+            laws.update(one.law for one in broken)
+            for one in broken:
+                say(f"--seed {seed}: {one}")
+            if done % 50 == 0:
+                say(f"{done} of {len(seeds)} houses")
+    say(f"{len(seeds)} houses, {failed} broke a law" + "".join(f"\n  {law}: {count}" for law, count in laws.items()))
+    return int(bool(failed))
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,139 @@
+"""Random houses, as scenarios. Pure: a seed determines the text."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Iterator
+from typing import Final
+
+from .scenario import CHECK
+
+HOSTS: Final = ("attic", "cellar", "garage")
+_CLOCKS: Final = ("1 h ahead", "1 h behind", "1 d ahead", "1 d behind", "400 d ahead", "1970-01-01")
+
+
+def generate(seed: int) -> str:
+    """Return a house with two devices and a few rules, which lives through two periods of faults."""
+    return "\n".join(_Author(random.Random(seed)).lines()) + "\n"
+
+
+class _Author:
+    def __init__(self, rng: random.Random) -> None:
+        self._rng: Final = rng
+        self._hosts: Final = HOSTS[: rng.choice((1, 2, 2, 2, 3))]
+        self._devices: Final = {"bus": rng.choice(("modbus", "knx")), "box": rng.choice(("gpio", "gpio", "modbus"))}
+        self._programs: Final = [f"node@{host}" for host in self._hosts]
+        self._levels: Final[dict[str, bool]] = {}
+        """The contacts, with their present values."""
+        self._deeds: Final[list[str]] = []
+        """The steps that people take. ``?`` stands for true or false, and ``@`` for a host."""
+
+    def lines(self) -> Iterator[str]:
+        rng = self._rng
+        yield from self._build()
+        yield "run 16 s"
+        for _ in range(2):
+            yield from self._live(rng.randint(2, 4), (1, 4, 9, 9))
+            for _ in range(rng.choice((1, 1, 2, 3))):
+                yield from self._fault()
+                yield from self._live(rng.randint(1, 3), (1, 1, 4, 9, 20))
+            yield f"run {rng.choice((1, 5, 5, 35, 80))} s"
+            yield rng.choice(("mend", "recover"))
+        yield CHECK
+
+    def _build(self) -> Iterator[str]:
+        rng = self._rng
+        yield f"hosts {' '.join(self._hosts)}"
+        for name, kind in self._devices.items():
+            host = rng.choice(self._hosts)
+            self._programs.append(f"{kind}/{name}@{host}")
+            yield f"device {name} {kind} on {host}"
+        hosts = rng.sample(self._hosts, min(rng.choice((1, 1, 2)), len(self._hosts)))
+        self._programs.extend(f"rules/house@{host}" for host in hosts)
+        yield f"agent rules house on {' '.join(hosts)}"
+        for part in rng.sample((self._lamp, self._door, self._stairs, self._pump, self._meters), 2):
+            yield from part()
+
+    def _wire(self, role: str, path: str, attributes: str = "", device: str | None = None) -> str:
+        return f"{role} {path} on {device or self._rng.choice(list(self._devices))} {attributes}".strip()
+
+    def _contact(self, path: str) -> str:
+        self._levels[path] = False
+        self._deeds.extend([f"turn {path}"] * 2)
+        return self._wire("contact", path)
+
+    def _relay(self, path: str, attributes: str = "") -> str:
+        device = self._rng.choice(list(self._devices))
+        self._deeds.append(f"try set {path} ? on @")
+        if self._devices[device] != "gpio":
+            self._deeds.append(f"turn {path} ?")
+        return self._wire("relay", path, attributes, device)
+
+    def _lamp(self) -> Iterator[str]:
+        yield self._contact("home.motion")
+        if self._rng.random() < 0.3:
+            yield self._relay("home.lamp", "{src: home.lamps}")
+            yield self._relay("home.twin", "{src: home.lamps}")
+        else:
+            yield self._relay("home.lamp")
+        yield "rule home.lamp follows home.motion"
+
+    def _door(self) -> Iterator[str]:
+        yield self._wire("contact", "home.bell")
+        yield self._wire("action", "home.door", device="bus")
+        yield "rule home.door fires at home.bell"
+        self._deeds.extend(["press home.bell", "press home.bell", "try set home.door true on @"])
+
+    def _stairs(self) -> Iterator[str]:
+        yield self._wire("contact", "home.button")
+        yield self._wire("relay", "home.stairs")
+        yield "rule home.stairs runs 30 s at home.button"
+        self._deeds.extend(["press home.button"] * 2)
+
+    def _pump(self) -> Iterator[str]:
+        yield self._wire("relay", "home.pump", "{fail_safe: false}")
+        yield self._relay("home.socket")
+        self._deeds.append("try set home.pump true for 20 s on @")
+
+    def _meters(self) -> Iterator[str]:
+        yield self._wire("sensor", "home.temp", device="bus")
+        self._deeds.append("turn home.temp #")
+        if self._devices["box"] == "gpio":
+            yield self._wire("counter", "home.water", device="box")
+            self._deeds.append("pulse home.water # times")
+
+    def _live(self, count: int, pauses_s: tuple[int, ...]) -> Iterator[str]:
+        rng = self._rng
+        for _ in range(count):
+            deed = rng.choice(self._deeds)
+            if (path := deed.removeprefix("turn ")) in self._levels:
+                self._levels[path] = not self._levels[path]
+                deed += f" {str(self._levels[path]).lower()}"
+            deed = deed.replace("?", rng.choice(("true", "false"))).replace("@", rng.choice(self._hosts))
+            yield deed.replace("#", str(rng.randint(1, 20)))
+            yield f"run {rng.choice(pauses_s)} s"
+
+    def _fault(self) -> list[str]:
+        rng = self._rng
+        host, program = rng.choice(self._hosts), rng.choice(self._programs)
+        device = rng.choice([name for name, kind in self._devices.items() if kind != "gpio"])
+        place, clock = rng.choice((host, host, device)), rng.choice(_CLOCKS)
+        return rng.choice(
+            (
+                [f"cut {place}"],
+                [f"cut {place}"],
+                [f"cut {place} loudly"],
+                [f"slow {place} by {rng.choice((0.2, 0.7, 2))} s"],
+                [f"stop {program}"],
+                [f"kill {program}"],
+                [f"kill {program}", f"start {program}"],
+                [f"restart {program}"],
+                [f"power off {place}"],
+                [f"power off {place}", f"power on {place}"],
+                [f"{rng.choice(list(self._devices))} refuses"],
+                [f"{device} garbles"],
+                [f"disk of {host} is full"],
+                [f"clock of {host} is {clock}"],
+                [f"power off {host}", f"clock of {host} is {clock}", f"power on {host}"],
+            )
+        )

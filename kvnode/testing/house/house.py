@@ -1,0 +1,256 @@
+"""A house: hosts with a node each, agents, devices, and everything that can go wrong with them."""
+
+from __future__ import annotations
+
+import asyncio
+import random
+import tempfile
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
+from contextlib import asynccontextmanager, closing
+from datetime import UTC, datetime
+from functools import cache
+from pathlib import Path as FilePath
+from typing import Any, Final, TypeVar
+
+import anyio
+from anyio.abc import TaskGroup
+
+from kvagents.framework.kind import AgentKind
+from kvagents.framework.running import registry
+from kvnode.client import Client, Put, connect
+from kvnode.core.path import Path
+from kvnode.store.base import StoreFull
+
+from .devices import DEVICES, Device
+from .loop import VirtualLoop
+from .programs import AgentProgram, NodeProgram, Place, Program
+from .wiring import Channel, Role
+
+T = TypeVar("T")
+
+NOON: Final = datetime(2027, 3, 1, 12, tzinfo=UTC)
+"""The default time at which a house starts. It is a Monday."""
+USER: Final = "user"
+
+
+def run_house(story: Callable[[House], Awaitable[T]], *, seed: int = 0, start: datetime = NOON) -> T:
+    """Run `story` with an empty house, in virtual time, and return its result. The same `seed` gives the same history.
+
+    An exception that has ended a node, an agent or a device is raised at the end.
+    """
+
+    async def main(folder: FilePath) -> T | Exception:
+        loop = asyncio.get_running_loop()
+        assert isinstance(loop, VirtualLoop)
+        result: T | Exception
+        with closing(loop.network):
+            async with anyio.create_task_group() as tasks:
+                house = House(loop, tasks, folder, seed, start)
+                try:
+                    result = await story(house)
+                except Exception as error:  # kept, or the task group would wrap it
+                    result = error
+                finally:
+                    crashes.extend(error for program in house.programs.values() for error in program.crashes)
+                    for program in house.programs.values():
+                        program.kill()
+        return result
+
+    crashes: list[Exception] = []
+    state = random.getstate()
+    random.seed(seed)  # for the jitter of retries
+    try:
+        with tempfile.TemporaryDirectory(prefix="house-") as folder:
+            result = anyio.run(main, FilePath(folder), backend_options={"loop_factory": VirtualLoop})
+    finally:
+        random.setstate(state)
+    if crashes:
+        raise crashes[0]
+    if isinstance(result, Exception):
+        raise result
+    return result
+
+
+class House:
+    """A running house. Unknown names raise LookupError.
+
+    A *place* is a host or a device. The programs are named ``node@HOST``, ``KIND/NAME@HOST``, and like their device.
+    """
+
+    def __init__(self, loop: VirtualLoop, tasks: TaskGroup, folder: FilePath, seed: int, start: datetime) -> None:
+        self.network: Final = loop.network
+        self.places: Final[dict[str, Place]] = {}
+        self.programs: Final[dict[str, Program]] = {}
+        self.nodes: Final[dict[str, NodeProgram]] = {}
+        self.devices: Final[dict[str, Device]] = {}
+        self.channels: Final[dict[str, Channel]] = {}
+        """By the path of their point."""
+        self.host_of: Final[dict[str, str]] = {}
+        """The host on which each device's agent runs."""
+        self._loop: Final = loop
+        self._tasks: Final = tasks
+        self._folder: Final = folder
+        self._seed: Final = seed
+        self._epoch_s: Final = start.timestamp()
+
+    @property
+    def now(self) -> datetime:
+        """The true time."""
+        return datetime.fromtimestamp(self._epoch_s + self._loop.time(), UTC)
+
+    # -- building ----------------------------------------------------------------------------------------------
+
+    async def add_host(self, name: str) -> None:
+        """Add a host with a node, linked to all others."""
+
+        def peers() -> tuple[str, ...]:
+            return tuple(node.place.address for host, node in self.nodes.items() if host != name)
+
+        self.nodes[name] = NodeProgram(self._add_place(name), peers, self._rng(name))
+        await self.add(self.nodes[name])
+
+    async def add_agent(
+        self, kind: str | Callable[[], AgentKind[Any]], name: str, host: str, **options: Any
+    ) -> AgentProgram:
+        """Run an agent on a host. `kind` is an installed kind's name, or a class. `options` are its local options."""
+        make = _installed(kind) if isinstance(kind, str) else kind
+        number = str(len(self.programs))
+        agent = AgentProgram(make, name, self._node(host).place, self._folder / number, options, self._rng(number))
+        await self.add(agent)
+        return agent
+
+    async def add_device(self, name: str, kind: str | type[Device], host: str) -> Device:
+        """Add a device, and an agent of the same name for it on `host`."""
+        make = _find(DEVICES, kind, "kind of device") if isinstance(kind, str) else kind
+        self.devices[name] = device = make(self._add_place(name))
+        self.host_of[name] = host
+        await self.add(device)
+        await self.load({f"agent.{device.kind}.{name}": device.agent_entry()}, host)
+        await self.add_agent(device.kind, name, host)
+        return device
+
+    async def wire(self, role: Role, path: str, device: str, attributes: Mapping[str, Any] | None = None) -> Channel:
+        """Connect something to a device, and configure it as the point `path`, with extra `attributes`."""
+        found = self.device(device)
+        self.channels[path] = channel = found.wire(path, role, attributes or {})
+        entry = Path(("agent", found.kind, device, "_".join(map(str, Path.parse(path)))))
+        await self.load({str(entry): found.entry(channel) | channel.attributes}, self.host_of[device])
+        return channel
+
+    async def add(self, program: Program) -> None:
+        """Add a program of any other sort, such as a server, and start it."""
+        if program.name in self.programs:
+            raise ValueError(f"{program.name} exists already")
+        self.programs[program.name] = program
+        await program.start(self._tasks)
+
+    def _add_place(self, name: str) -> Place:
+        if name in self.places:
+            raise ValueError(f"{name} exists already")
+        self.places[name] = Place(name, self.network, self._epoch_s, self._loop.time)
+        return self.places[name]
+
+    def _rng(self, name: str) -> random.Random:
+        return random.Random(f"{self._seed} {name}")
+
+    # -- using -------------------------------------------------------------------------------------------------
+
+    @asynccontextmanager
+    async def client(self, host: str | None = None) -> AsyncIterator[Client]:
+        """Connect to the node of a host, by default the first, as a person at that host. Raises KvError."""
+        place = self._node(host or next(iter(self.nodes), "")).place
+        with place.running(USER):
+            async with connect(place.address, author=USER) as kv:
+                yield kv
+
+    async def load(self, entries: Mapping[str, Any], host: str | None = None) -> None:
+        """Write entries, by their paths."""
+        async with self.client(host) as kv:
+            await kv.batch([Put(path, value) for path, value in entries.items()])
+
+    async def turn(self, path: str, value: Any) -> None:
+        """Change an input, or operate the wall switch of an output."""
+        channel = self.channel(path)
+        await self.devices[channel.device].turn(channel, value)
+
+    def channel(self, path: str) -> Channel:
+        """Return what is wired to a point."""
+        return _find(self.channels, path, "wired point")
+
+    def device(self, name: str) -> Device:
+        """Return a device."""
+        return _find(self.devices, name, "device")
+
+    def place(self, name: str) -> Place:
+        """Return a host or a device."""
+        return _find(self.places, name, "host or device")
+
+    def program(self, name: str) -> Program:
+        """Return a program. An agent's host can be left out if only one runs it."""
+        found = [program for full, program in self.programs.items() if full.partition("@")[0] == name]
+        return found[0] if len(found) == 1 else _find(self.programs, name, "program")
+
+    def _node(self, host: str) -> NodeProgram:
+        return _find(self.nodes, host, "host")
+
+    # -- faults ------------------------------------------------------------------------------------------------
+
+    async def start(self, name: str) -> None:
+        """Start a program that was stopped or killed."""
+        await self.program(name).start(self._tasks)
+
+    def cut(self, one: str, other: str | None = None, *, loudly: bool = False) -> None:
+        """Separate two places. Without `other`, separate a device from all hosts, or a host from the others."""
+        for far in [self.place(other).name] if other else self.nodes:
+            if far != self.place(one).name:
+                self.network.cut(one, far, loudly=loudly)
+
+    def power_off(self, name: str) -> None:
+        """Cut the power of a place. A host takes its GPIO chips with it. The other places are not told."""
+        for place in self._powered_by(name):
+            self.network.off.add(place.name)
+            for program in self.programs.values():
+                if program.place is place:
+                    program.kill()
+
+    async def power_on(self, name: str) -> None:
+        """Bring the power back, and start all programs there."""
+        for place in self._powered_by(name):
+            if place.name in self.network.off:
+                self.network.off.remove(place.name)
+                place.boots += 1
+                for program in [program for program in self.programs.values() if program.place is place]:
+                    await program.start(self._tasks)
+
+    def _powered_by(self, name: str) -> list[Place]:
+        chips = [one.place for one in self.devices.values() if one.kind == "gpio" and self.host_of[one.name] == name]
+        return [*chips, self.place(name)]
+
+    def fill_disk(self, host: str, *, is_full: bool = True) -> None:
+        """Make every commit of a host's node fail, or work again."""
+        self._node(host).disk.failure = StoreFull(host, "no space left on device") if is_full else None
+
+    async def mend(self) -> None:
+        """End all faults, set all clocks right, and start all programs."""
+        self.network.heal()
+        self.network.delay_s.clear()
+        for device in self.devices.values():
+            device.refuses = device.garbles = False
+        for host in self.nodes:
+            self.fill_disk(host, is_full=False)
+        for place in self.places.values():
+            place.clock_error_s = 0.0
+            await self.power_on(place.name)
+        for name in self.programs:
+            await self.start(name)
+
+
+@cache
+def _installed(kind: str) -> type[AgentKind[Any]]:
+    return type(registry.load(kind))
+
+
+def _find(known: Mapping[str, T], name: str, what: str) -> T:
+    if name not in known:
+        raise LookupError(f"there is no {what} {name!r}; there are: {', '.join(known) or 'none'}")
+    return known[name]

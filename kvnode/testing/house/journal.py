@@ -1,0 +1,93 @@
+"""The record of a run, as the laws read it. Pure. Times are true seconds since the house started."""
+
+from __future__ import annotations
+
+import math
+from dataclasses import dataclass, field
+from typing import Any, Final, Literal, NamedTuple
+
+from .wiring import Channel
+
+RECOVERY_S: Final = 40.0
+"""The time that a house gets to recover from a fault, plus half the fault's length because retries back off."""
+
+
+class Rule(NamedTuple):
+    """A rule that the laws understand.
+
+    The output `follows` its input, is `locked` off while the input is true, `fires` at each press, or `runs` for some
+    seconds after it.
+    """
+
+    form: Literal["follows", "locked", "fires", "runs"]
+    output: str
+    input: str
+    seconds: float = 0.0
+
+
+class Command(NamedTuple):
+    """A person's command. `seconds` is the length of a hold or lease."""
+
+    time: float
+    form: Literal["set", "hold", "lease", "release"]
+    path: str
+    value: Any = None
+    seconds: float = 0.0
+
+
+class Look(NamedTuple):
+    """The house as a person at one host saw it. `errors` has the paths below ``@.errors`` with their messages."""
+
+    time: float
+    host: str
+    values: dict[str, Any]
+    fresh: frozenset[str]
+    errors: dict[str, str]
+
+
+@dataclass(slots=True)
+class Fault:
+    """A fault, such as ``cut``, with the places that it affects."""
+
+    kind: str
+    places: frozenset[str]
+    begin: float
+    end: float = math.inf
+
+    @property
+    def recovered(self) -> float:
+        """The time by which its effects must be over."""
+        return self.end + RECOVERY_S + (self.end - self.begin) / 2
+
+
+@dataclass(slots=True)
+class Journal:
+    """Everything that was done to a house, and seen in it."""
+
+    channels: dict[str, Channel]
+    kinds: dict[str, str] = field(default_factory=dict)
+    """The kind of each device."""
+    rules: list[Rule] = field(default_factory=list)
+    commands: list[Command] = field(default_factory=list)
+    looks: list[Look] = field(default_factory=list)
+    faults: list[Fault] = field(default_factory=list)
+    outcomes: dict[str, str] = field(default_factory=dict)
+    """The outcome of each output's last command, at the end."""
+    dials: dict[str, int] = field(default_factory=dict)
+    end: float = 0.0
+
+    def note_faults(self, present: set[tuple[str, frozenset[str]]], now: float) -> None:
+        """Begin and end faults, so that the open ones are those that are `present`."""
+        open_ = {(fault.kind, fault.places): fault for fault in self.faults if fault.end == math.inf}
+        for key in open_.keys() - present:
+            open_[key].end = now
+        self.faults += [Fault(*key, now) for key in sorted(present - open_.keys(), key=lambda key: key[0])]
+
+    def troubles(self, begin: float, end: float) -> list[Fault]:
+        """Return the faults that can have had an effect between two times."""
+        return [fault for fault in self.faults if fault.begin <= end and begin <= fault.recovered]
+
+    def history(self) -> list[Any]:
+        """Return what two runs of one seed have in common: all moves, and all values that were seen."""
+        moves = [(path, channel.moves) for path, channel in self.channels.items()]
+        return [*moves, *((look.time, look.values, look.fresh, list(look.errors)) for look in self.looks)]

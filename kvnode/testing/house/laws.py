@@ -1,0 +1,344 @@
+"""The laws of a house, judged from what its devices really did. Pure; it shares no code with nodes or agents.
+
+A law excuses what no system could know. Above all, a rule and a person cannot be put in order while a fault keeps them
+apart, and an age cannot be judged by a wrong clock.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable, Iterator
+from itertools import pairwise
+from typing import Final, NamedTuple
+
+from .journal import Fault, Journal, Rule
+from .wiring import Channel, Move
+
+REACTION_S: Final = 8.0
+"""The time in which a healthy house notices a change, and acts on it."""
+COMMAND_AGE_S: Final = 60.0
+STALE_AFTER_S: Final = 15.0
+"""The age limit of sensors."""
+ABSENCE_S: Final = 240.0
+"""The time in which readers notice that an agent or its device is gone, whatever the kind of value."""
+REPORT_S: Final = {"modbus": 20.0, "knx": 100.0}
+"""The time in which an agent reports a device with a sensor that no longer answers."""
+STILL_S: Final = 15.0
+"""The last seconds of a run, in which no output may be written."""
+RETRIES: Final = 20
+"""The writes that one command or fault may cause."""
+DIALS_PER_S: Final = 1.0
+
+
+class Broken(NamedTuple):
+    """A breach of a law."""
+
+    law: str
+    text: str
+
+    def __str__(self) -> str:
+        return f"{self.law}: {self.text}"
+
+
+def outputs_settle(journal: Journal) -> Iterator[str]:
+    """Once faults end, an output is where its rule wants it, or at a choice that the rule could not have seen."""
+    for rule, output, source in _rules(journal, "follows", "runs"):
+        if _is_locked(journal, output, journal.end):
+            continue
+        edges = [edge for edge in _edges(source) if edge.value or rule.form == "follows"]
+        seen = max((edge.time for edge in edges if _is_calm_around(journal, edge.time)), default=-math.inf)
+        wanted = source.value if rule.form == "follows" else False
+        if output.value != wanted and not _may_be_chosen(journal, output, since=seen - REACTION_S):
+            yield f"{output.path} ends as {output.value}, but its rule wants {wanted}"
+
+
+def commands_work(journal: Journal) -> Iterator[str]:
+    """A healthy house carries a command out, and the last command of each output has an outcome."""
+    for command in journal.commands:
+        output, until = journal.channels.get(command.path), command.time + REACTION_S
+        if output is None or command.form == "release" or not _is_calm_around(journal, command.time):
+            continue
+        if _is_locked(journal, output, command.time - REACTION_S, until):
+            continue
+        for listener in _listeners(journal, output):
+            if command.value not in listener.between(command.time, until):
+                yield f"{listener.path} ignored the command {command.value} at {command.time:.1f} s"
+    for path, outcome in journal.outcomes.items():
+        if outcome == "pending":
+            yield f"the last command for {path} is still pending"
+
+
+def choices_stand(journal: Journal) -> Iterator[str]:
+    """Nothing older undoes what a person has chosen, at a wall switch or by a command."""
+    for output in _channels(journal, "relay"):
+        for before, move in pairwise(output.moves):
+            if move.cause != "agent" or move.value == before.value:
+                continue
+            chosen = _last_choice(journal, output, move)
+            if chosen is not None and not _has_newer_reason(journal, output, chosen, move):
+                yield f"{output.path} was made {chosen.value} at {chosen.time:.1f} s, and undone at {move.time:.1f} s"
+
+
+def holds_hold(journal: Journal) -> Iterator[str]:
+    """No rule moves an output that a person holds, unless it is a safety rule."""
+    for hold in (command for command in journal.commands if command.form == "hold"):
+        output = journal.channels.get(hold.path)
+        if output is None or not _is_calm_around(journal, hold.time):
+            continue
+        later = [one.time for one in journal.commands if one.path == hold.path and one is not hold]
+        later += [move.time for move in output.moves if move.cause != "agent"]
+        end = min([hold.time + hold.seconds, *(time for time in later if time >= hold.time - REACTION_S)])
+        if _is_locked(journal, output, hold.time - REACTION_S, end) or "fail_safe" in output.attributes:
+            continue
+        for move in output.writes:
+            if hold.time + REACTION_S < move.time < end and move.value != hold.value:
+                yield f"{output.path} was held at {hold.time:.1f} s, and moved at {move.time:.1f} s"
+
+
+def interlocks_hold(journal: Journal) -> Iterator[str]:
+    """An output that is locked off is not switched on, and ends off."""
+    for _, output, source in _rules(journal, "locked"):
+        for edge, after in pairwise([*_edges(source), Move(math.inf, False, "hand")]):
+            if edge.value and _is_calm_around(journal, edge.time):
+                for move in output.writes:
+                    if move.value and edge.time + REACTION_S < move.time < after.time:
+                        yield f"{output.path} was locked at {edge.time:.1f} s, and switched on at {move.time:.1f} s"
+        if source.value and output.value:
+            yield f"{output.path} is on although {source.path} locks it"
+
+
+def delays_last(journal: Journal) -> Iterator[str]:
+    """A delay takes its time, whatever the clocks do."""
+    for rule, output, source in _rules(journal, "runs"):
+        presses = [edge.time for edge in _edges(source) if edge.value]
+        for press, after in pairwise([*presses, math.inf]):
+            end = press + rule.seconds
+            others = [fault for fault in journal.troubles(press, end + REACTION_S) if fault.kind != "clock"]
+            if others or after < end + REACTION_S or not _is_calm_around(journal, press, after_s=3.5):
+                continue
+            if _is_touched(journal, output, press - REACTION_S):
+                continue
+            if not all(output.between(press + REACTION_S, end - 1)) or output.at(end + REACTION_S):
+                yield f"{output.path} did not run for {rule.seconds:g} s after the press at {press:.1f} s"
+
+
+def leases_end(journal: Journal) -> Iterator[str]:
+    """An output with a fail-safe value takes it when the lease of its last command is over."""
+    for path, last in {command.path: command for command in journal.commands}.items():
+        output = journal.channels.get(path)
+        if output is None or last.form != "lease" or "fail_safe" not in output.attributes:
+            continue
+        is_alone = all(rule.output != path for rule in journal.rules) and all(m.cause != "hand" for m in output.moves)
+        if is_alone and _is_calm_around(journal, last.time) and output.value != output.attributes["fail_safe"]:
+            yield f"{path} is still {output.value} after its lease of {last.time:.1f} s"
+
+
+def actions_run_once(journal: Journal) -> Iterator[str]:
+    """An action runs at most once for each press or command, and never late. In a healthy house, it does run."""
+    for output in _channels(journal, "action"):
+        sources = [source for _, target, source in _rules(journal, "fires") if target is output]
+        presses = [edge.time for source in sources for edge in _edges(source) if edge.value]
+        unused = sorted([*presses, *(command.time for command in journal.commands if command.path == output.path)])
+        for move in output.writes:
+            timely = [time for time in unused if time <= move.time <= _latest(journal, time)]
+            if timely:
+                unused.remove(timely[0])
+            else:
+                how = "late" if unused and unused[0] <= move.time else "once too often"
+                yield f"{output.path} ran {how} at {move.time:.1f} s"
+        for press in presses:
+            if _is_calm_around(journal, press) and not any(0 <= m.time - press <= REACTION_S for m in output.writes):
+                yield f"{output.path} did not run after the press at {press:.1f} s"
+
+
+def fresh_is_true(journal: Journal) -> Iterator[str]:
+    """A value that is shown as fresh was true a moment ago. In a healthy house, every input is fresh."""
+    for look in journal.looks:
+        troubles = journal.troubles(look.time - REACTION_S, look.time)
+        for channel in _channels(journal, "relay", "contact", "sensor"):
+            age_s = _age_limit_s(channel, troubles)
+            if channel.path in look.fresh:
+                if look.values.get(channel.path) not in channel.between(look.time - age_s, look.time):
+                    shown = look.values.get(channel.path)
+                    yield f"{look.host} shows {channel.path} as a fresh {shown} at {look.time:.1f} s, which is wrong"
+            elif not troubles and channel.role != "relay" and look.time > channel.moves[0].time + STALE_AFTER_S:
+                yield f"{look.host} does not show {channel.path} as fresh at {look.time:.1f} s"
+
+
+def errors_tell(journal: Journal) -> Iterator[str]:
+    """A device that stays away has an open error. Once faults end, only failed commands and clocks have one."""
+    for look in journal.looks:
+        troubles = journal.troubles(look.time, look.time)
+        for device in {channel.device for channel in _channels(journal, "sensor")}:
+            kind = journal.kinds[device]
+            away = [one for one in troubles if one.kind == "off" and one.end > look.time and device in one.places]
+            is_due = away and look.time - away[0].begin > REPORT_S[kind]
+            is_reported = any(path.startswith(f"{kind}.{device}") for path in look.errors)
+            if is_due and not is_reported and all(device in one.places for one in troubles):
+                yield f"{look.host} shows no error at {look.time:.1f} s, although {device} is off"
+    for path, text in journal.looks[-1].errors.items() if journal.looks else ():
+        if not path.endswith((".command", ".clock")) or not journal.faults:
+            yield f"{path} is still open: {text}"
+
+
+def counters_grow(journal: Journal) -> Iterator[str]:
+    """A counter never goes back, and counts no pulse that did not happen. In a healthy house, it misses none."""
+    for channel in _channels(journal, "counter"):
+        highest: dict[str, float] = {}
+        for look in (look for look in journal.looks if channel.path in look.values):
+            shown, least = look.values[channel.path], highest.get(look.host, 0)
+            if not journal.troubles(0, look.time):
+                least = max(least, channel.at(look.time - REACTION_S))
+            if not least <= shown <= channel.at(look.time):
+                yield f"{look.host} shows {channel.path} = {shown} at {look.time:.1f} s, not {least} or a little more"
+            highest[look.host] = shown
+
+
+def retries_end(journal: Journal) -> Iterator[str]:
+    """Writes and connection attempts are bounded, and writes end."""
+    reasons = 1 + len(journal.commands) + len(journal.faults)
+    reasons += sum(move.cause == "hand" for channel in journal.channels.values() for move in channel.moves)
+    for output in _channels(journal, "relay", "action"):
+        if len(output.writes) > RETRIES * reasons:
+            yield f"{output.path} was written {len(output.writes)} times"
+        elif output.writes and output.writes[-1].time > journal.end - STILL_S and "repeat" not in output.attributes:
+            yield f"{output.path} is still being written at {output.writes[-1].time:.1f} s"
+    for program, count in journal.dials.items():
+        if "@" in program and count > RETRIES + DIALS_PER_S * journal.end:
+            yield f"{program} has dialled {count} times in {journal.end:.0f} s"
+
+
+LAWS: Final[tuple[Callable[[Journal], Iterator[str]], ...]] = (
+    outputs_settle,
+    commands_work,
+    choices_stand,
+    holds_hold,
+    interlocks_hold,
+    delays_last,
+    leases_end,
+    actions_run_once,
+    fresh_is_true,
+    errors_tell,
+    counters_grow,
+    retries_end,
+)
+
+
+def broken_laws(journal: Journal) -> list[Broken]:
+    """Return the first breach of each law."""
+    return [Broken(law.__name__, text) for law in LAWS if (text := next(law(journal), None))]
+
+
+def _channels(journal: Journal, *roles: str) -> list[Channel]:
+    return [channel for channel in journal.channels.values() if channel.role in roles]
+
+
+def _rules(journal: Journal, *forms: str) -> list[tuple[Rule, Channel, Channel]]:
+    """Return the rules of these forms, once for each output that hears them, with that output and the input."""
+    return [
+        (rule, output, journal.channels[rule.input])
+        for rule in journal.rules
+        if rule.form in forms
+        for output in _listeners(journal, journal.channels[rule.output])
+    ]
+
+
+def _listeners(journal: Journal, output: Channel) -> list[Channel]:
+    """Return the outputs that take their commands from the same path as this one."""
+    src = output.attributes.get("src")
+    return [one for one in journal.channels.values() if one is output or (src and one.attributes.get("src") == src)]
+
+
+def _edges(channel: Channel) -> list[Move]:
+    return [move for before, move in pairwise(channel.moves) if move.value != before.value]
+
+
+def _is_calm_around(journal: Journal, time: float, after_s: float = REACTION_S) -> bool:
+    return not journal.troubles(time - REACTION_S, time + after_s)
+
+
+def _is_locked(journal: Journal, output: Channel, begin: float, end: float | None = None) -> bool:
+    locks = [source for _, target, source in _rules(journal, "locked") if target is output]
+    return any(any(source.between(begin, end or begin)) for source in locks)
+
+
+def _is_touched(journal: Journal, output: Channel, since: float) -> bool:
+    """Return whether a person has operated an output since a time, or held it until then."""
+    paths = {one.path for one in _listeners(journal, output)}
+    is_commanded = any(
+        one.path in paths and _may_act_until(journal, one.time) + one.seconds >= since for one in journal.commands
+    )
+    return is_commanded or any(
+        move.cause == "hand" and _may_act_until(journal, move.time) >= since for move in output.moves
+    )
+
+
+def _may_be_chosen(journal: Journal, output: Channel, since: float) -> bool:
+    """Return whether an output's last value can be a choice. A loss of power looks like a wall switch."""
+    lost = [move for move in output.moves[1:] if move.cause == "power" and move.time >= since]
+    is_lost = bool(lost) and not output.value and journal.kinds[output.device] != "gpio"
+    return is_lost or _is_touched(journal, output, since)
+
+
+def _may_act_until(journal: Journal, time: float) -> float:
+    """Return the time by which the whole house knows of something that happened at `time`."""
+    end = time + REACTION_S
+    while (later := max((fault.recovered for fault in journal.troubles(time, end)), default=end)) > end:
+        end = later
+    return end
+
+
+def _last_choice(journal: Journal, output: Channel, undoing: Move) -> Move | None:
+    """Return the choice that gave an output the value that it had before `undoing`, if its agent could see it."""
+    edges = [edge for edge in _edges(output) if edge.time < undoing.time]
+    if not edges or edges[-1].cause == "power":
+        return None
+    last = edges[-1]
+    if last.cause == "hand":
+        is_hidden = len(edges) > 1 and _may_act_until(journal, edges[-2].time) > last.time  # there and back, or a race
+        is_crash = any(
+            fault.kind != "cut" for fault in journal.troubles(last.time, last.time) if fault.begin > last.time
+        )
+        return None if is_hidden or is_crash else last
+    commands = [one for one in journal.commands if one.path == output.path and one.form in ("set", "hold")]
+    is_commanded = any(one.value == last.value and 0 <= last.time - one.time < 1 for one in commands)
+    return last if is_commanded else None
+
+
+def _has_newer_reason(journal: Journal, output: Channel, chosen: Move, undoing: Move) -> bool:
+    """Return whether anything that may have reached the agent after a choice asks for the new value."""
+    troubles = journal.troubles(chosen.time, undoing.time)
+    if "fail_safe" in output.attributes and (troubles or any(one.form == "lease" for one in journal.commands)):
+        return True
+    paths = {one.path for one in _listeners(journal, output)}
+    asked: list[float] = []
+    for command in (one for one in journal.commands if one.path in paths):
+        if command.value == undoing.value or command.form == "release":
+            asked.append(command.time)
+        if command.form == "hold":
+            asked.append(command.time + command.seconds)
+    for rule, target, source in _rules(journal, "follows", "runs", "locked"):
+        if target is output:
+            edges = [edge for edge in _edges(source) if rule.form != "follows" or edge.value == undoing.value]
+            asked += [edge.time + delay_s for edge in edges for delay_s in (0, rule.seconds)]
+            if rule.form == "locked" and source.at(chosen.time):
+                return True
+    is_only_away = all(output.device in fault.places for fault in troubles) and not journal.rules
+    return any(
+        time <= undoing.time and (time + REACTION_S if is_only_away else _may_act_until(journal, time)) >= chosen.time
+        for time in asked
+    )
+
+
+def _latest(journal: Journal, time: float) -> float:
+    """Return the time up to which an action may follow its cause."""
+    end = time + COMMAND_AGE_S + 2 * REACTION_S
+    return math.inf if any(fault.kind == "clock" for fault in journal.troubles(time, end)) else end
+
+
+def _age_limit_s(channel: Channel, troubles: list[Fault]) -> float:
+    if not troubles:
+        return REACTION_S
+    if any(fault.kind == "clock" for fault in troubles):
+        return math.inf
+    return STALE_AFTER_S + REACTION_S if channel.role == "sensor" else ABSENCE_S

@@ -1,0 +1,205 @@
+"""The faults of a house's network, applied to real sockets.
+
+Each socket belongs to the :class:`Owner` in whose tasks it was opened, and each owner is at a *place*: a host or a
+device. Data that may not arrive yet stays in the receiver's kernel buffer, as if TCP were still retransmitting it. It
+is lost if its sender has closed the connection by then. Datagrams are lost at once.
+"""
+
+from __future__ import annotations
+
+import errno
+import math
+import os
+import socket
+from collections import Counter
+from contextlib import suppress
+from contextvars import ContextVar
+from dataclasses import dataclass
+from ipaddress import ip_address
+from typing import Final
+
+import anyio
+
+HOST: Final = "127.0.0.1"
+DIAL_TIMEOUT_S: Final = 127
+"""Linux gives up a connection attempt after this time."""
+_CHUNK: Final = 1 << 16
+
+
+@dataclass(eq=False, slots=True)
+class Owner:
+    """One run of a program. Once it `is_dead`, nothing that it sends arrives."""
+
+    name: str
+    place: str
+    is_dead: bool = False
+
+
+OWNER: Final = ContextVar[Owner | None]("owner", default=None)
+
+
+@dataclass(eq=False, slots=True)
+class _End:
+    """A socket. The remote port of a datagram socket is 0."""
+
+    sock: socket.socket
+    owner: Owner
+    ports: tuple[int, int]
+    was_held: bool = False
+    due: float | None = None
+
+    def shut(self) -> None:
+        if self.ports[1]:
+            with suppress(OSError):
+                self.sock.shutdown(socket.SHUT_RDWR)
+
+    def drain(self) -> None:
+        with suppress(OSError):
+            while self.sock.recv(_CHUNK):
+                pass
+
+
+class Network:
+    """The sockets of a house, and the faults between its places."""
+
+    def __init__(self) -> None:
+        self.off: Final[set[str]] = set()
+        """The places without power."""
+        self.delay_s: Final[dict[str, float]] = {}
+        """The extra time that data from each slow place takes."""
+        self.dials: Final = Counter[str]()
+        """The connection attempts of each program."""
+        self._cuts: Final[dict[frozenset[str], bool]] = {}
+        """Whether each cut is loud."""
+        self._places: Final[dict[int, str]] = {}
+        self._reserved: Final[list[socket.socket]] = []
+        self._by_fd: Final[dict[int, _End]] = {}
+        self._by_ports: Final[dict[tuple[int, int], _End]] = {}
+        self._delayed: Final[set[_End]] = set()
+
+    def reserve(self, place: str) -> int:
+        """Return a port for a server at `place`. It stays bound, so that no other process gets it during a restart."""
+        sock = socket.socket()
+        self._reserved.append(sock)
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        sock.bind((HOST, 0))
+        port: int = sock.getsockname()[1]
+        self._places[port] = place
+        return port
+
+    def close(self) -> None:
+        """Free the reserved ports."""
+        for sock in self._reserved:
+            sock.close()
+
+    # -- faults ------------------------------------------------------------------------------------------------
+
+    def cut(self, one: str, other: str, *, loudly: bool = False) -> None:
+        """Separate two places. A loud cut ends their connections, and a silent one lets nothing through."""
+        pair = frozenset((one, other))
+        self._cuts[pair] = loudly
+        for end in self._by_fd.values() if loudly else ():
+            peer = self._peer(end)
+            if peer is not None and {end.owner.place, peer.owner.place} == pair:
+                end.shut()
+
+    def heal(self, *places: str) -> None:
+        """End the cuts that involve all of these places."""
+        for pair in [pair for pair in self._cuts if pair.issuperset(places)]:
+            del self._cuts[pair]
+
+    @property
+    def cuts(self) -> list[frozenset[str]]:
+        """The pairs of places that are separated."""
+        return list(self._cuts)
+
+    def kill(self, owner: Owner) -> None:
+        """End a program's connections, as the kernel does when it dies."""
+        owner.is_dead = True
+        for end in self._by_fd.values():
+            if end.owner is owner:
+                end.shut()
+
+    # -- called by the event loop ------------------------------------------------------------------------------
+
+    def add(self, sock: socket.socket) -> None:
+        """Note a new connection or datagram socket of the running task."""
+        owner = OWNER.get()
+        self._by_fd.pop(sock.fileno(), None)
+        if owner is None or sock.family == socket.AF_UNIX:
+            return
+        with suppress(OSError):  # it was reset already
+            remote = sock.getpeername()[1] if sock.type == socket.SOCK_STREAM else 0
+            end = _End(sock, owner, (sock.getsockname()[1], remote))
+            self._by_fd[sock.fileno()] = self._by_ports[end.ports] = end
+            if owner.is_dead:
+                end.shut()
+
+    async def dial(self, host: str, port: int) -> None:
+        """Wait until the running task can reach an address. Raises OSError, at once for one outside this machine."""
+        if not ip_address(host).is_loopback:
+            raise _error(errno.ENETUNREACH)
+        owner, place = OWNER.get(), self._places.get(port)
+        if owner is None:
+            return
+        self.dials[owner.name] += 1
+        for _ in range(DIAL_TIMEOUT_S):
+            if owner.is_dead or self._cuts.get(frozenset((owner.place, place or ""))):
+                raise _error(errno.EHOSTUNREACH)
+            if place is None or self._connects(owner.place, place):
+                return
+            await anyio.sleep(1)
+        raise _error(errno.ETIMEDOUT)
+
+    def delivers(self, fd: int, now: float) -> bool:
+        """Return whether the data that waits at a file descriptor may be read now."""
+        end = self._by_fd.get(fd)
+        if end is None or end.sock.fileno() != fd:
+            return True
+        peer = self._peer(end) if end.ports[1] else self._next_sender(end)
+        if peer is None:
+            return bool(end.ports[1])
+        here, there = end.owner.place, peer.owner.place
+        if here == there or end.owner.is_dead:
+            return True
+        if not self._connects(here, there) and not self._cuts.get(frozenset((here, there))):
+            end.was_held = True
+            return False
+        if end.was_held and (peer.owner.is_dead or peer.sock.fileno() < 0):
+            end.drain()
+        end.was_held = False
+        return self._has_waited(end, self.delay_s.get(there, 0.0), now)
+
+    def next_delivery(self, now: float) -> float:
+        """Return the time at which delayed data arrives next, or infinity."""
+        return min((end.due for end in self._delayed if end.due is not None and end.due > now), default=math.inf)
+
+    def _connects(self, one: str, other: str) -> bool:
+        return one not in self.off and other not in self.off and frozenset((one, other)) not in self._cuts
+
+    def _peer(self, end: _End) -> _End | None:
+        return self._by_ports.get((end.ports[1], end.ports[0]))
+
+    def _next_sender(self, end: _End) -> _End | None:
+        """Drop the datagrams that are lost, and return the sender of the next one, if there is one."""
+        with suppress(OSError):
+            while True:
+                sender = self._by_ports.get((end.sock.recvfrom(1, socket.MSG_PEEK)[1][1], 0), end)
+                if not sender.owner.is_dead and self._connects(end.owner.place, sender.owner.place):
+                    return sender
+                end.sock.recv(1)
+        return None
+
+    def _has_waited(self, end: _End, delay_s: float, now: float) -> bool:
+        if delay_s and end.due is None:
+            end.due = now + delay_s
+            self._delayed.add(end)
+        if end.due is not None and now < end.due:
+            return False
+        end.due = None
+        self._delayed.discard(end)
+        return True
+
+
+def _error(number: int) -> OSError:
+    return OSError(number, os.strerror(number))

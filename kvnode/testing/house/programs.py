@@ -1,0 +1,173 @@
+"""The programs of a house, as tasks that can be stopped and killed like processes, and the hosts that they run on."""
+
+from __future__ import annotations
+
+import os
+import random
+import shutil
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import closing, contextmanager
+from pathlib import Path as FilePath
+from typing import Any, Final
+
+import anyio
+from anyio.abc import TaskGroup
+
+from kvagents.framework.claims.keeper import Process
+from kvagents.framework.kind import AgentKind
+from kvagents.framework.running.machine import Machine
+from kvagents.framework.running.run import serve
+from kvnode.data.clock import Clock, running_on
+from kvnode.node.clock import NodeClock
+from kvnode.node.config.model import NodeConfig
+from kvnode.node.service import Node
+from kvnode.node.startup import listening, load_replica
+from kvnode.store.memory import MemoryDisk, MemoryStore
+
+from .network import HOST, OWNER, Network, Owner
+
+
+class Place:
+    """A host or a device. `epoch_s` is the true time at which the event loop's clock shows 0."""
+
+    def __init__(self, name: str, network: Network, epoch_s: float, loop_time: Callable[[], float]) -> None:
+        self.name: Final = name
+        self.network: Final = network
+        self.port: Final = network.reserve(name)
+        self.address: Final = f"{HOST}:{self.port}"
+        self.clock_error_s = 0.0
+        """How far its clock is ahead."""
+        self.boots = 0
+        self._epoch_s: Final = epoch_s
+        self._loop_time: Final = loop_time
+
+    @contextmanager
+    def running(self, name: str) -> Iterator[Owner]:
+        """Run the block, and the tasks that it starts, as a new process at this place."""
+        owner = Owner(name, self.name)
+        clock = Clock(lambda: self._epoch_s + self._loop_time() + self.clock_error_s, uptime=self._loop_time)
+        token = OWNER.set(owner)
+        try:
+            with running_on(clock):
+                yield owner
+        finally:
+            OWNER.reset(token)
+
+
+class Program:
+    """Something that runs at a place. Subclasses define :meth:`main`."""
+
+    def __init__(self, name: str, place: Place) -> None:
+        self.name: Final = name
+        self.place: Final = place
+        self.is_running = False
+        self.crashes: Final[list[Exception]] = []
+        """The exceptions that have ended it."""
+        self._owner: Owner | None = None
+        self._scope = anyio.CancelScope()
+        self._ended = anyio.Event()
+        self._ended.set()
+
+    async def main(self) -> None:
+        """Do the program's work until cancelled."""
+        raise NotImplementedError
+
+    async def start(self, tasks: TaskGroup) -> None:
+        """Start it, unless it runs or has no power. This first waits for the end of the last run."""
+        if self.is_running or self.place.name in self.place.network.off:
+            return
+        await self._ended.wait()
+        self.is_running, self._scope, self._ended = True, anyio.CancelScope(), anyio.Event()
+        tasks.start_soon(self._run, name=self.name)
+        await anyio.sleep(0.01)
+
+    async def _run(self) -> None:
+        try:
+            with self._scope, self.place.running(self.name) as self._owner:
+                await self.main()
+        except Exception as error:
+            if self._owner is None or not self._owner.is_dead:
+                self.crashes.append(error)
+        finally:
+            self.is_running = False
+            self._ended.set()
+
+    async def stop(self) -> None:
+        """Stop it as SIGTERM does, and wait for its end."""
+        self._ask_to_stop()
+        await self._ended.wait()
+
+    def _ask_to_stop(self) -> None:
+        self._scope.cancel()
+
+    def kill(self) -> None:
+        """End it as SIGKILL does. Its tasks are cancelled, but what they do from now on has no effect."""
+        if self.is_running and self._owner is not None:
+            self.is_running = False
+            self.place.network.kill(self._owner)
+            self._keep_state()
+            self._scope.cancel()
+
+    def _keep_state(self) -> None:
+        """Copy what is stored, for the next run. The dying run goes on with the original."""
+
+
+class NodeProgram(Program):
+    """A node, with its store on a disk in memory."""
+
+    def __init__(self, place: Place, peers: Callable[[], tuple[str, ...]], rng: random.Random) -> None:
+        super().__init__(f"node@{place.name}", place)
+        self.disk = MemoryDisk()
+        self._peers: Final = peers
+        self._rng: Final = rng
+        self._stop = anyio.Event()
+
+    async def main(self) -> None:
+        """Run the node."""
+        self._stop, address = anyio.Event(), self.place.address
+        config = NodeConfig(self.place.name, store="memory", listen=address, peers=self._peers(), socket="none")
+        with closing(MemoryStore(self.disk)) as store:
+            replica = load_replica(config, store, NodeClock().now(), self._rng.getrandbits)
+            async with listening(config) as listeners:
+                node = Node(config, store, replica, listeners, advertise=[address], discover=False, rng=self._rng)
+                await node.run(self._stop, lambda address: None)
+
+    def _ask_to_stop(self) -> None:
+        self._stop.set()
+
+    def _keep_state(self) -> None:
+        dying, self.disk = self.disk, MemoryDisk(self.disk.snapshot())
+        self.disk.failure = dying.failure
+
+
+class AgentProgram(Program):
+    """An agent that uses the node of its host. Its files are below `folder`."""
+
+    def __init__(
+        self,
+        kind: Callable[[], AgentKind[Any]],
+        name: str,
+        place: Place,
+        folder: FilePath,
+        options: Mapping[str, Any],
+        rng: random.Random,
+    ) -> None:
+        super().__init__(f"{kind().kind}/{name}@{place.name}", place)
+        self.data = folder / "data"
+        """Its data folder. A kill changes it."""
+        self._kind: Final = kind
+        self._agent_name: Final = name
+        self._options: Final = options
+        self._rng: Final = rng
+
+    async def main(self) -> None:
+        """Run the agent."""
+        place = self.place
+        process = Process(f"{place.name}/{place.boots}", os.getpid(), lambda: self._rng.randbytes(8).hex())
+        machine = Machine(self.data, None, self._options)
+        await serve(self._kind(), self._agent_name, [place.address], machine=machine, process=process)
+
+    def _keep_state(self) -> None:
+        dying, self.data = self.data, self.data.with_name(f"data-{self._rng.randbytes(4).hex()}")
+        if dying.exists():
+            shutil.copytree(dying, self.data)

@@ -1,0 +1,404 @@
+"""Scenarios: short texts that build a house, break it, and say what its people should see.
+
+Each line is one step, and a line that begins with ``#`` is a comment. docs/how-to/test-a-house.md lists the steps.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Awaitable, Callable, Mapping
+from contextlib import suppress
+from datetime import UTC, datetime
+from typing import Any, Final, TypeVar, cast
+
+import anyio
+
+from kvagents.framework.kind import AgentKind
+from kvnode.client import EventItem, KvError
+from kvnode.client.points import load_points, visible
+from kvnode.core.path import Path
+from kvnode.data.clock import SYSTEM
+from kvnode.data.times import parse_duration
+from kvnode.data.yaml_text import native_documents
+
+from .house import NOON, House, run_house
+from .journal import Command, Journal, Rule
+from .laws import Broken, broken_laws
+from .observe import faults_of, look_at, open_errors
+from .programs import Program
+from .wiring import Role
+
+STEP_S: Final = 0.1
+"""The time that passes after each step."""
+PRESS_S: Final = 4.0
+"""The length of a press. It is longer than the interval at which devices are polled."""
+LOOK_EVERY_S: Final = 15.0
+QUIET_S: Final = 25.0
+"""The time for which a house is watched after it has recovered."""
+CHECK: Final = "check laws"
+RULES: Final = "agent.rules.house"
+
+_PARTS: Final = {
+    "NAME": r"(\S+)",
+    "TEXT": r"(.+?)",
+    "TIME": r"(\d[\d.]* ?[a-z]+)",
+    "COUNT": r"(\d+)",
+    "[": "(?:",
+    "]": ")?",
+}
+_Step = TypeVar("_Step", bound=Callable[..., Awaitable[None]])
+_STEPS: Final[list[tuple[re.Pattern[str], Callable[..., Awaitable[None]]]]] = []
+
+
+class ScenarioError(AssertionError):
+    """A step is not valid, or the house does not do what it expects. The message names the line."""
+
+
+class LawsBroken(ScenarioError):
+    """The step ``check laws`` has failed."""
+
+    def __init__(self, broken: list[Broken]) -> None:
+        super().__init__("\n".join(map(str, broken)))
+        self.broken: Final = broken
+
+
+class _Unmet(Exception):
+    """An expectation is not met. The message says what was found."""
+
+
+def play(text: str, *, seed: int = 0, kinds: Mapping[str, Callable[[], AgentKind[Any]]] | None = None) -> Journal:
+    """Run a scenario, and return its record. `kinds` adds agent kinds that are not installed. Raises ScenarioError."""
+    stripped = enumerate((line.strip() for line in text.splitlines()), 1)
+    lines = [(number, line) for number, line in stripped if line and not line.startswith("#")]
+    start = NOON
+    if lines and lines[0][1].startswith("date "):
+        number, line = lines.pop(0)
+        try:
+            start = _moment(line.removeprefix("date "))
+        except ValueError as error:
+            raise ScenarioError(f"line {number}: {line}: {error}") from None
+
+    async def story(house: House) -> Journal:
+        player = _Player(house, kinds or {}, watches=any(line == CHECK for _, line in lines))
+        for number, line in lines:
+            try:
+                await player.take(line)
+            except (_Unmet, KvError, LookupError, ValueError) as error:
+                raise ScenarioError(f"line {number}, at {house.now:%H:%M:%S} UTC: {line}: {error}") from None
+        return player.journal
+
+    return run_house(story, seed=seed, start=start)
+
+
+def _step(form: str) -> Callable[[_Step], _Step]:
+    """Register a method for the lines of this form. It gets the capitalized parts, or None for those left out."""
+    pattern = re.sub("|".join(map(re.escape, _PARTS)), lambda part: _PARTS[part[0]], form)
+
+    def register(method: _Step) -> _Step:
+        _STEPS.append((re.compile(pattern), method))
+        return method
+
+    return register
+
+
+def _value(text: str) -> Any:
+    return next(native_documents(text), None)
+
+
+def _moment(text: str) -> datetime:
+    moment = datetime.fromisoformat(text)
+    return moment if moment.tzinfo else moment.replace(tzinfo=UTC)
+
+
+def _same(found: Any, wanted: Any, what: str = "it is") -> None:
+    if found != wanted or isinstance(found, bool) != isinstance(wanted, bool):
+        raise _Unmet(f"{what} {found!r}")
+
+
+class _Listener(Program):
+    """Collects the events at a path, on the first host."""
+
+    def __init__(self, house: House, path: str) -> None:
+        super().__init__(f"listener of {path}", next(iter(house.nodes.values())).place)
+        self.events: Final[list[Any]] = []
+        self._house, self._path = house, path
+
+    async def main(self) -> None:
+        while True:
+            with suppress(KvError):
+                async with self._house.client() as kv, kv.watch(self._path) as items:
+                    async for item in items:
+                        if isinstance(item, EventItem):
+                            self.events.append(item.value)
+            await anyio.sleep(1)
+
+
+class _Player:
+    """Takes the steps. If it `watches`, it looks at the house at intervals, for the laws."""
+
+    def __init__(self, house: House, kinds: Mapping[str, Callable[[], AgentKind[Any]]], *, watches: bool) -> None:
+        self.journal: Final = Journal(house.channels)
+        self._house: Final = house
+        self._kinds: Final = kinds
+        self._watches: Final = watches
+        self._listeners: Final[dict[str, _Listener]] = {}
+
+    async def take(self, line: str) -> None:
+        await self._dispatch(line)
+        self._note_faults()
+        await anyio.sleep(STEP_S)
+
+    async def _dispatch(self, line: str) -> None:
+        for pattern, method in _STEPS:
+            if found := pattern.fullmatch(line):
+                await method(self, *found.groups())
+                return
+        raise ValueError("this is not a step")
+
+    def _note_faults(self) -> None:
+        self.journal.note_faults(faults_of(self._house), anyio.current_time())
+
+    # -- building ----------------------------------------------------------------------------------------------
+
+    @_step("hosts TEXT")
+    async def _hosts(self, names: str) -> None:
+        for name in names.split():
+            await self._house.add_host(name)
+
+    @_step("device NAME NAME on NAME")
+    async def _device(self, name: str, kind: str, host: str) -> None:
+        await self._house.add_device(name, kind, host)
+        self.journal.kinds[name] = kind
+
+    @_step("(relay|action|contact|sensor|counter) NAME on NAME[ TEXT]")
+    async def _wire(self, role: str, path: str, device: str, attributes: str | None) -> None:
+        await self._house.wire(cast("Role", role), path, device, _value(attributes or "{}"))
+
+    @_step("agent NAME NAME on TEXT")
+    async def _agent(self, kind: str, name: str, hosts: str) -> None:
+        for host in hosts.split():
+            await self._house.add_agent(self._kinds.get(kind, kind), name, host)
+
+    @_step("entry NAME TEXT")
+    async def _entry(self, path: str, value: str) -> None:
+        for name, device in self._house.devices.items():
+            value = re.sub(rf"\${re.escape(name)}\b", device.place.address, value)
+        await self._house.load({path: _value(value)})
+
+    @_step("rule NAME follows NAME")
+    async def _follows(self, output: str, source: str) -> None:
+        entry = {"while": "input", "stale": "keep", "do": {output: True}, "else": {output: False}}
+        await self._add_rule(Rule("follows", output, source), entry)
+
+    @_step("rule NAME fires at NAME")
+    async def _fires(self, output: str, source: str) -> None:
+        await self._add_rule(Rule("fires", output, source), {"when": "input", "if": "value", "do": {output: True}})
+
+    @_step("rule NAME runs TIME at NAME")
+    async def _runs(self, output: str, length: str, source: str) -> None:
+        entry = {"when": "input", "if": "value", "do": [{output: True}, length, {output: False}]}
+        await self._add_rule(Rule("runs", output, source, parse_duration(length)), entry)
+
+    async def _add_rule(self, rule: Rule, entry: dict[str, Any]) -> None:
+        self._house.channel(rule.output)
+        self._house.channel(rule.input)
+        self.journal.rules.append(rule)
+        await self._house.load({f"{RULES}.rule{len(self.journal.rules)}": {"use": {"input": rule.input}, **entry}})
+
+    @_step("listen to NAME")
+    async def _listen(self, path: str) -> None:
+        self._listeners[path] = _Listener(self._house, path)
+        await self._house.add(self._listeners[path])
+
+    # -- living ------------------------------------------------------------------------------------------------
+
+    @_step("run TIME")
+    async def _run(self, length: str) -> None:
+        await self._run_until(anyio.current_time() + parse_duration(length))
+
+    async def _run_until(self, end: float) -> None:
+        while self._watches and anyio.current_time() + LOOK_EVERY_S < end:
+            await anyio.sleep(LOOK_EVERY_S)
+            await self._look()
+        await anyio.sleep_until(end)
+        if self._watches:
+            await self._look()
+
+    async def _look(self) -> None:
+        """Look from each running host in turn."""
+        hosts = [host for host, node in self._house.nodes.items() if node.is_running]
+        if hosts:
+            with suppress(KvError):
+                self.journal.looks.append(await look_at(self._house, hosts[len(self.journal.looks) % len(hosts)]))
+
+    @_step("turn NAME TEXT")
+    async def _turn(self, path: str, value: str) -> None:
+        await self._house.turn(path, _value(value))
+
+    @_step("press NAME")
+    async def _press(self, path: str) -> None:
+        await self._house.turn(path, True)
+        await anyio.sleep(PRESS_S)
+        await self._house.turn(path, False)
+
+    @_step("pulse NAME COUNT times")
+    async def _pulse(self, path: str, count: str) -> None:
+        await self._house.turn(path, self._house.channel(path).value + int(count))
+
+    @_step("try TEXT")
+    async def _try(self, line: str) -> None:
+        with suppress(KvError):
+            await self._dispatch(line)
+
+    @_step("set NAME TEXT[ for TIME][ on NAME]")
+    async def _set(self, path: str, text: str, lease: str | None, host: str | None) -> None:
+        value, ttl = _value(text), parse_duration(lease) if lease else None
+        async with self._house.client(host) as kv:
+            self.journal.commands.append(
+                Command(anyio.current_time(), "lease" if ttl else "set", path, value, ttl or 0)
+            )
+            await kv.command(path, value, ttl=ttl)
+
+    @_step("send NAME TEXT[ on NAME]")
+    async def _send(self, path: str, value: str, host: str | None) -> None:
+        async with self._house.client(host) as kv:
+            await kv.send(path, _value(value))
+
+    # -- faults ------------------------------------------------------------------------------------------------
+
+    @_step("cut NAME[ from NAME][ (loudly)]")
+    async def _cut(self, one: str, other: str | None, loudly: str | None) -> None:
+        self._house.cut(one, other, loudly=bool(loudly))
+
+    @_step("heal[ NAME]")
+    async def _heal(self, name: str | None) -> None:
+        self._house.network.heal(*([self._house.place(name).name] if name else []))
+
+    @_step("slow NAME by TIME")
+    async def _slow(self, name: str, delay: str) -> None:
+        self._house.network.delay_s[self._house.place(name).name] = parse_duration(delay)
+
+    @_step("NAME (refuses|garbles)")
+    async def _misbehave(self, name: str, how: str) -> None:
+        setattr(self._house.device(name), how, True)
+
+    @_step("(stop|kill|start|restart) NAME")
+    async def _control(self, verb: str, name: str) -> None:
+        program = self._house.program(name)
+        if verb == "kill":
+            program.kill()
+        elif verb != "start":
+            await program.stop()
+        self._note_faults()
+        if verb in ("start", "restart"):
+            await self._house.start(name)
+
+    @_step("power (off|on) NAME")
+    async def _power(self, state: str, name: str) -> None:
+        if state == "off":
+            self._house.power_off(name)
+        else:
+            await self._house.power_on(name)
+
+    @_step("disk of NAME is (full|free)")
+    async def _disk(self, host: str, state: str) -> None:
+        self._house.fill_disk(host, is_full=state == "full")
+
+    @_step("clock of NAME is TIME (ahead|behind)")
+    async def _clock_error(self, host: str, error: str, way: str) -> None:
+        self._house.place(host).clock_error_s = parse_duration(error) * (1 if way == "ahead" else -1)
+
+    @_step("clock of NAME is NAME")
+    async def _clock(self, host: str, shown: str) -> None:
+        now = self._house.now
+        self._house.place(host).clock_error_s = ((now if shown == "right" else _moment(shown)) - now).total_seconds()
+
+    @_step("mend")
+    async def _mend(self) -> None:
+        await self._house.mend()
+
+    @_step("recover")
+    async def _recover(self) -> None:
+        await self._house.mend()
+        self._note_faults()
+        await self._run_until(max((fault.recovered for fault in self.journal.faults), default=0))
+
+    # -- expectations ------------------------------------------------------------------------------------------
+
+    @_step("within TIME (expect .+)")
+    async def _within(self, length: str, line: str) -> None:
+        end = anyio.current_time() + parse_duration(length)
+        while anyio.current_time() < end:
+            with suppress(_Unmet, KvError):
+                await self._dispatch(line)
+                return
+            await anyio.sleep(min(1, end - anyio.current_time()))
+        await self._dispatch(line)
+
+    @_step("expect real NAME = TEXT")
+    async def _expect_real(self, path: str, value: str) -> None:
+        _same(self._house.channel(path).value, _value(value))
+
+    @_step("expect COUNT writes? to NAME")
+    async def _expect_writes(self, count: str, path: str) -> None:
+        writes = [f"{move.value} after {move.time:.1f} s" for move in self._house.channel(path).writes]
+        if len(writes) != int(count):
+            raise _Unmet(f"the writes are: {', '.join(writes) or 'none'}")
+
+    @_step("expect events at NAME = TEXT")
+    async def _expect_events(self, path: str, values: str) -> None:
+        if path not in self._listeners:
+            raise LookupError(f"this needs an earlier line: listen to {path}")
+        _same(self._listeners[path].events, _value(values), "they are")
+
+    @_step("expect no errors[ on NAME]")
+    async def _expect_no_errors(self, host: str | None) -> None:
+        _same((await look_at(self._house, host or next(iter(self._house.nodes)))).errors, {}, "open are")
+
+    @_step("expect error NAME at NAME[ on NAME]")
+    async def _expect_error(self, code: str, top: str, host: str | None) -> None:
+        async with self._house.client(host) as kv:
+            codes = {path: record.code for path, record in (await open_errors(kv)).items()}
+        if not any(found == code and f"{path}.".startswith(f"{top}.") for path, found in codes.items()):
+            raise _Unmet(f"open are {codes}")
+
+    @_step("expect outcome of NAME is NAME[ on NAME]")
+    async def _expect_outcome(self, path: str, outcome: str, host: str | None) -> None:
+        _same(await self._outcome(path, host), outcome)
+
+    async def _outcome(self, path: str, host: str | None = None) -> str:
+        async with self._house.client(host) as kv:
+            result = (await kv.point(path)).result
+        return "none" if result is None else str(result.outcome)
+
+    @_step("expect NAME is NAME[ on NAME]")
+    async def _expect_quality(self, path: str, quality: str, host: str | None) -> None:
+        async with self._house.client(host) as kv:
+            place = Path.parse(path)
+            verdict = (await load_points(kv, [place])).judge(place, await visible(kv, place), SYSTEM.now())
+        if verdict.quality != quality:
+            raise _Unmet(f"it is {verdict.quality}" + (f": {verdict.reason}" if verdict.reason else ""))
+
+    @_step("expect NAME (=|has) TEXT[ on NAME]")
+    async def _expect_value(self, path: str, how: str, text: str, host: str | None) -> None:
+        async with self._house.client(host) as kv:
+            reading = await visible(kv, Path.parse(path))
+        if reading is None:
+            raise _Unmet("it has no value")
+        found, wanted = reading.value, _value(text)
+        is_partial = how == "has" and isinstance(found, dict) and isinstance(wanted, dict)
+        _same({key: found.get(key) for key in wanted} if is_partial else found, wanted)
+
+    @_step(CHECK)
+    async def _check(self) -> None:
+        journal = self.journal
+        await self._recover()
+        ends = [command.time + command.seconds for command in journal.commands]
+        ends += [anyio.current_time() + rule.seconds for rule in journal.rules]
+        await self._run_until(max([anyio.current_time(), *ends]) + QUIET_S)
+        for path, channel in journal.channels.items():
+            if channel.role in ("relay", "action"):
+                journal.outcomes[path] = await self._outcome(path)
+        journal.dials, journal.end = dict(self._house.network.dials), anyio.current_time()
+        if broken := broken_laws(journal):
+            raise LawsBroken(broken)

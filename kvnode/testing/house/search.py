@@ -1,0 +1,50 @@
+"""Runs a scenario for its laws, and shrinks one that breaks them."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from .laws import Broken
+from .scenario import LawsBroken, ScenarioError, play
+
+NO_CRASH: Final = "nothing_crashes"
+_KEPT: Final = ("hosts ", "agent ", "check ", "run 16 s")
+"""Without these lines, laws break for a dull reason: there are no rules, or the house has not started."""
+
+
+def breaches(text: str, seed: int = 0) -> list[Broken]:
+    """Play a scenario, and return the laws that it breaks. Raises ScenarioError if one of its steps fails."""
+    try:
+        play(text, seed=seed)
+    except LawsBroken as error:
+        return error.broken
+    except ScenarioError:
+        raise
+    except Exception as error:  # from a node, an agent or a device
+        return [Broken(NO_CRASH, repr(error))]
+    return []
+
+
+def shrink(text: str, law: str, seed: int = 0, budget: int = 60) -> str:
+    """Leave out lines as long as `law` still breaks: first quarters, at last single ones. This takes `budget` runs."""
+    lines = text.splitlines()
+    size = max(len(lines) // 4, 1)
+    while size and budget:
+        end = len(lines)
+        while end > 0 and budget:
+            begin = max(end - size, 0)
+            fewer = [line for at, line in enumerate(lines) if not begin <= at < end or line.startswith(_KEPT)]
+            if fewer != lines:
+                budget -= 1
+                if _breaks("\n".join(fewer), law, seed):
+                    lines = fewer
+            end = begin
+        size //= 2
+    return "\n".join(lines) + "\n"
+
+
+def _breaks(text: str, law: str, seed: int) -> bool:
+    try:
+        return any(broken.law == law for broken in breaches(text, seed))
+    except ScenarioError:  # a line names something that was left out
+        return False

@@ -1,0 +1,48 @@
+"""The physical side of a house: what is wired to its devices, and what has happened there. Pure."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import Any, Literal, NamedTuple
+
+Role = Literal["relay", "action", "contact", "sensor", "counter"]
+"""Outputs are a `relay`, or an `action` such as a door opener. Inputs are true or false, a number, or pulses."""
+Cause = Literal["agent", "hand", "power"]
+
+
+class Move(NamedTuple):
+    """A value that a channel was given, whether or not that changed it."""
+
+    time: float
+    value: Any
+    cause: Cause
+
+
+@dataclass(eq=False, slots=True)
+class Channel:
+    """One input or output of a device. `path` is its point in the tree, and `attributes` are its extra settings."""
+
+    path: str
+    role: Role
+    device: str
+    number: int
+    attributes: dict[str, Any]
+    moves: list[Move] = field(default_factory=list)
+
+    @property
+    def value(self) -> Any:
+        """The true value."""
+        return self.moves[-1].value
+
+    @property
+    def writes(self) -> list[Move]:
+        """The moves that an agent made."""
+        return [move for move in self.moves if move.cause == "agent"]
+
+    def at(self, time: float) -> Any:
+        """Return the true value at a time."""
+        return next((move for move in reversed(self.moves) if move.time <= time), self.moves[0]).value
+
+    def between(self, begin: float, end: float) -> list[Any]:
+        """Return all true values from `begin` to `end`."""
+        return [self.at(begin), *(move.value for move in self.moves if begin < move.time <= end)]

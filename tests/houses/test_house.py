@@ -1,0 +1,121 @@
+"""The house itself: its faults are what they claim to be, and a seed gives one history."""
+
+from __future__ import annotations
+
+import anyio
+import pytest
+
+from kvagents.framework import AgentKind, Config, Link, Plan
+from kvnode.core.path import Path
+from kvnode.testing.house import House, Program, ScenarioError, play, run_house
+
+
+class Diarist(AgentKind[None]):
+    """Notes its starts and its clean-ups in a file."""
+
+    kind = "diarist"
+
+    def plan(self, config: Config) -> Plan[None]:
+        return Plan({config.root: None})
+
+    async def run(self, path: Path, spec: None, link: Link) -> None:
+        link.machine.data.mkdir(parents=True, exist_ok=True)
+        with (link.machine.data / "diary").open("a", buffering=1) as diary:
+            diary.write("start\n")
+            try:
+                await anyio.sleep_forever()
+            finally:
+                diary.write("end\n")
+                link.leave(Path(("goodbye",)), True)
+
+
+@pytest.mark.parametrize(("verb", "diary"), [("stop", "start end start"), ("kill", "start start")])
+def test_a_killed_agent_cleans_nothing_up(verb: str, diary: str) -> None:
+    async def story(house: House) -> tuple[str, bool]:
+        await house.add_host("pi")
+        agent = await house.add_agent(Diarist, "one", "pi")
+        await anyio.sleep(1)
+        if verb == "kill":
+            agent.kill()
+        else:
+            await agent.stop()
+        await house.start("diarist/one")
+        await anyio.sleep(1)
+        async with house.client() as kv, kv.tree("goodbye") as rows:
+            return " ".join((agent.data / "diary").read_text().split()), bool([row async for row in rows])
+
+    assert run_house(story) == (diary, verb == "stop")
+
+
+@pytest.mark.parametrize("fault", ["cut a", "cut a from b loudly", "power off b", "slow a by 20 s"])
+def test_a_fault_holds_a_write_back_until_it_ends(fault: str) -> None:
+    start = f"hosts a b\nentry x 1\n{fault}\nentry x 2\nrun 3 s\n"
+    play(start + "recover\nexpect x = 2 on b")
+    with pytest.raises(ScenarioError, match=r"line 6, at 12:00:.3 UTC: expect x = 2 on b: "):
+        play(start + "expect x = 2 on b")
+
+
+def test_a_full_disk_loses_what_it_did_not_take() -> None:
+    play("hosts a\nentry x 1\ndisk of a is full\ntry entry x 2\npower off a\nmend\nexpect x = 1")
+
+
+def test_each_host_has_its_own_clock() -> None:
+    async def story(house: House) -> list[int]:
+        years = []
+        for host in ("right", "wrong"):
+            await house.add_host(host)
+        house.place("wrong").clock_error_s = -house.now.timestamp()
+        for host in house.nodes:
+            async with house.client(host) as kv:
+                await kv.set(host, 1)
+                years.append((await kv.get(host)).time.year)
+        return years
+
+    assert run_house(story) == [2027, 1970]
+
+
+def test_a_crash_is_raised() -> None:
+    class Crasher(Program):
+        async def main(self) -> None:
+            raise ZeroDivisionError
+
+    async def story(house: House) -> None:
+        await house.add_host("pi")
+        await house.add(Crasher("crasher", house.place("pi")))
+
+    with pytest.raises(ZeroDivisionError):
+        run_house(story)
+
+
+@pytest.mark.parametrize(
+    ("line", "message"),
+    [
+        ("dance", "this is not a step"),
+        ("kill rules/house", "there is no program 'rules/house'; there are: node@pi"),
+        ("device box zigbee on pi", "there is no kind of device 'zigbee'; there are: gpio, modbus, knx"),
+        ("agent nothing one on pi", "there is no agent 'nothing'"),
+        ("entry x {a", "line 2"),
+        ("expect x = 1", "it has no value"),
+    ],
+)
+def test_a_wrong_line_is_named(line: str, message: str) -> None:
+    with pytest.raises(ScenarioError, match=message):
+        play(f"hosts pi\n{line}")
+
+
+def test_a_standby_is_marked_until_it_takes_over() -> None:
+    async def marks(house: House) -> int:
+        await anyio.sleep(15)
+        async with house.client() as kv, kv.tree("@.claims.diarist.one.standby") as rows:
+            return len([row async for row in rows])
+
+    async def story(house: House) -> list[int]:
+        for host in ("a", "b"):
+            await house.add_host(host)
+            await anyio.sleep(1)
+            await house.add_agent(Diarist, "one", host)
+        before = await marks(house)
+        await house.program("diarist/one@a").stop()
+        return [before, await marks(house)]
+
+    assert run_house(story) == [1, 0]
