@@ -34,8 +34,9 @@ log = logging.getLogger(__name__)
 START_S: Final = 10.0
 STOP_S: Final = 3.0
 LOOK_EVERY_S: Final = 5.0
-LOOK_S: Final = 4.0
-"""A gateway that is silent for this long is lost. UDP reports no disconnect, and xknx would wait over a minute."""
+LOOK_S: Final = 2.0
+LOOKS: Final = 3
+"""A gateway that misses this many heartbeats is lost. UDP reports no disconnect, and xknx would wait over a minute."""
 
 
 class Urgency(IntEnum):
@@ -154,14 +155,15 @@ class Connection:
         tunnel: Any = self._xknx.knxip_interface._interface  # xknx has no public accessor
         while True:
             await anyio.sleep(LOOK_EVERY_S)
-            if tunnel.communication_channel is None:
-                return
-            request = ConnectionState(tunnel.transport, tunnel.communication_channel, tunnel.local_hpai)
-            with anyio.move_on_after(LOOK_S):
-                with suppress(CommunicationError):
+            for _ in range(LOOKS):
+                if tunnel.communication_channel is None:
+                    return
+                request = ConnectionState(tunnel.transport, tunnel.communication_channel, tunnel.local_hpai)
+                with anyio.move_on_after(LOOK_S), suppress(CommunicationError):
                     await request.request()
-                    continue
-            raise Lost("unreachable", f"the KNX gateway {self._bus} does not answer")
+                    break
+            else:
+                raise Lost("unreachable", f"the KNX gateway {self._bus} does not answer")
 
     def take(self, telegram: Telegram) -> None:
         """Handle an incoming telegram."""

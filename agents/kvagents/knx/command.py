@@ -172,7 +172,7 @@ async def _import(
     ctx: click.Context, file: str, agent: str, src: Path | None, dry_run: bool, password_file: str | None
 ) -> None:
     from kvagents.knx.ets import EtsError, read_file
-    from kvagents.knx.ets_entries import changes, entries
+    from kvagents.knx.ets_entries import addresses, as_before, changes, entries, lamps
 
     console, root = console_of(ctx), Path(("agent", "knx", agent))
 
@@ -184,27 +184,53 @@ async def _import(
         groups = await anyio.to_thread.run_sync(read)
     except (EtsError, OSError) as error:
         raise click.UsageError(str(error)) from None
-    wanted = entries(groups, root, src)
     there = await _entries(console, root)
+    groups = as_before(groups, there)
+    wanted = entries(groups, root, src)
     found = changes(wanted, there)
+    lights = lamps(groups)
+    for path, entry in found.items():
+        if path not in there and entry.get("address") in lights:
+            entry["kind"] = "light"  # only once, because the user may know better
     after = there | found
     if not dry_run:
         await _write_all(console, found)
     labelled = await _label(console, groups, root, after, dry_run=dry_run)
-    rows = []
+    guesses = _guesses(groups)
+    rows: list[tuple[tuple[str, ...], dict[str, Any]]] = []
     for path in found | labelled:
         entry, label = after[path], labelled.get(path, {})
-        cells = str(path), entry["address"], str(entry.get("dpt", "-")), str(label.get("area", "-"))
-        rows.append((cells, {"path": str(path), "value": entry, **({"about": label} if label else {})}))
+        type = entry.get("dpt") or next((key for key, value in entry.items() if isinstance(value, dict)), "-")
+        guessed = [guess for address in addresses(entry) for guess in guesses.get(address, ())]
+        cells = str(path), " ".join(addresses(entry)), str(type), str(label.get("area", "-"))
+        more = {key: value for key, value in (("about", label), ("guessed", guessed)) if value}
+        rows.append((cells, {"path": str(path), "value": entry, **more}))
     console.show(("ENTRY", "ADDRESS", "DPT", "ROOM"), rows, empty="nothing has changed")
     if console.format == "human":
         verb = "would be written" if dry_run else "written"
-        untyped = len(groups) - len(wanted)
-        rest = f"; {untyped} addresses have no data point type and are left out" if untyped else ""
+        for line in (guess for _, row in rows for guess in row.get("guessed", ())):
+            click.echo(f"guessed: {line}", err=True)
+        untyped = [group for group in groups if group.dpt is None]
+        for group in untyped:
+            click.echo(f"left out: {_named(group)}", err=True)
+        rest = f"; {len(untyped)} addresses have no data point type and are left out" if untyped else ""
         names = f" and {len(labelled)} names" if labelled else ""
         click.echo(f"{len(found)} of {len(wanted)} entries{names} {verb}{rest}", err=True)
         if not any(isinstance(entry, dict) and "dest" in entry for entry in after.values()):
             click.echo(f"{root} has no dest yet: add one, then import again to get names and rooms", err=True)
+
+
+def _named(group: Group) -> str:
+    from kvagents.knx.datapoints import address_text
+
+    return f"{address_text(group.address)} {group.names[-1]}"
+
+
+def _guesses(groups: list[Group]) -> dict[str, list[str]]:
+    """Return the lines that tell the user what was guessed, by address."""
+    from kvagents.knx.datapoints import address_text
+
+    return {address_text(group.address): [f"{_named(group)}: {one}" for one in group.guesses] for group in groups}
 
 
 async def _label(

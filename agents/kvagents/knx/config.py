@@ -61,8 +61,8 @@ DEVICES: Final[Mapping[str, Mapping[str, Mapping[str, Any]]]] = {
 STATE: Final = "_state"
 BUTTON_TYPES: Final = ("1", "2", "3", "17", "18")
 """Main types that buttons send: switching, forcing, dimming steps and scenes."""
-ACTION_TYPES: Final = frozenset({"1.007", "1.008", "1.017", "3", "17", "18"})
-"""Types and main types that set something off: step, up and down, trigger, dimming, scenes."""
+ACTION_TYPES: Final = frozenset({"1.007", "1.008", "1.015", "1.016", "1.017", "3", "17", "18"})
+"""Types and main types that set something off: step, up and down, reset, acknowledge, trigger, dimming, scenes."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -174,6 +174,8 @@ def _parts(given: Any, parts: Mapping[str, Mapping[str, Any]]) -> Iterator[tuple
         found = {**attributes, "address": address if address is not None else state}
         if state is not None:
             found["state_address"] = state
+        if address is None:
+            found["src"] = False  # a status address takes no commands
         yield name, found
 
 
@@ -206,6 +208,8 @@ def read_point(config: Config, path: Path) -> Point | None:
         details = _as_part(output.details, output.state, path, device)
         output = replace(output, kind=meaning if output.unit is None else output.kind, details=details)
     read = attributes.get("read", DEFAULT_READ_S)
+    if state == address and (is_action or attributes.get("action") or meaning == "button"):
+        read = own.get("read", False)  # a button would answer with its last telegram, and actuators may obey that
     return Point(
         path=path,
         bus_path=bus_path,

@@ -1,7 +1,6 @@
 """Reads group addresses from an ETS project (``.knxproj``) or its CSV or XML export.
 
-The exports have no flags, so commands are distinguished from states by the type and the name:
-``Kitchen light status`` is the state of ``Kitchen light``, if both have the same type.
+Exports have only names and types. A project also has functions, rooms and communication objects.
 """
 
 from __future__ import annotations
@@ -11,58 +10,24 @@ import io
 import re
 import unicodedata
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass, replace
+from collections.abc import Iterator, Mapping
 from pathlib import Path as FilePath
 from typing import Any, Final
 
-from kvagents.knx.datapoints import address_number, address_text, type_number
-from kvnode.core.path import Path
+from kvagents.knx.datapoints import address_number, type_number
+from kvagents.knx.ets_group import Function, Linked
+from kvagents.knx.ets_group import Group as Group
+from kvagents.knx.ets_house import with_states as with_states
+from kvagents.knx.ets_purpose import USUAL_SUBTYPES
 from kvnode.data.encodings import decode_export
 
 MAX_BYTES: Final = 256 * 1024 * 1024
 MAX_ADDRESSES: Final = 65_536
-_STATE: Final = re.compile(
-    r"[\s_/(-]*(?<![^\W_])(?:status|state|r(?:ü|ue)ckmeldung|rm|feedback|fb)(?![^\W_])[\s_/)-]*", re.IGNORECASE
-)
 _ADDRESS: Final = re.compile(r"\d+(?:/(?:\d+|-)){1,2}")
-_COMMANDS: Final = ("1.", "2.", "3.", "5.001", "7.600", "9.001", "17.", "18.", "20.102", "232.600", "251.600")
-"""Types that are typically commands. Most others belong to sensors."""
-_SENSORS: Final = ("1.002", "1.005", "1.011", "1.018", "1.019", "9.001")
-"""Types that count as commands only if the project shows an actuator listening."""
 
 
 class EtsError(Exception):
     """The file cannot be read. The message is one line."""
-
-
-@dataclass(frozen=True, slots=True)
-class Group:
-    """A group address, with its `names` from the main group down.
-
-    `listens` is True if a device accepts writes to it, and None if the file has no flags.
-    """
-
-    address: int
-    names: tuple[str, ...]
-    dpt: str | None
-    listens: bool | None = None
-    state: int | None = None
-    """The address at which its state is reported."""
-    room: str | None = None
-
-    @property
-    def path(self) -> Path:
-        """The names as a path, in lower case and with underscores for spaces."""
-        return Path(tuple(re.sub(r"\s+", "_", name.strip().lower()) or "_" for name in self.names))
-
-    @property
-    def is_set(self) -> bool:
-        """True if the address accepts commands."""
-        if self.dpt is None:
-            return False
-        guess = self.dpt.startswith(_COMMANDS) and self.dpt not in _SENSORS
-        return guess if self.listens is None else self.listens and self.dpt.startswith(_COMMANDS)
 
 
 def read_file(path: FilePath, password: str | None = None) -> list[Group]:
@@ -92,50 +57,6 @@ def read_export(data: bytes) -> list[Group]:
     if len(groups) > MAX_ADDRESSES:
         raise EtsError(f"there are more than {MAX_ADDRESSES} group addresses in it")
     return groups
-
-
-def with_states(groups: Iterable[Group]) -> list[Group]:
-    """Pair states with their commands, and disambiguate duplicate names."""
-    found = list(groups)
-    namesakes: defaultdict[object, list[Group]] = defaultdict(list)
-    for group in found:
-        for scope in () if _is_state(group) else _scopes(group):
-            namesakes[scope].append(group)
-    states: dict[int, int] = {}
-    for group in filter(_is_state, found):
-        nearest = next((namesakes[scope] for scope in _scopes(group) if scope in namesakes), [])
-        if len(nearest) == 1 and nearest[0].is_set:
-            states.setdefault(nearest[0].address, group.address)
-    joined = set(states.values())
-    out: list[Group] = []
-    paths: set[Path] = set()
-    for group in found:
-        if group.address in joined:
-            continue
-        one = replace(group, state=states.get(group.address))
-        if one.path in paths:
-            one = replace(one, names=(*one.names[:-1], f"{one.names[-1]} {address_text(one.address)}"))
-        paths.add(one.path)
-        out.append(one)
-    return out
-
-
-def _scopes(group: Group) -> list[object]:
-    """Keys shared by groups of the same name and type: in the middle group, the main group, then the whole project."""
-    name = _bare(group.names[-1])
-    return [(group.names[:depth], name, _main(group)) for depth in reversed(range(len(group.names)))]
-
-
-def _is_state(group: Group) -> bool:
-    return _STATE.search(group.names[-1]) is not None
-
-
-def _bare(name: str) -> str:
-    return _STATE.sub(" ", name).replace("_", " ").strip().lower()
-
-
-def _main(group: Group) -> str | None:
-    return None if group.dpt is None else group.dpt.partition(".")[0]
 
 
 # -- CSV ---------------------------------------------------------------------------------------------------------
@@ -181,13 +102,14 @@ def _join_addresses(rows: list[list[str]]) -> list[list[str]]:
 
 
 def _type(text: str | None) -> str | None:
-    """The first type that is known."""
-    for part in re.split(r"[\s,]+", text or ""):
-        if part:
-            try:
-                return type_number(part)
-            except ValueError:
-                continue
+    """The first type that is known, or else the first main type."""
+    given = [part for part in re.split(r"[\s,]+", text or "") if part]
+    for part in (*given, *re.findall(r"\d+", text or "")[:1]):
+        try:
+            return type_number(part)
+        except ValueError:
+            if part in USUAL_SUBTYPES:
+                return part
     return None
 
 
@@ -248,13 +170,20 @@ def _project(path: FilePath, password: str | None) -> list[Group]:
         raise EtsError(f"it is not a project that can be read: {error}") from None
     ranges = dict(_ranges(project["group_ranges"], ()))
     objects, rooms = project["communication_objects"], _rooms(project)
+    functions = _functions(project)
+    linked = {
+        text: tuple(_linked(objects[id]) for id in group["communication_object_ids"] if id in objects)
+        for text, group in project["group_addresses"].items()
+    }
     return [
         Group(
             address=group["raw_address"],
             names=(*ranges.get(text, ()), group["name"] or text),
             dpt=_type_of(group["dpt"]),
-            listens=_listens([objects[id] for id in group["communication_object_ids"] if id in objects]),
+            listens=any(one.listens for one in linked[text]) if linked[text] else None,
             room=rooms.get(text),
+            function=functions.get(text),
+            objects=linked[text],
         )
         for text, group in project["group_addresses"].items()
     ]
@@ -283,8 +212,26 @@ def _rooms(project: Mapping[str, Any]) -> dict[str, str]:
     return {address: min(rooms) for address, rooms in (by_device | by_function).items() if len(rooms) == 1}
 
 
-def _listens(objects: list[Any]) -> bool | None:
-    return any(object["flags"]["write"] for object in objects) if objects else None
+def _functions(project: Mapping[str, Any]) -> dict[str, Function]:
+    """The function of each group address. One that several functions share belongs to the largest."""
+    by_size = sorted(project["functions"].items(), key=lambda item: len(item[1]["group_addresses"]))
+    return {
+        member["address"]: Function(id, function["name"], function["function_type"] or "", member["role"] or "")
+        for id, function in by_size
+        for member in function["group_addresses"].values()
+    }
+
+
+def _linked(found: Mapping[str, Any]) -> Linked:
+    text, flags = found["text"] or found["name"] or "", found["flags"]
+    numbers = re.findall(r"\d+", text)  # gateways keep many outputs in one channel
+    return Linked(
+        channel=f"{found['device_address']} {found['channel'] or text} {numbers}",
+        text=f"{text} {found['function_text'] or ''}",
+        size=found["object_size"] or "",
+        listens=bool(flags["write"]),
+        sends=bool(flags["transmit"]),
+    )
 
 
 def _ranges(ranges: Mapping[str, Any], above: tuple[str, ...]) -> Iterator[tuple[str, tuple[str, ...]]]:

@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from dataclasses import replace
 from typing import Any
 
 from kvagents.framework.planning.attributes import read_path
 from kvagents.framework.planning.config import Config
+from kvagents.knx.config import DEVICES, STATE
 from kvagents.knx.datapoints import address_text
-from kvagents.knx.ets import Group
+from kvagents.knx.ets_group import Group, path_of
+from kvagents.knx.ets_purpose import trade_of
 from kvnode.core.path import Path
 from kvnode.data.about import ABOUT
 
@@ -19,25 +22,68 @@ def entries(groups: Iterable[Group], root: Path, src: Path | None) -> dict[Path,
     for group in groups:
         if group.dpt is None:
             continue
-        entry: dict[str, Any] = {"address": address_text(group.address), "dpt": group.dpt}
-        if group.state is not None:
-            entry["state_address"] = address_text(group.state)
+        address = address_text(group.address)
+        if group.device is None:
+            path = group.path
+            if root / path in found:
+                path = Path((*path[:-1], f"{path[-1]}_{address}"))
+            entry = found[root / path] = {"address": address, "dpt": group.dpt}
+            if group.state is not None:
+                entry["state_address"] = address_text(group.state)
+        else:
+            path = path_of(group.device.names)
+            entry = found.setdefault(root / path, {})
+            parts = entry.setdefault(group.device.type, {})
+            parts[group.part if group.is_set else f"{group.part}{STATE}"] = address
+            if group.state is not None:
+                parts[f"{group.part}{STATE}"] = address_text(group.state)
         if src is not None and group.is_set:
-            entry["src"] = str(src / group.path)
-        found[root / group.path] = entry
+            entry["src"] = str(src / path)
     return found
+
+
+def addresses(entry: Any) -> list[str]:
+    """Return the address of an entry, or all addresses of its map."""
+    if not isinstance(entry, Mapping):
+        return []
+    if "address" in entry:
+        return [str(entry["address"])]
+    return [str(one) for type in DEVICES if isinstance(entry.get(type), Mapping) for one in entry[type].values()]
+
+
+def as_before(groups: list[Group], there: Mapping[Path, Any]) -> list[Group]:
+    """Dissolve the devices of which an address already has its own entry, so that no value moves."""
+    single = {str(entry["address"]) for entry in there.values() if isinstance(entry, dict) and "address" in entry}
+    dissolved = {group.device for group in groups if group.device and address_text(group.address) in single}
+    return [replace(group, device=None) if group.device in dissolved else group for group in groups]
+
+
+def lamps(groups: Iterable[Group]) -> set[str]:
+    """Return the addresses that switch a light without other parts."""
+    return {
+        address_text(group.address)
+        for group in groups
+        if group.device is None and group.part == "switch" and group.is_set and trade_of(group) == "light"
+    }
 
 
 def changes(wanted: Mapping[Path, Mapping[str, Any]], there: Mapping[Path, Any]) -> dict[Path, dict[str, Any]]:
     """Return the differences from the existing entries, preserving changed paths and other manual edits."""
-    known = {entry["address"]: path for path, entry in there.items() if isinstance(entry, dict) and "address" in entry}
+    known = {address: path for path, entry in there.items() for address in addresses(entry)}
     found: dict[Path, dict[str, Any]] = {}
-    taken = {known[entry["address"]] for entry in wanted.values() if entry["address"] in known}
+    places = {path: next((known[a] for a in addresses(entry) if a in known), None) for path, entry in wanted.items()}
+    taken = set(places.values())
     for path, entry in wanted.items():
-        free = Path((*path[:-1], f"{path[-1]}_{entry['address']}")) if path in taken else path
-        place = known.get(entry["address"], free)
+        is_other = path in taken or (path in there and _form(there[path]) not in (set(), _form(entry)))
+        free = Path((*path[:-1], f"{path[-1]}_{addresses(entry)[0]}")) if is_other else path
+        place = places[path] or free
         old = there.get(place)
+        if places[path] is not None and _form(old) != _form(entry):
+            continue  # the user has arranged these addresses differently
         new = {**(old if isinstance(old, dict) else {}), **entry}
+        for type in DEVICES.keys() & entry.keys():
+            if isinstance(old, dict) and isinstance(old.get(type), dict):
+                new[type] = old[type] | entry[type]
         if isinstance(old, dict) and "src" in old and "src" in entry:
             new["src"] = old["src"]
         elif "src" in entry and place == free != path:  # the address that had this name still obeys that path
@@ -45,6 +91,11 @@ def changes(wanted: Mapping[Path, Mapping[str, Any]], there: Mapping[Path, Any])
         if new != old:
             found[place] = new
     return found
+
+
+def _form(entry: Any) -> set[str]:
+    """The key that makes an entry an address or a device."""
+    return entry.keys() & {"address", *DEVICES} if isinstance(entry, dict) else set()
 
 
 def labels(groups: Iterable[Group], config: Config, there: Mapping[Path, Any]) -> dict[Path, tuple[Path, Any]]:
@@ -55,10 +106,11 @@ def labels(groups: Iterable[Group], config: Config, there: Mapping[Path, Any]) -
     by_address = {address_text(group.address): group for group in groups}
     found = {}
     for path in config:
-        group = by_address.get(str(config.own(path).get("address")))
+        group = next((by_address[one] for one in addresses(config.own(path)) if one in by_address), None)
         if group is None or (dest := read_path(config, path, "dest")) is None:
             continue
-        label = {"name": group.names[-1], **({"area": group.room} if group.room else {})}
+        names = group.device.names if group.device and "address" not in config.own(path) else group.names
+        label = {"name": names[-1], **({"area": group.room} if group.room else {})}
         old = there.get(ABOUT / dest, {})
         if isinstance(old, dict) and label.keys() - old.keys():
             found[path] = ABOUT / dest, label | old

@@ -66,6 +66,9 @@ class Gateway:
 
     def __init__(self, house: Installation) -> None:
         self.house: Final = house
+        self.heartbeats = 0
+        self.loses_every: int | None = None
+        """With 2, every other heartbeat is lost, as on a poor wireless link."""
         self._tunnels: Final[dict[int, _Tunnel]] = {}
         self._udp: UDPSocket | None = None
         self._bus: Final = anyio.Lock()
@@ -96,6 +99,9 @@ class Gateway:
         if isinstance(body, ConnectRequest):
             await self._open(body, where, own)
         elif isinstance(body, ConnectionStateRequest):
+            self.heartbeats += 1
+            if self.loses_every and self.heartbeats % self.loses_every == 0:
+                return
             known = body.communication_channel_id in self._tunnels
             status = ErrorCode.E_NO_ERROR if known else ErrorCode.E_CONNECTION_ID
             await self._send(ConnectionStateResponse(body.communication_channel_id, status), where)

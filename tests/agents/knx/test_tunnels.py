@@ -18,6 +18,8 @@ from kvagents.framework.errors import Failed
 from kvagents.framework.running.connection import Lost
 from kvagents.knx import bus
 from kvagents.knx.config import Bus
+from kvagents.knx.simulated import Gateway, lamps
+from kvnode.testing.inprocess import eventually
 from tests.agents.knx.counterparts import Simulated
 from tests.support.commands import Result
 
@@ -77,3 +79,16 @@ def test_write_and_read(kv_here: Callable[..., Result]):
         assert kv_here("knx", "write", "4/0/1", "21.5", "--dpt", "temperature", *host).code == 0
         assert kv_here("knx", "read", "4/0/1", "--dpt", "9.001", *host).out == "21.5\n"
         assert "--dpt" in kv_here("knx", "write", "4/0/1", "21.5", *host).err
+
+
+@pytest.mark.anyio
+async def test_a_lost_heartbeat_does_not_close_the_tunnel(monkeypatch: pytest.MonkeyPatch):
+    monkeypatch.setattr(bus, "LOOK_EVERY_S", 0.01)
+    monkeypatch.setattr(bus, "LOOK_S", 0.3)
+    gateway = Gateway(lamps())
+    gateway.loses_every = 2
+    async with anyio.create_task_group() as tasks:
+        port = await tasks.start(gateway.run, "127.0.0.1", 0)
+        async with bus.connected(Bus("127.0.0.1", port), {}):
+            await eventually(lambda: gateway.heartbeats >= 5)
+        tasks.cancel_scope.cancel()

@@ -1,0 +1,87 @@
+"""A group address of an ETS file, with everything that the file says about it. Pure."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+from dataclasses import dataclass
+from typing import Final
+
+from kvnode.core.path import Path
+
+_COMMANDS: Final = ("1.", "2.", "3.", "5.001", "7.600", "9.001", "17.", "18.", "20.102", "232.600", "251.600")
+"""Types that are typically commands. Most others belong to sensors."""
+_SENSORS: Final = ("1.002", "1.005", "1.011", "1.018", "1.019", "9.001")
+"""Types that count as commands only if the project shows an actuator listening."""
+
+
+@dataclass(frozen=True, slots=True)
+class Function:
+    """An ETS function, such as a dimmable light, and the role that a group address has in it."""
+
+    id: str
+    name: str
+    type: str
+    role: str
+
+
+@dataclass(frozen=True, slots=True)
+class Linked:
+    """A communication object that is linked to a group address. `channel` includes the address of its device."""
+
+    channel: str
+    text: str
+    size: str
+    listens: bool
+    sends: bool
+
+
+@dataclass(frozen=True, slots=True)
+class Member:
+    """The light, cover or climate map that a group address belongs to. `names` are those of the whole device."""
+
+    type: str
+    names: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Group:
+    """A group address, with its `names` from the main group down.
+
+    `listens` is True if a device accepts writes to it, and None if the file has no flags.
+    """
+
+    address: int
+    names: tuple[str, ...]
+    dpt: str | None
+    listens: bool | None = None
+    state: int | None = None
+    """The address at which its state is reported."""
+    room: str | None = None
+    function: Function | None = None
+    objects: tuple[Linked, ...] = ()
+    part: str | None = None
+    """Its purpose, such as ``brightness``."""
+    is_status: bool = False
+    device: Member | None = None
+    guesses: tuple[str, ...] = ()
+    """The conclusions that the file does not state, for the user to check."""
+
+    @property
+    def path(self) -> Path:
+        """The names as a path."""
+        return path_of(self.names)
+
+    @property
+    def is_set(self) -> bool:
+        """True if the address accepts commands."""
+        if self.dpt is None or self.is_status or self.listens is False or self.part in ("temperature", "valve"):
+            return False
+        if self.part == "setpoint":
+            return True
+        return self.dpt.startswith(_COMMANDS) and (self.listens is True or self.dpt not in _SENSORS)
+
+
+def path_of(names: Iterable[str]) -> Path:
+    """Turn names into a path, in lower case and with underscores for spaces."""
+    return Path(tuple(re.sub(r"\s+", "_", name.strip().lower()) or "_" for name in names))

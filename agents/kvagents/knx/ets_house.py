@@ -1,0 +1,178 @@
+"""Pairs status addresses with their commands, and gathers addresses into lights, covers and thermostats. Pure.
+
+Both work in rounds, from the strongest evidence to the weakest: the ETS function, the channel of the actuator, the
+names. Addresses belong together if they share a round's key and no other address competes with them. A missing pair
+is a nuisance and a wrong one a fault, so anything ambiguous is left alone.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Callable, Hashable, Iterable
+from dataclasses import replace
+from typing import Final
+
+from kvagents.knx.datapoints import address_text
+from kvagents.knx.ets_group import Group, Member, path_of
+from kvagents.knx.ets_purpose import TYPES, main_type, trade_of, with_purpose
+from kvagents.knx.ets_words import STATUS, subject, title, words
+from kvnode.core.path import Path
+
+Key = Callable[[Group], Hashable]
+"""Returns None for an address that takes no part in the round."""
+
+_DEVICES: Final = {
+    **dict.fromkeys(("switch", "brightness", "colour_temp", "colour"), "light"),
+    **dict.fromkeys(("move", "stop", "position", "tilt"), "cover"),
+    **dict.fromkeys(("temperature", "setpoint", "mode", "valve"), "climate"),
+}
+_NEEDS: Final = {"light": "switch", "cover": "move", "climate": "setpoint"}
+BY_NAME: Final = "by name"
+
+
+def with_states(groups: Iterable[Group]) -> list[Group]:
+    """Pair states with their commands, form devices, and disambiguate duplicate names."""
+    return _with_unique_paths(_with_devices(_paired([with_purpose(group) for group in groups])))
+
+
+def _function(group: Group) -> Hashable:
+    return group.function.id if group.function is not None and group.part is not None else None
+
+
+def _channel(group: Group) -> Hashable:
+    """The one actuator channel behind an address. Central addresses have several."""
+    if group.is_status:
+        objects = [one for one in group.objects if one.sends and not one.listens]
+    else:
+        objects = [one for one in group.objects if one.listens and STATUS not in words(one.text)]
+        objects = [one for one in objects if not one.sends] or objects
+    channels = {one.channel for one in objects}
+    return min(channels) if len(channels) == 1 and group.part is not None else None
+
+
+def _own_words(group: Group) -> tuple[str, ...]:
+    """The words that must agree. If the purpose is unknown, those that may describe it count too."""
+    if group.part is not None:
+        return subject(group.names[-1])
+    return tuple(word for word in words(group.names[-1]) if word != STATUS)
+
+
+def _whole_name(group: Group) -> Hashable:
+    """The name with those of the groups above it, leaving out levels such as "Switching" and "Status"."""
+    above = tuple(found for name in group.names[:-1] if (found := subject(name)))
+    return above, _in_any_order(_own_words(group))
+
+
+def _in_any_order(found: tuple[str, ...]) -> Hashable:
+    """Words may move, but "Room 1 lamp 2" is not "Room 2 lamp 1"."""
+    return tuple(sorted(word for word in found if not word.isdecimal())), tuple(filter(str.isdecimal, found))
+
+
+def _paired(groups: list[Group]) -> list[Group]:
+    mixed = {group.names[:-1] for group in groups if not group.is_status and group.dpt is not None}
+
+    def name_below(depth: int) -> Key:
+        """The name alone, for a status in a group that holds nothing else."""
+
+        def key(group: Group) -> Hashable:
+            if not _own_words(group) or (group.is_status and group.names[:-1] in mixed):
+                return None
+            return group.names[:-1][:depth], _in_any_order(_own_words(group))
+
+        return key
+
+    def same_place(group: Group) -> Hashable:
+        return group.names[:-1], _in_any_order(_own_words(group))
+
+    rounds: list[tuple[Key, str | None]] = [(_function, None), (_channel, "by actuator channel")]
+    rounds += [(key, BY_NAME) for key in (same_place, _whole_name, name_below(1), name_below(0))]
+    commands = {group.address: group for group in groups if group.is_set}
+    statuses = {group.address: group for group in groups if group.is_status}
+    joined: set[int] = set()
+    for key, how in rounds:
+        namesakes = _by_key(commands.values(), key, _what)
+        for found, (status, *rivals) in _by_key(statuses.values(), key, _what).items():
+            candidates = namesakes.get(found, [])
+            if rivals or len(candidates) != 1 or candidates[0].state is not None:
+                continue
+            command = candidates[0]
+            if how == BY_NAME and _contradict(command, status):
+                continue
+            guess = (f"its status is {address_text(status.address)}, {how}",) if how else ()
+            commands[command.address] = replace(command, state=status.address, guesses=command.guesses + guess)
+            joined.add(statuses.pop(status.address).address)
+    return [commands.get(group.address, group) for group in groups if group.address not in joined]
+
+
+def _what(group: Group) -> Hashable:
+    """A status must have the purpose and the encoding of its command."""
+    return group.part, "1" if main_type(group) == "1" else group.dpt
+
+
+def _contradict(one: Group, other: Group) -> bool:
+    """Return True if two addresses of the same name are known to be different things."""
+    return any(len({key(one), key(other)} - {None}) > 1 for key in (trade_of, _function))
+
+
+def _by_key(groups: Iterable[Group], key: Key, also: Key) -> dict[Hashable, list[Group]]:
+    found: defaultdict[Hashable, list[Group]] = defaultdict(list)
+    for group in groups:
+        if (value := key(group)) is not None:
+            found[value, also(group)].append(group)
+    return found
+
+
+def _device_type(group: Group) -> str | None:
+    """The type of map that an address fits into."""
+    if group.part not in _DEVICES or (main_type(group) != "1" and group.dpt != TYPES[group.part]):
+        return None
+    if group.part == "switch" and trade_of(group) not in (None, "light"):
+        return None
+    if group.part in ("move", "stop") and not group.is_set:
+        return None
+    return _DEVICES[group.part]
+
+
+def _with_devices(groups: list[Group]) -> list[Group]:
+    free = {group.address: group for group in groups if _device_type(group)}
+    members: dict[int, Group] = {}
+    paths: set[Path] = set()
+    for key, how in ((_function, None), (_whole_name, BY_NAME), (_channel, "by actuator channel")):
+        for parts in _by_key(free.values(), key, _device_type).values():
+            type = _DEVICES[parts[0].part or ""]
+            counts = Counter(part.part for part in parts)
+            main = next((part for part in parts if part.part == _NEEDS[type] and part.is_set), None)
+            if main is None or len(counts) < 2 or max(counts.values()) > 1:
+                continue
+            device = Member(type, _unique(_device_names(main, parts), main.address, paths))
+            room = main.room or next((part.room for part in parts if part.room), None)
+            for part in parts:
+                is_guess = how is not None and part is not main
+                guess = (f"it is the {part.part} of {address_text(main.address)}, {how}",) if is_guess else ()
+                members[part.address] = replace(part, device=device, room=room, guesses=part.guesses + guess)
+                del free[part.address]
+    return [members.get(group.address, group) for group in groups]
+
+
+def _device_names(main: Group, parts: list[Group]) -> tuple[str, ...]:
+    above = [name for name in main.names[:-1] if all(name in part.names[:-1] for part in parts)]
+    if main.function is not None and main.function.name:
+        room = [main.room] if main.room and main.room not in above else []
+        return (*above, *room, main.function.name)
+    name = title(main.names[-1])
+    return (*above, name or _DEVICES[main.part or ""])
+
+
+def _with_unique_paths(groups: list[Group]) -> list[Group]:
+    paths = {path_of(group.device.names) for group in groups if group.device}
+    return [
+        group if group.device else replace(group, names=_unique(group.names, group.address, paths)) for group in groups
+    ]
+
+
+def _unique(names: tuple[str, ...], address: int, taken: set[Path]) -> tuple[str, ...]:
+    """Append the address to a name whose path is `taken`, and take the resulting path."""
+    if path_of(names) in taken:
+        names = (*names[:-1], f"{names[-1]} {address_text(address)}")
+    taken.add(path_of(names))
+    return names

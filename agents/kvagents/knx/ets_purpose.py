@@ -1,0 +1,191 @@
+"""Works out the purpose and the type of a single group address. Pure.
+
+The role in an ETS function is a fact. Without one, the type decides where it can, and then the words in the name, in
+the names of the groups above it, and in the texts of its communication objects.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Final
+
+from kvagents.knx.ets_group import Group
+from kvagents.knx.ets_words import STATUS, is_special, purposes, trade, words
+
+TYPES: Final = {
+    "switch": "1.001",
+    "dim": "3.007",
+    "brightness": "5.001",
+    "colour_temp": "7.600",
+    "colour": "232.600",
+    "move": "1.008",
+    "stop": "1.007",
+    "position": "5.001",
+    "tilt": "5.001",
+    "temperature": "9.001",
+    "setpoint": "9.001",
+    "mode": "20.102",
+    "valve": "5.001",
+}
+"""The usual type of each purpose."""
+_ROLES: Final = {
+    "SwitchOnOff": ("switch", False),
+    "InfoOnOff": ("switch", True),
+    "DimmingControl": ("dim", False),
+    "RelativeSetvalueControl": ("dim", False),
+    "DimmingValue": ("brightness", False),
+    "AbsoluteSetvalueControl": ("brightness", False),
+    "InfoDimmingValue": ("brightness", True),
+    "ActualDimmingValue": ("brightness", True),
+    "MoveUpDown": ("move", False),
+    "StopStepUpDown": ("stop", False),
+    "DedicatedStop": ("stop", False),
+    "AbsolutePositionBlindsPercentage": ("position", False),
+    "CurrentAbsolutePositionBlindsPercentage": ("position", True),
+    "AbsolutePositionSlatPercentage": ("tilt", False),
+    "CurrentAbsolutePositionSlatPercentage": ("tilt", True),
+    "TempRoom": ("temperature", False),
+    "TempRoomSetpoint": ("setpoint", False),
+    "HVACMode": ("mode", False),
+    "ValvePosition": ("valve", False),
+    "ActualValvePosition": ("valve", True),
+}
+"""The purpose of each role, and whether it is a status."""
+_BY_TYPE: Final = {"1.007": "stop", "3.007": "dim", "7.600": "colour_temp", "232.600": "colour", "20.102": "mode"}
+_BY_SIZE: Final = {
+    "1 Bit": "1",
+    "2 Bit": "2",
+    "4 Bit": "3",
+    "1 Byte": "5",
+    "2 Bytes": "9",
+    "3 Bytes": "232",
+    "4 Bytes": "14",
+    "6 Bytes": "251",
+    "8 Bytes": "19",
+    "14 Bytes": "16",
+}
+USUAL_SUBTYPES: Final = {
+    "1": "1.001",
+    "2": "2.001",
+    "3": "3.007",
+    "10": "10.001",
+    "11": "11.001",
+    "16": "16.001",
+    "17": "17.001",
+    "18": "18.001",
+    "19": "19.001",
+    "20": "20.102",
+    "232": "232.600",
+    "251": "251.600",
+}
+"""For main types that mean little or nothing alone. Plain numbers such as 5 and 9 need no subtype."""
+_FUNCTION_TRADES: Final = {
+    **dict.fromkeys(("FT-1", "FT-2", "FT-6"), "light"),
+    **dict.fromkeys(("FT-3", "FT-7"), "cover"),
+    **dict.fromkeys(("FT-4", "FT-5", "FT-8", "FT-9"), "climate"),
+}
+
+
+def trade_of(group: Group) -> str | None:
+    """Return the trade of an address. Its own name comes first, because sockets are often filed as lights."""
+    by_function = None if group.function is None else _FUNCTION_TRADES.get(group.function.type)
+    return trade(group.names[-1:]) or by_function or trade(reversed(group.names))
+
+
+def main_type(group: Group) -> str | None:
+    """Return the number before the dot of the type."""
+    return None if group.dpt is None else group.dpt.partition(".")[0]
+
+
+def with_purpose(group: Group) -> Group:
+    """Fill in `part` and `is_status`, and complete the type."""
+    role = None if group.function is None else _ROLES.get(group.function.role)
+    sizes = {linked.size for linked in group.objects}
+    dpt = group.dpt or (_BY_SIZE.get(min(sizes)) if len(sizes) == 1 else None)
+    part = role[0] if role else _part(group, dpt)
+    if part is not None:
+        usual = TYPES[part]
+        is_trigger = part in ("move", "stop")
+        if dpt is None or (("." not in dpt or is_trigger) and usual.partition(".")[0] == dpt.partition(".")[0]):
+            dpt = usual
+        elif usual.partition(".")[0] != dpt.partition(".")[0]:
+            part = None
+    dpt = dpt and USUAL_SUBTYPES.get(dpt, dpt)
+    is_status = _is_status(group, part)
+    guesses = [f"the type is {dpt}"] if dpt != group.dpt and role is None else []
+    if role is not None and group.function is not None:
+        # The older dimmer function sets its brightness through the role that is the status in the newer one.
+        is_old_value = (group.function.type, group.function.role) == ("FT-2", "ActualDimmingValue")
+        is_status = is_status if is_old_value else role[1] or STATUS in words(group.names[-1])
+    return replace(group, dpt=dpt, part=part, is_status=is_status, guesses=tuple(guesses))
+
+
+def _is_status(group: Group, part: str | None) -> bool:
+    own = group.names[-1]
+    if STATUS in words(own) or group.dpt == "1.011":
+        return True
+    if part not in (None, "temperature") and "actual" in purposes(own):
+        return True
+    if any(STATUS in words(name) and not _has_commands(name) for name in group.names[:-1]):
+        return True
+    # A wall switch has the flags of an actuator in reverse, so flags alone do not show which is which.
+    obeying = {linked.channel for linked in group.objects if linked.listens and STATUS not in words(linked.text)}
+    return any(
+        linked.sends and not linked.listens and STATUS in words(linked.text) and linked.channel not in obeying
+        for linked in group.objects
+    )
+
+
+def _has_commands(name: str) -> bool:
+    """Return True for a group of both kinds, such as "Switching and status"."""
+    return "&" in name or "+" in name or not {"und", "and", "mit", "with"}.isdisjoint(words(name))
+
+
+def _part(group: Group, dpt: str | None) -> str | None:
+    actuators = [linked.text for linked in group.objects if linked.listens != linked.sends]
+    if dpt is None:
+        return None if any(map(is_special, group.names[-2:])) else _named_part(group)
+    is_locked = bool(actuators) and all(map(is_special, actuators))
+    if is_locked or (not actuators and any(map(is_special, group.names[-2:]))):
+        return None
+    if dpt in _BY_TYPE:
+        return _BY_TYPE[dpt]
+    for text in (group.names[-1], *actuators, *reversed(group.names[:-1])):
+        if part := _typed_part(dpt, purposes(text), trade_of(group)):
+            return part
+    if dpt == "5.001":
+        return {"light": "brightness", "cover": "position", "climate": "valve"}.get(trade_of(group) or "")
+    return {"1": "switch", "1.001": "switch", "1.011": "switch", "1.008": "move", "9.001": "temperature"}.get(dpt)
+
+
+def _typed_part(dpt: str, said: set[str], trade: str | None) -> str | None:
+    """Choose among the purposes that this type can have."""
+    if dpt in ("1", "1.001", "1.008", "1.009", "1.010", "1.017"):
+        if ("stop" in said and (trade == "cover" or dpt in ("1", "1.008"))) or "tilt" in said:
+            return "stop"
+        if "move" in said:
+            return "move"
+        return "switch" if "switch" in said and dpt in ("1", "1.001") else None
+    if dpt in ("5", "5.001"):
+        named = next((part for part in ("tilt", "valve", "position", "brightness") if part in said), None)
+        is_light = trade == "light" or (trade is None and dpt == "5.001")
+        return named or ("brightness" if is_light and said & {"dim", "value"} else None)
+    choices = {"9": ("setpoint", "temperature"), "9.001": ("setpoint", "temperature"), "7": ("colour_temp",)}
+    choices |= {"3": ("dim",), "20": ("mode",), "232": ("colour",)}
+    return next((part for part in choices.get(dpt, ()) if part in said), None)
+
+
+def _named_part(group: Group) -> str | None:
+    """Guess the purpose of an address without any type. Its trade must confirm it."""
+    said, trade = purposes(group.names[-1]), trade_of(group)
+    if _is_status(group, None):
+        said = said or purposes(" ".join(group.names[:-1])) or {"switch"}
+    if trade == "light":
+        if said & {"brightness", "value"}:
+            return "brightness"
+        return next((part for part in ("dim", "switch") if part in said), None)
+    if trade == "cover":
+        if {"tilt", "position"} <= said:
+            return "tilt"
+        return next((part for part in ("stop", "position", "move") if part in said and "tilt" not in said), None)
+    return None

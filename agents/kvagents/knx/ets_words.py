@@ -1,0 +1,103 @@
+"""The German and English words with which electricians name group addresses. Pure."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+from functools import lru_cache
+from typing import Final
+
+STATUS: Final = "status"
+_SPELLING: Final = str.maketrans({"ä": "ae", "ö": "oe", "ü": "ue", "ß": "ss"})
+_LONG: Final = "(?:status(?:meldung|objekt)?|rueckmeld(?:ung(?:en)?|e)|zustand)"
+_STATUS: Final = re.compile(f"{_LONG}|states?|stat|rm|rueckm|feedbacks?|fb|info")
+_COMPOUND: Final = re.compile(f"{_LONG}(.{{3,}})|(.{{3,}}?)s?{_LONG}")
+_PHRASES: Final = {
+    "schalten": r"(?:ein|an|on)\W?(?:aus|off)|e/a|i/o",
+    "fahren": r"auf\W?(?:ab|zu)|up\W?down|hoch\W?runter",
+    "dimmen": r"heller\W?dunkler",
+    "helligkeit": r"(?:dimm?(?:en|ing)?\W?abs\w*|abs\w*\W?dimm?(?:en|ing)?)",
+    "farbtemperatur": r"colou?r\W?temp\w*",
+    "soll": r"set\Wpoint",
+}
+_PHRASE: Final = re.compile("|".join(rf"\b(?P<{word}>{pattern})\b" for word, pattern in _PHRASES.items()))
+_PURPOSES: Final = {
+    "switch": "schalten|schalt|switch|switching|sw|ea",
+    "dim": "dimmen|dimm|dim|dimming",
+    "brightness": "helligkeit|helligkeitswert|dimmwert|brightness",
+    "value": "werte?|values?",
+    "colour_temp": "farbtemperatur",
+    "colour": "farbe|colou?r|rgb",
+    "move": "fahren|fahrt|move|movement|langzeit\\w*|lz|long",
+    "stop": "stopp?|step|schritt|kurzzeit\\w*|kz|short",
+    "position": "position(?:en)?|pos|hoehe|height|behanghoehe",
+    "tilt": "lamelle\\w*|slats?|tilt|angle|winkel",
+    "temperature": "(?:ist|raum)?temp(?:eratur|erature|eraturen)?|istwert",
+    "setpoint": "(?:basis)?soll(?:wert|temperatur|temp)?|setpoint|target",
+    "mode": "betriebsart|betriebsmodus|modus|mode|hvac",
+    "valve": "stellwert|stellgroesse|ventil|valve|variable",
+    "actual": "ist|aktuell\\w*|actual|current",
+    "filler": "absolute?|abs|relative?|rel|operation|operating|setzen|set|cmd|command|befehl|control|anfahren",
+}
+_PURPOSE: Final = re.compile("|".join(f"(?P<{name}>{pattern})" for name, pattern in _PURPOSES.items()))
+_TRADES: Final = {
+    "other": "steckdose|socket|outlet|luefter|lueftung|ventilat|^fans?$|pump",
+    "light": "licht|leucht|lamp|light|^spots?$|^leds?$|strahler|dimmer",
+    "cover": "jalousie|roll+aden|rollo|raffstore|markise|beschattung|behang|sonnenschutz|blind|shutter|shad|awning",
+    "climate": "heiz|heat|klima|climate|thermostat|^rtr$|^fbh$",
+}
+_TRADE: Final = {name: re.compile(pattern) for name, pattern in _TRADES.items()}
+_SPECIAL: Final = re.compile(
+    "sperr|^(?:b?lock|inhibit|disabl|enabl|forc)|zwang|freigabe|alarm|stoerung|fehler|error|fault|szene|scene|"
+    "verschiebung|shift|offset|kontakt|contact|praesenz|presence|motion|melder|^tag$|nacht$|^night$"
+)
+
+
+@lru_cache(4096)
+def words(name: str) -> tuple[str, ...]:
+    """Split a name into words in one spelling. Every way to say "status" becomes :data:`STATUS`."""
+    text = re.sub(r"(?<=[a-zäöü])(?=[A-ZÄÖÜ])|_", " ", name).lower().translate(_SPELLING)
+    found: list[str] = []
+    for word in re.findall(r"[^\W\d]+|\d+", _PHRASE.sub(lambda match: match.lastgroup or "", text)):
+        if _STATUS.fullmatch(word):
+            found.append(STATUS)
+        elif compound := _COMPOUND.fullmatch(word):
+            found += [compound[1] or compound[2], STATUS]
+        else:
+            found.append(word)
+    return tuple(found)
+
+
+def _purpose(word: str) -> str | None:
+    match = _PURPOSE.fullmatch(word)
+    return None if match is None else match.lastgroup
+
+
+def purposes(name: str) -> set[str]:
+    """Return what a name says about the purpose of its address, such as ``switch`` or ``position``."""
+    return {purpose for word in words(name) if (purpose := _purpose(word))}
+
+
+def subject(name: str) -> tuple[str, ...]:
+    """Return the words that name the thing itself: "Hall light" for "Hall light switch status"."""
+    return tuple(word for word in words(name) if word != STATUS and _purpose(word) is None)
+
+
+def title(name: str) -> str:
+    """Like :func:`subject`, in the spelling of the name."""
+    pieces = [piece for piece in re.split(r"[\s_]+", name) if subject(piece)]
+    return " ".join(pieces)
+
+
+def trade(names: Iterable[str]) -> str | None:
+    """Return ``light``, ``cover``, ``climate`` or ``other`` for the first of these names that reveals it."""
+    for name in names:
+        for found, pattern in _TRADE.items():
+            if any(pattern.search(word) for word in words(name)):
+                return found
+    return None
+
+
+def is_special(name: str) -> bool:
+    """Return True for locks, alarms, sensors and other addresses that only resemble the parts of a device."""
+    return any(_SPECIAL.search(word) for word in words(name))
