@@ -12,7 +12,7 @@ from tempfile import NamedTemporaryFile
 from typing import Any, Final
 
 import anyio
-from dbus_fast import Message
+from dbus_fast import Message, Variant
 
 from kvagents.dbus.access import VICTRON, Address
 from kvagents.dbus.bus import connect
@@ -20,7 +20,8 @@ from kvagents.dbus.export import Export
 from kvagents.framework.cli.simulator import announce
 
 SETPOINT: Final = "/Hub4/L1/AcPowerSetpoint"
-_RANGES: Final = {"/Mode": range(1, 5), SETPOINT: range(-32768, 32768)}
+OVERRIDE: Final = "/Overrides/Setpoint"
+_RANGES: Final = {"/Mode": range(1, 5), OVERRIDE: range(-32768, 32768), SETPOINT: range(-32768, 32768)}
 _DEVICES: Final[Mapping[str, Mapping[str, Any]]] = {
     "settings": {"/Settings/CGwacs/Hub4Mode": 3, "/Settings/Services/AccessPointPassword": "simulated"},
     "battery.can0": {"/DeviceInstance": 512, "/ProductName": "Battery", "/Soc": 62.0, "/TimeToGo": None},
@@ -53,7 +54,10 @@ class Driver(Export):
     """A service that also accepts writes and assigns instance numbers."""
 
     def answer(self, call: Message) -> tuple[str, Any] | None:
-        """SetValue insists on the item's type and range."""
+        """SetValue insists on the item's type and range. An empty array releases an override."""
+        if (call.member, call.path) == ("SetValue", OVERRIDE) and call.body[0] == Variant("ai", []):
+            self.update({OVERRIDE: None})
+            return "i", 0
         if call.member == "SetValue" and call.path in _RANGES:
             if call.body[0].signature != "i" or call.body[0].value not in _RANGES[call.path]:
                 return "i", 2

@@ -48,7 +48,10 @@ class Venus(ABC):
             self._listeners[item].remove(listener)
 
     async def set(self, item: str, value: Any) -> None:
-        """Set an item. Raises :class:`Failed` if it does not exist or the device refuses."""
+        """Set an item. None makes it invalid, which releases an override.
+
+        Raises :class:`Failed` if the item does not exist or the device refuses.
+        """
         if item not in self.items:
             raise Failed("no_value", f"the GX device has no item {item}")
         await self._set(item, value)

@@ -72,7 +72,7 @@ class DbusVenus(Venus):
     async def _set(self, item: str, value: Any) -> None:
         device_type, instance, path = item.split("/", 2)
         service = self._devices[f"{device_type}/{instance}"]
-        variant = to_variant(value, service.types[f"/{path}"])
+        variant = Variant("ai", []) if value is None else to_variant(value, service.types[f"/{path}"])
         result = await self._bus.call(service.name, f"/{path}", f"{BUS_ITEM}.SetValue", "v", [variant])
         if any(result):
             raise Failed("refused", f"{item} refused the value {shown(value)} (code {shown(result[0])})")

@@ -97,12 +97,16 @@ class MqttVenus(Venus):
 
     async def _set(self, item: str, value: Any) -> None:
         """Write an item and read it back, because writes get no answer."""
-        wanted = from_dbus(to_variant(value, {int: "x", float: "d", str: "s"}.get(type(self.items[item]))))
+        signature = {int: "x", float: "d", str: "s"}.get(type(self.items[item]))
+        wanted = None if value is None else from_dbus(to_variant(value, signature))
         confirmed = anyio.Event()
 
         def check(_: str, found: Any) -> None:
-            are_floats = isinstance(found, float) and isinstance(wanted, float)
-            if found == wanted or (are_floats and math.isclose(found, wanted, rel_tol=1e-6)):  # single precision
+            if isinstance(found, float) and isinstance(wanted, float):
+                is_set = math.isclose(found, wanted, rel_tol=1e-6)  # single precision
+            else:
+                is_set = found == wanted
+            if is_set:
                 confirmed.set()
 
         with self.listening(check, item), anyio.move_on_after(CONFIRM_S):

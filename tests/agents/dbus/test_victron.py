@@ -13,7 +13,7 @@ from kvagents.dbus.access import Address
 from kvagents.dbus.agent import Dbus, open_venus
 from kvagents.dbus.bus import connect
 from kvagents.dbus.export import BUS_ITEM, Export
-from kvagents.dbus.simulated import SETPOINT, private_daemon
+from kvagents.dbus.simulated import OVERRIDE, SETPOINT, Driver, private_daemon
 from kvagents.dbus.venus_mqtt import MqttVenus
 from kvagents.framework.errors import Failed
 from kvagents.framework.running.connection import Lost
@@ -74,6 +74,15 @@ async def test_writes_use_the_type_of_the_item_and_refusals_are_errors(gx, bus, 
         for item, value, words in (("Mode", 9, "the value 9"), ("Mode", "on", "does not fit"), ("Mod", 1, "no item")):
             with pytest.raises(Failed, match=words):
                 await venus.set(f"vebus/276/{item}", value)
+
+
+async def test_null_releases_an_override(gx, bus):
+    item = f"tank/20{OVERRIDE}"
+    async with open_venus(Address.parse(bus)) as venus, tank(gx, {OVERRIDE: None}, Driver) as driver:
+        await eventually(lambda: item in venus.items)
+        for value in (3000, None, None, 200):
+            await venus.set(item, value)
+            assert driver.values[OVERRIDE] == value
 
 
 async def test_an_old_driver_and_a_duplicate_instance(gx):
