@@ -19,6 +19,8 @@ from kvagents.framework.running.supervise import first_error
 from kvagents.wago.protocol import (
     MAX_LINE,
     MAX_TIME_S,
+    MIN_PING_S,
+    MIN_REPORT_S,
     Card,
     Channel,
     Direction,
@@ -154,7 +156,7 @@ class Controller:
         """Report the number of new `edges` (``+``, ``-`` or ``*``) at most every `every_s`, until cancelled."""
         self.check(channel, "input")
         seen = 0
-        async with self._monitoring(channel.command("m#", edges, seconds(every_s))) as monitor:
+        async with self._monitoring(channel.command("m#", edges, seconds(max(every_s, MIN_REPORT_S)))) as monitor:
             while (signal := await monitor.receive()) is not None:
                 try:
                     total = int(signal)
@@ -252,6 +254,7 @@ class Controller:
         with self._translating_errors():
             if not (greeting := await self._line(self._timeout_s)).startswith("* WAGO"):
                 raise ProtocolError(f"unexpected greeting {shown(greeting)}")
+        ping_s = max(ping_s, MIN_PING_S)
         try:
             async with anyio.create_task_group() as tasks:
                 tasks.start_soon(self._send)

@@ -18,6 +18,9 @@ PORT: Final = 59995
 MAX_LINE: Final = 4096
 MAX_ROWS: Final = 20_000
 MIN_TIME_S: Final = 0.001
+MIN_PING_S: Final = 0.1
+MIN_REPORT_S: Final = 0.011
+"""The daemon refuses a counter interval below 0.01 s, and 0.01 itself, which it reads in single precision."""
 MAX_TIME_S: Final = 864_000
 """The daemon keeps times as milliseconds in a 32-bit integer."""
 

@@ -272,3 +272,12 @@ async def test_a_full_rail_shares_one_connection(rack: Rack, monkeypatch: pytest
         await sleep(2)
         assert {(card, n): kv.at(f"v.c{card}_{n}") for card, n in rack.daemon.levels} == rack.daemon.levels
         assert len({monitor.client for monitor in rack.daemon.monitors.values()}) == 1
+
+
+@pytest.mark.parametrize("poll", [0.001, 0.01, 0.0104, 60])
+async def test_a_counter_works_with_any_poll(rack: Rack, poll: float):
+    entry = {"host": "rack", "poll": poll, "card": IN[0], "channel": IN[1], "mode": "count", "dest": "v"}
+    async with running(kv := FakeKv({"agent.wago.t": entry}, wall)):
+        await pulse(rack, 3)
+        await sleep(poll + 5)
+        assert (kv.at("v"), rack.daemon.poll_s) == (3, round(poll, 3))

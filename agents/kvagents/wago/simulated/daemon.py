@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import math
 import re
+import struct
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from random import Random
@@ -143,6 +144,8 @@ class Daemon:
             return "\n".join(["=Monitors:", *rows, "."])
         if verb in ("m+", "m#") and words[2] in ("+", "-", "*"):
             bit, times = self._find(words, INPUT), (_time(words[3]) if words[3:] else 1.0,)
+            if _single(times[0]) < 0.01:
+                raise _Refused(f"'{verb}' interval cannot be < 0.01")
             return self._create(Monitor("edges" if verb == "m+" else "count", client, bit, times, edges=words[2]))
         if verb not in ("m-", "m?"):
             raise ValueError(verb)
@@ -171,6 +174,8 @@ class Daemon:
             return "\n".join(["=Reporting bus data", *map(self._describe_card, reversed(self._cards)), "."])
         if verb == "Da":
             every_s = _time(words[0])
+            if _single(every_s) < 0.1:
+                raise _Refused("Da cannot be < 0.1")
             return self._create(Monitor("ping", client, times=(every_s,), due=self._now + every_s))
         if verb in ("Ds", "Dc"):
             for bit in self.levels:
@@ -245,3 +250,8 @@ def _time(word: str) -> float:
     if not 0.001 <= (time_s := float(word)) < math.inf:
         raise ValueError(word)
     return time_s
+
+
+def _single(number: float) -> float:
+    """Round to single precision, in which the daemon reads times."""
+    return float(struct.unpack("f", struct.pack("f", number))[0])
