@@ -23,7 +23,7 @@ from kvagents.gpio.sensing import count, press, read
 from kvagents.gpio.switching import Timed, write
 from kvnode.core.path import Path
 
-HINT = '{"chip": "/dev/gpiochip0"}, and below it {"line": 17, "mode": "read", "dest": "home.door"}'
+HINT = '{"chip": "pinctrl-rp1"}, and below it {"line": 17, "mode": "read", "dest": "home.door"}'
 
 
 class Gpio(AgentKind[Pin]):
@@ -35,7 +35,7 @@ class Gpio(AgentKind[Pin]):
     kind: ClassVar[str] = "gpio"
     summary: ClassVar[str] = "GPIO pins of a Raspberry Pi or another board"
     options: ClassVar[tuple[Option, ...]] = (
-        Option("chip", "CHIP", "label or device of the chip, such as /dev/gpiochip0"),
+        Option("chip", "CHIP", "label or device of the chip, such as pinctrl-rp1"),
         Option("dest", "PATH", "write values below this path", path_text),
     )
     schema: ClassVar[str | None] = "agent-gpio"

@@ -138,27 +138,27 @@ BIAS: Final = click.Option(
 gpio: Final = AgentGroup(
     "gpio",
     help="List, read, set and watch this machine's pins. CHIP is a label or device, LINE a number or name.",
-    examples=("kv gpio list", "kv gpio read gpiochip0 17 --bias up", "kv gpio watch pinctrl-bcm2711 GPIO17"),
+    examples=("kv gpio list", "kv gpio read pinctrl-rp1 17 --bias up", "kv gpio watch pinctrl-bcm2711 GPIO17"),
     commands={
         "list": command(
             "list",
             _list,
             help="List the lines of all chips, or of those given, with their names and who uses them.",
-            examples=("kv gpio list", "kv gpio list gpiochip0 --format json"),
+            examples=("kv gpio list", "kv gpio list pinctrl-rp1 --format json"),
             params=(click.Argument(["chip"], nargs=-1),),
         ),
         "read": command(
             "read",
             _read,
             help="Read lines. Outputs remain outputs unless --bias is given.",
-            examples=("kv gpio read gpiochip0 17 27", "kv gpio read gpiochip0 GPIO17 --active-low --bias up"),
+            examples=("kv gpio read pinctrl-rp1 17 27", "kv gpio read pinctrl-rp1 GPIO17 --active-low --bias up"),
             params=(CHIP, LINES, ACTIVE_LOW, BIAS),
         ),
         "write": command(
             "write",
             _write,
             help="Set a line. Some chips reset it when the command exits; a Raspberry Pi keeps the level.",
-            examples=("kv gpio write gpiochip0 17 true", "kv gpio write gpiochip0 17 on --for 2s"),
+            examples=("kv gpio write pinctrl-rp1 17 true", "kv gpio write pinctrl-rp1 17 on --for 2s"),
             params=(
                 CHIP,
                 click.Argument(["line"]),
@@ -171,7 +171,7 @@ gpio: Final = AgentGroup(
             "watch",
             _watch,
             help="Show the levels of lines, now and whenever they change, until Ctrl-C.",
-            examples=("kv gpio watch gpiochip0 17 27 --bias up",),
+            examples=("kv gpio watch pinctrl-rp1 17 27 --bias up",),
             params=(CHIP, LINES, ACTIVE_LOW, BIAS),
         ),
     },

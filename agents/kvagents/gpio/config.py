@@ -52,7 +52,7 @@ def read_pin(config: Config, path: Path) -> Pin | None:
         return None
     chip_path = config.above(path, "chip")
     if chip_path is None:
-        raise AttributeProblem("line", "a line needs a chip, such as /dev/gpiochip0")
+        raise AttributeProblem("line", "a line needs a chip, such as pinctrl-rp1")
     mode = attributes.get("mode", "read")
     is_output = mode in OUTPUTS
     input = None if is_output else read_input(config, path, speaks=True)
