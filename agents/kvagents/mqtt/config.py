@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any, Final, Literal
@@ -49,7 +50,10 @@ class Reading:
 
 @dataclass(frozen=True, slots=True)
 class Exchange:
-    """A bridged topic: a filter without prefixes, plus the local and remote prefixes."""
+    """A bridged topic: a filter without prefixes, plus the local and remote prefixes.
+
+    Without `levels`, the prefixes are the two topics themselves.
+    """
 
     levels: tuple[str, ...]
     direction: Direction
@@ -70,6 +74,8 @@ class Exchange:
         return self.direction != "out" and self._moved(topic, self.here, self.there) is not None
 
     def _moved(self, topic: str, old: str, new: str) -> str | None:
+        if not self.levels:
+            return new if topic == old else None
         rest = topic.removeprefix(old)
         if not topic.startswith(old) or not rest or not fits(self.levels, rest):
             return None
@@ -166,15 +172,18 @@ def _bridge(path: Path, attributes: dict[str, Any]) -> Bridge:
 
 def read_exchange(text: str) -> Exchange:
     """Parse ``PATTERN [in|out|both [QOS [LOCAL-PREFIX [REMOTE-PREFIX]]]]``. Raises AttributeProblem."""
-    words = text.split()
+    words = [quoted or word for quoted, word in re.findall(r'"([^"]+)"(?!\S)|(\S+)', text)]
     pattern, direction, qos, here, there = [*words, *["", "out", "0", "", ""][len(words) :]][:5]
     here, there = ("" if prefix == _NOTHING else prefix for prefix in (here, there))
     if len(words) > 5 or direction not in ("in", "out", "both") or qos not in ("0", "1", "2"):
         raise AttributeProblem("topics", f"{text!r} is not PATTERN, then in, out or both, a QoS, and two prefixes")
+    if pattern == _NOTHING and not (here and there):
+        raise AttributeProblem("topics", f"{text!r}: the empty pattern needs both a local and a remote topic")
     try:
-        parsed = parse_filter(pattern if pattern != _NOTHING else "#")
+        parsed = parse_filter(pattern if pattern != _NOTHING else here)
     except FilterError as error:
         raise AttributeProblem("topics", f"{text!r}: {error}") from None
     if parsed.group or any(char in here + there for char in "+#"):
         raise AttributeProblem("topics", f"{text!r}: shared subscriptions and wildcards in prefixes are not allowed")
-    return Exchange(parsed.levels, direction, int(qos), here, there)  # type: ignore[arg-type]  # as checked above
+    levels = () if pattern == _NOTHING else parsed.levels
+    return Exchange(levels, direction, int(qos), here, there)  # type: ignore[arg-type]  # as checked above

@@ -1,4 +1,4 @@
-"""Translates mosquitto's ``acl_file`` into ``kv grant`` commands. Pure."""
+"""Applies mosquitto's ``acl_file``, or translates it into ``kv grant`` commands. Pure."""
 
 from __future__ import annotations
 
@@ -7,11 +7,60 @@ import shlex
 from collections.abc import Iterator
 from typing import Final
 
-from kvagents.mqtt.session.topics import parse_filter
+from kvagents.mqtt.session.topics import fits, parse_filter
 from kvagents.mqtt.tree.paths import TYPED, path_of
 from kvnode.core.path import Path
 
 _RULE: Final = re.compile(r"(topic|pattern)\s+(?:(read|write|readwrite|deny)\s+)?(.+)")
+
+
+_Rule = tuple[str, tuple[str, ...]]
+"""The access, and the levels of the topic filter."""
+
+
+class Acl:
+    """The rules of a file. Raises ValueError for a line that is not understood.
+
+    As in mosquitto, a user's own rules come before the patterns, and in each group a ``deny`` wins. Rules before the
+    first ``user`` line are for clients without a user name.
+    """
+
+    def __init__(self, text: str) -> None:
+        self._own: Final[dict[str, list[_Rule]]] = {}
+        self._patterns: Final[list[_Rule]] = []
+        user = ""
+        for number, line in enumerate(map(str.strip, text.splitlines()), 1):
+            if not line or line.startswith("#"):
+                continue
+            if named := re.fullmatch(r"user\s+(.+)", line):
+                user = named[1]
+                continue
+            found = _RULE.fullmatch(line)
+            if found is None:
+                raise ValueError(f"line {number}: not an access rule")
+            try:
+                rule = (found[2] or "readwrite", parse_filter(found[3]).levels)
+            except ValueError as error:
+                raise ValueError(f"line {number}: {error}") from None
+            (self._patterns if found[1] == "pattern" else self._own.setdefault(user, [])).append(rule)
+
+    def may(self, user: str, client: str, topic: str, *, write: bool) -> bool:
+        """See :class:`~kvagents.mqtt.session.upstream.TopicRules`."""
+        wanted = {"readwrite", "write" if write else "read"}
+        for rules in (self._own.get(user, ()), self._patterns_for(user, client)):
+            found = {access for access, levels in rules if fits(levels, topic)}
+            if "deny" in found or found & wanted:
+                return "deny" not in found
+        return False
+
+    def _patterns_for(self, user: str, client: str) -> Iterator[_Rule]:
+        if any(char in user + client for char in "+#"):
+            return
+        names = {"%u": user, "%c": client}
+        for access, levels in self._patterns:
+            pattern = "/".join(levels)
+            if user or "%u" not in pattern:
+                yield access, tuple(re.sub("%[uc]", lambda found: names[found[0]], pattern).split("/"))
 
 
 def read_acl(text: str) -> tuple[list[str], list[tuple[str, str]]]:

@@ -23,7 +23,23 @@ NOT_NEEDED: Final = frozenset(
     }
 )  # fmt: skip
 """Settings that are ignored, because this broker does not need them."""
+_FIXED: Final = {
+    "allow_zero_length_clientid": ("true", "clients without an id are always admitted"),
+    "bridge_outgoing_retain": ("true", "a bridge always passes on the retain flag"),
+    "notifications": ("false", "a bridge reports its state in kv errors, not on a topic"),
+    "notification_topic": ("", "a bridge reports its state in kv errors, not on a topic"),
+    "per_listener_settings": (
+        "false",
+        "all listeners have the same users, so anonymous access beside them is left out",
+    ),
+    "retain_available": ("true", "messages can always be retained"),
+    "start_type": ("automatic", "a bridge is always connected"),
+    "upgrade_outgoing_qos": ("false", "the QoS of a message is never raised"),
+    "use_username_as_clientid": ("false", "clients keep their own ids"),
+}
+"""The one value that this broker can reproduce for each of these settings, and the reason."""
 _BRIDGE_FILES: Final = {"bridge_cafile": "ca", "bridge_certfile": "certificate", "bridge_keyfile": "key"}
+_OPTIONS: Final = {"password_file": "--users", "acl_file": "--acl"}
 _LOGIN: Final = "login"
 """Holds a bridge's login during parsing, because its address may come later in the file."""
 
@@ -57,6 +73,7 @@ class Imported:
     """Entries below the agent, by name."""
     secrets: dict[str, dict[str, str]] = field(default_factory=dict)
     """Logins and certificate files for remote brokers, for the secrets file."""
+    allows_anonymous: bool = False
     acl_files: list[str] = field(default_factory=list)
     not_taken: list[tuple[int, str, str]] = field(default_factory=list)
     """The line number, name and reason for each setting that was not imported."""
@@ -102,7 +119,12 @@ def read_conf(data: bytes, folder: Folder | None = None) -> Imported:
     listener = default = Listener(str(PORT))
     bridge: dict[str, Any] | None = None
     for number, label, key, value in _settings(data, found, folder):
-        if key == "connection":
+        if key in _FIXED:
+            if value != _FIXED[key][0]:
+                found.not_taken.append((number, label, _FIXED[key][1]))
+        elif key in ("password_file", "acl_file") and _OPTIONS[key] in found.serve:
+            found.not_taken.append((number, label, "all listeners share the first such file"))
+        elif key == "connection":
             bridge = found.bridges[value] = {"topics": []}
         elif bridge is not None and _of_bridge(bridge, found, key, value):
             continue
@@ -119,9 +141,7 @@ def read_conf(data: bytes, folder: Folder | None = None) -> Imported:
                 listeners.append(listener)
         elif not _of_listener(listener, key, value) and not _of_broker(found, key, value):
             found.not_taken.append((number, label, _why(key)))
-    if "--insecure" in found.serve and all(Address("tcp", one.address).is_loopback for one in listeners):
-        found.serve = [word for word in found.serve if word != "--insecure"]
-        found.not_taken.append((0, "allow_anonymous", "on loopback, only a secured cluster needs --insecure for it"))
+    _admit_anonymous(found, listeners)
     found.serve = [word for listener in listeners for word in listener.options()] + found.serve
     for name in [name for name, entry in found.bridges.items() if "bridge" not in entry or not entry["topics"]]:
         del found.bridges[name]
@@ -130,6 +150,18 @@ def read_conf(data: bytes, folder: Folder | None = None) -> Imported:
         if secret := entry.pop(_LOGIN, None):
             found.secrets[entry["bridge"]] = secret
     return found
+
+
+def _admit_anonymous(found: Imported, listeners: list[Listener]) -> None:
+    if not found.allows_anonymous:
+        return
+    if "--users" in found.serve:
+        if not any(key.startswith("per_listener_settings") for _, key, _ in found.not_taken):
+            found.serve.append("--allow-anonymous")
+    elif all(Address("tcp", one.address).is_loopback for one in listeners):
+        found.not_taken.append((0, "allow_anonymous", "on loopback, only a secured cluster needs --insecure for it"))
+    else:
+        found.serve.append("--insecure")
 
 
 def _of_bridge(bridge: dict[str, Any], found: Imported, key: str, value: str) -> bool:
@@ -177,10 +209,11 @@ def _of_broker(found: Imported, key: str, value: str) -> bool:
     elif key == "persistence_location":
         found.serve += ["--data", value.rstrip("/") + "/kvnode"]
     elif key == "acl_file":
+        found.serve += ["--acl", value]
         found.acl_files.append(value)
-    elif key == "allow_anonymous" and value == "true":
-        found.serve.append("--insecure")
-    return key in ("password_file", "persistence_location") or key in NOT_NEEDED
+    elif key == "allow_anonymous":
+        found.allows_anonymous = value == "true"
+    return key in ("password_file", "acl_file", "persistence_location") or key in NOT_NEEDED
 
 
 def _why(key: str) -> str:
@@ -190,10 +223,6 @@ def _why(key: str) -> str:
         return "TLS works with certificates only"
     if key.startswith("max_") or key.endswith(("_limit", "_expiration")):
         return "this broker's limits are fixed"
-    if key == "acl_file":
-        return "users of a password file may read and write all topics; rights need --cluster-users"
-    if key == "per_listener_settings":
-        return "all listeners have the same users"
     if key == "include_dir":
         return "only the main file can include others"
     return "unknown setting"

@@ -73,7 +73,7 @@ def test_what_the_protocol_forbids(stream: str, reason: Reason) -> None:
 
 
 def test_versions_that_are_not_spoken() -> None:
-    for head in (b"\0\6MQIsdp\3", b"\0\4MQTT\3", b"\0\4MQTT\6"):
+    for head in (b"\0\6MQIsdp\4", b"\0\4MQTT\3", b"\0\4MQTT\6"):
         decoder = Decoder()
         assert decoder.feed(b"\x10" + bytes((len(head) + 5,)) + head + b"\2\0\0\0\0") == []
         assert isinstance(decoder.error, UnsupportedVersion)

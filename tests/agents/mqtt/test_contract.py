@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import zlib
 from collections.abc import Awaitable, Callable
 from contextlib import ExitStack
 
@@ -11,7 +12,7 @@ import pytest
 
 from kvagents.framework.running.agent import Agent
 from kvagents.framework.testing.contract import CONTRACT, QUICK, of_two_agents_on_one_bus_one_drives
-from kvagents.framework.tree.reads import reading_at
+from kvagents.framework.tree.reads import reading_at, value_at, values_below
 from kvagents.mqtt.agent import Mqtt
 from kvagents.mqtt.codec import Connect, Subscription
 from kvagents.mqtt.io.client import connected
@@ -99,6 +100,33 @@ class TestContract(AgentContract):
             broker.stop()
         assert not [record for record in caplog.records if record.exc_info], "a lost broker is an ordinary failure"
 
+    async def test_a_bridge_passes_on_deletions_made_while_it_was_down(self, node: NodeProcess) -> None:
+        if not node.is_running:
+            node.start()
+        broker, topics = OtherBroker(), ("kept", "here", "there")
+        for name in topics:
+            broker.publish(f"down/{name}", "x")
+        broker.start()
+        try:
+            async with connect(node.address, author="test") as kv, connect(node.address, author="agent") as own:
+                await kv.set("mqtt.down.own", "y")
+                await kv.set("agent.mqtt.down", {"bridge": f"127.0.0.1:{broker.port}", "topics": ["down/# both 1"]})
+                async with anyio.create_task_group() as tasks:
+                    tasks.start_soon(Agent(Mqtt(), "down", own, policy=QUICK).run)
+                    await until(lambda: _shares(kv, 4))
+                    tasks.cancel_scope.cancel()
+                await kv.delete("mqtt.down.here")
+                for name in ("there", "own"):
+                    broker.publish(f"down/{name}", "")
+                async with anyio.create_task_group() as tasks:
+                    tasks.start_soon(Agent(Mqtt(), "down", own, policy=QUICK).run)
+                    await until(lambda: _shares(kv, 1))
+                    tasks.cancel_scope.cancel()
+                assert list(await values_below(kv, Path.parse("mqtt.down"))) == [Path.parse("mqtt.down.kept")]
+                assert [broker.retained(f"down/{name}") for name in (*topics, "own")] == ["x", None, None, None]
+        finally:
+            broker.stop()
+
     async def test_values_of_messages(self, node: NodeProcess) -> None:
         if not node.is_running:
             node.start()
@@ -167,6 +195,11 @@ async def _exchanged(kv: Client, broker: OtherBroker) -> None:
             assert (await plug.messages.receive()).payload == b"2"
     await kv.delete("mqtt.bridge.here")
     await until(lambda: said(broker.retained("bridge/here") is None))
+
+
+async def _shares(kv: Client, count: int) -> bool:
+    record = await value_at(kv, Path(("@", "mqtt", "bridges", "down", "shared topics")))
+    return record is not None and len(json.loads(zlib.decompress(record["topics"]))) == count
 
 
 async def _is_reconciled(kv: Client) -> bool:

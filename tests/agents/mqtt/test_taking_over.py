@@ -11,7 +11,9 @@ import pytest
 from kvagents.framework.planning.config import Config
 from kvagents.mqtt.agent import Mqtt
 from kvagents.mqtt.commands.adopt import _planned
+from kvagents.mqtt.config import read_exchange
 from kvagents.mqtt.discovery import NotUnderstood, binding_of, entities, is_meant, place_of
+from kvagents.mqtt.mosquitto_acl import Acl
 from kvagents.mqtt.mosquitto_conf import command_line, read_conf
 from kvnode.cli.main import main
 from kvnode.core.path import Path
@@ -169,11 +171,11 @@ def test_mosquitto_conf(encoding: str, newline: str) -> None:
     found = read_conf(CONF.replace("\n", newline).encode(encoding))
     assert command_line(found) == (
         "kv mqtt serve --listen 0.0.0.0:1883 --tls-listen 192.0.2.7:8883 --certfile /etc/ssl/attic.pem "
-        "--users /etc/mosquitto/passwd --data /var/lib/mosquitto/kvnode"
+        "--users /etc/mosquitto/passwd --data /var/lib/mosquitto/kvnode --acl /etc/mosquitto/acl"
     )
     assert found.bridges == {"garden": {"bridge": "garden.lan:1883", "topics": ['sensors/# in 1 garden/ ""']}}
     assert found.secrets == {"garden.lan:1883": {"user": "bridge", "password": "secret"}}
-    assert [(number, key) for number, key, _ in found.not_taken] == [(9, "acl_file")]
+    assert not found.not_taken
     root = Path(("agent", "mqtt", "house"))
     assert not Mqtt().plan(Config(root, {root / "garden": found.bridges["garden"]})).problems
 
@@ -240,7 +242,7 @@ def test_included_files_and_the_acl_are_imported(tmp_path: FilePath, capsys: pyt
     (tmp_path / "main.conf").write_text(f"include_dir {tmp_path}/conf.d\ninclude_dir {tmp_path}/missing")
     assert main(["mqtt", "import", str(tmp_path / "main.conf"), "--dry-run", "--format", "jsonl"]) == 0
     rows = [json.loads(line) for line in capsys.readouterr().out.splitlines()]
-    assert rows[0]["text"] == "kv mqtt serve --listen 0.0.0.0:1884"
+    assert rows[0]["text"] == f"kv mqtt serve --listen 0.0.0.0:1884 --acl {tmp_path}/acl"
     room, safe = "mqtt.living:_room.+.v1:.0", "--except 'mqtt.living:_room.safe.#'"
     assert [row["text"] for row in rows if row["what"] == "rights"] == [
         f"kv grant anna read {room} 'mqtt.cmnd.anna.#' {safe}",
@@ -248,5 +250,33 @@ def test_included_files_and_the_acl_are_imported(tmp_path: FilePath, capsys: pyt
         "kv grant plug read 'mqtt.cmnd.plug.#'",
         "kv grant plug write home.plug",
     ]
-    left = "\n".join(row["text"] for row in rows if row["what"] == "not taken")
+    left = "\n".join(row["text"] for row in rows if row["what"] in ("not taken", "no grant"))
     assert all(word in left for word in ("public/#", "$SYS", "%c", "missing", "line 3, include_dir in local.conf"))
+
+
+@pytest.mark.parametrize(
+    ("user", "topic", "may_read", "may_write"),
+    [
+        ("", "public/a", True, False),
+        ("anna", "public/a", False, False),
+        ("anna", "living room/lamp/v1.0", True, True),
+        ("anna", "living room/safe/v1.0", False, False),
+        ("ben", "cmnd/ben/power", True, False),
+        ("ben", "cmnd/anna/power", False, False),
+        ("", "tele/phone/state", False, True),
+    ],
+)
+def test_the_rules_of_an_acl(user: str, topic: str, may_read: bool, may_write: bool) -> None:
+    assert [Acl(ACL).may(user, "phone", topic, write=write) for write in (False, True)] == [may_read, may_write]
+
+
+@pytest.mark.parametrize(("more", "is_open"), [("", True), ("per_listener_settings true", False)])
+def test_anonymous_access_beside_a_password_file(more: str, is_open: bool) -> None:
+    found = read_conf(f"{more}\nlistener 1883\nallow_anonymous true\npassword_file users".encode())
+    assert ("--allow-anonymous" in found.serve, not found.not_taken) == (is_open, is_open)
+
+
+def test_the_empty_pattern_maps_one_topic() -> None:
+    exchange = read_exchange('"" both 1 local/door remote/gate')
+    assert (exchange.to_there("local/door"), exchange.to_here("remote/gate")) == ("remote/gate", "local/door")
+    assert exchange.to_there("local/door/bell") is None

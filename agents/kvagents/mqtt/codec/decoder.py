@@ -131,6 +131,8 @@ class Decoder:
 
     def _other(self, first: int, body: Cursor) -> Packet:
         kind, flags = first >> 4, first & 15
+        if self.level == 3 and kind in (6, 8, 10):
+            flags &= ~8  # MQTT 3.1 marks these as duplicates when it repeats them
         if flags != (2 if kind in (6, 8, 10) else 0):
             raise Malformed(f"packet type {kind} has the flags {flags:#x}")
         read = _READERS.get(kind)
@@ -165,10 +167,10 @@ def _connect(body: Cursor, _: bool) -> Connect:
     name = body.binary()
     level = body.byte()
     bridge, level = bool(level & _BRIDGE), level & ~_BRIDGE
-    if name != b"MQTT" or level not in (4, 5):
+    if (name, level) not in ((b"MQIsdp", 3), (b"MQTT", 4), (b"MQTT", 5)):
         if name not in (b"MQTT", b"MQIsdp"):
             raise Malformed("this is not MQTT")
-        raise UnsupportedVersion(f"protocol {name.decode()} {level}: only MQTT 3.1.1 and 5 are supported")
+        raise UnsupportedVersion(f"protocol {name.decode()} {level}: only MQTT 3.1, 3.1.1 and 5 are supported")
     flags = body.byte()
     keep_alive = body.number(2)
     if flags & 1:
@@ -177,7 +179,7 @@ def _connect(body: Cursor, _: bool) -> Connect:
     client_id = body.text()
     will = _will(body, flags, level)
     username = body.text() if flags & 128 else None
-    if flags & 64 and level == 4 and username is None:
+    if flags & 64 and level < 5 and username is None:
         raise Malformed("a CONNECT has a password without a user name")
     password = body.binary() if flags & 64 else None
     return Connect(level, client_id, bool(flags & 2), keep_alive, username, password, will, found, bridge)

@@ -29,7 +29,7 @@ from .reasons import connect_code_311
 
 
 def encode(packet: Packet, level: int) -> bytes:
-    """Encode a packet for protocol level 4 (MQTT 3.1.1) or 5."""
+    """Encode a packet for protocol level 3 (MQTT 3.1), 4 (MQTT 3.1.1) or 5."""
     first, write = _WRITERS[type(packet)]
     if type(packet) is Publish:
         return _publish(packet, level == 5)
@@ -72,7 +72,8 @@ def _connect(packet: Connect, v5: bool) -> bytes:
         fields.append(text_bytes(packet.username))
     if packet.password is not None:
         fields.append(binary_bytes(packet.password))
-    head = b"\0\4MQTT" + bytes((packet.level | packet.bridge << 7, flags)) + packet.keep_alive.to_bytes(2, "big")
+    name = b"\0\6MQIsdp" if packet.level == 3 else b"\0\4MQTT"
+    head = name + bytes((packet.level | packet.bridge << 7, flags)) + packet.keep_alive.to_bytes(2, "big")
     return head + _properties(packet.properties, v5) + b"".join(fields)
 
 

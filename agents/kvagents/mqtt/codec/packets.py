@@ -18,7 +18,7 @@ class Will(msgspec.Struct, frozen=True):
 
 
 class Connect(msgspec.Struct, frozen=True):
-    """The first packet of a client. `level` is 4 for MQTT 3.1.1 and 5 for MQTT 5."""
+    """The first packet of a client. `level` is 3 for MQTT 3.1, 4 for MQTT 3.1.1 and 5 for MQTT 5."""
 
     level: int
     client_id: str

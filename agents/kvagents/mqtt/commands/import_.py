@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 from pathlib import Path as FilePath
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 import asyncclick as click
 from anyio import to_thread
 
 from kvagents.framework.cli.console import command, console_of
 from kvnode.core.path import Path
+
+if TYPE_CHECKING:
+    from kvagents.mqtt.mosquitto_conf import Imported
 
 
 async def _import(ctx: click.Context, file: str, agent: str, dry_run: bool) -> None:
@@ -19,6 +22,8 @@ async def _import(ctx: click.Context, file: str, agent: str, dry_run: bool) -> N
         found = await to_thread.run_sync(lambda: read_conf(FilePath(file).read_bytes(), _included))
     except (OSError, ValueError) as error:
         raise click.UsageError(f"{file}: {error.strerror if isinstance(error, OSError) else error}") from None
+    for name, entry in list(found.bridges.items()):
+        _drop_bad_topics(name, entry, found)
     console, root = console_of(ctx), Path(("agent", "mqtt", agent))
     rows: list[tuple[tuple[str, ...], Any]] = []
 
@@ -44,20 +49,37 @@ async def _import(ctx: click.Context, file: str, agent: str, dry_run: bool) -> N
     console.show(("WHAT", ""), rows)
 
 
+def _drop_bad_topics(name: str, entry: dict[str, Any], found: Imported) -> None:
+    """Leave out the topics that the agent would refuse, because one of them would stop the whole bridge."""
+    from kvagents.mqtt.config import read_exchange
+
+    for text in list(entry["topics"]):
+        try:
+            read_exchange(text)
+        except ValueError as error:
+            entry["topics"].remove(text)
+            found.not_taken.append((0, f"connection {name}", str(error)))
+    if not entry["topics"]:
+        del found.bridges[name]
+
+
 def _included(folder: str) -> dict[str, bytes]:
     return {file.name: file.read_bytes() for file in FilePath(folder).iterdir() if file.suffix == ".conf"}
 
 
 def _rights(file: str) -> list[tuple[str, str]]:
     """Return the output rows for an ACL file."""
-    from kvagents.mqtt.mosquitto_acl import read_acl
+    from kvagents.mqtt.mosquitto_acl import Acl, read_acl
     from kvagents.mqtt.mosquitto_conf import text_of
 
     try:
-        commands, left = read_acl(text_of(FilePath(file).read_bytes()))
+        text = text_of(FilePath(file).read_bytes())
+        Acl(text)
+        commands, left = read_acl(text)
     except (OSError, ValueError) as error:
         return [("not taken", f"{file}: {error.strerror if isinstance(error, OSError) else error}")]
-    return [("rights", text) for text in commands] + [("not taken", f"{line}: {why}") for line, why in left]
+    note = ("acl", f"the broker applies {file}. The rights below are only for moving on to --cluster-users")
+    return [note, *(("rights", one) for one in commands), *(("no grant", f"{line}: {why}") for line, why in left)]
 
 
 import_: Final = command(

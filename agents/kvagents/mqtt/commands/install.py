@@ -22,7 +22,7 @@ from kvagents.framework.cli.systemd import (
 from kvagents.mqtt.commands.serve import serve
 from kvnode.service.install import Places
 
-_FILES: Final = ("users", "certfile", "keyfile", "cafile", "data")
+_FILES: Final = ("users", "acl", "certfile", "keyfile", "cafile", "data")
 
 
 async def _install(ctx: click.Context, user: bool | None, start: bool, dry_run: bool, **given: Any) -> None:

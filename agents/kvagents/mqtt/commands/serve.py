@@ -38,6 +38,8 @@ async def _serve(ctx: click.Context, node: tuple[str, ...], **given: Any) -> Aft
         )
     if given["cafile"] and not given["certfile"]:
         raise click.UsageError("--cafile needs --certfile")
+    if given["allow_anonymous"] and not given["users"]:
+        raise click.UsageError("--allow-anonymous needs --users; to admit anyone, pass --insecure")
     plain, encrypted = listen["listen"] + listen["websocket"], listen["tls_listen"] + listen["tls_websocket"]
     open_ones = [address for address in plain + encrypted * (not given["cafile"]) if not address.is_loopback]
     if open_ones and not (given["users"] or given["insecure"] or given["cluster_users"]):
@@ -55,7 +57,7 @@ def _listen(option: str, text: str) -> click.Option:
 serve: Final = command(
     "serve",
     _serve,
-    help="Run an MQTT broker (3.1.1 and 5) on this host until interrupted.\n\nRetained messages are entries of "
+    help="Run an MQTT broker (3.1, 3.1.1 and 5) on this host until interrupted.\n\nRetained messages are entries of "
     "the tree: a message retained on one host is available on every other host. The topic zigbee2mqtt/lamp is "
     "the entry mqtt.zigbee2mqtt.lamp; the topic kv/home/attic/temp is the value home.attic.temp.",
     examples=(
@@ -80,8 +82,16 @@ serve: Final = command(
         click.Option(["--data"], metavar="DIR", help="Store sessions in DIR, so that they survive a restart."),
         click.Option(["--cluster-users"], is_flag=True, help="Admit the cluster's users, with their kv grant rights."),
         click.Option(["--users"], metavar="FILE", help="Admit the users in this mosquitto password file."),
+        click.Option(["--allow-anonymous"], is_flag=True, help="With --users, also admit clients without a user name."),
+        click.Option(["--acl"], metavar="FILE", help="Restrict topics by this mosquitto ACL file."),
         click.Option(["--insecure"], is_flag=True, help="Admit anyone, even from other machines."),
         click.Option(["--name"], metavar="NAME", help="The broker's name on all hosts (default: that of its node)."),
+        click.Option(
+            ["--will-grace"],
+            metavar="SECONDS",
+            type=click.FloatRange(0, 3600),
+            help="Give a lost client this long to reconnect, to any host, before its will is published (default 0).",
+        ),
         LOG_LEVEL,
     ),
 )

@@ -32,12 +32,27 @@ def prepared(
     log_level: str,
     insecure: bool,
     cluster_users: bool,
+    will_grace: float | None = None,
+    acl: str | None = None,
+    allow_anonymous: bool = False,
 ) -> AfterLoop:
     """Prepare the broker. `listen` maps each listener option to its addresses."""
     places = [Place(a, "tls" in way, "websocket" in way) for way, addresses in listen.items() for a in addresses]
     certificate = Certificate(certfile, keyfile, cafile) if certfile else None
-    user_file, folder = (FilePath(text) if text else None for text in (users, data))
-    options = Options(places, nodes, user_file, insecure, cluster_users, folder, certificate, name or "")
+    user_file, folder, acl_file = (FilePath(text) if text else None for text in (users, data, acl))
+    options = Options(
+        places,
+        nodes,
+        user_file,
+        insecure,
+        cluster_users,
+        folder,
+        certificate,
+        name or "",
+        will_grace_s=will_grace or 0.0,
+        acl=acl_file,
+        anonymous=allow_anonymous,
+    )
     return AfterLoop(lambda: run_server("mqtt", log_level, partial(_until_signal, options)))
 
 

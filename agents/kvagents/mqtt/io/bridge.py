@@ -5,7 +5,8 @@ not to send back what it publishes. Outgoing messages carry the cluster's id in 
 messages with that id are dropped, which also prevents loops in a ring of brokers.
 
 The two sides are reconciled on every connect. A retained message is sent if it has changed locally since the bridge
-was last connected, is still queued, or is missing remotely. For all others the remote broker wins.
+was last connected, is still queued, or is missing remotely. For all others the remote broker wins. A message
+that both sides had, and that one of them has deleted meanwhile, is deleted on the other.
 """
 
 from __future__ import annotations
@@ -32,6 +33,7 @@ from kvagents.mqtt.io.bridge_outbox import Outbox
 from kvagents.mqtt.io.client import ClientError, MqttClient, VersionRefused, connected
 from kvagents.mqtt.own_events import OwnEvents
 from kvagents.mqtt.session import Message
+from kvagents.mqtt.tree.large import is_head
 from kvagents.mqtt.tree.paths import EXACT, TYPED, TopicError, path_of, topic_of
 from kvagents.mqtt.tree.payloads import exact_value, payload_of
 from kvagents.mqtt.tree.records import event_message, event_value, meta_of, parsed, read_meta
@@ -46,13 +48,15 @@ MARK: Final = "kvnode"
 """The user property that lists the clusters a message has passed through."""
 KEEP_ALIVE_S: Final = 60
 SEEN_EVERY_S: Final = 60.0
+SHARED_EVERY_S: Final = 1.0
+"""The delay before a new or deleted topic is recorded in the tree."""
 QUIET_S: Final = 1.0
 """After subscribing, this much time without a new retained topic marks the end of the retained messages."""
 LONGEST_RECONCILE_S: Final = 60.0
 AT_ONCE: Final = 500
 """Maximum number of messages in one batch of writes."""
 BATCH_BYTES: Final = 1 << 20
-"""The size at which a batch is written. Larger messages are skipped, as the broker could not deliver them."""
+"""The size at which a batch is written. Larger messages are skipped."""
 
 
 async def run_bridge(path: Path, spec: Bridge, link: Link, events: OwnEvents) -> None:
@@ -64,6 +68,7 @@ async def run_bridge(path: Path, spec: Bridge, link: Link, events: OwnEvents) ->
     try:
         await link.keep(path, bridge.serve)
     finally:
+        bridge.leave()
         for end in ends:
             end()
 
@@ -73,7 +78,7 @@ def _tops(exchanges: Sequence[Exchange]) -> list[Path]:
     tops = set()
     for exchange in exchanges:
         if exchange.direction != "in":
-            levels = [*exchange.here.split("/")[:-1], *([] if exchange.here else exchange.levels)]
+            levels = (exchange.here + "/".join(exchange.levels)).split("/")
             fixed = levels[: next((at for at, level in enumerate(levels) if level in ("+", "#")), len(levels))]
             tops.add(Path((EXACT, *fixed)))
     return [top for top in tops if not any(top != other and top.is_below(other) for other in tops)]
@@ -100,6 +105,8 @@ class _Bridge:
         self._events: Final = events
         self._author: Final = f"bridge/{'.'.join(map(str, path[2:]))}"
         self._place: Final = BRIDGES / path[2:]
+        self._shared_place: Final = self._place / ("shared topics",)
+        self._settings: Final = f"{spec.address} {sorted({(e.here, e.there) for e in spec.exchanges})}"
         self._here: dict[str, Change] = {}
         """Local retained messages on exported topics."""
         self._properties: dict[Path, bytes] = {}
@@ -140,6 +147,9 @@ class _Bridge:
 
     def _queue(self, topic: str) -> None:
         change = self._here[topic]
+        if is_head(change.value):
+            log.warning("a message was skipped: it is too large", extra={"topic": topic[:200]})
+            return
         more = b"" if change.deleted else self._properties.get(RETAINED / change.path[1:], b"")
         if packet := self._packet(Message(topic, payload_of(change.value), retain=True, properties=more)):
             self._outbox.add_retained(topic, packet, change)
@@ -170,7 +180,9 @@ class _Bridge:
     async def serve(self) -> None:
         """Run one connection to the remote broker. Raises :class:`Failed`."""
         await self._is_complete.wait()
-        self._mark = self._mark or await self._cluster_mark()
+        if not self._mark:
+            self._outbox.shared.load(await self._stored(self._shared_place), self._settings)
+            self._mark = await self._cluster_mark()
         self._outbox.mark = (MARK, self._mark)
         seen = await self._last_seen()
         try:
@@ -179,7 +191,8 @@ class _Bridge:
             except VersionRefused:
                 await self._connected(4, seen)
         except* ClientError as errors:
-            raise Failed("broker", f"{self._spec.address}: {first_error(errors)}") from None
+            where = f"{self._spec.address}: "
+            raise Failed("broker", where + str(first_error(errors)).removeprefix(where)) from None
 
     async def _connected(self, level: int, seen: datetime | None) -> None:
         spec, secret = self._spec, self._link.machine.secret(self._spec.secrets)
@@ -198,6 +211,7 @@ class _Bridge:
             async with anyio.create_task_group() as tasks:
                 tasks.start_soon(self._outbox.run, client)
                 tasks.start_soon(self._record_seen, client, seen)
+                tasks.start_soon(self._record_shared)
                 tasks.start_soon(self._report_again)
                 while True:
                     await self._take(await self._next(client))
@@ -235,9 +249,29 @@ class _Bridge:
                 there[topic] = message
             elif topic is not None:
                 live.append(message)
+        gone = self._pass_on_deletions(there)
         for topic in reconciled(self._here, there, seen, self._author, self._is_known_there):
-            self._queue(topic)
+            if topic not in gone:
+                self._queue(topic)
+        for topic in gone:
+            await self._write({path_of(topic): Del(path_of(topic))})
         await self._take([message for topic, message in there.items() if not self._outbox.holds(topic)] + live)
+
+    def _pass_on_deletions(self, there: Mapping[str, Publish]) -> set[str]:
+        """Queue the local deletions that this bridge has missed, and return the topics that were deleted remotely."""
+        shared, exchanges = self._outbox.shared, self._spec.exchanges
+        exported = {topic for topic in shared.topics() if any(e.to_there(topic) for e in exchanges)}
+        imported = {topic for topic in shared.topics() if any(e.imports(topic) for e in exchanges)}
+        payloads = {topic: packet.payload for topic, packet in there.items()}
+        for topic in exported.intersection(shared.deleted_here(self._here, payloads, exported - imported)):
+            if packet := self._packet(Message(topic, b"", retain=True)):
+                self._outbox.add_retained(topic, packet, None)
+        return {
+            topic
+            for topic in shared.deleted_there(imported, there)
+            if not self._outbox.holds(topic)
+            and (topic not in self._here or shared.has(topic, payload_of(self._here[topic].value)))
+        }
 
     async def _first_messages(self, client: MqttClient) -> list[Publish]:
         """Read until the retained messages have arrived. MQTT does not mark their end, and other traffic goes on."""
@@ -310,6 +344,9 @@ class _Bridge:
                 writes.pop(RETAINED / path[1:], None)
             else:
                 break
+        for path, write in writes.items():
+            if topic := topic_of(path):
+                self._outbox.shared.note(topic, payload_of(write.value) if isinstance(write, Put) else b"")
         writes.clear()
 
     # -- state stored in the tree ------------------------------------------------------------------------------
@@ -326,11 +363,25 @@ class _Bridge:
                 raise Failed(error.code, f"no node is reachable: {error}") from None
         raise Failed("conflict", f"another writer keeps overwriting {BRIDGES}")
 
-    async def _last_seen(self) -> datetime | None:
+    async def _stored(self, place: Path) -> Any:
         try:
-            found = await value_at(self._link.kv, self._place)
+            return await value_at(self._link.kv, place)
         except KvError as error:
             raise Failed(error.code, f"no node is reachable: {error}") from None
+
+    async def _record_shared(self) -> None:
+        while True:
+            if self._outbox.shared.is_due:
+                self._link.tell(self._shared_place, self._outbox.shared.value(self._settings))
+            await anyio.sleep(SHARED_EVERY_S)
+
+    def leave(self) -> None:
+        """Have the record of shared messages written, also if the agent is stopping."""
+        if self._mark and self._outbox.shared.has_changed:
+            self._link.leave(self._shared_place, self._outbox.shared.value(self._settings))
+
+    async def _last_seen(self) -> datetime | None:
+        found = await self._stored(self._place)
         seen = found.get("seen") if isinstance(found, dict) else None
         return seen if isinstance(seen, datetime) else None
 
@@ -342,6 +393,7 @@ class _Bridge:
                 oldest -= timedelta(milliseconds=1)
                 seen = min(seen, max(oldest, before or oldest))
             self._link.tell(self._place, {"seen": seen})
+            self._outbox.shared.is_due |= self._outbox.shared.has_changed
             await anyio.sleep(SEEN_EVERY_S)
 
 

@@ -13,6 +13,7 @@ import msgspec
 
 from kvagents.mqtt.codec import Property, Publish, Reason
 from kvagents.mqtt.io.client import ClientError, MessageRefused, MqttClient
+from kvagents.mqtt.shared_topics import SharedTopics
 from kvnode.client import Change
 
 MOST_WAITING: Final = 10_000
@@ -27,13 +28,15 @@ PER_PING: Final = 500
 
 class _Retained(NamedTuple):
     packet: Publish
-    change: Change
+    change: Change | None
+    """None for a deletion that was made while the agent was stopped."""
 
 
 class Outbox:
     """Queues messages. `report` gets the reason for a dropped message, and None once its topic works again."""
 
     def __init__(self, report: Callable[[str | None], None]) -> None:
+        self.shared: Final = SharedTopics()
         self.mark = ("", "")
         """The user property that is added to every message."""
         self._report: Final = report
@@ -42,7 +45,7 @@ class Outbox:
         self._live: deque[Publish] = deque(maxlen=MOST_WAITING)
         self._wake = anyio.Event()
         self._tries: Counter[str] = Counter()
-        self._given_up: dict[str, Change] = {}
+        self._given_up: dict[str, Change | None] = {}
         self._is_careful = False
         """Confirm messages one by one, to find out whether one of them ended the last connection."""
         self._refused: str | None = None
@@ -53,9 +56,9 @@ class Outbox:
         self._live.append(packet)
         self._wake.set()
 
-    def add_retained(self, topic: str, packet: Publish, change: Change) -> None:
+    def add_retained(self, topic: str, packet: Publish, change: Change | None) -> None:
         """Queue the message for a change of a local topic, replacing any older one."""
-        if self._given_up.get(topic) is not change:
+        if change is None or self._given_up.get(topic) is not change:
             self._given_up.pop(topic, None)
             self._retained[topic] = _Retained(packet, change)
             self._wake.set()
@@ -66,7 +69,7 @@ class Outbox:
 
     def oldest(self) -> datetime | None:
         """Return the time of the oldest unconfirmed change."""
-        return min((item.change.time for item in self._retained.values()), default=None)
+        return min((item.change.time for item in self._retained.values() if item.change), default=None)
 
     async def run(self, client: MqttClient) -> None:
         """Send messages until cancelled. Raises ClientError."""
@@ -93,8 +96,9 @@ class Outbox:
             step = 1 if qos or self._is_careful else PER_PING
             for at in range(0, len(topics), step):
                 batch = {topic: self._retained[topic] for topic in topics[at : at + step]}
-                await self._send(client, [item.packet for item in batch.values()])
+                accepted = await self._send(client, [item.packet for item in batch.values()])
                 for topic, item in batch.items():
+                    self.shared.note(topic, item.packet.payload if item.packet.topic in accepted else b"")
                     if self._retained[topic] is item:
                         del self._retained[topic]
         self._is_careful = False
@@ -108,8 +112,11 @@ class Outbox:
         )
         return True
 
-    async def _send(self, client: MqttClient, packets: Sequence[Publish]) -> None:
-        """Send messages of one QoS and retain flag, and wait for confirmation unless they are live with QoS 0."""
+    async def _send(self, client: MqttClient, packets: Sequence[Publish]) -> set[str]:
+        """Send messages of one QoS and retain flag, and wait for confirmation unless they are live with QoS 0.
+
+        Returns the remote topics that were accepted.
+        """
         first = packets[0]
         try:
             accepted = [packet for packet in packets if await self._publish(client, packet)]
@@ -127,6 +134,7 @@ class Outbox:
             if packet.topic == self._refused:
                 self._refused = None
                 self._report(None)
+        return {packet.topic for packet in accepted}
 
     async def _publish(self, client: MqttClient, packet: Publish) -> bool:
         """Return False if the message is refused for good. It is dropped, so that it does not block the queue."""

@@ -19,6 +19,8 @@ log: Final = logging.getLogger(__name__)
 EVERYTHING: Final = "#"
 BATCH: Final = 1_000
 """The number of writes at which a batch is full."""
+BATCH_BYTES: Final = 1 << 20
+"""The size of the payloads at which a batch is full."""
 BATCHES: Final = 3
 """Maximum number of batches in flight."""
 CALLS: Final = 64
@@ -140,14 +142,17 @@ class NodeLink:
     def _joined(self) -> list[_Write]:
         """Take the next writes that can share a batch."""
         jobs: list[_Write] = []
-        size = 0
-        while self._jobs and size < BATCH:
+        size = payloads = 0
+        while self._jobs and size < BATCH and payloads < BATCH_BYTES:
             job = self._jobs[0]
             if not isinstance(job, _Write) or (jobs and (job.is_alone or job.author != jobs[0].author)):
                 break
             self._jobs.popleft()
             jobs.append(job)
             size += len(job.writes)
+            last = job.writes[-1]
+            if isinstance(last, Put) and isinstance(last.value, (str, bytes)):
+                payloads += len(last.value)
             if job.is_alone:
                 break
         return jobs

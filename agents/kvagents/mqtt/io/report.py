@@ -123,7 +123,7 @@ def _client(connection: Connection, now: float) -> dict[str, Any]:
         "client": session.client_id,
         "user": connection.user,
         "address": connection.peer,
-        "protocol": "5" if connection.level == 5 else "3.1.1",
+        "protocol": {3: "3.1", 4: "3.1.1"}.get(connection.level, "5"),
         "since_s": round(now - connection.since),
         "subscriptions": len(session.filters),
         "waiting": len(session.queue) + len(session.inflight),

@@ -9,7 +9,6 @@ import time
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import AsyncExitStack
 from dataclasses import dataclass, field
-from datetime import UTC, datetime
 from pathlib import Path as FilePath
 from typing import Final
 
@@ -25,16 +24,18 @@ from kvagents.mqtt.tree import TreeUpstream, TreeView, TypedValues
 from kvnode.client import Address, Client, connect
 from kvnode.client import Options as ClientOptions
 from kvnode.client.identity import Identity, identity_in
+from kvnode.data.clock import SYSTEM
 from kvnode.data.kinds import kinds
 from kvnode.data.versions import software
 
+from .acl_file import AclFile
 from .cluster_users import ClusterUsers
 from .listeners import Certificate, Place, listen, renew
-from .logins import Logins, PasswordFile
+from .logins import AnonymousLogins, Logins, PasswordFile
 from .node_link import NodeLink
 from .own_certificate import own_certificate, publish
 from .report import ASSIGNED, Report
-from .server import Server
+from .server import Login, Server
 from .session_file import SessionFile, SessionKeeper
 
 CONNECTIONS: Final = 10_000
@@ -59,18 +60,26 @@ class Options:
     certificate: Certificate | None = None
     name: str = ""
     limits: Limits = field(default_factory=Limits)
+    will_grace_s: float = 0.0
+    """The time that a lost client has to reconnect, to any host, before its will is published."""
+    acl: FilePath | None = None
+    anonymous: bool = False
+    """Beside the users of the password file, admit clients that give no user name."""
 
 
 class Parts:
     """A broker with its server, node link and reporter."""
 
-    def __init__(self, options: Options, kv: Client, login: Logins | None, *, wants_login: bool) -> None:
+    def __init__(self, options: Options, kv: Client, login: Login | None, *, wants_login: bool) -> None:
         clock = time.monotonic
-        self._view: Final = TreeView(TypedValues(_type_of_kind, lambda: datetime.now(UTC)), clock)
-        upstream = TreeUpstream(self._view, secrets.token_hex(4), clock(), self._problem, host=options.name)
+        self._view: Final = TreeView(TypedValues(_type_of_kind, SYSTEM.now), clock)
+        upstream = TreeUpstream(
+            self._view, secrets.token_hex(4), clock(), self._problem, host=options.name, grace_s=options.will_grace_s
+        )
         self.broker: Final = Broker(upstream, options.limits, _new_id, wants_login=wants_login)
         upstream.broker = self.broker
         self.server: Final = Server(self.broker, clock, login)
+        self.server.next_due = upstream.presence.next_due
         self.link: Final = NodeLink(kv, upstream, clock, self.server.flush)
         self.report: Final = Report(self.broker, self.server.flush)
 
@@ -105,7 +114,8 @@ class Parts:
 
 async def serve(options: Options, *, task_status: TaskStatus[list[Address]] = anyio.TASK_STATUS_IGNORED) -> None:
     """Run a broker until cancelled. Signals `task_status` once it listens. Raises CannotServe."""
-    login = await _logins(options.users, time.monotonic) if options.users is not None else None
+    login = await _login(options)
+    acl = None if options.acl is None else await AclFile.open(options.acl)
     certificate, own = options.certificate, ""
     if certificate is None and options.data is not None and any(place.tls for place in options.places):
         hosts = [place.address.host for place in options.places]
@@ -114,8 +124,9 @@ async def serve(options: Options, *, task_status: TaskStatus[list[Address]] = an
     wants_login = (
         login is not None or options.cluster_users or (context is not None and context.verify_mode is ssl.CERT_REQUIRED)
     )
+    has_passwords = options.cluster_users or (options.users is not None and not options.anonymous)
     async with AsyncExitStack() as stack:
-        listeners = await listen(options.places, context, any_page=login is not None or options.cluster_users)
+        listeners = await listen(options.places, context, any_page=has_passwords)
         for listener in listeners:
             stack.push_async_callback(_shielded, listener.aclose)
         identity = await _identity(options.data)
@@ -124,12 +135,15 @@ async def serve(options: Options, *, task_status: TaskStatus[list[Address]] = an
             connect(options.nodes, author="mqtt", patient=True, identity=identity, options=writing)
         )
         parts = Parts(options, kv, login, wants_login=wants_login)
+        parts.broker.acl = acl
         stack.push_async_callback(parts.report.say_goodbye, options.nodes, identity)
         async with anyio.create_task_group() as tasks:
-            if login is None and not options.insecure:
+            if acl is not None:
+                tasks.start_soon(acl.follow)
+            if options.users is None and not options.insecure:
                 tasks.start_soon(parts.cluster_users(now=options.cluster_users or identity is not None).run, kv)
             if options.data is not None:
-                keeper = SessionKeeper(SessionFile(options.data), parts.broker, time.monotonic, time.time)
+                keeper = SessionKeeper(SessionFile(options.data), parts.broker, time.monotonic, SYSTEM.wall)
                 await _load(keeper, options.data)
                 tasks.start_soon(keeper.run)
             if options.certificate is not None and context is not None:
@@ -147,6 +161,14 @@ async def serve(options: Options, *, task_status: TaskStatus[list[Address]] = an
 async def _shielded(call: Callable[[], Awaitable[None]]) -> None:
     with anyio.CancelScope(shield=True):
         await call()
+
+
+async def _login(options: Options) -> Login | None:
+    """Return what checks the clients' logins. Without a password file, the rules of an ACL take names on trust."""
+    passwords = None if options.users is None else await _logins(options.users, time.monotonic)
+    if passwords is None:
+        return None if options.acl is None else AnonymousLogins(None)
+    return AnonymousLogins(passwords) if options.anonymous else passwords
 
 
 async def _logins(path: FilePath, clock: Callable[[], float]) -> Logins:

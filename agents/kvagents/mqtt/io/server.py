@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+import math
 from collections.abc import Callable, Coroutine
 from functools import partial
 from typing import Any, Final, Protocol
@@ -51,6 +52,8 @@ class Server:
         self.broker: Final = broker
         self._clock: Final = clock
         self.login = login
+        self.next_due: Callable[[float], float] = lambda now: math.inf
+        """Returns the next time at which the broker has work that should not wait for a regular tick."""
         self._wires: dict[Connection, Wire] = {}
         self._closing: dict[Connection, anyio.Event] = {}
         self._draining: set[Connection] = set()
@@ -177,7 +180,8 @@ class Server:
 
     async def _tick(self) -> None:
         while True:
-            await anyio.sleep(TICK_S)
+            now = self.broker.now
+            await anyio.sleep(min(TICK_S, self.next_due(now) - now))
             self.broker.tick(self._clock())
             self.flush()
 

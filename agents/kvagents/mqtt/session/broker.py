@@ -14,7 +14,7 @@ from .limits import NEVER, Limits
 from .message import Message
 from .session import Granted, Session
 from .topics import Filter, FilterError, FilterIndex, parse_filter
-from .upstream import Access, Upstream
+from .upstream import Access, TopicRules, Upstream
 
 _MAX_ROUTES: Final = 50_000
 """Maximum number of topics in the route cache."""
@@ -76,6 +76,8 @@ class Broker:
         self.wants_login = wants_login
         self.access: Access | None = None
         """The access control. None allows everything."""
+        self.acl: TopicRules | None = None
+        """Rules that apply in addition to `access`."""
         self.now = 0.0
         self.connections: dict[Connection, None] = {}
         self.sessions: dict[str, Session] = {}
@@ -115,7 +117,10 @@ class Broker:
         """Discard expired state. Call about once a second."""
         self.awake(now)
         self.upstream.tick(now)
+        is_reading = not self.upstream.is_full
         for connection in list(self.connections):
+            if not is_reading:
+                connection.heard = now  # its pings wait in the socket
             connection.check(now)
         for session in [s for s in self.sessions.values() if s.ends is not None and s.ends <= now]:
             self._end_session(session)
@@ -142,7 +147,7 @@ class Broker:
             session = self.sessions[client_id] = Session(client_id, self.limits)
             session.user = connection.user
         asked = packet.properties.get(Property.SESSION_EXPIRY, 0)
-        if packet.level == 4:
+        if packet.level < 5:
             asked = 0 if packet.clean_start else NEVER
         session.expiry_s = self.expiry_of(asked)
         changed = int(session.expiry_s) if packet.level == 5 and session.expiry_s != asked else None
@@ -329,7 +334,7 @@ class Broker:
         if route.has_no_local and message.source:
             self._deliver_no_local(message)
         else:
-            plain = route.plain if self.access is None else self._allowed(route, message.topic)
+            plain = route.plain if self.access is None and self.acl is None else self._allowed(route, message.topic)
             for session, qos, _, published, ids in plain:
                 session.deliver(message, qos if qos < most else most, ids, published and retain, now)
         for group in route.groups:
@@ -345,8 +350,14 @@ class Broker:
         route = self._routes[topic] = _Route(self._filters.matches(topic))
         return route
 
+    def may(self, user: str, client: str, topic: str, *, write: bool) -> bool:
+        """Return True if a client may publish to a topic, or receive from it."""
+        if self.acl is not None and not self.acl.may(user, client, topic, write=write):
+            return False
+        return self.access is None or self.access.may(user, topic, write=write)
+
     def _may_read(self, session: Session, topic: str) -> bool:
-        return self.access is None or self.access.may(session.user, topic, write=False)
+        return self.may(session.user, session.client_id, topic, write=False)
 
     def _allowed(self, route: _Route, topic: str) -> list[tuple[Session, int, bool, bool, bytes]]:
         """Restrict a route to the recipients that may read this topic."""

@@ -13,8 +13,8 @@ NEVER: Final = 0xFFFFFFFF
 class Limits:
     """Limits on client requests. Times are in seconds."""
 
-    packet_bytes: int = 1 << 20
-    """Maximum packet size. It matches a node's limit on values."""
+    packet_bytes: int = 12 << 20
+    """Maximum packet size."""
     connect_bytes: int = 1 << 17
     """Maximum packet size until a CONNECT is accepted."""
     connect_s: float = 10.0
@@ -32,10 +32,13 @@ class Limits:
     offline client loses the oldest messages.
     """
     queued_bytes: int = 16 << 20
+    """The same limit in bytes. It also applies to the messages that await acknowledgement."""
     unread_bytes: int = 1 << 20
     """Maximum backlog per client. Beyond it, QoS 0 messages are dropped and others are queued."""
     window: int = 1_000
     """Maximum number of unacknowledged messages per client. An MQTT 5 client may request fewer."""
+    receive: int = 10_000
+    """Maximum number of QoS 2 messages that a client may leave unfinished."""
     topic_aliases: int = 100
     client_id_bytes: int = 1_000
     replay: int = 200

@@ -6,6 +6,8 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any, Final
 
+import msgspec
+
 from kvagents.mqtt.codec import (
     Auth,
     Connack,
@@ -109,7 +111,7 @@ class ClientProtocol(Connection):
             self.fail(Reason.BAD_AUTHENTICATION_METHOD, "extended authentication is not supported")
         elif len(packet.client_id.encode()) > self.broker.limits.client_id_bytes:
             self.fail(Reason.CLIENT_ID_NOT_VALID, "the client id is too long")
-        elif not packet.client_id and packet.level == 4 and not packet.clean_start:
+        elif not packet.client_id and packet.level < 5 and not packet.clean_start:
             self.fail(Reason.CLIENT_ID_NOT_VALID, "a persistent session needs a client id")
         elif self.broker.wants_login:
             self.login = packet
@@ -122,6 +124,8 @@ class ClientProtocol(Connection):
         if access is not None and will is not None and not access.may(user, will.topic, write=True):
             self.refuse(Reason.NOT_AUTHORIZED, f"{user} may not publish the will")
             return
+        if will is not None and not self.broker.may(user, packet.client_id, will.topic, write=True):
+            packet = msgspec.structs.replace(packet, will=None)  # mosquitto admits such a client, too
         if packet.client_id and self.broker.is_taken(packet.client_id, user):
             self.refuse(Reason.NOT_AUTHORIZED, "another user is connected with this client id")
             return
@@ -135,7 +139,7 @@ class ClientProtocol(Connection):
         if expiry is not None:
             granted[Property.SESSION_EXPIRY] = expiry
         self.session = session
-        self._send(Connack(present, 0, granted if packet.level == 5 else NONE))
+        self._send(Connack(present and packet.level > 3, 0, granted if packet.level == 5 else NONE))
         self.broker.upstream.connected(self)
         session.resume(self, now)
         if session.is_behind:
@@ -151,6 +155,7 @@ class ClientProtocol(Connection):
         self.keep_alive_s = packet.keep_alive
         granted: dict[int, Any] = {
             Property.MAXIMUM_PACKET_SIZE: limits.packet_bytes,
+            Property.RECEIVE_MAXIMUM: limits.receive,
             Property.TOPIC_ALIAS_MAXIMUM: limits.topic_aliases,
         }
         if packet.level == 5 and packet.keep_alive > limits.keep_alive_s:
@@ -197,7 +202,9 @@ class ClientProtocol(Connection):
             self.broker.upstream.publish(message, self, partial(self._answer, packet_id))
         else:
             received = self.session.received
-            if packet_id not in received:
+            if packet_id not in received and self.level == 5 and len(received) >= self.broker.limits.receive:
+                self.fail(Reason.RECEIVE_MAXIMUM_EXCEEDED, "")
+            elif packet_id not in received:
                 received[packet_id] = False
                 self.broker.upstream.publish(
                     message, self, partial(self.broker.acknowledge_qos2, self.session, packet_id)

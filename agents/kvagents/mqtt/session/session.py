@@ -31,6 +31,10 @@ class Outgoing(NamedTuple):
     retain: bool
 
 
+def _size(item: Outgoing | None) -> int:
+    return 0 if item is None else len(item.message.payload) + len(item.message.properties)
+
+
 class Sender(Protocol):
     """The sending side of a :class:`~.connection.Connection`."""
 
@@ -64,6 +68,7 @@ class Session:
         self.queued_bytes = 0
         self.inflight: dict[int, Outgoing | None] = {}
         """Unacknowledged messages by packet id, in the order sent. None marks a QoS 2 id that awaits PUBCOMP."""
+        self._inflight_bytes = 0
         self.received: dict[int, bool] = {}
         """Packet ids of QoS 2 messages from the client. The value is True once the upstream has accepted the message.
         """
@@ -89,15 +94,18 @@ class Session:
         if not qos:
             if connection is not None:
                 connection.send_message(message, ids, retain, now)
-        elif connection is None or self.queue or len(self.inflight) >= connection.window or connection.congested:
+        elif connection is None or self.queue or self._is_window_full(connection) or connection.congested:
             self._enqueue(Outgoing(message, qos, ids, retain))
         else:
             self._send(connection, Outgoing(message, qos, ids, retain), now)
 
+    def _is_window_full(self, connection: Sender) -> bool:
+        return len(self.inflight) >= connection.window or self._inflight_bytes > self._limits.queued_bytes
+
     def _enqueue(self, item: Outgoing) -> None:
         self.changes += 1
         self.queue.append(item)
-        self.queued_bytes += len(item.message.payload)
+        self.queued_bytes += _size(item)
         while len(self.queue) > self._limits.queued or self.queued_bytes > self._limits.queued_bytes:
             if self.connection is not None:
                 self.connection.fail(Reason.QUOTA_EXCEEDED, "the client does not read")
@@ -106,7 +114,7 @@ class Session:
 
     def _dequeue(self) -> Outgoing:
         item = self.queue.popleft()
-        self.queued_bytes -= len(item.message.payload)
+        self.queued_bytes -= _size(item)
         return item
 
     def _send(self, connection: Sender, item: Outgoing, now: float) -> None:
@@ -117,6 +125,7 @@ class Session:
             self.changes += 1
             self._last_id = packet_id
             self.inflight[packet_id] = item
+            self._inflight_bytes += _size(item)
 
     def pump(self, now: float) -> None:
         """Send as many queued messages as the client accepts."""
@@ -126,7 +135,7 @@ class Session:
                 return
             self._resend(connection, self._to_resend.popleft(), now)
         while self.queue and connection is not None and not connection.congested:
-            if len(self.inflight) >= connection.window:
+            if self._is_window_full(connection):
                 return
             item = self._dequeue()
             expires = item.message.expires
@@ -141,6 +150,7 @@ class Session:
         if item is None or item.qos != qos:
             return False
         self.changes += 1
+        self._inflight_bytes -= _size(item)
         if qos == 1:
             del self.inflight[packet_id]
         else:
@@ -157,7 +167,7 @@ class Session:
 
     def refused(self, packet_id: int) -> None:
         """Record that the client refused a QoS 2 message."""
-        self.inflight.pop(packet_id, None)
+        self._inflight_bytes -= _size(self.inflight.pop(packet_id, None))
 
     def resume(self, connection: Sender, now: float) -> None:
         """Resend unacknowledged messages in their original order, then send those queued since."""
@@ -173,7 +183,7 @@ class Session:
         if item is None:
             connection.send_release(packet_id)
         elif not connection.send_numbered(item, packet_id, True, now):
-            del self.inflight[packet_id]
+            self._inflight_bytes -= _size(self.inflight.pop(packet_id))
 
     def restore(self, items: list[tuple[int, Outgoing | None]], received: dict[int, bool]) -> None:
         """Restore the items of a previous run under their packet ids; 0 means not yet sent."""
@@ -182,5 +192,6 @@ class Session:
         for packet_id, item in items:
             if packet_id:
                 self.inflight[packet_id] = item
+                self._inflight_bytes += _size(item)
             elif item is not None:
                 self._enqueue(item)

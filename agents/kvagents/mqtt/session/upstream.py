@@ -20,6 +20,14 @@ class Access(Protocol):
         ...
 
 
+class TopicRules(Protocol):
+    """Access control that may also depend on the client id, as in mosquitto's ``acl_file``."""
+
+    def may(self, user: str, client: str, topic: str, *, write: bool) -> bool:
+        """Return True if a client may publish to a topic, or receive from it."""
+        ...
+
+
 class Upstream(Protocol):
     """The tree, or a stand-in for it. No method blocks."""
 

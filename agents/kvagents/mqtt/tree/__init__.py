@@ -9,13 +9,15 @@ R3  A live message waits until the preceding retained message on its topic has c
     queue behind it.
 R4  Between hosts, only the newest retained value is guaranteed. QoS 1 and 2 apply between a client and its broker.
 R5  While the node is unreachable, the newest retained message of each topic is held, without a PUBACK, until the node
-    has been back for 10 s. It is dropped if the client has connected to another host since.
+    has been back for 10 s. It is dropped if the client is on another host by then, or has left and another host has
+    written the topic.
 R6  ``@.mqtt.wills.CLIENT`` records which host has a client. A host that sees another host there closes the connection
     and ends the session, without publishing the will.
-R7  A will is one batch: delete that entry if unchanged, and write the message. On the client's host it is due 10 s
-    after the loss; on other hosts, once that host has been silent for 30 s by their own running clock.
-R8  The host that has the client has the last word: its broker restores the value that a will overwrote. Other brokers
-    deliver a will after 3 s, if it is still visible.
+R7  A broker that loses a client publishes its will at once, or after its delay; other hosts do, once that host has
+    been silent for 30 s by their own running clock. A retained will is one batch: delete that entry if unchanged, and
+    write the message.
+R8  The host that has the client has the last word: its broker restores the value that a will overwrote. With a grace
+    for wills, other brokers deliver a will after 3 s, if it is still visible.
 R9  After a pause of more than 5 s, a broker closes all connections unread, because their buffered data is older than
     what the clients have published elsewhere since. After a shorter pause it reads the tree first.
 R10 Sessions stay on their host. After a restart, stored sessions receive the retained messages again.

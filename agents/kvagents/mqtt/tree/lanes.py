@@ -27,7 +27,7 @@ class _Lane:
 
     def __init__(self) -> None:
         self.sent: deque[Sent] = deque()
-        self.behind: deque[Callable[[], None]] = deque()
+        self.behind: deque[tuple[Callable[[], None], int]] = deque()
 
 
 class Lanes:
@@ -35,10 +35,11 @@ class Lanes:
 
     def __init__(self) -> None:
         self._lanes: dict[str, _Lane] = {}
+        self.waiting_bytes = 0
         self.waiting = 0
         """The number of queued messages."""
 
-    def is_blocked(self, topic: str, call: Callable[[], None], *, live: bool) -> bool:
+    def is_blocked(self, topic: str, call: Callable[[], None], *, live: bool, size: int = 0) -> bool:
         """Return True if a message must wait, in which case `call` runs later, in order.
 
         A retained message waits only behind live ones, because the tree keeps retained ones in order.
@@ -46,7 +47,8 @@ class Lanes:
         lane = self._lanes.get(topic)
         if lane is None or not (lane.behind or (live and lane.sent)):
             return False
-        lane.behind.append(call)
+        lane.behind.append((call, size))
+        self.waiting_bytes += size
         self.waiting += 1
         return True
 
@@ -88,7 +90,9 @@ class Lanes:
                 return
             self.waiting -= 1
             behind, lane.behind = lane.behind, deque()
-            behind.popleft()()  # the lane is empty now, so the call is not blocked again
+            call, size = behind.popleft()
+            self.waiting_bytes -= size
+            call()  # the lane is empty now, so the call is not blocked again
             lane.behind.extendleft(reversed(behind))
 
     def tick(self, now: float) -> None:

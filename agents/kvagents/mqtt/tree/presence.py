@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Iterator
+from dataclasses import dataclass
 from typing import Any, Final
 
-from kvagents.mqtt.codec import Will
+from kvagents.mqtt.codec import Property, Will
 from kvagents.mqtt.session import Connection, Message
 from kvnode.client import Change, Del, Put
 from kvnode.core.path import Path
 
-from .records import Entry, entry_of, will_value
+from .records import Entry, entry_of, will_message, will_value
 
 WILLS: Final = Path(("@", "mqtt", "wills"))
 BROKERS: Final = Path(("@", "mqtt", "brokers"))
@@ -19,13 +21,13 @@ LEASE_S: Final = 30.0
 BEAT_S: Final = 10.0
 """Interval between a broker's heartbeats."""
 GRACE_S: Final = 10.0
-"""The time a lost client has to reconnect, to any host, before its will is published."""
+"""After a pause or the node's return, the time allowed for other hosts to report where clients have moved."""
 
 
 class Present:
     """A client connected to this host. `number` identifies its connection across the cluster."""
 
-    __slots__ = ("connection", "has_entry", "number", "will", "word")
+    __slots__ = ("connection", "has_entry", "has_moved", "number", "will", "word")
 
     def __init__(self, connection: Connection, number: str, will: Will | None, word: Message | None) -> None:
         self.connection = connection
@@ -33,14 +35,31 @@ class Present:
         self.will = will
         self.has_entry = will is not None or bool(connection.connect and connection.connect.client_id)
         """True if other hosts must know of the client. One with an assigned id cannot connect elsewhere."""
+        self.has_moved = False
+        """True if the client has connected to another host since."""
         self.word = word
         """The last message on the will's topic that was not itself a will."""
+
+
+@dataclass(slots=True)
+class _Loss:
+    """A local client that disconnected uncleanly."""
+
+    present: Present
+    at: float
+    due: float
+    will: Message | None
+    """None once it is published."""
+    is_doubtful: bool
+    """True if this broker was paused, so that the client may have been elsewhere for a while."""
 
 
 class Presence:
     """The local clients, and the entries for the clients of all hosts."""
 
-    def __init__(self, host: Callable[[], str], run: str) -> None:
+    def __init__(self, host: Callable[[], str], run: str, grace_s: float = 0.0) -> None:
+        self.grace_s: Final = grace_s
+        """The time that a lost client has to reconnect, to any host, before its will is published."""
         self._host: Final = host
         self._run: Final = run
         self._count = 0
@@ -48,8 +67,8 @@ class Presence:
         self.entries: dict[str, Entry] = {}
         self._by_topic: dict[str, dict[str, Present]] = {}
         """Local clients by the topic of their will."""
-        self._lost: dict[str, float] = {}
-        """The time at which each local client disconnected uncleanly."""
+        self._lost: dict[str, _Loss] = {}
+        self._paused_until = -math.inf
         self._alive: dict[str, float] = {}
         """The time at which each host was last seen, on this broker's monotonic clock."""
         self._firing: set[str] = set()
@@ -83,9 +102,24 @@ class Presence:
             others.pop(client, None)
             if not others:
                 del self._by_topic[present.will.topic]
-        if lost:
-            self._lost[client] = now
+        if lost and present.has_entry and not present.has_moved:
+            will, delay_s = present.will, 0.0
+            if will is not None and connection.connect is not None:
+                delay_s = min(will.properties.get(Property.WILL_DELAY, 0), connection.session.expiry_s)
+            message = None if will is None else will_message(will_value(will))
+            due = now + max(delay_s, self.grace_s)
+            self._lost[client] = _Loss(present, now, due, message, now <= self._paused_until)
         return present
+
+    def is_elsewhere(self, client: str) -> bool:
+        """Return True if the tree names another host for a client."""
+        entry = self.entries.get(client)
+        return entry is not None and entry.host != self._host()
+
+    def session_replaced(self, client: str, now: float) -> None:
+        """End the delay of a lost client's will, because its session has ended."""
+        if (loss := self._lost.get(client)) is not None:
+            loss.due = min(loss.due, max(now, loss.at + self.grace_s))
 
     def entry_write(self, client: str) -> list[Put | Del]:
         """Return the write that registers a client at this host, if one is needed."""
@@ -105,13 +139,13 @@ class Presence:
         Returns the action for the client's local connection: "close" it, "write" the entry again, or nothing.
         """
         client = str(change.path[-1])
-        entry = entry_of(change)
+        entry, before = entry_of(change), self.entries.get(client)
         if entry is None:
             self.entries.pop(client, None)
         else:
             self.entries[client] = entry
             self._alive[entry.host] = now
-            if entry.host != self._host():
+            if entry.host != self._host() and (before is None or before.connection != entry.connection):
                 self._lost.pop(client, None)
         return self.judge(client)
 
@@ -119,6 +153,8 @@ class Presence:
         """See :meth:`entry_changed`."""
         present, entry = self.clients.get(client), self.entries.get(client)
         if entry is not None and entry.host != self._host():
+            if present is not None:
+                present.has_moved = True
             return "close"
         if present is None or not present.has_entry or (entry is not None and entry.connection == present.number):
             return ""
@@ -153,28 +189,52 @@ class Presence:
         self._since = now
         self._alive.clear()
 
+    def paused(self, now: float) -> None:
+        """Note that this broker has just resumed after a long pause."""
+        self.restarted(now)
+        self._paused_until = now
+
+    def next_due(self, now: float) -> float:
+        """Return the next time at which the delay of a will ends."""
+        return min((loss.due for loss in self._lost.values() if loss.due > now), default=math.inf)
+
+    def live_wills(self, now: float) -> list[Message]:
+        """Return the due wills of lost clients that are not retained, and so need no node. Each is returned once."""
+        found = []
+        for loss in self._lost.values():
+            if loss.will is not None and not loss.will.retain and loss.due <= now and not loss.is_doubtful:
+                found.append(loss.will)
+                loss.will = None
+        return found
+
+    def lost_due(self, now: float) -> Iterator[tuple[str, Entry | None, Message | None]]:
+        """Return the lost clients whose will is due, each with its entry if it has one, and its unpublished will."""
+        for client, loss in list(self._lost.items()):
+            if loss.due > now or client in self._firing:
+                continue
+            entry = self.entries.get(client)
+            is_current = entry is not None and entry.connection == loss.present.number and loss.at > self._since
+            if is_current or now - max(loss.at, self._since) > GRACE_S:
+                yield client, entry, loss.will
+
     def due(self, now: float) -> Iterator[tuple[str, Entry]]:
-        """Return the clients that no host holds any more."""
-        if now - self._since <= GRACE_S:
+        """Return the clients of brokers that have died."""
+        if now - self._since <= LEASE_S:
             return
         for client, entry in list(self.entries.items()):
-            if client not in self.clients and client not in self._firing and self._is_gone(client, entry, now):
+            if client in self.clients or client in self._lost or client in self._firing:
+                continue
+            # An entry of this host is from a previous run of this broker.
+            if entry.host == self._host() or now - self._alive.get(entry.host, self._since) > LEASE_S:
                 yield client, entry
 
-    def _is_gone(self, client: str, entry: Entry, now: float) -> bool:
-        if entry.host != self._host():
-            return now - max(self._alive.get(entry.host, self._since), self._since) > LEASE_S
-        lost = self._lost.get(client)
-        if lost is None:  # it was connected to a previous run of this broker
-            return now - self._since > LEASE_S
-        return now - max(lost, self._since) > GRACE_S and now - lost >= entry.delay_s
-
-    def firing(self, client: str) -> None:
-        """Record that a client's will is being written."""
+    def firing(self, client: str) -> object:
+        """Record that a client's will is being written. The result identifies the loss, for :meth:`fired`."""
         self._firing.add(client)
+        return self._lost.get(client)
 
-    def fired(self, client: str) -> None:
-        """Record that writing a will has finished, successfully or not."""
+    def fired(self, client: str, settled: object = None) -> None:
+        """Record that writing a will has finished. `settled` is the loss that needs no further attempt, if any."""
         self._firing.discard(client)
-        if client not in self.entries:
-            self._lost.pop(client, None)
+        if settled is not None and self._lost.get(client) is settled:
+            del self._lost[client]

@@ -117,10 +117,15 @@ def entry_of(change: Change) -> Entry | None:
     value = change.value
     if not isinstance(value, Mapping) or not isinstance(value.get("host"), str):
         return None
-    will, found, delay = value.get("will"), None, 0.0
-    if isinstance(will, Mapping) and isinstance(will.get("topic"), str):
-        payload, retain = payload_of(will.get("payload", "")), bool(will.get("retain"))
-        found = Message(will["topic"], payload, _qos(will), retain, properties_of(will))
-        seconds = will.get("delay")
-        delay = float(seconds) if isinstance(seconds, (int, float)) else 0.0
-    return Entry(value["host"], str(value.get("connection", "")), found, delay, change)
+    will = value.get("will")
+    seconds = will.get("delay") if isinstance(will, Mapping) else None
+    delay = float(seconds) if isinstance(seconds, (int, float)) else 0.0
+    return Entry(value["host"], str(value.get("connection", "")), will_message(will), delay, change)
+
+
+def will_message(will: Any) -> Message | None:
+    """Convert the result of :func:`will_value` to a message. Return None for anything else."""
+    if not isinstance(will, Mapping) or not isinstance(will.get("topic"), str):
+        return None
+    payload, retain = payload_of(will.get("payload", "")), bool(will.get("retain"))
+    return Message(will["topic"], payload, _qos(will), retain, properties_of(will))

@@ -12,7 +12,7 @@ from datetime import datetime
 from typing import Any, Final, NamedTuple
 
 from kvagents.mqtt.session import Message
-from kvagents.mqtt.tree.paths import TYPED, topic_of
+from kvagents.mqtt.tree.paths import EXACT, TYPED, topic_of
 from kvagents.mqtt.tree.payloads import payload_of, type_of, typed_value
 from kvagents.mqtt.tree.retained import RetainedIndex
 from kvnode.client import Change
@@ -90,6 +90,13 @@ class TypedValues:
     def is_event(self, path: Path) -> bool:
         """Return True if the path stores no value, as for a button."""
         return self._type(path) == "event"
+
+    def is_foreign(self, path: Path) -> bool:
+        """Return True if the path is a point, or holds a value that was not published through a broker."""
+        written = self._written.get(path)
+        if written is None:
+            return path in self._points.sources
+        return path in self._points.sources or written.author.partition("/")[0] not in (EXACT, "will")
 
     def repeats_a_write(self, path: Path, author: str) -> bool:
         """Return True if an event is the twin of a write, which subscribers have received already."""

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from functools import partial
-from typing import Any, Final, NamedTuple
+from typing import Any, Final
 
 from kvagents.mqtt.codec import Reason
 from kvagents.mqtt.session import Answer, Broker, Connection, Message
@@ -12,15 +12,20 @@ from kvagents.mqtt.tree.paths import STATUSES
 from kvnode.client import ABSENT, Change, Del, EventItem, Put, Uptodate
 from kvnode.core.path import Path
 
+from .held import MOST_WAITING as MOST_WAITING
+from .held import Held, Item
 from .lanes import Lanes, Sent
+from .large import LARGEST_VALUE, PARTS
 from .node import Node, Outcome
 from .paths import EXACT, TYPED, TopicError, path_of, topic_of
 from .presence import BEAT_S, BROKERS, GRACE_S, WILLS, Presence, Present
-from .records import Entry, event_message, event_value
+from .records import event_message, event_value
 from .view import RETAINED, WILL, TreeView
+from .wills import Problem as Problem
+from .wills import Wills
 
 HOLD_S: Final = 3.0
-"""A will is delivered after this delay, if it is still the visible value."""
+"""With a grace for wills, one is delivered after this delay, if it is still the visible value."""
 PAUSE_S: Final = 5.0
 """A longer gap in activity means that the process was suspended."""
 LATE_S: Final = 2.5
@@ -28,24 +33,9 @@ LATE_S: Final = 2.5
 READING_S: Final = 0.2
 JUDGE_S: Final = 1.0
 """The time allowed after reconnecting for the node to report where clients have moved."""
-MOST_WAITING: Final = 10_000
-"""Maximum number of topics whose retained message is held for an unreachable node."""
 MAX_IN_FLIGHT: Final = 20_000
 """Maximum number of messages in flight to the node. Beyond it, publishers wait."""
-
-Problem = Callable[[str, str, str], None]
-"""Called with the client id, an error code and a message when a client causes an error."""
-
-
-class _Item(NamedTuple):
-    """A published message that is being processed."""
-
-    message: Message
-    user: str
-    present: Present | None
-    answer: Answer | None
-    is_command: bool = False
-    """True if it was published to a point, and now goes to that point's command path."""
+MAX_IN_FLIGHT_BYTES: Final = 4 << 20
 
 
 class TreeUpstream:
@@ -57,10 +47,13 @@ class TreeUpstream:
 
     broker: Broker
 
-    def __init__(self, view: TreeView, run: str, now: float, problem: Problem, *, host: str = "") -> None:
+    def __init__(
+        self, view: TreeView, run: str, now: float, problem: Problem, *, host: str = "", grace_s: float = 0.0
+    ) -> None:
         self.host = host
         """This broker's name in the tree. Defaults to the name of the first node."""
-        self.presence: Final = Presence(lambda: self.host, run)
+        self.presence: Final = Presence(lambda: self.host, run, grace_s)
+        self._wills: Final = Wills(self.presence, view, lambda will: self._publish(Item(will, "", None, None)), problem)
         self._view: Final = view
         self._run: Final = run
         self._problem: Final = problem
@@ -70,10 +63,10 @@ class TreeUpstream:
         """True once all client entries have been checked since the node connected."""
         self._lanes: Final = Lanes()
         self._held: list[tuple[float, Message]] = []
-        self._waiting: dict[str, _Item] = {}
+        self._waiting: Final = Held()
         self._goodbyes: dict[str, Present] = {}
         """Clients that disconnected cleanly while the node was unreachable."""
-        self._in_flight = 0
+        self._in_flight = self._in_flight_bytes = self._written_count = 0
         self._since = self._last_active = now
         self._reading_until = now
         self._last_heartbeat = -BEAT_S
@@ -84,13 +77,17 @@ class TreeUpstream:
     def is_full(self) -> bool:
         """See :class:`~kvagents.mqtt.session.Upstream`."""
         is_reading = self.broker.now < self._reading_until
-        return is_reading or self._in_flight + self._lanes.waiting > MAX_IN_FLIGHT
+        is_heavy = self._in_flight_bytes + self._lanes.waiting_bytes > MAX_IN_FLIGHT_BYTES
+        return is_reading or is_heavy or self._in_flight + self._lanes.waiting > MAX_IN_FLIGHT
 
     def connected(self, connection: Connection) -> None:
         """Announce a connected client to all hosts (R6)."""
         assert connection.session is not None
         will = connection.connect.will if connection.connect is not None else None
         client = connection.session.client_id
+        if connection.connect is not None and connection.connect.clean_start:
+            self.presence.session_replaced(client, self.broker.now)
+            self._publish_wills()
         self.presence.connected(connection, None if will is None else self._view.word(will.topic))
         self._goodbyes.pop(client, None)
         self._register(client)
@@ -104,6 +101,8 @@ class TreeUpstream:
         """Handle a disconnect. `will` is True if it was not clean."""
         assert connection.session is not None
         present = self.presence.ended(connection, self.broker.now, lost=will)
+        if will:
+            self._publish_wills()
         if present is None or will or not present.has_entry:
             return
         client = connection.session.client_id
@@ -111,6 +110,9 @@ class TreeUpstream:
             self._goodbyes[client] = present
         else:
             self._node.write([Del(WILLS / client)], EXACT, _ignore)
+
+    def _publish_wills(self) -> None:
+        self._wills.of_lost_clients(self._node if self._is_caught_up else None, self.broker.now)
 
     def retained(self, levels: tuple[str, ...]) -> Iterator[Message | None]:
         """See :class:`~kvagents.mqtt.session.Upstream`."""
@@ -126,19 +128,22 @@ class TreeUpstream:
 
     def publish(self, message: Message, connection: Connection, answer: Answer | None) -> None:
         """See :class:`~kvagents.mqtt.session.Upstream`."""
-        self._publish(_Item(message, connection.user, self.presence.clients.get(message.source), answer))
+        self._publish(Item(message, connection.user, self.presence.clients.get(message.source), answer))
 
-    def _publish(self, item: _Item) -> None:
+    def _publish(self, item: Item) -> None:
         message = item.message
         topic = message.topic
         stored = message.retain or topic.startswith(TYPED)
-        if self._lanes.is_blocked(topic, partial(self._publish, item), live=not stored):
+        if self._lanes.is_blocked(topic, partial(self._publish, item), live=not stored, size=_size(item)):
             return
         try:
             path = path_of(topic)
-            access = self.broker.access
-            if access is not None and item.present is not None and not access.may(item.user, topic, write=True):
-                self._refuse(item, Reason.NOT_AUTHORIZED, f"{item.user} may not write there")
+            if item.present is not None and not self.broker.may(item.user, message.source, topic, write=True):
+                self._refuse(item, Reason.NOT_AUTHORIZED, f"{item.user or 'this client'} may not write there")
+            elif not message.payload and message.retain and self._view.typed.is_foreign(path):
+                self._problem(message.source, "not_cleared", f"{path} was kept, because it is not an MQTT message")
+                if item.answer is not None:
+                    item.answer(0)
             elif message.payload and not item.is_command and (target := self._view.typed.command_topic(path)):
                 self._view.typed.value(path, message.payload)  # refuses a payload of the wrong type
                 command = Message(target, message.payload, message.qos, retain=True, source=message.source)
@@ -154,7 +159,7 @@ class TreeUpstream:
         except ValueError as error:
             self._refuse(item, Reason.PAYLOAD_FORMAT_INVALID, str(error))
 
-    def _refuse(self, item: _Item, reason: Reason, why: str) -> None:
+    def _refuse(self, item: Item, reason: Reason, why: str) -> None:
         """Refuse a message. MQTT 3.1.1 cannot signal this, so it is acknowledged and only reported."""
         self._problem(
             item.message.source, reason.name.lower(), f"refused: a message to {item.message.topic[:200]}: {why}"
@@ -162,46 +167,60 @@ class TreeUpstream:
         if item.answer is not None:
             item.answer(reason)
 
-    def _live(self, item: _Item, path: Path, value: Any) -> None:
+    def _live(self, item: Item, path: Path, value: Any) -> None:
         """Deliver a live message locally, then send it as an event (R1)."""
         self.broker.deliver(item.message)
-        if self._node is not None:
-            self._in_flight += 1
+        is_large = _size(item) > LARGEST_VALUE
+        if is_large:
+            why = (
+                f"a message to {item.message.topic[:200]} reached only this host: it exceeds 1 MiB, and is not retained"
+            )
+            self._problem(item.message.source, "too_large", why)
+        if self._node is not None and not is_large:
+            self._count(item, 1)
             self._node.send(path, value, author_of(item.user), partial(self._sent, item))
         elif item.answer is not None:
             item.answer(0)
 
-    def _sent(self, item: _Item, outcome: Outcome, why: str) -> None:
-        self._in_flight -= 1
+    def _count(self, item: Item, change: int) -> None:
+        self._in_flight += change
+        self._in_flight_bytes += change * _size(item)
+
+    def _sent(self, item: Item, outcome: Outcome, why: str) -> None:
+        self._count(item, -1)
         if outcome is Outcome.REFUSED:
             self._refuse(item, Reason.IMPLEMENTATION_ERROR, why)
         elif item.answer is not None:
             item.answer(0)
 
-    def _retain(self, item: _Item, path: Path) -> None:
+    def _retain(self, item: Item, path: Path) -> None:
         """Write a retained message (R2), or hold it while the node is unreachable (R5)."""
         message = item.message
         if self._node is None:
             self._wait(item)
             return
         if message.payload or self._lanes.is_busy(message.topic) or self._view.index.get(message.topic) is not None:
-            writes = self._view.writes(message, path)
-            self._supersede(message.topic)
-            self._write(item, writes)
+            self._write(item, path, [])
         else:  # nothing to delete, but subscribers still receive the message
-            self._supersede(message.topic)
+            self._waiting.supersede(message.topic)
             self._live(item, path, event_value(message))
 
-    def _write(self, item: _Item, writes: list[Put | Del]) -> None:
+    def _write(self, item: Item, path: Path, guard: list[Put | Del]) -> None:
+        """Raises ValueError."""
         assert self._node is not None
+        self._written_count += 1
+        writes = self._view.writes(item.message, path, f"{self._run}-{self._written_count}")
+        self._waiting.supersede(item.message.topic)
+        while len(writes) > 1 and writes[0].path[:3] == PARTS:  # together they may exceed the size of a request
+            self._node.write([writes.pop(0)], EXACT, _ignore)
         last = writes[-1]
         value = last.value if isinstance(last, Put) else ABSENT
         sent = self._lanes.sent(item.message.topic, value, item.message.source)
-        self._in_flight += 1
-        self._node.write(writes, author_of(item.user), partial(self._written, item, sent))
+        self._count(item, 1)
+        self._node.write(guard + writes, author_of(item.user), partial(self._written, item, sent))
 
-    def _written(self, item: _Item, sent: Sent, outcome: Outcome, why: str) -> None:
-        self._in_flight -= 1
+    def _written(self, item: Item, sent: Sent, outcome: Outcome, why: str) -> None:
+        self._count(item, -1)
         if outcome is Outcome.DONE:
             sent.written = self.broker.now
             if item.answer is not None:
@@ -216,30 +235,19 @@ class TreeUpstream:
 
     # -- while the node is unreachable (R5) --------------------------------------------------------------------
 
-    def _wait(self, item: _Item) -> None:
-        topic = item.message.topic
-        self._supersede(topic)
-        if len(self._waiting) >= MOST_WAITING:
+    def _wait(self, item: Item) -> None:
+        if not self._waiting.add(item):
             self._refuse(item, Reason.QUOTA_EXCEEDED, "too many messages are waiting for the node")
-        else:
-            self._waiting[topic] = item
-
-    def _supersede(self, topic: str) -> None:
-        """Drop and acknowledge a topic's held message, because a newer one replaces it."""
-        held = self._waiting.pop(topic, None)
-        if held is not None and held.answer is not None:
-            held.answer(0)
 
     def _write_waiting(self) -> None:
         """Write held messages, unless their client has since been elsewhere and may have sent newer ones."""
         assert self._node is not None
-        waiting, self._waiting = self._waiting, {}
-        for topic, item in waiting.items():
-            guard = self._guard(item.message.source, item.present)
+        for item, is_overtaken in self._waiting.release():
+            guard = self._guard(item.message.source, item.present, is_overtaken)
             if guard is None:
                 continue
             try:
-                self._write(item, guard + self._view.writes(item.message, path_of(topic)))
+                self._write(item, path_of(item.message.topic), guard)
             except ValueError as error:
                 self._refuse(item, Reason.PAYLOAD_FORMAT_INVALID, str(error))
         goodbyes, self._goodbyes = self._goodbyes, {}
@@ -248,13 +256,13 @@ class TreeUpstream:
             if entry is not None and entry.connection == present.number:
                 self._node.write([Del(WILLS / client, entry.change.dots)], EXACT, _ignore)
 
-    def _guard(self, client: str, present: Present | None) -> list[Put | Del] | None:
+    def _guard(self, client: str, present: Present | None, is_overtaken: bool) -> list[Put | Del] | None:
         """Return a guard that fails a write if the client connects elsewhere, or None if it already has."""
         if present is None or not present.has_entry:
             return []
         entry = self.presence.entries.get(client)
         if entry is None or entry.connection != present.number:
-            return None
+            return None if is_overtaken or self.presence.is_elsewhere(client) else []
         return [Put(entry.change.path, entry.change.value, entry.change.dots, if_changed=True)]
 
     # -- the node ----------------------------------------------------------------------------------------------
@@ -302,9 +310,12 @@ class TreeUpstream:
                 self.broker.deliver(message)
 
     def _changed(self, change: Change) -> None:
+        is_news = bool(self._waiting) and self._view.dots.get(topic_of(change.path) or "") != change.dot
         message = self._view.take(change)
         if message is None:
             return
+        if is_news and change.author != WILL:
+            self._waiting.changed_elsewhere(message.topic)
         message.source = self._lanes.echoed(message.topic, change.value)
         if self._is_caught_up:
             self._show(message, change)
@@ -319,7 +330,7 @@ class TreeUpstream:
             if isinstance(last, Put):
                 last = Put(last.path, last.value, change.dots)
             self._node.write([*before, last], EXACT, _ignore)
-        elif by_will:
+        elif by_will and self.presence.grace_s:
             self._held.append((self.broker.now + HOLD_S, message))
         else:
             self.broker.deliver(message)
@@ -329,6 +340,10 @@ class TreeUpstream:
         place = path[:3]
         if place == WILLS:
             self._judged(str(path[-1]), self.presence.entry_changed(change, self.broker.now))
+            self._publish_wills()  # a client may have been lost before its entry came back
+        elif place == PARTS:
+            if (head := self._view.large.take_part(change, self.broker.now)) is not None:
+                self._changed(head)
         elif place == BROKERS:
             self.presence.host_seen(str(path[-1]), self.broker.now)
         elif place == RETAINED:
@@ -357,6 +372,7 @@ class TreeUpstream:
             if self._view.index.get(message.topic) is message:
                 self.broker.deliver(message)
         if self._node is None or not self._is_caught_up:
+            self._publish_wills()
             return
         if not self._is_judged and now - self._since > JUDGE_S:
             self._is_judged = True
@@ -369,8 +385,10 @@ class TreeUpstream:
             self._node.write([Put(BROKERS / self.host, {"run": self._run, "beat": int(now)})], EXACT, _ignore)
         if (self._waiting or self._goodbyes) and now - self._since > GRACE_S:
             self._write_waiting()
-        for client, entry in self.presence.due(now):
-            self._fire(client, entry)
+        self._publish_wills()
+        self._wills.of_dead_brokers(self._node, now)
+        if unused := self._view.large.unused(now):
+            self._node.write(unused, EXACT, _ignore)
 
     def was_stopped(self, now: float) -> bool:
         """Return True if the process was paused so long that client input is too old (R9). Call before reading it."""
@@ -379,28 +397,12 @@ class TreeUpstream:
             self._reading_until = now + READING_S
         if gap > PAUSE_S:
             self._since = now
-            self.presence.restarted(now)
+            self.presence.paused(now)
         return gap > PAUSE_S
 
-    def _fire(self, client: str, entry: Entry) -> None:
-        """Delete a lost client's entry and publish its will (R7)."""
-        assert self._node is not None
-        will = entry.will
-        writes: list[Put | Del] = [Del(entry.change.path, entry.change.dots)]
-        try:
-            path = None if will is None else path_of(will.topic)
-            if will is not None and path is not None and will.retain:
-                writes = [*self._view.writes(will, path), *writes]
-        except ValueError as error:
-            self._problem(client, "bad_will", f"a will cannot be published: {error}")
-            will = None
-        self.presence.firing(client)
-        self._node.write(writes, WILL, partial(self._fired, client, will))
 
-    def _fired(self, client: str, will: Message | None, outcome: Outcome, why: str) -> None:
-        self.presence.fired(client)
-        if outcome is Outcome.DONE and will is not None and not will.retain:
-            self._publish(_Item(will, "", None, None))
+def _size(item: Item) -> int:
+    return len(item.message.payload) + len(item.message.properties)
 
 
 def _ignore(outcome: Outcome, why: str) -> None:

@@ -9,6 +9,7 @@ from kvagents.mqtt.session import Message
 from kvnode.client import Change, Del, Put
 from kvnode.core.path import Path
 
+from .large import LARGEST_VALUE, LargeMessages, is_head, split
 from .paths import EXACT, TYPED, topic_of
 from .payloads import exact_value, payload_of
 from .records import meta_of, read_meta
@@ -30,30 +31,39 @@ class TreeView:
         self._metas: dict[str, Any] = {}
         """QoS and properties by topic, including pending writes."""
         self._by_will: set[str] = set()
+        self.large: Final = LargeMessages()
+        self.dots: Final[dict[str, object]] = {}
+        """Identifies the write behind each retained message."""
 
     def take(self, change: Change) -> Message | None:
         """Apply a change outside ``@`` and return it as a message.
 
-        A deletion has an empty payload. Returns None if the path has no topic.
+        A deletion has an empty payload. Returns None if the path has no topic, or parts of the payload are missing.
         """
         topic = topic_of(change.path)
         if topic is None:
             return None
         if change.path[0] == EXACT:
-            message = self._exact(topic, change)
+            self.large.take_entry(change, self._clock())
+            payload = self.large.payload(change.value) if is_head(change.value) else payload_of(change.value)
+            if payload is None:
+                return None
+            message = self._exact(topic, payload, change)
         else:
             message = self.typed.message(topic, change, self._clock())
         if message.payload:
             self.index.put(message)
+            self.dots[topic] = change.dot
         else:
+            self.dots.pop(topic, None)
             self.index.remove(topic)
         (self._by_will.add if change.author == WILL else self._by_will.discard)(topic)
         return message
 
-    def _exact(self, topic: str, change: Change) -> Message:
+    def _exact(self, topic: str, payload: bytes, change: Change) -> Message:
         qos, more = read_meta(None if change.deleted else self._metas.get(topic))
         expires = None if change.lease is None else self._clock() + change.lease.ttl_ms / 1000
-        return Message(topic, payload_of(change.value), qos, True, more, expires)
+        return Message(topic, payload, qos, True, more, expires)
 
     def take_meta(self, change: Change) -> None:
         """Apply a change below :data:`RETAINED`."""
@@ -69,8 +79,10 @@ class TreeView:
         """Return the value at a topic, unless a will wrote it."""
         return None if topic in self._by_will else self.index.get(topic)
 
-    def writes(self, message: Message, path: Path) -> list[Put | Del]:
+    def writes(self, message: Message, path: Path, name: str = "") -> list[Put | Del]:
         """Return the writes for a message: its QoS and properties if they changed, then its entry.
+
+        With a unique `name`, the parts of a large message come first.
 
         Raises ValueError if the payload is invalid for a typed value.
         """
@@ -79,8 +91,9 @@ class TreeView:
         if not message.payload:
             return [*self._meta_writes(message.topic, path, None), Del(path)]
         ttl_ms = None if message.expires is None else max(int((message.expires - self._clock()) * 1000), 1)
-        value = exact_value(message.payload)
-        return [*self._meta_writes(message.topic, path, meta_of(message)), Put(path, value, ttl_ms=ttl_ms)]
+        is_large = name and len(message.payload) > LARGEST_VALUE
+        parts, value = split(message.payload, name) if is_large else ([], exact_value(message.payload))
+        return [*parts, *self._meta_writes(message.topic, path, meta_of(message)), Put(path, value, ttl_ms=ttl_ms)]
 
     def _meta_writes(self, topic: str, path: Path, meta: dict[str, Any] | None) -> list[Put | Del]:
         if self._metas.get(topic) == meta:

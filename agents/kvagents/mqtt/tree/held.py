@@ -1,0 +1,66 @@
+"""Retained messages that wait for an unreachable node (R5)."""
+
+from __future__ import annotations
+
+from typing import Final, NamedTuple
+
+from kvagents.mqtt.session import Answer, Message
+
+from .presence import Present
+
+MOST_WAITING: Final = 10_000
+"""Maximum number of topics whose retained message is held."""
+MOST_WAITING_BYTES: Final = 32 << 20
+
+
+class Item(NamedTuple):
+    """A published message that is being processed."""
+
+    message: Message
+    user: str
+    present: Present | None
+    answer: Answer | None
+    is_command: bool = False
+    """True if it was published to a point, and now goes to that point's command path."""
+
+
+class Held:
+    """The newest held message of each topic."""
+
+    def __init__(self) -> None:
+        self._items: dict[str, Item] = {}
+        self._overtaken: set[str] = set()
+        self._bytes = 0
+
+    def __bool__(self) -> bool:
+        return bool(self._items)
+
+    def add(self, item: Item) -> bool:
+        """Hold a message. Return False if there is no room."""
+        self.supersede(item.message.topic)
+        size = len(item.message.payload) + len(item.message.properties)
+        if len(self._items) >= MOST_WAITING or self._bytes + size > MOST_WAITING_BYTES:
+            return False
+        self._items[item.message.topic] = item
+        self._bytes += size
+        return True
+
+    def supersede(self, topic: str) -> None:
+        """Drop and acknowledge a topic's held message, because a newer one replaces it."""
+        item = self._items.pop(topic, None)
+        if item is not None:
+            self._overtaken.discard(topic)
+            self._bytes -= len(item.message.payload) + len(item.message.properties)
+            if item.answer is not None:
+                item.answer(0)
+
+    def changed_elsewhere(self, topic: str) -> None:
+        """Note that another host has written a topic."""
+        if topic in self._items:
+            self._overtaken.add(topic)
+
+    def release(self) -> list[tuple[Item, bool]]:
+        """Remove and return all messages, each with True if another host has written its topic meanwhile."""
+        found = [(item, topic in self._overtaken) for topic, item in self._items.items()]
+        self._items, self._overtaken, self._bytes = {}, set(), 0
+        return found
