@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import json
 from collections import defaultdict
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta, tzinfo
 from typing import Any, Final
@@ -50,6 +50,12 @@ class Request:
     min_interval_s: float = MIN_INTERVAL_S
     timeout_s: float = TIMEOUT_S
     error: Field | None = None
+    narrow: Callable[[Any, str | None], Any] | None = None
+    site: str | None = None
+
+    def relevant(self, document: Any) -> Any:
+        """The part of a reply that this request is about. Raises :class:`Failed`."""
+        return document if self.narrow is None else self.narrow(document, self.site)
 
     def url_at(self, now: datetime) -> str:
         """The URL with its time placeholders filled in."""
@@ -136,6 +142,8 @@ def _read_request(attributes: Mapping[str, Any]) -> Request:
             raise AttributeProblem(missing[0], f"missing: {attributes['service']} needs {', '.join(service.needs)}")
         body, url = body or service.body, service.url(attributes)
         usual = Request(url, interval_s=service.interval_s, min_interval_s=service.min_interval_s, error=service.error)
+        if "field" not in attributes:
+            usual = replace(usual, narrow=service.narrow, site=attributes.get("site"))
     else:
         usual = Request(attributes["url"])
     try:

@@ -18,6 +18,8 @@ Timing = Literal["start", "end", "instant"]
 MAX_SLOTS: Final = 10_000
 GAP_FACTOR: Final = 1.5
 """A distance between samples that exceeds both neighbouring distances by this factor is a gap."""
+MAX_BRIDGED_S: Final = 3 * 3600
+"""A gap up to this long, or of a single sample, is bridged by a straight line."""
 _EARLIEST_S, _LATEST_S = 1e9, 1e10
 
 
@@ -28,6 +30,11 @@ class Forecast:
     start: int
     step: int
     values: tuple[float, ...]
+
+    @property
+    def end(self) -> int:
+        """The time at which it runs out."""
+        return self.start + self.step * len(self.values)
 
     def at(self, time: float) -> float | None:
         """The value for this time, or None outside the forecast."""
@@ -50,6 +57,14 @@ class _Segment(NamedTuple):
 
 def parse_times(stamps: Iterable[Any], zone: tzinfo | None) -> Iterator[int]:
     """Parse ISO 8601, Unix seconds or Unix milliseconds. Raises :class:`Failed`."""
+    stamps = list(stamps)
+    times = list(_parse_oldest_first(stamps, zone))
+    if times and times[0] > times[-1]:  # the order tells the two halves of a repeated hour apart
+        return reversed(list(_parse_oldest_first(reversed(stamps), zone)))
+    return iter(times)
+
+
+def _parse_oldest_first(stamps: Iterable[Any], zone: tzinfo | None) -> Iterator[int]:
     seen: set[datetime] = set()
     for stamp in stamps:
         try:
@@ -76,10 +91,13 @@ def resample(
 ) -> Forecast:
     """Average the samples over slots of `step` seconds, by default the samples' own. Raises :class:`Failed`.
 
-    The result starts with the current slot, or the first later one that has data, and ends at the next gap. With
-    `fill`, gaps take that value instead.
+    The result starts with the current slot, or the first later one that has data, and ends at the next long gap.
+    With `fill`, all gaps take that value instead.
     """
-    segments = [segment for segment in _segments(samples, timing, step) if segment.end > now - (step or 0)]
+    segments = _segments(samples, timing, step)
+    if fill is None:
+        segments = sorted([*segments, *_bridges(segments)])
+    segments = [segment for segment in segments if segment.end > now - (step or 0)]
     if not segments or segments[-1].end <= now:
         raise Failed("no_data", "the reply has no values for the present or the future")
     origin = 0 if step else segments[0].start
@@ -116,6 +134,12 @@ def _segments(samples: Mapping[int, float | None], timing: Timing, step: int | N
             begin = time - period if timing == "end" else time
             segments.append(_Segment(begin, begin + period, value, value))
     return sorted(segments)
+
+
+def _bridges(segments: Sequence[_Segment]) -> Iterator[_Segment]:
+    for before, after in pairwise(segments):
+        if 0 < after.start - before.end <= max(MAX_BRIDGED_S, before.end - before.start):
+            yield _Segment(before.end, after.start, before.last, after.first)
 
 
 def _periods(times: Sequence[int]) -> list[int]:

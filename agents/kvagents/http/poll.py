@@ -32,6 +32,7 @@ CACHED_FROM_S: Final = 300.0
 MAX_RETRY_S: Final = 300.0
 RATE_LIMIT_PAUSE_S: Final = 3600.0
 """The longest pause after a 429 without Retry-After."""
+RAN_OUT_RETRY_S: Final = 10.0
 TICK_S: Final = 60.0
 """The wall clock is checked this often, in case it is stepped."""
 
@@ -50,7 +51,7 @@ async def fetch(http: HttpClient, request: Request, now: datetime) -> tuple[Any,
     if request.error and (reason := select(document, request.error)[0]):
         origin = Origin.of(request.url)
         raise HttpError("rejected", f"{origin} reports: {excerpt(str(reason), http.secret(origin))}", reply)
-    return document, reply.body
+    return request.relevant(document), reply.body
 
 
 def retry_delay_s(request: Request, error: Failed, failures: int) -> float:
@@ -75,6 +76,7 @@ class Poller:
         self._values = resource.values
         self._http = http
         self._forecasts: dict[Path, Forecast] = {}
+        self._ran_out: dict[Path, Forecast] = {}
         self._written: dict[Path, Written] = {}
         self._updated = anyio.Event()
         key = hashlib.sha256(repr((request.url, request.body, request.headers)).encode()).hexdigest()[:32]
@@ -95,9 +97,16 @@ class Poller:
                     wait_s = retry_delay_s(self._request, error, failures)
                     self._report(self._link.path, error)
                 else:
-                    wait_s, failures = self._request.interval_s, 0
                     if self._accept(document):
                         await self._save(body)
+                    wait_s, failures = self._next_request_s(), 0
+
+    def _next_request_s(self, age_s: float = 0.0) -> float:
+        """The interval, shortened if a forecast runs out before. After that, the pauses grow with the time since."""
+        request, now = self._request, self._link.wall().timestamp()
+        left_s = min((forecast.end - now for forecast in self._forecasts.values()), default=math.inf)
+        wanted_s = left_s + 1 if left_s > 0 else max(-left_s, RAN_OUT_RETRY_S)
+        return min(max(wanted_s, request.min_interval_s - age_s), request.interval_s - age_s)
 
     def _accept(self, document: Any) -> bool:
         """Write the values of a reply. Returns whether it had any."""
@@ -136,15 +145,20 @@ class Poller:
         self._link.failed(path, error.code, error.message, Severity.WARNING if covered else Severity.ERROR)
 
     async def _follow_clock(self) -> None:
-        """Write each forecast's current value when its slot begins, and delete it when the forecast runs out."""
+        """Write each forecast's current value when its slot begins, and report a forecast that runs out."""
         while True:
             self._updated = anyio.Event()
             now, wait_s = self._link.wall().timestamp(), math.inf
             for value in self._values:
-                if value.current is not None and (forecast := self._forecasts.get(value.input.path)):
+                if (forecast := self._forecasts.get(value.input.path)) is None:
+                    continue
+                if value.current is not None:
                     current = forecast.at(now)
                     self._write(value, value.current, ABSENT if current is None else current)
-                    wait_s = min(wait_s, TICK_S, forecast.step - (now - forecast.start) % forecast.step)
+                if now >= forecast.end and self._ran_out.get(value.input.path) is not forecast:
+                    self._ran_out[value.input.path] = forecast
+                    self._link.failed(value.input.path, "no_data", f"the forecast at {value.input.dest} has run out")
+                wait_s = min(wait_s, TICK_S, forecast.step - (now - forecast.start) % forecast.step)
             with anyio.move_on_after(wait_s):
                 await self._updated.wait()
 
@@ -154,10 +168,11 @@ class Poller:
             self._http.check(self._request.url)
             age_s = self._link.wall().timestamp() - (await self._cache.stat()).st_mtime
             document = Reply(200, self._request.url, {}, await self._cache.read_bytes()).json()
+            document = self._request.relevant(document)
         except (OSError, Failed):
             return 0.0
         if 0 <= age_s < self._request.interval_s and self._accept(document):
-            return self._request.interval_s - age_s
+            return self._next_request_s(age_s)
         for value in self._values:
             if value.selector.time is not None:  # an old forecast is still useful, an old reading is not
                 with suppress(Failed):

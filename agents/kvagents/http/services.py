@@ -5,12 +5,13 @@ Prices come out per kWh and power in W. Azimuth is configured from north (180 is
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 from urllib.parse import quote
 
-from kvagents.http.fields import Field, Selector, parse_field
+from kvagents.framework.errors import Failed
+from kvagents.http.fields import Field, Selector, parse_field, select
 
 HOUR: Final = 3600
 QUARTER: Final = 900
@@ -40,6 +41,8 @@ class Service:
     body: Any = None
     error: Field | None = None
     """Where a reply with status 200 reports a failure."""
+    narrow: Callable[[Any, str | None], Any] | None = None
+    """Reduces a reply for several places to the one that the attribute ``site`` names."""
 
     def url(self, attributes: Mapping[str, Any]) -> str:
         """The URL for an entry that has all attributes in `needs`. Its ``url`` replaces `base`."""
@@ -62,7 +65,7 @@ def _forecast(field: str, time: str, kind: str | None = None, unit: str | None =
     return Quantity(Selector(parse_field(field), parse_field(time), **{"step": QUARTER, **options}), kind, unit)
 
 
-def _weather(variable: str, kind: str, timing: str = "instant", **options: Any) -> Quantity:
+def _weather(variable: str, kind: str | None, timing: str = "instant", **options: Any) -> Quantity:
     return _forecast(f"hourly.{variable}", "hourly.time", kind, timing=timing, **options)
 
 
@@ -75,14 +78,25 @@ def _awattar(country: str, domain: str) -> Service:
     )
 
 
-_TIBBER_PRICES: Final = "data.viewer.homes.0.currentSubscription.priceInfo.*.*"
+def _tibber_home(document: Any, site: str | None) -> Any:
+    """The home with this ID, or else the first that has a contract."""
+    homes = [home for home in select(document, parse_field("data.viewer.homes.*")) if isinstance(home, dict)]
+    supplied = [home for home in homes if select(home, ("currentSubscription", "priceInfo"))[0]]
+    chosen = [home for home in supplied if site in (None, home.get("id"))]
+    if supplied and not chosen:
+        known = ", ".join(str(home.get("id"))[:64] for home in supplied[:10])
+        raise Failed("no_data", f"the account has no contract for the home {site}; set site to one of {known}")
+    return chosen[0] if chosen else {}
+
+
+_TIBBER_PRICES: Final = "currentSubscription.priceInfo.*.*"
 _WEATHER: Final = {
     "temperature": _weather("temperature_2m", "temperature"),
     "humidity": _weather("relative_humidity_2m", "humidity"),
     "clouds": _weather("cloud_cover", "percent"),
     "wind": _weather("wind_speed_10m", "wind_speed"),
     "irradiance": _weather("shortwave_radiation", "irradiance", "end", minimum=0),
-    "rain": _weather("precipitation", "rain", "end", step=HOUR),
+    "rain": _weather("precipitation", None, "end", unit="mm", step=HOUR),  # the kind rain is a running total
 }
 
 SERVICES: Final[Mapping[str, Service]] = {
@@ -101,10 +115,11 @@ SERVICES: Final[Mapping[str, Service]] = {
         "/v1-beta/gql",
         {"": _forecast(f"{_TIBBER_PRICES}.total", f"{_TIBBER_PRICES}.startsAt")},
         body={
-            "query": "{viewer {homes {currentSubscription {priceInfo(resolution: QUARTER_HOURLY) "
+            "query": "{viewer {homes {id currentSubscription {priceInfo(resolution: QUARTER_HOURLY) "
             "{today {total startsAt} tomorrow {total startsAt}}}}}}"
         },
         error=parse_field("errors.0.message"),
+        narrow=_tibber_home,
     ),
     "forecast-solar": Service(
         "PV power",

@@ -104,7 +104,8 @@ class Services:
             {"total": price(t) / 1000 + 0.2, "startsAt": _iso(t, _CET, "milliseconds")} for t in self._auction(step)
         ]
         prices = {"priceInfo": {"today": rows[: DAY // step], "tomorrow": rows[DAY // step :]}}
-        return Response({"data": {"viewer": {"homes": [{"currentSubscription": prices if rows else None}]}}})
+        homes = [{"id": "former", "currentSubscription": None}, {"id": "present", "currentSubscription": prices}]
+        return Response({"data": {"viewer": {"homes": homes if rows else homes[:1]}}})
 
     def _forecast_solar(self, request: Request) -> Response:
         _, _, tilt, azimuth, kwp = request.path.partition("/estimate/")[2].split("/")

@@ -42,6 +42,17 @@ async def test_a_host_that_is_not_allowed_is_not_contacted(node, server):
     assert not server.requests
 
 
+async def test_a_forecast_that_runs_out_is_fetched_before_its_interval_is_over(node, server, options):
+    def answer(_):
+        end = int(datetime.now(UTC).timestamp()) + (2 if len(server.requests) <= 1 else 900)
+        return Response({end - 1800: 0, end - 900: 1 if len(server.requests) <= 1 else 2})
+
+    server.answer = answer
+    entry = {"url": server.url, "field": "*", "time": "~", "interval": "1h", "dest": "day", "current": "day_price"}
+    async with live_agent(Http(), node, {"": entry}, options) as agent:
+        await agent.until("day_price", 2)
+
+
 async def test_a_forecast_outlasts_an_outage_until_it_runs_out(node, server, options, monkeypatch):
     monkeypatch.setattr("kvagents.http.poll.TICK_S", 0.02)
     now = start = datetime.now(UTC).replace(microsecond=0)

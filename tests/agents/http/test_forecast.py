@@ -27,11 +27,12 @@ def hours(samples):
         ({2: 2, 1: 1, 0: 9}, "end", {}, Forecast(T, 3600, (1, 2))),
         ({0: 0, 1: 8}, "instant", {"step": 900}, Forecast(T, 900, (1, 3, 5, 7))),
         ({0: 1, 1: 2, 2: 3, 2.5: 4}, "start", {}, Forecast(T, 1800, (1, 1, 2, 2, 3, 4))),
-        ({0: 1, 1: 2, 3: 3, 4: 4}, "start", {}, Forecast(T, 3600, (1, 2))),
-        ({0: None, 1: 2, 2: None, 3: 4}, "start", {}, Forecast(T + 3600, 3600, (2,))),
+        ({0: 1, 1: 2, 3: 3, 4: 4}, "start", {}, Forecast(T, 3600, (1, 2, 2.5, 3, 4))),
+        ({0: 1, 1: 2, 9: 3, 10: 4}, "start", {}, Forecast(T, 3600, (1, 2))),
+        ({0: None, 1: 2, 2: None, 3: 4}, "start", {}, Forecast(T + 3600, 3600, (2, 3, 4))),
         ({1: 2, 2: None, 3: 4}, "start", {"fill": 0}, Forecast(T, 3600, (0, 2, 0, 4))),
     ],
-    ids=["past dropped", "period end", "curve", "mixed steps", "missing row", "nulls", "fill"],
+    ids=["past dropped", "period end", "curve", "mixed steps", "missing row", "long gap", "nulls", "fill"],
 )
 def test_resample(samples, timing, options, expected):
     assert resample(hours(samples), timing, T + 10, **options) == expected
@@ -45,7 +46,9 @@ def test_resampling_conserves_energy(powers, period, step):
 
 @pytest.mark.parametrize(("day", "clock"), [("2027-03-28", (0, 1, 3, 4)), ("2027-10-31", (1, 2, 2, 3))])
 def test_local_times_across_a_clock_change(day, clock):
-    times = list(parse_times([f"{day} 0{hour}:00" for hour in clock], ZoneInfo("Europe/Berlin")))
+    stamps, zone = [f"{day} 0{hour}:00" for hour in clock], ZoneInfo("Europe/Berlin")
+    times = list(parse_times(stamps, zone))
+    assert list(parse_times(stamps[::-1], zone)) == times[::-1]
     assert [time - times[0] for time in times] == [0, 3600, 7200, 10800]
 
 

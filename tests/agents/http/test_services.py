@@ -22,7 +22,7 @@ pytestmark = pytest.mark.anyio
 ROOT = Path(("web",))
 NOW = datetime(2027, 1, 15, 14, 5, tzinfo=UTC)
 SLOT = NOW.timestamp() - 300
-PARAMETERS = {"market": "NL", "place": [50.1, 8.7], "tilt": 30, "azimuth": 90, "peak": 10_000, "site": "ab-12"}
+PARAMETERS = {"market": "NL", "place": [50.1, 8.7], "tilt": 30, "azimuth": 90, "peak": 10_000, "site": "present"}
 QUOTAS = [("energy-charts", 2, 60), ("awattar-de", 100, 86_400), ("forecast-solar", 12, 3600), ("solcast", 10, 86_400)]
 
 
@@ -143,3 +143,16 @@ def test_entries_below_a_service_adjust_its_quantities():
     }
     dests = {str(value.input.dest) for value in Http().plan(Config(ROOT, entries)).bindings[ROOT].values}
     assert dests == {"w.temperature", "w.humidity", "w.clouds", "w.irradiance", "roof"}
+
+
+def test_a_tibber_home_is_chosen_by_its_id():
+    homes = [{"id": name, "currentSubscription": {"priceInfo": {"today": []}}} for name in ("town", "cabin")]
+    reply, narrow = {"data": {"viewer": {"homes": homes}}}, SERVICES["tibber"].narrow
+    assert [narrow(reply, site)["id"] for site in (None, "cabin")] == ["town", "cabin"]
+    with pytest.raises(Failed, match="one of town, cabin"):
+        narrow(reply, "boat")
+
+
+def test_hourly_rain_is_not_a_running_total():
+    rain = SERVICES["open-meteo"].quantities["rain"]
+    assert (rain.kind, rain.unit) == (None, "mm")
