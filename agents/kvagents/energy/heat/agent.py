@@ -19,9 +19,11 @@ from kvagents.framework.driving.turns import Turn
 from kvagents.framework.kind import AgentKind
 from kvagents.framework.link import Link
 from kvagents.framework.planning.config import Config, Plan, Problem
-from kvnode.core.path import Path, Pattern
+from kvnode.core.path import Path, PathError, Pattern
 
 SAVE_EVERY_S: Final = 900
+LAST_GOOD: Final = Path(("@", "heat"))
+"""Below it, each agent keeps the configuration that it last ran on."""
 
 
 class Heat(AgentKind[Plant]):
@@ -30,9 +32,10 @@ class Heat(AgentKind[Plant]):
     kind: ClassVar[str] = "heat"
     summary: ClassVar[str] = "Heating: heat pumps, boilers, buffer, hot water and rooms"
     schema: ClassVar[str] = SCHEMA
+    reads: ClassVar[tuple[str, ...]] = ("@.heat.#",)
 
     def __init__(self) -> None:
-        self._last_good: Final[dict[Path, Plant]] = {}
+        self._last_good: Final[dict[Path, Plant | None]] = {}
 
     def plan(self, config: Config) -> Plan[Plant]:
         """Read the plant. Its setpoints and reports are volatile.
@@ -41,12 +44,12 @@ class Heat(AgentKind[Plant]):
         """
         plant, problems = read_plant(config)
         if plant is None:
-            plant = self._last_good.get(config.root)
+            plant = self._last_good[config.root] if config.root in self._last_good else _stored_plant(config)
             if plant is None or not is_still_wanted(plant, config):
-                self._last_good.pop(config.root, None)
+                self._last_good[config.root] = None
                 return Plan({}, tuple(problems))
             # Below the root, because the root's error is resolved whenever the binding comes up.
-            message = f"the plant runs on its last good configuration until the agent restarts; fix {problems[0]}"
+            message = f"the plant runs on its last good configuration; fix {problems[0]}"
             problems.append(Problem(config.root / "configuration", message))
         volatile = [plant.dest / name for name in ("why", "level", "test")]
         volatile += [path for part in plant.parts for path in part.writes.values()]
@@ -55,6 +58,7 @@ class Heat(AgentKind[Plant]):
     async def run(self, path: Path, spec: Plant, link: Link) -> None:
         """Control the plant until cancelled, then release its devices."""
         self._last_good[path] = spec
+        link.tell(LAST_GOOD / path[2:], dict(spec.entries), config=path / "last_good")
         wiring, is_connected = Wiring(spec), True
 
         def note(connected: bool) -> None:
@@ -73,6 +77,19 @@ class Heat(AgentKind[Plant]):
                     if is_connected:
                         await cycle.run(inputs.image(wiring.max_ages, wiring.units), now)
                     await anyio.sleep_until(now + spec.cycle_s)
+
+
+def _stored_plant(config: Config) -> Plant | None:
+    stored = config.tree.get(LAST_GOOD / config.root[2:])
+    if not isinstance(stored, dict):
+        return None
+    try:
+        entries = {Path.parse(str(path)): value for path, value in stored.items()}
+    except PathError:
+        return None
+    return read_plant(Config(config.root, {path: one for path, one in entries.items() if path.is_below(config.root)}))[
+        0
+    ]
 
 
 class _Cycle:

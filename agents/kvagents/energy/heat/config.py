@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import Any, Final, TypeVar
 from zoneinfo import ZoneInfo
 
@@ -111,6 +111,8 @@ class Plant:
     cycle_s: float
     reads: Mapping[str, Path]
     parts: tuple[Part, ...]
+    entries: Mapping[str, Any] = field(default_factory=dict, compare=False)
+    """The configuration that describes it, by path."""
 
     def all(self, kind: type[P]) -> list[P]:
         """The parts of one class."""
@@ -130,7 +132,7 @@ def read_plant(config: Config) -> tuple[Plant | None, list[Problem]]:
             parts.append(_part(str(Path(path[len(config.root) :])), given, has_buffer))
         path = config.root
         _check_layout(parts)
-        return _plant(config.own(path), parts), []
+        return replace(_plant(config.own(path), parts), entries={str(one): config.value(one) for one in config}), []
     except AttributeProblem as error:
         return None, [Problem(path, str(error), error.key)]
 

@@ -19,6 +19,11 @@ PELLETS_COOL: Final = 62
 TAKEOVER_S: Final = 6 * HOUR_S
 MIN_LOAD: Final = 30
 VALVE_DELAY_S: Final = 1200
+MIN_SPREAD: Final = 0.5
+"""A source whose outlet is not this much warmer than its inlet gives no heat."""
+TRIPPED_S: Final = 30
+NO_HEAT_S: Final = 600
+NO_HEAT: Final = "runs but gives no heat"
 _TIMED_OUT: Final = {
     "wait_flow": "no flow",
     "wait_power": "did not start",
@@ -62,7 +67,8 @@ class Sequencer:
         self.stopped = self.failed = -math.inf
         self.errors = self.starts = 0
         self.error = ""
-        self.to_water = False
+        self.to_water = self.has_tripped = False
+        self._heated_at = now
         self._valve_delay_s: float = VALVE_DELAY_S
         self.passed: dict[str, tuple[float, float | None]] = {}
         self._speed: Final = Pid(Gains(-6, -2 / 60), 35, 100)
@@ -90,6 +96,7 @@ class Sequencer:
     def step(self, readings: Readings, is_wanted: bool, is_test: bool, now: float) -> None:
         """Make at most one transition."""
         state, source = self.state, self.source
+        self._watch_output(readings, now)
         if state == "off":
             if is_wanted:
                 self.state, self.since = "wait_time", now
@@ -97,6 +104,8 @@ class Sequencer:
             self.stop(now, error)
         elif state in FIRING and (self.manual.is_active or (readings["out"] or 0) >= source.cutout):
             self.stop(now)
+        elif now - self._heated_at >= NO_HEAT_S:
+            self.stop(now, NO_HEAT)
         elif (new := self._next(readings, is_wanted, is_test, now)) != state:
             self._enter(new, readings, now)
         elif now - self.since >= source.timing.timeouts.get(state, math.inf):
@@ -104,6 +113,15 @@ class Sequencer:
                 self._enter("off", readings, now)
             else:
                 self.stop(now, _TIMED_OUT[state])
+
+    def _watch_output(self, readings: Readings, now: float) -> None:
+        """Note when a running source last gave heat. If it takes no power either, it has tripped."""
+        out, inlet, power = readings.get("out"), readings.get("in"), readings.get("power")
+        is_dead = power is not None and power <= RUNNING_W
+        is_cold = is_dead if out is None or inlet is None else out - inlet < MIN_SPREAD
+        if self.state != "run" or not (is_cold or (is_dead and self.source.fuel is None)):
+            self._heated_at = now
+        self.has_tripped = is_dead and is_cold and now - self._heated_at >= TRIPPED_S
 
     def _next(self, readings: Readings, is_wanted: bool, is_test: bool, now: float) -> str:
         state, power = self.state, readings.get("power")

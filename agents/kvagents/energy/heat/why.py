@@ -8,11 +8,12 @@ from statistics import fmean
 from typing import Any, Final
 
 from kvagents.energy.heat.circuit import CircuitControl
+from kvagents.energy.heat.config import FROST
 from kvagents.energy.heat.controller import BUFFER_LIMIT, JOBS, PLAN_LIFT, STOP, Controller
 from kvagents.energy.heat.inputs import Inputs, Setpoints
 from kvagents.energy.heat.manual import Manual
 from kvagents.energy.heat.sg_ready import BLOCKED, NORMAL, RAISED
-from kvagents.energy.heat.source import FIRING, Sequencer
+from kvagents.energy.heat.source import FIRING, NO_HEAT, Sequencer
 from kvagents.energy.heat.tanks import HYGIENE, WaterControl
 from kvagents.energy.times import DAY_S, moment
 from kvagents.framework.control import clamp
@@ -112,7 +113,7 @@ def _source(controller: Controller, one: Sequencer, inputs: Inputs, wall: float)
         "starts": one.starts,
         "errors": one.errors,
         "passed": {signal: list(stage) for signal, stage in one.passed.items()},
-        "problem": _by_hand(controller, one.manual) or one.error,
+        "problem": _by_hand(controller, one.manual) or (NO_HEAT if one.has_tripped else one.error),
     }
 
 
@@ -157,10 +158,11 @@ def _water(water: WaterControl, local: float) -> dict[str, Any]:
 
 def _circuit(controller: Controller, one: CircuitControl) -> dict[str, Any]:
     seen = f"outside {controller.outside:.1f}" if one.deficit is None else f"room {one.target - one.deficit:.1f}"
+    frost = f"the room is below the frost limit of {FROST:g} °C" if one.is_frost else ""
     reason = f"{seen}, target {one.target:.1f}{' and rising' if one.is_preheating else ''}"
     return {
         "state": "on" if one.is_on else "off",
         "reason": f"{reason}, needs a supply of {one.supply:.1f}" if one.is_on else reason,
         "target": round(one.target, 1),
-        "problem": _by_hand(controller, one.manual),
+        "problem": "; ".join(filter(None, (frost, _by_hand(controller, one.manual)))),
     }

@@ -140,3 +140,13 @@ async def test_deleting_or_disabling_stops_the_plant_despite_a_typo(part, stop):
         kv.put(path, good)
         await anyio.sleep(10)
         assert not any(cellar.devices.setpoints.values())
+
+
+async def test_the_last_good_configuration_survives_a_restart():
+    async with open_cellar() as cellar:
+        edit(cellar.world.kv, "", {"dest": 7})
+        await cellar.agent.stop()
+        start(cellar.world, 0)
+        await anyio.sleep(60)
+        assert cellar.why()["name"] == "pump"
+        assert any("last good configuration" in error for error in cellar.world.kv.errors())

@@ -149,3 +149,18 @@ def test_the_laws_hold_and_can_be_explained_whatever_the_inputs(random):
         desk.inputs.outside = random.choice((None, -20, 5, 25))
         desk.inputs.mode, desk.inputs.test = random.choice(MODES), random.choice((None, None, part.name))
         desk.local += random.choice((0, 0, 200 * HOUR, -HOUR))
+
+
+@pytest.mark.parametrize(("power", "reported_s"), [(15, 40), (1000, 610)])
+def test_a_source_that_gives_no_heat_is_reported_and_stopped(power, reported_s):
+    desk = Desk().buffer(20)
+    desk.until("pump", "run")
+    desk.read["pump"] |= {"out": 35, "power": power}
+    assert desk.run(reported_s).why("pump")["problem"] == "runs but gives no heat"
+    assert desk.run(610 - reported_s).sources["pump"].state == "down"
+
+
+def test_a_room_below_the_frost_limit_is_reported():
+    desk = Desk()
+    desk.read["rooms"]["room"] = 5
+    assert "below the frost limit" in desk.run().why("rooms")["problem"]
