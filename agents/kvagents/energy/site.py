@@ -7,9 +7,9 @@ from __future__ import annotations
 
 import math
 from collections.abc import Mapping
-from dataclasses import MISSING, dataclass, fields
+from dataclasses import MISSING, dataclass, field, fields
 from datetime import time
-from typing import Any, ClassVar, Final, TypeVar
+from typing import Any, ClassVar, Final, NamedTuple, TypeVar
 from zoneinfo import ZoneInfo
 
 from kvagents.energy.plan import Losses
@@ -25,7 +25,9 @@ SCHEMA: Final = "agent-ems"
 MAX_PARTS: Final = 32
 PHASES: Final = ("l1", "l2", "l3")
 ANY_AGE: Final = math.inf
-UNITS: Final = {"power": "W", "limit": "W", "state": "W", "soc": "%", "level": "%"}
+VOLTAGE: Final = 230.0
+DAYS: Final = ("mon", "tue", "wed", "thu", "fri", "sat", "sun")
+UNITS: Final = {"power": "W", "current": "A", "limit": "W", "state": "W", "soc": "%", "level": "%"}
 """The units of readings, by the first word of their name."""
 CHARGER_PARTS: Final = {"set.current": "limit", "set.phases": "phases"}
 """The parts of a charger that take the setpoints of a charging point."""
@@ -47,15 +49,41 @@ class Part:
 
 
 @dataclass(frozen=True, kw_only=True)
-class Grid(Part):
-    """The connection and its meter. The grid operator may lower the limits through ``limit.import`` and ``.feed``."""
+class Meter(Part):
+    """A fuse, and the meter behind it."""
 
-    reads: ClassVar = {"power": 15, "limit.import": ANY_AGE, "limit.feed": ANY_AGE} | {f"power.{p}": 15 for p in PHASES}
+    reads: ClassVar[Mapping[str, float]] = dict.fromkeys(
+        ("power", *(f"{name}.{phase}" for name in ("power", "current") for phase in PHASES)), 15
+    )
+    max_current: float = math.inf
+    voltage: float = VOLTAGE
+    lag: float = 10
+    is_metered: bool = True
+
+
+@dataclass(frozen=True, kw_only=True)
+class Circuit(Meter):
+    """A circuit below the grid connection, or below another `circuit`."""
+
+    max_power: float = math.inf
+    circuit: str | None = None
+
+    def __post_init__(self) -> None:
+        if self.max_power == self.max_current == math.inf:
+            raise AttributeProblem("max_current", "a circuit needs max_current or max_power")
+
+
+@dataclass(frozen=True, kw_only=True)
+class Grid(Meter):
+    """The connection. The grid operator may lower its limits through ``limit.import``, ``.feed`` and ``dimmed``."""
+
+    reads: ClassVar = {**Meter.reads, "limit.import": ANY_AGE, "limit.feed": ANY_AGE, "dimmed": ANY_AGE}
     writes: ClassVar = ("set",)
     import_max: float = math.inf
     feed_max: float = math.inf
     import_fallback: float = math.inf
     feed_fallback: float = math.inf
+    dim_limit: float = 4200
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -101,24 +129,42 @@ class Storage(Part):
     inverter_efficiency: float = 96.5
     inverter_max: float = math.inf
     wear: float = 0.01
+    priority_soc: float = 0
+    buffer_soc: float = math.inf
+    start_soc: float = math.inf
 
     def __post_init__(self) -> None:
+        if self.start_soc < self.buffer_soc:
+            raise AttributeProblem("start_soc", "needs a buffer_soc that is not above it")
+        if self.buffer_soc < self.priority_soc:
+            raise AttributeProblem("buffer_soc", f"must not be below priority_soc ({self.priority_soc:g})")
         if self.reserve >= self.full:
             raise AttributeProblem("reserve", f"must be below full ({self.full:g})")
         if self.dc_pv and self.control != "power":
             raise AttributeProblem("dc_pv", "applies only with control: power")
 
 
+class Departure(NamedTuple):
+    """A repeating charging plan. Monday is day 0."""
+
+    by: time
+    days: frozenset[int] = frozenset(range(7))
+    target: float | None = None
+    energy: float | None = None
+
+
 @dataclass(frozen=True, kw_only=True)
 class Car(Part):
     """A charging point."""
 
-    reads: ClassVar = {"power": 60} | dict.fromkeys(("connected", "soc", "mode", "turn"), ANY_AGE)
+    reads: ClassVar = dict.fromkeys(("power", *(f"current.{phase}" for phase in PHASES)), 60.0) | dict.fromkeys(
+        ("connected", "soc", "turn", "mode", "min_soc", "max_soc", "target", "by", "price_limit"), ANY_AGE
+    )
     writes: ClassVar = ("set.current", "set.phases")
     mode: str = "pv"
     min_current: float = 6
     max_current: float = 16
-    voltage: float = 230
+    voltage: float = VOLTAGE
     phases: int = 3
     switch_phases: bool = False
     from_battery: bool = False
@@ -126,6 +172,12 @@ class Car(Part):
     capacity: float | None = None
     target: float = 80
     by: time = time(7)
+    plans: tuple[Departure, ...] = ()
+    min_soc: float = 0
+    max_soc: float = 100
+    price_limit: float | None = None
+    priority: int = 0
+    circuit: str | None = None
 
     def __post_init__(self) -> None:
         if self.min_current > self.max_current:
@@ -143,6 +195,7 @@ class Load(Part):
     reads: ClassVar = {"power": 60, "request": ANY_AGE, "turn": ANY_AGE}
     writes: ClassVar = ("set.on",)
     profile: list[float]
+    circuit: str | None = None
     by: time = time(7)
 
 
@@ -164,6 +217,7 @@ class HeatPump(Part):
 
 TYPES: Final[Mapping[str, type[Part]]] = {
     "grid": Grid,
+    "circuit": Circuit,
     "pv": Pv,
     "battery": Storage,
     "car": Car,
@@ -182,6 +236,22 @@ class Site:
     cycle_s: float
     grid: Grid
     parts: tuple[Part, ...]
+    currency: str = "EUR"
+    prices: Mapping[str, float | Path] = field(default_factory=dict)
+    """``buy`` and ``sell``, each fixed or the path of the present price. The plan provides those that are missing."""
+
+    def circuits_of(self, part: Car | Load | Circuit) -> list[str]:
+        """The names of the circuits between a part and the grid. Raises :class:`AttributeProblem`."""
+        circuits, name = {one.name: one for one in self.all(Circuit)}, part.circuit
+        chain: list[str] = []
+        while name is not None and name != self.grid.name:
+            if name not in circuits:
+                raise AttributeProblem("circuit", f"{part.name}: there is no circuit {name!r}")
+            if name in chain:
+                raise AttributeProblem("circuit", f"{name} lies within itself")
+            chain.append(name)
+            name = circuits[name].circuit
+        return chain
 
     def all(self, kind: type[P]) -> list[P]:
         """The parts of one type."""
@@ -205,8 +275,10 @@ class Site:
     def inputs(self) -> dict[str, Path]:
         """The paths of the process image, by name."""
         needs = {part.key("need"): self.dest / ("need", part.name) for part in (*self.all(Car), *self.all(Load))}
-        readings = {part.key(signal): part.paths[signal] for part in self.parts for signal in part.reads}
-        return {"plan": self.dest / "plan", "mode": self.dest / "mode", **needs, **readings}
+        wired = (part for part in self.parts if not isinstance(part, Meter) or part.is_metered)
+        readings = {part.key(signal): part.paths[signal] for part in wired for signal in part.reads}
+        prices = {f"price.{name}": path for name, path in self.prices.items() if isinstance(path, Path)}
+        return {name: self.dest / name for name in ("plan", "mode", "ongoing")} | needs | readings | prices
 
     def units(self) -> dict[str, str | None]:
         """The unit in which each reading of the process image is needed."""
@@ -236,14 +308,15 @@ def read_site(config: Config) -> tuple[Site | None, list[Problem]]:
 
 
 def _read_part(name: str, given: Mapping[str, Any], tree: Mapping[Path, Any]) -> Part:
-    kind, at = TYPES[required(given, "type")], path_of(given, "at")
+    kind = TYPES[required(given, "type")]
+    at = path_of(given, "at", Path(("circuit", name)) if kind is Circuit else None)
     values = {key: value for key, value in given.items() if key not in ("type", "at", "enabled")}
-    for key in sorted(values.keys() - {field.name for field in fields(kind)}):
-        raise AttributeProblem(key, f"does not apply to type {given['type']}")
+    if unknown := values.keys() - {one.name for one in fields(kind)}:
+        raise AttributeProblem(min(unknown), f"does not apply to type {given['type']}")
     paths, ages, signals = given.get("paths", {}), given.get("max_age", {}), (*kind.reads, *kind.writes)
     for key, known in (("paths", signals), ("max_age", tuple(kind.reads))):
-        for signal in given.get(key, {}).keys() - set(known):
-            raise AttributeProblem(key, f"unknown name {signal!r}; expected one of {', '.join(known)}")
+        if unknown := given.get(key, {}).keys() - set(known):
+            raise AttributeProblem(key, f"unknown name {min(unknown)!r}; expected one of {', '.join(known)}")
     values["name"] = name
     values["paths"] = {signal: path_of(paths, signal, _usual_path(at, signal, tree)) for signal in signals}
     values["max_age"] = {
@@ -252,12 +325,23 @@ def _read_part(name: str, given: Mapping[str, Any], tree: Mapping[Path, Any]) ->
     }
     if "by" in values:
         values["by"] = clock_of("by", values["by"])
+    if "plans" in values:
+        values["plans"] = tuple(map(_departure, values["plans"]))
+    if "lag" in values:
+        values["lag"] = seconds_of(values, "lag", 0)
+    if kind is Circuit:
+        values["is_metered"] = "at" in given or "paths" in given
     if kind is Storage:
         values.setdefault("max_power", required(given, "capacity") * 500)
-    for field in fields(kind):
-        if field.default is MISSING:
-            required(values, field.name)
+    for one in fields(kind):
+        if one.default is MISSING:
+            required(values, one.name)
     return kind(**values)
+
+
+def _departure(given: Mapping[str, Any]) -> Departure:
+    days = frozenset(DAYS.index(day) for day in given.get("days", DAYS))
+    return Departure(clock_of("plans", given["by"]), days, given.get("target"), given.get("energy"))
 
 
 def _usual_path(at: Path, signal: str, tree: Mapping[Path, Any]) -> Path:
@@ -272,8 +356,8 @@ def _usual_path(at: Path, signal: str, tree: Mapping[Path, Any]) -> Path:
 
 
 def _assemble(given: Mapping[str, Any], parts: list[Part]) -> Site:
-    for key in sorted(given.keys() - {"dest", "zone", "cycle", "home", "enabled"}):
-        raise AttributeProblem(key, "belongs in the entry of a device, below this one")
+    if misplaced := given.keys() - {"dest", "zone", "cycle", "currency", "buy", "sell", "home", "enabled"}:
+        raise AttributeProblem(min(misplaced), "belongs in the entry of a device, below this one")
     dest, grids = path_of(given, "dest"), [part for part in parts if isinstance(part, Grid)]
     if len(grids) != 1:
         raise AttributeProblem(
@@ -285,4 +369,13 @@ def _assemble(given: Mapping[str, Any], parts: list[Part]) -> Site:
     if len(batteries) > 1 and any(one.control == "grid" or one.dc_pv for one in batteries):
         raise AttributeProblem("control", "a battery with control: grid or dc_pv must be the only battery")
     cycle_s = cycle_of(given, 1 if any(one.control == "power" for one in batteries) else 5)
-    return Site(dest, zone_of(given), cycle_s, grids[0], tuple(parts))
+    prices = {
+        key: path_of(given, key) if isinstance(given[key], str) else float(given[key])
+        for key in ("buy", "sell")
+        if key in given
+    }
+    site = Site(dest, zone_of(given), cycle_s, grids[0], tuple(parts), given.get("currency", "EUR"), prices)
+    for part in parts:
+        if isinstance(part, (Car, Load, Circuit)):
+            site.circuits_of(part)
+    return site

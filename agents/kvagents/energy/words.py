@@ -3,6 +3,7 @@
 from typing import Final
 
 TARIFFS: Final = ("hourly", "night", "spot", "fixed")
+REPORTS: Final = ("months", "days", "sessions", "dimming")
 CAR_MODES: Final = ("off", "pv", "min+pv", "fast", "target")
 MODES: Final = ("auto", "self", "charge", "hold", "sell", "off")
 

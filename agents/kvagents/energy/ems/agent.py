@@ -10,6 +10,7 @@ from typing import ClassVar, Final
 import anyio
 
 from kvagents.energy.ems.controller import Controller, Decision
+from kvagents.energy.ems.ledger import Ledger
 from kvagents.energy.ems.quarters import ENERGIES, PRICES
 from kvagents.energy.outputs import Conditions, Leases
 from kvagents.energy.site import SCHEMA, Site, read_site
@@ -47,9 +48,10 @@ class Ems(AgentKind[Site]):
     async def run(self, path: Path, spec: Site, link: Link) -> None:
         """Control the site until cancelled, then release its devices."""
         outputs, max_ages, units = _Outputs(spec, link), spec.max_ages(), spec.units()
-        async with link.inputs(spec.inputs()) as inputs:
+        async with link.inputs(spec.inputs()) as inputs, anyio.create_task_group() as tasks:
             link.up()
             controller = Controller(spec, inputs.image(max_ages, units), link.wall().timestamp())
+            tasks.start_soon(Ledger(spec, controller.accounts, link).run)
             with link.explaining(outputs.reasons.get), ExitStack() as stack:
                 stack.callback(outputs.release)
                 while True:
@@ -65,7 +67,7 @@ def _slow_inputs(site: Site, config: Config) -> Iterator[Problem]:
             if (
                 source is not None
                 and (source.stale_after_s or math.inf) > max_age_s
-                and not signal.startswith("power.")
+                and not signal.startswith(("power.", "current."))
             ):
                 message = (
                     f"{part.paths[signal]} must be written every {max_age_s:g} s, which its source does not promise: "

@@ -8,7 +8,7 @@ from typing import Any, Final
 
 import asyncclick as click
 
-from kvagents.energy.words import CAR_MODES, MODES, TARIFFS
+from kvagents.energy.words import CAR_MODES, MODES, REPORTS, TARIFFS
 from kvagents.framework.cli.console import AgentGroup, DurationParam, command, console_of
 
 
@@ -54,6 +54,20 @@ COMMANDS: Final = (
                 show_default=True,
                 help="How long the mode lasts.",
             ),
+        ),
+    ),
+    command(
+        "report",
+        _run("live", "report"),
+        help="Show energy, cost and solar share by month or day, the charging sessions, or the episodes of dimming.",
+        examples=("kv ems report home", "kv ems report home sessions --period 2026-04 --csv"),
+        params=(
+            NAME,
+            click.Argument(
+                ["table"], type=click.Choice(REPORTS, case_sensitive=False), default="months", required=False
+            ),
+            click.Option(["--period"], metavar="DATE", default="", help="Only this year, month or day, as in 2026-04."),
+            click.Option(["--csv", "as_csv"], is_flag=True, help="Print CSV."),
         ),
     ),
     command(

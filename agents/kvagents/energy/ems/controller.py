@@ -6,12 +6,16 @@ import math
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
-from kvagents.energy.ems.consumers import Budget, CarControl, LoadControl, Need
+from kvagents.energy.ems.accounts import Accounts
+from kvagents.energy.ems.cars import CarControl
+from kvagents.energy.ems.circuits import IMPORT_LIMIT, Budget, CircuitControl, Room
+from kvagents.energy.ems.estimate import MAX_METER_PERIOD_S, Rest, Span, reading_age_s
+from kvagents.energy.ems.loads import UNSEEN_S, LoadControl, Need
 from kvagents.energy.ems.quarters import Quarters
 from kvagents.energy.ems.situation import Order, Situation, fault_of
 from kvagents.energy.ems.storage import StorageControl
 from kvagents.energy.plan import Advice, EnergyPlan, Slot
-from kvagents.energy.site import Car, HeatPump, Load, Pv, Site, Storage
+from kvagents.energy.site import Car, Circuit, HeatPump, Load, Pv, Site, Storage
 from kvagents.energy.times import moment
 from kvagents.energy.words import MODES, mode_of
 from kvagents.framework.control import Image, clamp, finite
@@ -24,6 +28,11 @@ STUCK_W: Final = 500.0
 """A meter is stuck if it repeats a reading that is not near 0 for STUCK_S while battery and PV move by this much."""
 PROBE_W: Final = 200.0
 """Curtailment hides the surplus. This much is let through, so that a battery with room starts to charge."""
+CLIPPING_STEP: Final = 0.25
+"""While PV is being clipped, the batteries try this share of their power on top."""
+CLIPPING_S: Final = 60.0
+CAUGHT_UP: Final = 0.1
+MAX_SLACK_S: Final = 5.0
 _ACTIONS: Final = {"hold": "holds", "charge": "charges from the grid", "feed": "feeds in", "sell": "sells"}
 
 
@@ -49,6 +58,15 @@ class Controller:
         self._batteries: Final = [StorageControl(part, site.grid) for part in site.all(Storage)]
         self._cars: Final = [CarControl(part, site.zone, need(part)) for part in site.all(Car)]
         self._loads: Final = [LoadControl(part, site.zone, need(part)) for part in site.all(Load)]
+        self._circuits: Final = [CircuitControl(part, f"circuit {part.name}") for part in site.all(Circuit)]
+        self._root: Final = CircuitControl(site.grid, IMPORT_LIMIT)
+        consumers = (part for part in site.parts if isinstance(part, (Car, Load)))
+        self._chains: Final = {part.name: site.circuits_of(part) for part in consumers}
+        self._demand, self._house, self._without_cars = Rest(CAUGHT_UP), Rest(CAUGHT_UP), Rest()
+        self._supply = Span.exactly(0)
+        self._is_dimmed = False
+        self._clipped_at = -math.inf
+        self.accounts: Final = Accounts(site, image.last("ongoing"))
         self._quarters: Final = Quarters()
         self._clocks: tuple[float, float] | None = None
         self._plan_value: Any = None
@@ -61,13 +79,20 @@ class Controller:
     def step(self, image: Image, now: float, wall: float) -> Decision:
         """Run one cycle. `now` is monotonic time and `wall` Unix time, both in seconds."""
         situation = self._situation(image, now, wall)
+        for car in self._cars:
+            car.observe(situation)
         orders = list(self._drive_batteries(situation))
         if situation.mode != "off":
             orders += [*self._drive_consumers(situation), *self._curtail(situation)]
         flows = self._flows(situation)
+        self.accounts.add(situation, {car.part.name: (car.power(image), car.is_connected) for car in self._cars})
+        for order in orders:
+            if "car" in order.details:
+                order.details["car"]["charged"] = self.accounts.charged(order.part.name)
         why = {
             "time": moment(wall),
             "mode": situation.mode,
+            "currency": self._site.currency,
             "plan": self._plan and {"made": moment(self._plan.made), "until": moment(self._plan.until)},
             "flows": {name: None if value is None else round(value) for name, value in flows.items()},
             "parts": {one.part.name: {"state": one.state, "reason": one.reason, **one.details} for one in orders},
@@ -81,9 +106,11 @@ class Controller:
         site, meter = self._site, self._site.grid
         before, wall_before = self._clocks or (now - site.cycle_s, wall - site.cycle_s)
         self._clocks = now, wall
-        self._read_plan(image, has_jumped=abs((wall - wall_before) - (now - before)) > CLOCK_JUMP_S)
+        has_jumped = abs((wall - wall_before) - (now - before)) > CLOCK_JUMP_S
+        self._read_plan(image, has_jumped=has_jumped)
         pv = sum(self._pv(array, image) or 0 for array in self._arrays)
-        battery = sum(one.power(image) or 0 for one in self._batteries)
+        self._supply = Span.total(one.span(image, now) for one in self._batteries)
+        battery = self._supply.measured
         plausible = 10 * max(meter.import_max, meter.feed_max if math.isfinite(meter.feed_max) else 0, 10_000)
         grid = image.number(meter.key("power"), -plausible, plausible)
         blind = fault_of(meter, "power", image) if grid is None else ""
@@ -93,8 +120,18 @@ class Controller:
             if not blind and one.power(image) is None:
                 blind = fault_of(one.part, "power", image)
         mode = mode_of(image.value("mode"))
-        slot = self._plan.slot_at(wall) if self._plan and mode == "auto" else None
+        priced = self._plan.slot_at(wall) if self._plan else None
+        slot = priced if mode == "auto" else None
         advice, reason = self._advice(mode, slot)
+        ages = (reading_age_s(image, one.part.key("power")) for one in self._batteries)
+        slack_s = min(now - before, MAX_SLACK_S) + max(ages, default=0)
+        demand = None
+        if grid is not None and not blind:
+            demand = self._demand.update(grid, self._supply.times(-1), now, self._window_s(image, slack_s))
+        if (dimmed := image.last(meter.key("dimmed"))) in (0, 1):
+            self._is_dimmed = bool(dimmed)
+        feed_limit = min(meter.feed_max, self._operator_limit(image, "limit.feed", meter.feed_fallback))
+        levels = [(one.part, _soc(one.part, image)) for one in self._batteries]
         return Situation(
             image=image,
             now=now,
@@ -102,15 +139,58 @@ class Controller:
             dt_s=min(now - before, 3 * site.cycle_s),
             mode=mode if mode in MODES else "self",
             grid=grid,
-            demand=None if blind or grid is None else grid + battery,
+            demand=demand,
             blind=blind,
             pv=pv,
-            import_limit=min(meter.import_max, self._operator_limit(image, "limit.import", meter.import_fallback)),
-            feed_limit=min(meter.feed_max, self._operator_limit(image, "limit.feed", meter.feed_fallback)),
+            import_limit=self._import_limit(image),
+            feed_limit=feed_limit,
             slot=slot,
             advice=advice,
             advice_reason=reason,
+            battery=battery,
+            slack_s=slack_s,
+            clipped=self._clipped(demand, grid, pv, 0 if slot and slot.sell < 0 else feed_limit, now),
+            buy=self._price(image, "buy", priced.buy if priced else None),
+            sell=self._price(image, "sell", priced.sell if priced else None),
+            is_dimmed=self._is_dimmed,
+            has_jumped=has_jumped,
+            battery_keeps_car=not blind and any(soc >= part.buffer_soc for part, soc in levels),
+            battery_starts_car=not blind and any(soc >= part.start_soc for part, soc in levels),
         )
+
+    def _window_s(self, image: Image, slack_s: float) -> float:
+        """How long ago the grid meter may have been read."""
+        meter = self._site.grid
+        return reading_age_s(image, meter.key("power"), MAX_METER_PERIOD_S) + meter.lag + slack_s
+
+    def _import_limit(self, image: Image) -> float:
+        meter = self._site.grid
+        return min(
+            meter.import_max,
+            meter.max_current * meter.voltage * 3,
+            meter.dim_limit if self._is_dimmed else math.inf,
+            self._operator_limit(image, "limit.import", meter.import_fallback),
+        )
+
+    def _price(self, image: Image, name: str, planned: float | None) -> float | None:
+        given = self._site.prices.get(name)
+        if given is None:
+            return planned
+        return given if isinstance(given, float) else image.number(f"price.{name}")
+
+    def _clipped(self, demand: float | None, grid: float | None, pv: float, feed_limit: float, now: float) -> float:
+        """The battery power that keeps the output just below the feed-in limit and the inverter's maximum.
+
+        An inverter that clips by itself hides the surplus, so at a limit the batteries try a large step.
+        """
+        if demand is None or grid is None or not self._batteries:
+            return math.inf
+        inverter_max = sum(one.part.inverter_max for one in self._batteries)
+        if min(grid + feed_limit, inverter_max - pv - self._supply.measured) < PROBE_W / 2:
+            self._clipped_at = now
+        is_clipping = now - self._clipped_at < CLIPPING_S
+        step = CLIPPING_STEP * sum(one.part.max_power for one in self._batteries)
+        return min(demand + feed_limit, inverter_max - pv) - (max(step, PROBE_W) if is_clipping else PROBE_W)
 
     def _pv(self, array: Pv, image: Image) -> float | None:
         power = image.number(array.key("power"), -array.peak / 10, 2 * array.peak)
@@ -160,15 +240,50 @@ class Controller:
         """Split the power by each battery's headroom in the needed direction, so that none charges another."""
         direction = clamp(now.demand or 0, now.advice.low, now.advice.high)
         weights = [max(one.headroom(now.image, direction), 1) for one in self._batteries]
-        spared = sum(car.power(now.image) for car in self._cars if not car.part.from_battery)
+        spared = sum(car.power(now.image) for car in self._cars if not car.is_on_battery(now))
         for battery, weight in zip(self._batteries, weights, strict=True):
             yield battery.decide(now, weight / sum(weights), spared)
 
     def _drive_consumers(self, now: Situation) -> Iterator[Order]:
-        others = 0 if now.demand is None else now.demand - sum(car.power(now.image) for car in self._cars)
-        budget = Budget(now.import_limit - others, -others)
-        yield from (load.decide(now, budget) for load in self._loads)
-        yield from (car.decide(now, budget) for car in self._cars)
+        """Serve the loads, and then the cars by rank. Each gets what the earlier ones have left."""
+        rooms, surplus = self._rooms(now)
+
+        def budget_of(name: str) -> Budget:
+            return Budget.within([rooms[self._root.part.name], *(rooms[one] for one in self._chains[name])], surplus)
+
+        for load in self._loads:
+            ages = (one.running_s(now) for one in self._loads)
+            budget, is_starting = budget_of(load.part.name), any(age is not None and age < UNSEEN_S for age in ages)
+            yield load.decide(now, budget, is_another_starting=is_starting)
+            surplus = budget.surplus
+        for car in self._cars:
+            by = car.need.by if car.need else -math.inf
+            needs = (one.need for one in self._cars if one is not car and not one.vehicle.is_idle)
+            car.check_deadline(now, budget_of(car.part.name), sum(one.energy for one in needs if one and one.by <= by))
+        for car in sorted(self._cars, key=lambda car: car.rank):
+            budget = budget_of(car.part.name)
+            yield car.decide(now, budget)
+            surplus = budget.surplus
+
+    def _rooms(self, now: Situation) -> tuple[dict[str, Room], float]:
+        """The room in each circuit and the PV surplus, as they would be if no car were charging."""
+        cars_w, cars_a = _draw(self._cars)
+        rest, surplus = None, -math.inf
+        if now.grid is not None and now.demand is not None:
+            devices = Span.total((cars_w, self._supply.times(-1)))
+            rest = self._without_cars.update(now.grid, devices, now.now, self._window_s(now.image, now.slack_s))
+            first = (one for one in self._batteries if _soc(one.part, now.image) < one.part.priority_soc)
+            surplus = -rest - sum(max(one.headroom(now.image, -1), -(one.power(now.image) or 0)) for one in first)
+        rooms = {self._root.part.name: self._root.room(now, now.import_limit, cars_w, cars_a, rest)}
+        for circuit in self._circuits:
+            part = circuit.part
+            assert isinstance(part, Circuit)
+            cars = [car for car in self._cars if part.name in self._chains[car.part.name]]
+            rooms[part.name] = room = circuit.room(now, part.max_power, *_draw(cars))
+            for load in () if part.is_metered else self._loads:
+                if part.name in self._chains[load.part.name] and load.running_s(now) is not None:
+                    Budget.within([room], 0).take(max(load.part.profile))
+        return rooms, surplus
 
     def _curtail(self, now: Situation) -> list[Order]:
         feed, reason = now.feed_limit, "feed-in limit"
@@ -180,10 +295,11 @@ class Controller:
         if now.demand is None or now.grid is None or None in powers:
             powers, spare = [0] * len(powers), feed  # safe whatever the house draws
         else:
-            battery = now.demand - now.grid
+            battery, sources = now.battery, Span.total((self._supply, Span.exactly(now.pv)))
+            house = self._house.update(now.grid, sources.times(-1), now.now, self._window_s(now.image, now.slack_s))
             room = sum(one.headroom(now.image, -1) for one in self._batteries) + battery
             is_full = (self._site.soc(now.image) or 0) >= 99
-            spare = now.grid + feed + max(battery, 0) + (0 if is_full else clamp(room, 0, PROBE_W))
+            spare = house - now.pv + feed + max(-battery, 0) + (0 if is_full else clamp(room, 0, PROBE_W))
         orders, peak = [], sum(array.peak for array in self._arrays)
         for array, power in zip(self._arrays, powers, strict=True):
             watts = int(clamp((power or 0) + spare * array.peak / peak, 0, array.peak))
@@ -195,7 +311,7 @@ class Controller:
         image, grid = now.image, now.grid
         consumers = (part for part in self._site.parts if isinstance(part, (Car, Load, HeatPump)))
         flexible = sum(image.number(part.key("power"), 0) or 0 for part in consumers)
-        battery = None if now.demand is None or grid is None else now.demand - grid
+        battery = None if now.demand is None else now.battery
         return {
             "import": None if grid is None else max(grid, 0),
             "export": None if grid is None else max(-grid, 0),
@@ -207,3 +323,14 @@ class Controller:
             "flexible": flexible,
             "soc": self._site.soc(image),
         }
+
+
+def _soc(battery: Storage, image: Image) -> float:
+    """An unknown charge level counts as empty, so that losing it gives the cars no more."""
+    return image.number(battery.key("soc"), 0, 100) or 0.0
+
+
+def _draw(cars: Sequence[CarControl]) -> tuple[Span, Span]:
+    """What these cars draw together, in W and in A per phase."""
+    amps = (car.vehicle.span.times(1 / car.watts_per_amp) for car in cars)
+    return Span.total(car.vehicle.span for car in cars), Span.total(amps)

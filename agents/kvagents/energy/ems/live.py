@@ -1,13 +1,15 @@
-"""``kv ems why``, ``plan`` and ``mode``: the commands for a running site."""
+"""``kv ems why``, ``plan``, ``mode`` and ``report``: the commands for a running site."""
 
 from __future__ import annotations
 
+import re
 import time
 from typing import Any
 
 import asyncclick as click
 
 from kvagents.energy.ems.report import plan_lines, why_lines
+from kvagents.energy.ems.tables import TABLES, cell, csv_text
 from kvagents.energy.plan import EnergyPlan
 from kvagents.energy.site import Site, read_site
 from kvagents.energy.times import moment
@@ -83,3 +85,23 @@ async def mode(console: Console, name: str, mode: str | None, length_s: float) -
     console.answer(
         {"mode": mode, "until": until}, f"{mode} until {until.astimezone(site.zone):%a %H:%M}" if until else mode
     )
+
+
+async def report(console: Console, name: str, table: str, period: str, as_csv: bool) -> None:
+    """Show a table of the accounts."""
+    if not re.fullmatch(r"(\d{4}(-\d\d){0,2})?", period):
+        raise click.UsageError(f"--period: expected a year, month or day such as 2026-04, not {period!r}")
+    below, columns, rows_of = TABLES[table]
+    async with console.session() as session:
+        site = await site_of(session, name)
+        with session.limit():
+            entries = await values_below(session.client, site.dest / below)
+    named = {path[len(site.dest) + len(below) :]: value for path, value in entries.items() if isinstance(value, dict)}
+    rows = [row for row in rows_of(named, site.zone) if row[columns[0]].startswith(period[: len(row[columns[0]])])]
+    rows.sort(key=lambda row: row[columns[0]])
+    if as_csv:
+        click.echo(csv_text(columns, rows), nl=False)
+        return
+    headings = [column.upper().replace("_", " ") for column in columns]
+    cells = (([cell(row[column]) for column in columns], row) for row in rows)
+    console.show(headings, cells, empty="nothing has been recorded" + (f" in {period}" if period else ""))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
@@ -16,7 +17,9 @@ from kvnode.core.path import Path
 class Situation:
     """The inputs of one cycle. `now` is monotonic time and `wall` Unix time, both in seconds.
 
-    `demand` is the battery power that would make the grid zero. Where it is None, `blind` says why.
+    `demand` is the battery power that would make the grid zero. Where it is None, `blind` says why. `battery` is
+    the measured power. `slack_s` is how far the devices' own readings may be behind, and `clipped` the battery power
+    above which PV would be clipped.
     """
 
     image: Image
@@ -33,6 +36,15 @@ class Situation:
     slot: Slot | None
     advice: Advice
     advice_reason: str
+    battery: float = 0.0
+    slack_s: float = 0.0
+    clipped: float = math.inf
+    buy: float | None = None
+    sell: float | None = None
+    is_dimmed: bool = False
+    has_jumped: bool = False
+    battery_keeps_car: bool = False
+    battery_starts_car: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,6 +57,18 @@ class Order:
     setpoints: Mapping[Path, Any] = field(default_factory=dict)
     details: Mapping[str, Any] = field(default_factory=dict)
     problem: bool = False
+
+
+class Timer:
+    """Measures how long a condition has been true."""
+
+    def __init__(self) -> None:
+        self._since = math.inf
+
+    def held_s(self, condition: bool, now: float) -> float:
+        """The time since the condition became true; negative while it is false."""
+        self._since = min(self._since, now) if condition else math.inf
+        return now - self._since
 
 
 def fault_of(part: Part, signal: str, image: Image) -> str:

@@ -7,6 +7,7 @@ from collections import deque
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
+from kvagents.energy.ems.estimate import Commands, Span, reading_age_s
 from kvagents.energy.ems.situation import Order, Situation, fault_of
 from kvagents.energy.plan import Advice
 from kvagents.energy.site import PHASES, Grid, Storage
@@ -14,6 +15,7 @@ from kvagents.framework.control import Image, Limit, clamp, limit
 
 CONTESTED_S: Final = 60.0
 RETRY_S: Final = 300.0
+REACTION_S: Final = 3.0
 READ_BACK_LAG_S: Final = 30.0
 READ_BACK_TOLERANCE: Final = 0.02
 """A share of the rated power, to allow for rounding in the device."""
@@ -48,6 +50,7 @@ class StorageControl:
         self._paths["grid"] = grid.paths["set"]
         self._has_started = False
         self._last: float | None = None
+        self._commands: Final = Commands(REACTION_S)
         self._pv_peak = 0.0
         self._sent: Final[deque[tuple[float, Mapping[str, float]]]] = deque()
         self._contested_since = math.inf
@@ -56,6 +59,11 @@ class StorageControl:
     def power(self, image: Image) -> float | None:
         """The measured power."""
         return image.number(self.part.key("power"), -10 * self.part.max_power, 10 * self.part.max_power)
+
+    def span(self, image: Image, now: float) -> Span:
+        """The power, with the changes that its reading may not show yet. Call it once in each cycle."""
+        power, age_s = self.power(image) or 0.0, reading_age_s(image, self.part.key("power"))
+        return self._commands.span(power, age_s, power if self._last is None else self._last, now)
 
     def headroom(self, image: Image, direction: float) -> float:
         """The available discharge power, or charge power if `direction` is negative."""
@@ -71,7 +79,9 @@ class StorageControl:
         self._has_started |= not blind
         fault = self._bms_fault(image)
         if fault and (self._has_started or image.last(part.key("alarm"))):
-            return self._order(now, "blocked", fault, self._setpoints(now, 0, 0, 0, 0), problem=True)
+            return self._order(
+                now, "blocked", fault, self._setpoints(now, wanted=0, value=0, low=0, high=0), problem=True
+            )
         if now.mode == "off":
             return self._release(now, "mode off", problem=False)
         if blind or now.demand is None:
@@ -86,6 +96,10 @@ class StorageControl:
         advice, advice_reason = now.advice, now.advice_reason
         if now.mode == "auto" and image.flag(part.key("full_charge")) and (self._soc(image) or 0) >= TOP_UP_FROM:
             advice, advice_reason = Advice("charge", high=-part.max_power / 10), "finishing a full charge"
+        if now.clipped < advice.low:
+            advice, advice_reason = advice._replace(low=now.clipped), "storing what would be clipped"
+        if now.is_dimmed and advice.high < 0:
+            advice, advice_reason = advice._replace(high=0), "the grid operator dims the connection"
         limits = [*self._limits(now, wanted, share, last), Limit("plan", advice.low * share, advice.high * share)]
         if spared:
             limits.append(Limit("car", high=max(wanted - spared * share, 0)))

@@ -9,7 +9,7 @@ from typing import Any, Final
 
 import numpy as np
 
-from kvagents.energy.ems.consumers import Need
+from kvagents.energy.ems.loads import Need
 from kvagents.energy.ems.quarters import PRICES
 from kvagents.energy.plan import VALID_S, EnergyPlan, Slot
 from kvagents.energy.schedule.config import DEFAULTS, Settings

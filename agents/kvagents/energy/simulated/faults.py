@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 import re
+from collections import deque
 from collections.abc import Collection, Iterable, Mapping
 from typing import Any, Final, NamedTuple, Self
 
@@ -42,10 +43,20 @@ class Fault(NamedTuple):
         )
 
 
-class Sensors:
-    """Applies faults to the plant's readings."""
+class Timing(NamedTuple):
+    """A device is read every `period_s`, and each reading arrives `late_s` later."""
 
-    def __init__(self, faults: Iterable[Fault] = ()) -> None:
+    period_s: float
+    late_s: float = 0.0
+
+
+class Sensors:
+    """Applies faults and delays to the plant's readings. `timings` names devices, such as ``grid``."""
+
+    def __init__(self, faults: Iterable[Fault] = (), timings: Mapping[str, Timing] | None = None) -> None:
+        self._timings: Final = timings or {}
+        self._read_at: Final = dict.fromkeys(self._timings, -math.inf)
+        self._under_way: Final = {device: deque[tuple[float, dict[str, Any]]]() for device in self._timings}
         self.faults: Final = list(faults)
         self._last: dict[str, Any] = {}
 
@@ -61,4 +72,16 @@ class Sensors:
                 faulty = {"stuck": self._last.get(name, truth[name]), "dropped": ABSENT, "inverted": -truth[name]}
                 reported[name] = faulty[kind] if isinstance(kind, str) else kind
         self._last = reported
-        return reported
+        return self._delayed(reported, elapsed_s)
+
+    def _delayed(self, readings: Mapping[str, Any], elapsed_s: float) -> dict[str, Any]:
+        arrived = {name: value for name, value in readings.items() if name.partition(".")[0] not in self._timings}
+        for device, (period_s, late_s) in self._timings.items():
+            under_way = self._under_way[device]
+            if elapsed_s >= self._read_at[device] + period_s:
+                self._read_at[device] = elapsed_s
+                own = {name: value for name, value in readings.items() if name.partition(".")[0] == device}
+                under_way.append((elapsed_s + late_s, own))
+            while under_way and under_way[0][0] <= elapsed_s:
+                arrived |= under_way.popleft()[1]
+        return arrived

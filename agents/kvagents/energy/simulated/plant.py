@@ -9,6 +9,7 @@ from random import Random
 from typing import Any, Final
 
 from kvagents.energy.plan import Losses
+from kvagents.energy.simulated.cars import SimulatedCar
 from kvagents.energy.simulated.scenario import HOME, Scenario
 from kvagents.energy.times import HOUR_S
 from kvagents.framework.control import clamp
@@ -48,6 +49,10 @@ class Plant:
         self._random: Final = Random(f"plant {scenario.seed}")
         self.imbalance: Final = [-self._random.uniform(0, 0.5) for _ in range(CELLS)]
         """Each cell's offset from `soc`."""
+        self.cars: Final[dict[str, SimulatedCar]] = {}
+        """Cars with real habits, by name. They need steps of a few seconds; `has_car` adds an ideal one instead."""
+        self.feed_max = self.inverter_max = math.inf
+        """The inverter clips PV by itself to keep these limits."""
         self._has_car: Final = has_car
         self._is_open_pack: Final = is_open_pack
         self._is_plugged = False
@@ -75,10 +80,15 @@ class Plant:
         scenario, index, hours, given = self.scenario, self.scenario.index(time), dt_s / HOUR_S, self.setpoints.get
         self._advance_car(time, hours)
         load, self.pv = scenario.load[index] + self.car, min(scenario.pv[index], given("pv.set.limit", math.inf))
+        for name, car in self.cars.items():
+            car.advance(time, dt_s, given(f"{name}.set.current", 0), given(f"{name}.set.phases", 3))
+            load += car.power
         wish = given("battery.set.power", LOSSES.to_dc(load - given("grid.set", 0)) - self.pv)
         wish = clamp(wish, -given("battery.set.charge", RATING), given("battery.set.discharge", RATING))
         charge, discharge = self._own_limits()
         self.battery = clamp(wish, -charge, discharge) if self.is_connected else 0
+        most = LOSSES.to_dc(min(self.inverter_max, load + self.feed_max))
+        self.pv = clamp(most - self.battery, 0, self.pv)
         self.current = self.battery / CELLS / (_open_circuit_voltage(self.soc) - self.current * CELL_OHMS)
         self.soc -= 100 * self.current * hours / AMP_HOURS
         self.grid = load - LOSSES.to_ac(self.pv + self.battery)
@@ -99,6 +109,8 @@ class Plant:
             found["battery.limit.charge"], found["battery.limit.discharge"] = map(round, self._own_limits())
         if self._has_car:
             found |= {"car.power": round(self.car), "car.connected": self._is_plugged, "car.soc": round(self.car_soc)}
+        for name, car in self.cars.items():
+            found |= {f"{name}.{signal}": value for signal, value in car.readings().items()}
         return found
 
     def exceeded(self) -> Iterator[str]:

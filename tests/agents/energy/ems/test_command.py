@@ -53,6 +53,14 @@ def test_mode(ems):
         assert ems("mode home").out == f"{word.lower()}\n"
 
 
+def test_report(ems, node):
+    assert ems("report home sessions --format json").json == []
+    entry = {"currency": "EUR", "accounts": {"car.van": {"energy": 8, "solar": 2, "cost": 1.8}}}
+    write(node.address, {Path(("home", "energy", "accounts", "month", one)): entry for one in ("2025-12", "2026-01")})
+    assert ems("report home --period 2026 --csv").out.splitlines()[1:] == ["2026-01,car.van,8.0,25,1.8,EUR,"]
+    assert ems("report home --period April").code == 2
+
+
 def test_simulate(ems):
     outcome = ems("simulate --days 1 --car pv --fault home.battery.limit.charge=nan@2h+5min --format json").json
     assert (outcome["exceeded"], outcome["plans"]) == ({}, 96)

@@ -131,15 +131,11 @@ def test_no_phase_charges_while_another_discharges(total, demands):
     assert all(share * total >= 0 and abs(share) <= 3000 for share in shares)
 
 
-def test_a_car_follows_the_surplus_and_switches_phases_slowly():
+def test_a_car_starts_after_one_minute_of_surplus_and_stops_after_three_without():
     rig = Rig(car=CAR)
     assert rig.car({"grid/power": -2300}, 55) == (1, 0)
     assert rig.car({}, 10) == (1, 10)
-    assert rig.car({"grid/power": -6900}, 300) == (1, 16)
-    assert [rig.car({}, 15) for _ in range(3)] == [(1, 0), (3, 0), (3, 10)]
-    assert rig.car({"grid/power": -2300}, 550) == (3, 6)
-    assert rig.car({}, 45) == (1, 10)
-    assert rig.car({"grid/power": 500}, 175) == (1, 6)
+    assert rig.car({"grid/power": 2800, "car/power": 2300}, 175) == (1, 6)
     assert rig.car({}, 10) == (1, 0)
     assert rig.car({"car/mode": "min+pv"}) == (1, 6)
     assert rig.car({"car/mode": "off"}) == (1, 0)

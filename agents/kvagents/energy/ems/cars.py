@@ -1,0 +1,271 @@
+"""Charging points: whether a car charges, on how many phases, and at which current. Pure.
+
+Each cycle, the mode gives a *wish*. The circuits then limit it, and a lost reading keeps it from rising.
+"""
+
+from __future__ import annotations
+
+import math
+from datetime import tzinfo
+from typing import Any, Final
+
+from kvagents.energy.ems.circuits import Budget
+from kvagents.energy.ems.loads import START_AFTER_S, Need
+from kvagents.energy.ems.situation import Order, Situation, Timer, fault_of
+from kvagents.energy.ems.vehicle import CHARGING_W, MAX_POWER_W, Vehicle
+from kvagents.energy.ems.wishes import Goal, Wishes, read_wishes
+from kvagents.energy.site import Car
+from kvagents.energy.times import HOUR_S, moment
+from kvagents.framework.control import Image
+
+STOP_AFTER_S: Final = 180.0
+RESTART_AFTER_S: Final = 60.0
+"""The shortest pause after a limit has stopped a car."""
+SMALLEST_RISE_A: Final = 0.3
+MORE_PHASES_AFTER_S: Final = 60.0
+ONE_PHASE_AFTER_S: Final = 180.0
+PHASES_EVERY_S: Final = 90.0
+PHASES_PAUSE_S: Final = 30.0
+"""The contactor is switched in the middle of a pause this long, never under load."""
+WAKE_UPS: Final = 6
+WAKE_EVERY_S: Final = 30.0
+WAKE_PAUSE_S: Final = 10.0
+CHARGING_EFFICIENCY: Final = 0.85
+DEADLINE_MARGIN: Final = 1.1
+DEADLINE_RESERVE_S: Final = 600.0
+SHORTEST_PAUSE_S: Final = 840.0
+
+
+class CarControl:
+    """Controls one charging point. In each cycle, call :meth:`observe`, :meth:`check_deadline` and :meth:`decide`."""
+
+    def __init__(self, part: Car, zone: tzinfo | None, need: Need | None) -> None:
+        self.part: Final = part
+        self.vehicle: Final = Vehicle(part)
+        self.need = need
+        self.is_connected: bool | None = None
+        self.is_late = False
+        """True if only charging at full power still meets the deadline."""
+        self._zone: Final = zone
+        self._wishes = Wishes(part)
+        self._phases = self._wanted_phases = 1 if part.switch_phases else part.phases
+        self._current = 0.0
+        self._observed: Situation | None = None
+        self._switched_at = self._stopped_at = -math.inf
+        self._has_started = self._has_meter = self._on_surplus = self._are_phases_unknown = self._has_drawn = False
+        self._surplus_timer, self._phases_timer, self._asleep_timer = Timer(), Timer(), Timer()
+
+    @property
+    def watts_per_amp(self) -> float:
+        """The power of one ampere on the phases in use."""
+        return self.part.voltage * min(self._phases, self.vehicle.phases)
+
+    @property
+    def rank(self) -> tuple[float, int]:
+        """Cars are served in this order: pressing deadlines first, then by priority."""
+        return self.need.by if self.need and self.is_late else math.inf, -self.part.priority
+
+    def power(self, image: Image) -> float:
+        """The charging power. Standby power and an unknown one count as 0."""
+        return image.number(self.part.key("power"), CHARGING_W, MAX_POWER_W) or 0.0
+
+    def is_on_battery(self, now: Situation) -> bool:
+        """True if the house battery may supply this car."""
+        return self.part.from_battery or (self._on_surplus and now.battery_keeps_car and not self.is_late)
+
+    def observe(self, now: Situation) -> None:
+        """Take the readings and settings of this cycle."""
+        part, image = self.part, now.image
+        self._wishes, self._observed = read_wishes(part, image), now
+        if (connected := image.last(part.key("connected"))) in (0, 1):
+            self.is_connected = bool(connected)
+        self.vehicle.observe(now, self._current, self._phases)
+        self._has_meter |= part.key("power") in image
+        self._has_drawn |= self.vehicle.is_charging
+        self._resume(now)
+        if self.is_connected is False:
+            self.vehicle.unplug()
+            self._on_surplus, self._surplus_timer = False, Timer()
+        is_planning = self._wishes.car.mode == "target" and self.is_connected is not False
+        self.need = self._need(now) if is_planning else None
+
+    def check_deadline(self, now: Situation, budget: Budget, others_kwh: float) -> None:
+        """Find out whether time is running out. `others_kwh` is what other cars must get by the same deadline."""
+        if self.need is None or not self.need.energy:
+            self.is_late = False
+            return
+        # A car that has not charged yet may use only one phase. Starting it in time for that will tell.
+        phases = 1 if self._has_meter and not self.vehicle.is_counted else self.vehicle.phases
+        lowest, highest = self.part.power_range(phases)
+        room = max(budget.most(self.part.voltage * phases)[0], lowest)
+        hours = 1000 * max(self.need.energy / min(highest, room), (self.need.energy + others_kwh) / room)
+        spare_s = self.need.by - now.wall - hours * HOUR_S * DEADLINE_MARGIN - DEADLINE_RESERVE_S
+        self.is_late = spare_s <= (SHORTEST_PAUSE_S if self.is_late else 0)
+
+    def decide(self, now: Situation, budget: Budget) -> Order:
+        """Choose current and phases. `budget` does not count what this car or later ones draw at present."""
+        part = self.part
+        if self._observed is not now:  # it is the only consumer
+            self.observe(now)
+            self.check_deadline(now, budget, 0)
+        if self.is_connected is False:
+            return self._pause("no car")
+        if self._wishes.car.mode == "off":
+            return self._pause("mode off")
+        if self._are_phases_unknown:
+            return self._pause("switching phases")
+        wish, reason = self._wish(now, budget.surplus)
+        lost = budget.blind or now.blind or self._lost_reading(now)
+        if self._switches_phases(now, 0 if lost else wish, budget):
+            return self._pause("switching phases")
+        if not wish:
+            return self._pause(lost or reason)
+        current = min(max(wish / self.watts_per_amp, part.min_current), part.max_current)
+        if self.vehicle.is_idle:
+            current, reason = part.min_current, "the car takes no power"
+        if lost:
+            current = min(current, self._current, part.min_current if budget.blind else math.inf)
+            reason = f"{'minimum current' if budget.blind and current else 'not raised'}: {lost}"
+        most, limit = budget.most(self.watts_per_amp)
+        if current * self.watts_per_amp > most or now.now - self._stopped_at < RESTART_AFTER_S:
+            current, reason = min(current, most / self.watts_per_amp), budget.blind or f"limited by {limit}"
+        if current < part.min_current or now.now - self._stopped_at < RESTART_AFTER_S:
+            if self._current:
+                self._stopped_at = now.now
+            return self._pause(reason)
+        if self._is_waking(now):
+            return self._order(0, "waking the car")
+        if 0 < current - self._current < SMALLEST_RISE_A and current < part.max_current:
+            current = self._current
+        budget.take(self.vehicle.share(current * self.watts_per_amp, self.watts_per_amp), self.watts_per_amp)
+        return self._order(current, reason)
+
+    def _lost_reading(self, now: Situation) -> str:
+        if self._has_meter and self.vehicle.power is None:
+            return fault_of(self.part, "power", now.image)
+        return ""
+
+    def _resume(self, now: Situation) -> None:
+        """Continue a session after a restart. If its power fits either number of phases, set them during a pause."""
+        part, power = self.part, self.vehicle.power or 0
+        if not self._has_started and self.vehicle.is_charging:
+            self._on_surplus = True
+            fits_one = power <= 1.05 * part.power_range(1)[1]
+            fits_all = power >= 0.95 * part.power_range(part.phases)[0]
+            if fits_all or not fits_one:
+                self._are_phases_unknown = fits_one and self._phases != part.phases
+                self._phases = self._wanted_phases = part.phases
+            self._current = min(max(power / self.watts_per_amp, part.min_current), part.max_current)
+        elif self._are_phases_unknown and not self.vehicle.is_charging:
+            self._are_phases_unknown, self._switched_at = False, now.now - PHASES_PAUSE_S / 2
+
+    def _need(self, now: Situation) -> Need:
+        """The present goal, and what is missing. An unmet goal stays in force after its deadline."""
+        car, need = self._wishes.car, self.need
+        goal = self._wishes.next_goal(now.wall, self._zone)
+        if need is not None and need.by <= now.wall and not now.has_jumped:
+            missed = self._wishes.next_goal(need.by - 1, self._zone)
+            if need.energy and missed.by == need.by and not self.vehicle.is_idle:
+                goal = missed
+            elif car.plans or not (self.is_connected and self._has_started):
+                need = None  # otherwise it is the same session, whose energy counts only once
+        if need is None:
+            energy = goal.energy
+        else:
+            energy = need.energy + (0 if need.goal is None else goal.energy - need.goal)
+            energy -= (self.vehicle.power or 0) / 1000 * now.dt_s / HOUR_S if self.vehicle.is_charging else 0
+        by_level = self._energy_to_level(now, goal)
+        return Need(goal.by, max(energy if by_level is None else by_level, 0), goal=goal.energy)
+
+    def _energy_to_level(self, now: Situation, goal: Goal) -> float | None:
+        car, soc = self._wishes.car, now.image.number(self.part.key("soc"), 0, 100)
+        if soc is None or goal.target is None or car.capacity is None:
+            return None
+        return (min(goal.target, car.max_soc) - soc) / 100 * car.capacity / CHARGING_EFFICIENCY
+
+    def _wish(self, now: Situation, surplus: float) -> tuple[float, str]:
+        """The power that the mode asks for. Anything above 0 means at least the minimum current."""
+        car, soc = self._wishes.car, self.vehicle.soc
+        if soc is not None and car.max_soc < 100 and soc >= car.max_soc:
+            return 0, f"charged to {car.max_soc:g} %"
+        if car.mode == "fast":
+            return math.inf, "mode fast"
+        if (now.image.number(car.key("soc"), 0, 100) is not None) and (soc or 0) < car.min_soc:
+            return math.inf, f"below {car.min_soc:g} %"
+        if self.need is not None and not self.need.energy:
+            return 0, "target reached"
+        if self.is_late:
+            return math.inf, "the deadline is near"
+        if now.buy is not None and car.price_limit is not None and now.buy <= car.price_limit:
+            return math.inf, f"the price is at most {car.price_limit:g}"
+        if car.mode == "min+pv":
+            return max(surplus, 1), "mode min+pv"
+        is_on = self._follow_surplus(now, surplus)
+        if self.need is not None and now.slot and (planned := now.slot.loads.get(car.name, 0)) > max(surplus, 0):
+            return planned, "planned"
+        if not is_on:
+            return 0, "waiting for PV surplus"
+        return max(surplus, 1), "on the house battery" if surplus <= 0 and now.battery_keeps_car else "PV surplus"
+
+    def _follow_surplus(self, now: Situation, surplus: float) -> bool:
+        lowest = self.part.power_range(1 if self.part.switch_phases else self.vehicle.phases)[0]
+        has_battery = now.battery_keeps_car if self._on_surplus else now.battery_starts_car
+        is_enough = surplus >= lowest or has_battery
+        delay_s = STOP_AFTER_S if self._on_surplus else START_AFTER_S
+        if self._surplus_timer.held_s(is_enough != self._on_surplus, now.now) >= delay_s:
+            self._on_surplus, self._surplus_timer = is_enough, Timer()
+        return self._on_surplus
+
+    def _switches_phases(self, now: Situation, wish: float, budget: Budget) -> bool:
+        part, vehicle = self.part, self.vehicle
+        if not part.switch_phases:
+            return False
+        available = min(wish, budget.most(part.voltage * vehicle.phases)[0])
+        best = part.phases if available >= part.power_range(vehicle.phases)[0] else 1
+        if not wish or vehicle.phases == 1 or budget.most(part.voltage)[0] < part.power_range(1)[0]:
+            best = self._wanted_phases  # switching would change nothing
+        is_paused = not self._current and not vehicle.is_charging
+        delay_s = ONE_PHASE_AFTER_S if best == 1 else 0 if wish == math.inf else MORE_PHASES_AFTER_S
+        held_s = self._phases_timer.held_s(best != self._wanted_phases, now.now)
+        if held_s >= (0 if is_paused else delay_s) and now.now - self._switched_at >= PHASES_EVERY_S:
+            self._wanted_phases, self._switched_at = best, now.now
+        paused_s = now.now - self._switched_at
+        if paused_s >= PHASES_PAUSE_S / 2 and is_paused:
+            self._phases = self._wanted_phases
+        return paused_s < PHASES_PAUSE_S or self._phases != self._wanted_phases
+
+    def _is_waking(self, now: Situation) -> bool:
+        """A car that fell asleep during a pause ignores the offer, but notices when it is withdrawn and made anew."""
+        asleep_s = self._asleep_timer.held_s(self.vehicle.is_idle and not self._has_drawn, now.now)
+        period_s = WAKE_EVERY_S + WAKE_PAUSE_S
+        return 0 <= asleep_s < WAKE_UPS * period_s and asleep_s % period_s >= WAKE_EVERY_S
+
+    def _pause(self, reason: str) -> Order:
+        self._has_drawn, self._asleep_timer = False, Timer()
+        return self._order(0, reason)
+
+    def _order(self, current: float, reason: str) -> Order:
+        part, problem = self.part, self._wishes.problem
+        self._current, self._has_started = math.floor(round(current * 10, 6)) / 10, True
+        setpoints = {part.paths["set.current"]: self._current}
+        if part.switch_phases and not self._are_phases_unknown:
+            setpoints[part.paths["set.phases"]] = self._phases
+        verb, phases = "ready" if self.vehicle.is_idle else "charging", min(self._phases, self.vehicle.phases)
+        state = f"{verb} at {phases} x {self._current:g} A" if current else "paused"
+        return Order(part, state, problem or reason, setpoints, {"car": self._details(phases)}, bool(problem))
+
+    def _details(self, phases: int) -> dict[str, Any]:
+        car, power = self._wishes.car, self.vehicle.power
+        return {
+            "at": str(car.paths["mode"].parent),
+            "mode": car.mode,
+            "connected": self.is_connected,
+            "power": None if power is None else round(power),
+            "current": self._current,
+            "phases": phases,
+            "soc": self.vehicle.soc,
+            "max_soc": car.max_soc,
+            "target": car.target,
+            "by": f"{car.by:%H:%M}",
+            "deadline": self.need and moment(self.need.by),
+        }

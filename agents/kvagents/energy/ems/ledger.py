@@ -1,0 +1,53 @@
+"""Writes the accounts to the tree."""
+
+from __future__ import annotations
+
+from typing import Any, Final
+
+import anyio
+
+from kvagents.energy.ems.accounts import Accounts, Key, added, as_map
+from kvagents.energy.site import Site
+from kvagents.framework.link import Link
+
+FIRST_WRITE_S: Final = 10.0
+WRITE_EVERY_S: Final = 60.0
+RUNNING: Final = {"day": "today", "month": "this_month"}
+
+
+class Ledger:
+    """Adds to the entry of each period, so that neither a restart nor a wrong clock overwrites what it holds."""
+
+    def __init__(self, site: Site, accounts: Accounts, link: Link) -> None:
+        self._site: Final = site
+        self._accounts: Final = accounts
+        self._link: Final = link
+        self._totals: dict[Key, dict[str, Any]] = {}
+        self._written: dict[Key, Any] = {}
+
+    async def run(self) -> None:
+        """Write at intervals, and once more when cancelled."""
+        try:
+            await anyio.sleep(FIRST_WRITE_S)
+            while True:
+                for key in self._accounts.amounts.keys() - self._totals.keys():
+                    async with self._link.inputs({"period": self._site.dest / key}) as inputs:
+                        self._totals[key] = as_map(as_map(inputs.image().last("period")).get("accounts"))
+                self._write()
+                await anyio.sleep(WRITE_EVERY_S)
+        finally:
+            self._write()
+
+    def _write(self) -> None:
+        accounts = self._accounts
+        entries: dict[Key, Any] = {**accounts.records, ("ongoing",): accounts.ongoing()}
+        accounts.records.clear()
+        self._totals = {key: self._totals[key] for key in accounts.amounts if key in self._totals}
+        for key, totals in self._totals.items():
+            totals |= {name: added(totals.get(name), amounts) for name, amounts in accounts.amounts.pop(key).items()}
+            entries[key] = {"currency": self._site.currency, "accounts": dict(totals)}
+            entries["accounts", RUNNING[key[1]]] = entries[key] | {"period": key[2]}
+        for key, value in entries.items():
+            if self._written.get(key) != value:
+                self._link.tell(self._site.dest / key, value)
+        self._written = entries

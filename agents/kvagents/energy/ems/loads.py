@@ -1,0 +1,92 @@
+"""Needs, and deferrable loads. Pure.
+
+A car or load has a *need*: its remaining demand and its deadline. That entry is both the input of ``schedule`` and the
+state from which a restarted ``ems`` continues.
+"""
+
+from __future__ import annotations
+
+import math
+from datetime import tzinfo
+from typing import Any, Final, NamedTuple, Self
+
+from kvagents.energy.ems.circuits import Budget
+from kvagents.energy.ems.situation import Order, Situation, Timer
+from kvagents.energy.site import VOLTAGE, Load
+from kvagents.energy.times import DAY_S, QUARTER_S, moment, next_time, timestamp
+from kvagents.framework.control import finite
+
+START_AFTER_S: Final = 60.0
+UNSEEN_S: Final = 30.0
+"""The time that a meter may take to show a load that has started."""
+
+
+class Need(NamedTuple):
+    """A deadline, with the kWh that a car lacks of its `goal`, or the time at which a load started."""
+
+    by: float
+    energy: float = 0.0
+    started: float | None = None
+    goal: float | None = None
+
+    def value(self) -> dict[str, Any]:
+        """The entry. Energy is rounded up to half a kWh, so that it seldom changes."""
+        started = None if self.started is None else moment(self.started)
+        entry = {"by": moment(self.by), "energy": math.ceil(self.energy * 2) / 2, "started": started}
+        return entry if self.goal is None else entry | {"goal": self.goal}
+
+    @classmethod
+    def from_value(cls, value: Any, now: float) -> Self | None:
+        """Parse an entry. Returns None if it is invalid or more than a day overdue."""
+        if not isinstance(value, dict) or (by := timestamp(value.get("by"))) is None or by < now - DAY_S:
+            return None
+        return cls(by, finite(value.get("energy")) or 0.0, timestamp(value.get("started")), finite(value.get("goal")))
+
+
+class LoadControl:
+    """Controls one appliance. It runs once each time ``request`` turns true, and a run is never interrupted."""
+
+    def __init__(self, part: Load, zone: tzinfo | None, need: Need | None) -> None:
+        self.part: Final = part
+        self.need = need
+        self._zone: Final = zone
+        self._surplus_timer: Final = Timer()
+
+    def running_s(self, now: Situation) -> float | None:
+        """The time since its start, or None if it is not running."""
+        if self.need is None or self.need.started is None:
+            return None
+        elapsed_s = now.wall - self.need.started
+        return elapsed_s if elapsed_s < len(self.part.profile) * QUARTER_S else None
+
+    def decide(self, now: Situation, budget: Budget, *, is_another_starting: bool = False) -> Order:
+        """Start the run when planned, or on PV surplus if there is no plan, and at the latest to meet the deadline."""
+        part, need = self.part, self.need
+        length_s, peak, request = len(part.profile) * QUARTER_S, max(part.profile), now.image.flag(part.key("request"))
+        if self.running_s(now) is not None:
+            return self._order("running", "a run is not interrupted")
+        if request is False or not (request or need):
+            self.need = None
+            return self._order("idle", "no request")
+        self.need = need = need or Need(next_time(part.by, now.wall, self._zone))
+        if need.started is not None:
+            self.need = need._replace(by=next_time(part.by, now.wall, self._zone))  # keeps the entry from expiring
+            return self._order("idle", "done")
+        if need.by > now.wall or next_time(part.by, need.by - 1, self._zone) != need.by:
+            self.need = need = Need(next_time(part.by, now.wall, self._zone))  # the deadline may have been changed
+        has_surplus = self._surplus_timer.held_s(budget.surplus >= peak, now.now) >= START_AFTER_S
+        is_planned = now.slot is not None and now.slot.loads.get(part.name, 0) > 0
+        is_due = now.wall + length_s >= need.by
+        if not (is_due or is_planned or (has_surplus and now.slot is None)):
+            return self._order("waiting", "planned for later" if now.slot else "waiting for PV surplus")
+        most, limit = budget.most(VOLTAGE)
+        if blind := now.blind or budget.blind:
+            return self._order("waiting", blind)
+        if peak > most or (is_another_starting and math.isfinite(most)):
+            return self._order("waiting", f"limited by {limit}")
+        self.need = need._replace(started=now.wall)
+        budget.take(peak)
+        return self._order("running", "the deadline is near" if is_due else "planned" if is_planned else "PV surplus")
+
+    def _order(self, state: str, reason: str) -> Order:
+        return Order(self.part, state, reason, {self.part.paths["set.on"]: state == "running"})

@@ -1,0 +1,98 @@
+"""What the readings of a wallbox say about the car that is plugged in. Pure."""
+
+from __future__ import annotations
+
+import math
+from typing import Final
+
+from kvagents.energy.ems.estimate import MAX_PERIOD_S, Commands, Span, reading_age_s
+from kvagents.energy.ems.situation import Situation, Timer
+from kvagents.energy.site import PHASES, Car
+
+CHARGING_W: Final = 200.0
+"""Less than this is the standby power of wallbox and car."""
+ACTIVE_A: Final = 1.0
+SPARE_A: Final = 2.0
+"""A car that takes less than it is offered keeps this much in reserve."""
+REACTION_S: Final = 30.0
+"""The time that a car may take to start, or to follow a new current."""
+FEWER_PHASES_S: Final = 10.0
+"""Some cars start one phase after the other."""
+PHASE_TOLERANCE: Final = 0.15
+MAX_POWER_W: Final = 1e6
+
+
+class Vehicle:
+    """One car, from plugging in to unplugging."""
+
+    def __init__(self, part: Car) -> None:
+        self._part: Final = part
+        self.phases = part.phases
+        """The phases that the car uses if the wallbox offers all."""
+        self.is_counted = False
+        """True once it has charged for long enough to tell its phases."""
+        self._counting = Timer()
+        self.power: float | None = None
+        self.soc: float | None = None
+        """The last known charge level."""
+        self.span = Span.exactly(0)
+        self.is_idle = self.is_holding_back = False
+        self._commands: Final = Commands(REACTION_S)
+        self._idle, self._holding_back, self._fewer_phases = Timer(), Timer(), Timer()
+        self._recent_a, self._recent_at = 0.0, -math.inf
+        """The highest offer that the car may still be following."""
+
+    @property
+    def is_charging(self) -> bool:
+        """True if it draws more than standby power."""
+        return (self.power or 0) > CHARGING_W
+
+    def unplug(self) -> None:
+        """Forget the car, since the next one may be another."""
+        self.phases, self.soc, self.is_idle = self._part.phases, None, False
+        self.is_counted = False
+
+    def observe(self, now: Situation, offered_a: float, box_phases: int) -> None:
+        """Take the readings of this cycle."""
+        part, image = self._part, now.image
+        self.power = power = image.number(part.key("power"), -CHARGING_W, MAX_POWER_W)
+        if (soc := image.number(part.key("soc"), 0, 100)) is not None:
+            self.soc = soc
+        if offered_a >= self._recent_a or now.now - self._recent_at > REACTION_S + MAX_PERIOD_S:
+            self._recent_a, self._recent_at = offered_a, now.now
+        can_count = self.is_charging and box_phases == part.phases
+        self.is_counted |= self._counting.held_s(can_count, now.now) >= 3 * REACTION_S
+        if can_count:
+            self._count_phases(now, offered_a)
+        watts_per_amp = part.voltage * min(self.phases, box_phases)
+        offered, age_s = offered_a * watts_per_amp, reading_age_s(image, part.key("power"))
+        if power is None:
+            self.span = Span(0, 0, self._recent_a * watts_per_amp)
+            self.is_holding_back = False
+            return
+        self.span = self._commands.span(power, age_s, 0 if self.is_idle else offered, now.now)
+        is_unused = self._idle.held_s(offered > 0 and not self.is_charging, now.now) >= REACTION_S + age_s
+        self.is_idle = (self.is_idle or is_unused) and not self.is_charging
+        is_below = power < offered - SPARE_A * watts_per_amp
+        self.is_holding_back = self._holding_back.held_s(is_below, now.now) >= REACTION_S + age_s
+
+    def share(self, offered: float, watts_per_amp: float) -> float:
+        """The part of an offer, in W, that other consumers cannot have."""
+        if self.is_idle:
+            return 0
+        return min(offered, (self.power or 0) + SPARE_A * watts_per_amp) if self.is_holding_back else offered
+
+    def _count_phases(self, now: Situation, offered_a: float) -> None:
+        """Count by the measured currents, or else by how many times the offered current the power is."""
+        part, count, wait_s = self._part, self.phases, FEWER_PHASES_S
+        currents = [now.image.number(part.key(f"current.{phase}")) for phase in PHASES]
+        if None not in currents:
+            count = sum(abs(current or 0) > ACTIVE_A for current in currents) or count
+        elif offered_a:
+            amps, wait_s = (self.power or 0) / part.voltage, 2 * REACTION_S
+            if amps / self._recent_a > count + PHASE_TOLERANCE * count:
+                count = math.ceil(amps / self._recent_a - PHASE_TOLERANCE)
+            elif 0 < (nearest := round(amps / offered_a)) < count and abs(amps / offered_a - nearest) < PHASE_TOLERANCE:
+                count = nearest
+        if self._fewer_phases.held_s(count < self.phases, now.now) >= wait_s or count > self.phases:
+            self.phases = min(count, part.phases)

@@ -1,0 +1,92 @@
+"""Laws that hold on random sites with ordinary meters and cars."""
+
+from itertools import groupby, pairwise
+from random import Random
+
+import pytest
+
+from kvagents.energy.simulated.cars import SimulatedCar
+from kvagents.energy.simulated.faults import Fault, Timing
+from tests.agents.energy.ems.sites import NO_BATTERY, Loop, car
+
+SEEDS = [*range(4), *(pytest.param(seed, marks=pytest.mark.proof) for seed in range(4, 40))]
+pytestmark = pytest.mark.parametrize("seed", SEEDS)
+REACTION_S = 15 + 8 + 5 + 5 + 5
+"""A meter's period and lateness, a cycle, a car's delay, and a cycle to spare."""
+
+
+def random_site(dice, modes, count=None, has_battery=None, **grid):
+    names = ["car", "van"][: count or dice.choice([1, 2])]
+    cars = {
+        name: SimulatedCar(
+            phases=dice.choice([1, 2, 3]),
+            delay_s=dice.uniform(0, 5),
+            ramp=dice.uniform(0.7, 8),
+            standby=dice.uniform(0, 30),
+            reports_currents=dice.random() < 0.7,
+        )
+        for name in names
+    }
+    parts = {name: car(name, mode=dice.choice(modes), switch_phases=dice.random() < 0.3) for name in names}
+    timings = {name: Timing(dice.randint(1, 15), dice.randint(0, 3)) for name in (*names, "battery")}
+    timings["grid"] = Timing(dice.randint(1, 15), dice.randint(0, 8))
+    has_battery = dice.random() < 0.5 if has_battery is None else has_battery
+    return Loop(cars, timings=timings, grid=grid, battery={} if has_battery else NO_BATTERY, **parts)
+
+
+def longest(flags):
+    return max((len(list(run)) for flag, run in groupby(flags) if flag), default=0)
+
+
+def test_no_limit_is_exceeded_for_longer_than_the_devices_need(seed):
+    dice = Random(seed)
+    limit = dice.uniform(7000, 15_000)
+    loop = random_site(dice, ["fast", "fast", "min+pv"], import_max=limit)
+    for _ in range(8):
+        loop.weather(load=dice.uniform(200, 6500), pv=dice.choice([0, dice.uniform(0, 8000)]))
+        one = dice.choice(list(loop.plant.cars.values()))
+        one.is_plugged, one.soc = dice.random() < 0.8, dice.choice([40, 40, 99.8])
+        loop.run(dice.randint(100, 200))
+    over = [one.grid > limit + 150 for one in loop.log]
+    assert longest(over) <= REACTION_S
+    assert sum(over) < 0.1 * len(over)
+
+
+def test_in_steady_conditions_the_currents_come_to_rest(seed):
+    dice = Random(seed)
+    loop = random_site(dice, ["fast", "pv", "min+pv"], import_max=dice.uniform(7000, 15_000))
+    loop.weather(load=dice.uniform(200, 3000), pv=dice.uniform(0, 10_000))
+    loop.run(900)
+    log = loop.run(400)
+    for name in loop.plant.cars:
+        offers = [one.offers[name] for one in log]
+        assert max(offers) - min(offers) <= 0.5
+
+
+def test_surplus_is_used(seed):
+    dice = Random(seed)
+    loop = random_site(dice, ["pv"], count=1, has_battery=False)
+    loop.weather(pv=dice.uniform(5200, 10_000))
+    loop.run(600)
+    assert loop.plant.grid < 100
+    assert loop.plant.grid > -300 or loop.offer() == 16
+
+
+def test_a_lost_reading_starts_and_raises_nothing(seed):
+    dice = Random(seed)
+    loop = random_site(dice, ["fast", "pv", "min+pv"], count=1, has_battery=True, import_max=9000)
+    loop.weather(load=dice.uniform(200, 8000), pv=dice.choice([0, 6000]))
+    loop.run(200)
+    loop.sensors.faults.append(Fault(["grid.power", "battery.power", "car.power"][seed % 3], "frozen"))
+    loop.run(70)
+    loop.weather(load=200, pv=10_000)
+    offers = [one.offers["car"] for one in loop.run(400)]
+    assert all(after <= before for before, after in pairwise(offers))
+
+
+def test_a_deadline_that_can_be_met_is_met(seed):
+    dice = Random(seed)
+    limit, vehicle = dice.uniform(6000, 12_000), SimulatedCar(phases=dice.choice([1, 3]), capacity=10, soc=60)
+    parts = {"grid": {"import_max": limit}, "car": car(mode="target", capacity=10, target=75, by="20:40")}
+    Loop({"car": vehicle}, **parts).run(2400)
+    assert vehicle.soc >= 75
