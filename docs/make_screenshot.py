@@ -1,4 +1,4 @@
-"""Make docs/web.png: the board of `kv demo --web` on a desktop and a phone. Needs chromium and fonts-inter."""
+"""Make docs/web.png: the rooms of `kv demo --web` on a desktop and a phone. Needs chromium and fonts-inter."""
 
 from __future__ import annotations
 
@@ -12,7 +12,6 @@ from tests.support.browser import DESKTOP, PHONE, expect, launch, new_tab
 
 PICTURE = Path(__file__).parent / "web.png"
 SCALE = 1.25
-PLOTS = 6
 LAYOUT = """<body style="margin: 0; padding: 8px; display: flex; gap: 24px; align-items: center">
 <img src="{}" style="border: 1px solid #c5ced2; border-radius: 14px" height="800">
 <img src="{}" style="border: 8px solid #364244; border-radius: 30px" height="786">"""
@@ -21,7 +20,7 @@ LAYOUT = """<body style="margin: 0; padding: 8px; display: flex; gap: 24px; alig
 def board(browser: Browser, url: str, **options: object) -> str:
     """A screenshot as a data URL."""
     with new_tab(browser, url, device_scale_factor=SCALE, **options) as tab:
-        expect(tab.open().locator(".spark")).to_have_count(PLOTS)
+        expect(tab.open().locator(".tile", has_text="Blind")).to_contain_text("40")
         tab.settle()
         return f"data:image/png;base64,{b64encode(tab.page.screenshot()).decode()}"
 

@@ -130,6 +130,17 @@ paths:
           description: Pending, or written but not confirmed by the node.
           content: {application/json: {schema: {type: object}}}
         default: {$ref: "#/components/responses/Problem"}
+  /why/{path}:
+    get:
+      operationId: getCause
+      summary: Read the command, rule or controller behind a value
+      parameters:
+        - $ref: "#/components/parameters/path"
+      responses:
+        "200":
+          description: The cause, as in kv why.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Cause"}}}
+        default: {$ref: "#/components/responses/Problem"}
   /history/{path}:
     get:
       operationId: getHistory
@@ -173,6 +184,18 @@ paths:
           description: The points.
           content: {application/json: {schema: {$ref: "#/components/schemas/Series"}}}
         default: {$ref: "#/components/responses/Problem"}
+  /totals/{path}:
+    get:
+      operationId: getTotals
+      summary: Read a counter's increase, or the energy of a power, by day
+      parameters:
+        - $ref: "#/components/parameters/path"
+        - {name: start, in: query, description: "RFC 3339, or an age such as 7d; 400 days at most.", schema: {type: string}}
+      responses:
+        "200":
+          description: One row for each day in the zone of the recording host.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Totals"}}}
+        default: {$ref: "#/components/responses/Problem"}
   /conflicts:
     get:
       operationId: listConflicts
@@ -201,6 +224,15 @@ paths:
         "200":
           description: As kv doctor.
           content: {application/json: {schema: {$ref: "#/components/schemas/Findings"}}}
+        default: {$ref: "#/components/responses/Problem"}
+  /drift:
+    get:
+      operationId: getDrift
+      summary: List the entries that differ from the files of the house
+      responses:
+        "200":
+          description: Empty if the house is not kept in files.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Paths"}}}
         default: {$ref: "#/components/responses/Problem"}
   /schemas:
     get:
@@ -240,6 +272,41 @@ paths:
         "200":
           description: The parts of each type.
           content: {application/json: {schema: {$ref: "#/components/schemas/Catalogue"}}}
+        default: {$ref: "#/components/responses/Problem"}
+  /users:
+    get:
+      operationId: listUsers
+      summary: List the users (operators only)
+      responses:
+        "200":
+          description: As kv user list.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Users"}}}
+        default: {$ref: "#/components/responses/Problem"}
+  /qr-code:
+    post:
+      operationId: drawQrCode
+      summary: Encode a text as a QR code (operators only)
+      requestBody:
+        required: true
+        content: {application/json: {schema: {type: object, required: [text], properties: {text: {type: string, maxLength: 400}}}}}
+      responses:
+        "200":
+          description: The rows of the code, with 1 for a dark module.
+          content: {application/json: {schema: {$ref: "#/components/schemas/QrCode"}}}
+        default: {$ref: "#/components/responses/Problem"}
+  /calls/{path}:
+    post:
+      operationId: callPage
+      summary: Call the function PAGE.NAME of a plug-in page
+      parameters:
+        - $ref: "#/components/parameters/path"
+      requestBody:
+        required: true
+        content: {application/json: {schema: {type: object}}}
+      responses:
+        "200":
+          description: The function's result.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Value"}}}
         default: {$ref: "#/components/responses/Problem"}
   /watch:
     get:
@@ -425,6 +492,51 @@ components:
             outcome: {enum: [pending, done, sent, adjusted, failed, expired, overruled]}
             message: {type: string}
             took: {$ref: "#/components/schemas/Value"}
+    Paths:
+      type: object
+      required: [paths]
+      properties:
+        paths: {type: array, items: {$ref: "#/components/schemas/Path"}}
+    Cause:
+      type: object
+      properties:
+        command: {type: object, description: "The last command: path, value, time, author and outcome."}
+        rule: {type: object, description: "The name of the rule that gave it, and that run."}
+        agent: {type: object, description: "The name of the controller that gave it, and its reasons."}
+      additionalProperties: true
+    Totals:
+      type: object
+      required: [rows]
+      properties:
+        rows:
+          type: array
+          items:
+            type: object
+            required: [start, value, unit, covered]
+            properties:
+              start: {$ref: "#/components/schemas/Time"}
+              value: {type: [number, "null"]}
+              unit: {type: [string, "null"]}
+              covered: {type: number, description: The share of the day for which the value was known.}
+    Users:
+      type: object
+      required: [rows]
+      properties:
+        rows:
+          type: array
+          items:
+            type: object
+            required: [user, operator, groups, logins]
+            properties:
+              user: {type: string}
+              operator: {type: boolean}
+              groups: {type: array, items: {type: string}}
+              logins: {type: array, items: {type: string}}
+    QrCode:
+      type: object
+      required: [rows]
+      properties:
+        rows: {type: array, items: {type: string, pattern: "^[01]+$"}}
     Written:
       type: object
       required: [path, dot]
@@ -565,6 +677,7 @@ components:
         rows: {type: array, items: {$ref: "#/components/schemas/StreamRow"}}
         uptodate: {type: boolean}
         gap: {type: string}
+        pong: {type: boolean}
         problem: {$ref: "#/components/schemas/Problem"}
         node: {type: [string, "null"]}
         time: {$ref: "#/components/schemas/Time"}

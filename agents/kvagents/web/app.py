@@ -9,17 +9,19 @@ from typing import Any, Final
 import anyio.to_thread
 from aiohttp import web
 
-from kvagents.web import entries, house, past, points, streams
+from kvagents.web import calls, entries, house, past, people, points, streams
 from kvagents.web.arguments import MAX_BODY_BYTES, object_in
-from kvagents.web.assets import Assets
+from kvagents.web.assets import MANIFEST, Assets
 from kvagents.web.guard import Guard, add_headers, guarding
 from kvagents.web.problem import Problem, answer
-from kvagents.web.visitors import COOKIE, KEPT_S, Visitor, Visitors
+from kvagents.web.remembered import KEPT_S
+from kvagents.web.visitors import COOKIE, Visitor, Visitors
 from kvnode.data.schemas import schema_file
 
 Call = Callable[[web.Request, Visitor], Awaitable[web.StreamResponse]]
 
 PREFIX: Final = "/api/v1"
+MAX_LOGIN_BYTES: Final = 128 << 10
 API: Final[dict[tuple[str, str], Call]] = {
     ("GET", "/entries/{path:.*}"): entries.get,
     ("PUT", "/entries/{path:.*}"): entries.put,
@@ -29,16 +31,22 @@ API: Final[dict[tuple[str, str], Call]] = {
     ("POST", "/batch"): entries.batch,
     ("GET", "/points/{path:.*}"): points.get,
     ("POST", "/commands/{path:.*}"): points.command,
+    ("GET", "/why/{path:.*}"): points.why,
     ("GET", "/history/{path:.*}"): past.history,
     ("POST", "/undo/{path:.*}"): past.undo,
     ("GET", "/series/{path:.*}"): past.series,
+    ("GET", "/totals/{path:.*}"): past.totals,
     ("GET", "/conflicts"): house.conflicts,
     ("GET", "/status"): house.status,
     ("GET", "/doctor"): house.doctor,
+    ("GET", "/drift"): house.drift,
     ("GET", "/schemas"): house.schemas,
     ("POST", "/check"): house.check,
     ("GET", "/kinds"): house.kinds,
     ("GET", "/device-types"): house.device_types,
+    ("GET", "/users"): people.users,
+    ("POST", "/qr-code"): people.qr_code,
+    ("POST", "/calls/{path:.*}"): calls.call,
     ("GET", "/watch"): streams.events,
     ("GET", "/socket"): streams.socket,
 }
@@ -71,6 +79,10 @@ def _for_visitor(visitors: Visitors, call: Call) -> Callable[[web.Request], Awai
 
 
 def _add_session(app: web.Application, visitors: Visitors, *, is_https: bool) -> None:
+    def set_cookie(request: web.Request, response: web.Response, token: str) -> None:
+        secure = is_https or request.headers.get("X-Forwarded-Proto") == "https"
+        response.set_cookie(COOKIE, token, max_age=int(KEPT_S), httponly=True, samesite="Strict", secure=secure)
+
     async def show(request: web.Request) -> web.Response:
         try:
             visitor = await visitors.of(request)
@@ -78,17 +90,20 @@ def _add_session(app: web.Application, visitors: Visitors, *, is_https: bool) ->
             if problem.code not in ("login_required", "unavailable"):
                 raise
             return answer({"login": problem.code == "login_required", "user": None, "node": None, "may": []})
-        return answer({"login": False, "user": visitor.user, "node": visitor.kv.node or None} | await _rights(visitor))
+        session = {"login": False, "user": visitor.user, "node": visitor.kv.node or None}
+        response = answer(session | await _rights(visitor))
+        if visitor.user is not None and COOKIE in request.cookies:
+            set_cookie(request, response, request.cookies[COOKIE])  # it lasts from its last use
+        return response
 
     async def log_in(request: web.Request) -> web.Response:
-        given = await object_in(request)
+        given = await object_in(request, MAX_LOGIN_BYTES)
         user, secret = given.get("user"), given.get("password")
         if not (isinstance(user, str) and user and isinstance(secret, str)):
             raise Problem("bad_request", "a login needs user and password")
         token = await visitors.log_in(user, secret, request.remote or "")
         response = answer({"login": False, "user": user})
-        secure = is_https or request.headers.get("X-Forwarded-Proto") == "https"
-        response.set_cookie(COOKIE, token, max_age=int(KEPT_S), httponly=True, samesite="Strict", secure=secure)
+        set_cookie(request, response, token)
         return response
 
     async def log_out(request: web.Request) -> web.Response:
@@ -133,6 +148,9 @@ def _add_pages(app: web.Application, load: Callable[[], Assets]) -> None:
         assets = load()
         return assets.index.response(request, "no-cache")
 
+    async def manifest(request: web.Request) -> web.Response:
+        return assets.manifest.response(request, "no-cache")
+
     async def file(request: web.Request) -> web.Response:
         found = assets.files.get(request.match_info["name"])
         if found is None or request.match_info["version"] != assets.version:
@@ -140,4 +158,5 @@ def _add_pages(app: web.Application, load: Callable[[], Assets]) -> None:
         return found.response(request)
 
     app.router.add_get("/", index)
+    app.router.add_get(f"/{MANIFEST}", manifest)
     app.router.add_get("/{version:[0-9a-f]{16}}/{name:.+}", file)

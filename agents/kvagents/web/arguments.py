@@ -8,6 +8,8 @@ from collections.abc import Iterable
 from datetime import UTC, datetime, timedelta
 from typing import Any, Final
 
+import anyio.lowlevel
+import anyio.to_thread
 from aiohttp import web
 
 from kvagents.web.problem import Problem
@@ -18,6 +20,9 @@ from kvnode.data.times import DurationError, parse_duration
 from kvnode.data.value_text import ValueTextError, parse_json
 
 MAX_BODY_BYTES: Final = 4 << 20
+MAX_ITEMS: Final = 250_000
+"""The number of items in all lists and maps of a body. Items, not bytes, take the time."""
+SMALL_BYTES: Final = 16 << 10
 MAX_PAGE: Final = 1_000
 ACKS: Final = re.compile(r"memory|disk|all|peer:[1-9][0-9]{0,3}")
 
@@ -93,21 +98,43 @@ def ack_of(request: web.Request) -> str:
 # -- bodies --------------------------------------------------------------------------------------------------
 
 
-async def value_in(request: web.Request) -> Any:
-    """Parse the body as a tree value. Raises Problem."""
+async def _body(request: web.Request, most: int) -> bytes:
+    """Read the body, and refuse one that is too large before any time is spent on parsing it. Raises Problem."""
+    if (request.content_length or 0) > most or len(body := await request.read()) > most:
+        raise Problem("too_large", f"the body has more than {most} bytes")
+    if len(body) > MAX_ITEMS and _has_too_many_items(body):
+        raise Problem("too_large", f"the body has more than {MAX_ITEMS} items; split it over several requests")
+    return body
+
+
+def _has_too_many_items(body: bytes) -> bool:
+    unescaped = body.replace(b"\\\\", b"").replace(b'\\"', b"")
+    if unescaped.count(b'"') > 4 * MAX_ITEMS:  # each item has two strings at most: its key and its value
+        return True
+    structure = b"".join(unescaped.split(b'"')[::2])
+    return sum(map(structure.count, (b",", b"[", b"{"))) > MAX_ITEMS
+
+
+async def _parsed(text: str) -> Any:
+    """Parse a value. A long text is parsed in a thread, so that other requests go on. Raises Problem."""
     try:
-        text = (await request.read()).decode("utf-8-sig")
-        return parse_json(text)
-    except UnicodeDecodeError:
-        raise Problem("bad_value", "the body is not UTF-8") from None
+        return parse_json(text) if len(text) <= SMALL_BYTES else await anyio.to_thread.run_sync(parse_json, text)
     except ValueTextError as error:
         raise Problem("bad_value", str(error)) from None
 
 
-async def object_in(request: web.Request) -> dict[str, Any]:
+async def value_in(request: web.Request) -> Any:
+    """Parse the body as a tree value. Raises Problem."""
+    try:
+        return await _parsed((await _body(request, MAX_BODY_BYTES)).decode("utf-8-sig"))
+    except UnicodeDecodeError:
+        raise Problem("bad_value", "the body is not UTF-8") from None
+
+
+async def object_in(request: web.Request, most: int = MAX_BODY_BYTES) -> dict[str, Any]:
     """Parse the body as a plain JSON object, leaving tagged values undecoded. Raises Problem."""
     try:
-        found = json.loads(await request.read() or b"{}")
+        found = json.loads(await _body(request, most) or b"{}")
     except (ValueError, RecursionError) as error:
         raise Problem("bad_request", f"the body is not JSON: {error}") from None
     if not isinstance(found, dict):
@@ -115,12 +142,10 @@ async def object_in(request: web.Request) -> dict[str, Any]:
     return found
 
 
-def value_from(data: Any) -> Any:
+async def value_from(data: Any) -> Any:
     """Convert part of a JSON body to a tree value. Raises Problem."""
-    try:
-        return parse_json(json.dumps(data))
-    except ValueTextError as error:
-        raise Problem("bad_value", str(error)) from None
+    await anyio.lowlevel.checkpoint()  # a batch has up to a thousand parts
+    return await _parsed(json.dumps(data))
 
 
 # -- compare-and-set -----------------------------------------------------------------------------------------

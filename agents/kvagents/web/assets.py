@@ -26,9 +26,10 @@ log: Final = logging.getLogger(__name__)
 
 STATIC: Final = FilePath(__file__).parent / "static"
 INDEX: Final = "index.html"
+MANIFEST: Final = "manifest.json"
 FOR_EVER: Final = "public, max-age=31536000, immutable"
 _TYPES: Final = {".js": "text/javascript", ".css": "text/css", ".svg": "image/svg+xml", ".json": "application/json"}
-_PRELOADED: Final = ("vendor/lit.js", "pages/board.js", "pages/tree.js")
+_PRELOADED: Final = ("vendor/lit.js", "pages/board.js", "pages/rooms.js")
 _LEFT_OUT: Final = {".py", ".pyc"}
 
 
@@ -67,9 +68,11 @@ class Assets:
         index = index.replace("{preload}", "".join(links))  # one round trip, not one per level of imports
         listed = [
             {"name": name, "title": page.title, "hasStyle": f"pages/{name}/page.css" in found}
+            | {"needs": json.loads(found.get(f"pages/{name}/needs.json", b"null"))}
             for name, page in sorted(self.pages.items())
         ]
         self.index: Final = _asset(INDEX, index.replace("{pages}", escape(json.dumps(listed))).encode())
+        self.manifest: Final = _asset(MANIFEST, found.pop(MANIFEST).replace(b"{version}", self.version.encode()))
         self.files: Final = {name: _asset(name, data) for name, data in found.items()}
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 import platform
 import ssl
 from datetime import timedelta
@@ -9,6 +10,8 @@ from pathlib import Path
 from typing import Final
 
 from kvnode.data.clock import SET_SINCE_S, SYSTEM, Clock
+
+log: Final = logging.getLogger(__name__)
 
 OWN: Final = "web.pem"
 LASTS: Final = timedelta(days=3650)
@@ -24,7 +27,8 @@ def context_of(
 ) -> ssl.SSLContext | None:
     """Return the TLS context, or None for plain HTTP. Raises CertificateError.
 
-    If encryption `is_needed` and there is no `certfile`, a certificate is generated in `data`.
+    If encryption `is_needed` and there is no `certfile`, a certificate is generated in `data`. Files that are
+    renewed take effect with the next connection.
     """
     if certfile is None:
         if not is_needed:
@@ -36,6 +40,39 @@ def context_of(
         certfile = data / OWN
         if not certfile.exists() or _is_out_of_date(certfile, clock):
             _make(certfile)
+    renewing = _Renewing(certfile, keyfile)
+    renewing.context.sni_callback = renewing.choose
+    return renewing.context
+
+
+class _Renewing:
+    """Gives each connection the newest pair of certificate and key that could be loaded."""
+
+    def __init__(self, certfile: Path, keyfile: Path | None) -> None:
+        self._certfile: Final = certfile
+        self._keyfile: Final = keyfile
+        self._stamps = self._read_stamps()
+        self.context = _load(certfile, keyfile)
+
+    def choose(self, connection: ssl.SSLSocket | ssl.SSLObject, name: str | None, listening: object) -> None:
+        """Called in each handshake, whether or not the client names a server."""
+        if (stamps := self._read_stamps()) != self._stamps:
+            self._stamps = stamps
+            try:
+                self.context = _load(self._certfile, self._keyfile)
+            except CertificateError as error:
+                log.warning("the previous certificate stays in use: %s", error)
+        connection.context = self.context
+
+    def _read_stamps(self) -> list[tuple[int, int, int]]:
+        try:
+            found = [file.stat() for file in (self._certfile, self._keyfile) if file is not None]
+        except OSError:
+            return []
+        return [(one.st_ino, one.st_size, one.st_ctime_ns) for one in found]
+
+
+def _load(certfile: Path, keyfile: Path | None) -> ssl.SSLContext:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     try:
         context.load_cert_chain(certfile, keyfile, password=lambda: "")  # never prompt for a passphrase

@@ -41,7 +41,7 @@ OPTIONS: Final = (
     ),
     click.Option(["--certfile"], metavar="FILE", help="Serve HTTPS with this certificate, in PEM."),
     click.Option(["--keyfile"], metavar="FILE", help="The private key, if it is in a separate file."),
-    click.Option(["--data"], metavar="DIR", help="Folder for the server's key and generated certificate."),
+    click.Option(["--data"], metavar="DIR", help="Folder for the server's key, certificate and logins."),
     click.Option(["--develop"], is_flag=True, help="Reread the static files on every page load."),
     click.Option(
         ["--log-level"],

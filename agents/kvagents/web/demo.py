@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Collection, Mapping
 from datetime import UTC, datetime
 from importlib.util import find_spec
@@ -10,17 +11,17 @@ from typing import Any, Final
 import anyio
 
 from kvagents.framework.cli.console import Unreachable
-from kvagents.framework.cli.demo import KV, Node, Stage, agent_command, simulator_command
+from kvagents.framework.cli.demo import KV, Node, Stage, agent_command, simulator_command, until_value
 from kvagents.web import demo_house as house
 from kvnode.client import Put
 
-LIBRARIES: Final = ("aiohttp", "pyownet", "pymodbus", "xknx")
+LIBRARIES: Final = ("aiohttp", "astral", "pyownet", "pymodbus", "xknx")
 
 
 async def demo(stage: Stage, node: Node | None = None) -> None:
     """Build the whole house and keep it running. Plain ``kv demo`` passes its `node` and gets a short version."""
     if missing := [name for name in LIBRARIES if find_spec(name) is None]:
-        message = f"the house needs {', '.join(missing)}: pip install 'kvnode[web,onewire,modbus,knx]'"
+        message = f"the house needs {', '.join(missing)}: pip install 'kvnode[web,onewire,modbus,knx,rules]'"
         if node is None:
             raise Unreachable(message)
         stage.done(message)
@@ -52,7 +53,7 @@ async def _whole_house(stage: Stage) -> None:
     await attic.client.set(house.DISPUTED, 55)
     await cellar.client.set(house.DISPUTED, 48)
     hall = await stage.node("hall", [attic.address, cellar.address])
-    await _write(hall, house.SETTINGS)
+    await _write(hall, house.SETTINGS | house.NETWORK)
 
     stage.step("Simulated thermometers, lights and a heater, each with its agent.")
     await _start_web(stage, hall)
@@ -65,6 +66,9 @@ async def _whole_house(stage: Stage) -> None:
     await _write(hall, house.SWITCHED_ON)
     readings[house.POWER] = await _heating(stage, hall)
 
+    stage.step("Rules, and simulated plants for energy and heating with their controllers.")
+    await _controllers(stage, cellar)
+
     stage.step("Two invented days of measurements, so that the plots have something to show.")
     await _import_past(stage, hall, readings)
 
@@ -73,6 +77,20 @@ async def _whole_house(stage: Stage) -> None:
     stage.done(url)
     stage.keep = True
     stage.hints += [f"kv set home.set.porch true --node {attic.address}", f"curl {url}api/v1/entries/{house.POWER}"]
+
+
+async def _controllers(stage: Stage, node: Node) -> None:
+    for name, module in (("plant", "kvagents.energy.simulated"), ("boiler-room", "kvagents.energy.heat.simulated")):
+        options = ["--node", node.address, "--data", str(stage.folder / name)]
+        await stage.run(name, [sys.executable, "-m", module, "house", *options])
+    agents: dict[str, Mapping[str, Any]] = {"rules": house.RULES, "ems": house.SITE, "heat": house.HEATING}
+    if find_spec("highspy") is not None:
+        agents["schedule"] = {"": house.PLANNER}
+    for kind, entries in agents.items():
+        await _run_agent(stage, node, kind, entries)
+    for path in ("home.energy.why", "home.central_heating.why"):
+        await until_value(stage, node, path, bool)
+    stage.done(f"{', '.join(agents)} are running")
 
 
 async def _import_past(stage: Stage, node: Node, readings: Mapping[str, Any]) -> None:

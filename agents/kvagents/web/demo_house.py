@@ -39,9 +39,43 @@ SETTINGS: Final = {
     "home.heating.target": 21.5,
     "home.heating.mode": "Comfort",
     "home.kitchen.note": "The chimney sweep comes on Friday at nine.",
-    "web.board.home": {"title": "Home", "tiles": [{"path": path, "size": size} for path, size in TILES.items()]},
+    "web.board.favourites": {"title": "Favourites", "tiles": [{"path": p, "size": size} for p, size in TILES.items()]},
 }
-SWITCHED_ON: Final = dict.fromkeys((SET_HEATER, "home.set.kitchen", "home.set.study"), True)
+SWITCHED_ON: Final = dict.fromkeys((SET_HEATER, "home.set.kitchen", "home.set.study"), True) | {
+    "home.living_room.lamp.switch.set": True,
+    "home.living_room.lamp.brightness.set": 60,
+    "home.living_room.blind.position.set": 40,
+}
+RULES: Final = {
+    "porch": {"in": "home.porch", "during": "18:00..23:00", "do": {"light": True}, "else": {"light": False}},
+    "frost": {
+        "while": "temp < 3",
+        "in": "home.greenhouse",
+        "do": {"event": {"home.notify": "Frost in the greenhouse"}},
+    },
+}
+SITE: Final = {
+    "": {"dest": "home.energy"},
+    "grid": {"type": "grid", "at": "home.grid", "import_max": 17_000, "feed_max": 10_000},
+    "roof": {"type": "pv", "at": "home.pv", "peak": 10_000},
+    "battery": {"type": "battery", "at": "home.battery", "capacity": 10, "inverter_max": 10_000},
+    "car": {"type": "car", "at": "home.car", "switch_phases": True},
+}
+PLANNER: Final = {"site": "agent.ems.house", "place": [50.1, 8.7], "buy": "home.tariff.buy", "sell": "home.tariff.sell"}
+HEATING: Final = {
+    "": {"dest": "home.central_heating", "outside": "home.outside.temp"},
+    "pump": {"type": "heat_pump", "at": "home.heat_pump", "max": 60},
+    "pellet": {"type": "boiler", "at": "home.pellet", "max": 75, "below": 1},
+    "buffer": {"type": "buffer", "at": "home.buffer"},
+    "water": {"type": "water", "target": 55},
+    "rooms": {"type": "circuit", "at": "home.radiators", "room": "home.living.temp"},
+}
+NETWORK: Final = {
+    "inv.net.lan": {"prefixes": ["192.0.2.0/24"], "gateway": 1},
+    **{f"inv.host.{host}": {} for host in ("switch", "attic", "cellar", "hall")},
+    **{f"inv.host.switch.p{n}": {} for n in (1, 2, 3)},
+    **{f"inv.host.{host}.eth0": {"to": f"switch.p{n}"} for n, host in enumerate(("attic", "cellar", "hall"), 1)},
+}
 
 
 def thermometers(address: str) -> dict[str, Any]:
@@ -58,7 +92,13 @@ def lights(address: str) -> dict[str, Any]:
         for n, room in enumerate(LIGHTS, 1)
     }
     greenhouse = {"address": "4/0/1", "dpt": "9.001", "dest": "home.greenhouse.temp"}
-    return {"": {"host": address}, "greenhouse": greenhouse, **rooms}
+    lamp = {"switch": "1/0/5", "switch_state": "1/1/5", "brightness": "1/0/6", "brightness_state": "1/1/6"}
+    blind = {"move": "2/0/1", "stop": "2/1/1", "position": "1/0/7", "position_state": "1/1/7"}
+    devices = {
+        "lamp": {"light": lamp, "dest": "home.living_room.lamp", "src": True},
+        "blind": {"cover": blind, "dest": "home.living_room.blind", "src": True},
+    }
+    return {"": {"host": address}, "greenhouse": greenhouse, **rooms, **devices}
 
 
 def meter(address: str) -> dict[str, Any]:

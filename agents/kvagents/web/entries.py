@@ -101,17 +101,17 @@ async def batch(request: web.Request, visitor: Visitor) -> web.Response:
         raise Problem("bad_request", "writes must be a non-empty list")
     if len(writes) > MAX_BATCH:
         raise Problem("too_large", f"a batch may have at most {MAX_BATCH} writes")
-    ops = [_op(write) for write in writes]
+    ops = [await _op(write) for write in writes]
     visitor.count_write()
     done = await visitor.kv.batch(ops, ack=ack_of(request), author=request.query.get("author"))
     return answer({"written": [written_row(Path(op.path), w) for op, w in zip(ops, done, strict=True)]})
 
 
-def _op(write: Any) -> Put | Del:
+async def _op(write: Any) -> Put | Del:
     if not isinstance(write, dict) or ("value" in write) is (write.get("delete") is True):
         raise Problem("bad_request", 'a write needs a path, and either a value or "delete": true')
     path, dots = path_of(write.get("path")), write.get("expect")
     if dots is not None and not isinstance(dots, list):
         raise Problem("bad_request", "expect must be a list of dots; an empty one means no value")
     expect: Any = None if dots is None else dots_of(dots)
-    return Put(path, value_from(write["value"]), expect) if "value" in write else Del(path, expect)
+    return Put(path, await value_from(write["value"]), expect) if "value" in write else Del(path, expect)

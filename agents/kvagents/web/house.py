@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+from contextlib import suppress
 from functools import cache
 from typing import Any, Final
 
@@ -15,8 +16,11 @@ from kvagents.framework.running import registry
 from kvagents.web.arguments import object_in, path_of, value_from
 from kvagents.web.problem import Problem, answer
 from kvagents.web.visitors import Visitor
+from kvnode.client import Refused
+from kvnode.client.points import visible
 from kvnode.client.rows import details_row
 from kvnode.core.path import ROOT, Path, PathError, Pattern
+from kvnode.data.applied import RECORD, differs, hashes_in
 from kvnode.data.kinds import catalogue
 from kvnode.data.schemas import read_schema
 
@@ -42,6 +46,23 @@ async def doctor(request: web.Request, visitor: Visitor) -> web.Response:
     """``GET doctor``."""
     found = await visitor.kv.inspection.diagnose()
     return answer({"findings": found["findings"]})
+
+
+async def drift(request: web.Request, visitor: Visitor) -> web.Response:
+    """``GET drift``: the entries that came from the files of the house, and were changed or deleted since."""
+    record = await visible(visitor.kv, RECORD)
+    try:
+        hashes = {} if record is None else hashes_in(record.value)
+    except ValueError as error:
+        raise Problem("too_old", str(error)) from None
+    unchanged = set()
+    for top in {Path(path[:2]) for path in hashes}:
+        with suppress(Refused):
+            async with visitor.kv.tree(top) as rows:
+                unchanged |= {row.path async for row in rows if not differs(hashes, row.path, row.value)}
+    rights = None if visitor.user is None else await visitor.kv.trust.rights(visitor.user)
+    changed = [path for path in hashes if path not in unchanged and (rights is None or rights.reads(path))]
+    return answer({"paths": sorted(map(str, changed))})
 
 
 async def kinds(request: web.Request, visitor: Visitor) -> web.Response:
@@ -85,7 +106,7 @@ async def check(request: web.Request, visitor: Visitor) -> web.Response:
         root = AGENTS / (kind, name)
     except PathError as error:
         raise Problem("bad_path", str(error)) from None
-    changed = {path_of(text): None if data is None else value_from(data) for text, data in given.items()}
+    changed = {path_of(text): None if data is None else await value_from(data) for text, data in given.items()}
     if any(not path.is_below(root) for path in changed):
         raise Problem("bad_request", f"an entry is not at or below {root}")
     if visitor.user is not None:

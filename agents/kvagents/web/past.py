@@ -16,6 +16,7 @@ from kvnode.client import NotFound
 from kvnode.client.rows import details_row, recorded_row, written_row
 
 POINTS: Final = 1_000
+MAX_DAYS: Final = 400
 EPOCH: Final = datetime.fromtimestamp(0, UTC)
 DAY: Final = timedelta(days=1)
 
@@ -65,6 +66,19 @@ async def series(request: web.Request, visitor: Visitor) -> web.Response:
         await visitor.kv.get(path)  # the node refuses this unless the user may read the path
     found = (await Past(visitor.kv).points(path, start, min(end, now), most))[path]
     return answer({"path": str(path), "start": start.timestamp(), "end": min(end, now).timestamp(), **columns(found)})
+
+
+async def totals(request: web.Request, visitor: Visitor) -> web.Response:
+    """``GET totals/PATH``: a counter's increase, or the energy of a power, for each day."""
+    now, path = datetime.now(UTC), place_of(request)
+    start = time_of(request, "start", now) or now - DAY
+    if not now - MAX_DAYS * DAY <= start < now:
+        raise Problem("bad_request", f"start must be within the last {MAX_DAYS} days")
+    with suppress(NotFound):
+        await visitor.kv.get(path)  # the node refuses this unless the user may read the path
+    found = await Past(visitor.kv).totals(path, start, now, "day")
+    rows = [{"start": one.start, "value": one.value, "unit": one.unit, "covered": one.covered} for one in found]
+    return answer({"rows": rows})
 
 
 def columns(points: Points) -> dict[str, Any]:

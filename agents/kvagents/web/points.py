@@ -10,6 +10,7 @@ from aiohttp import web
 from kvagents.web.arguments import duration_of, place_of, value_in
 from kvagents.web.problem import Problem, answer
 from kvagents.web.visitors import Visitor
+from kvnode.cli.commands.why_cause import cause_of
 from kvnode.client import Outcome
 from kvnode.client.api import WRITE_TIMEOUT_S
 from kvnode.client.rows import point_row
@@ -20,6 +21,13 @@ MAX_WAIT_S: Final = 60.0
 async def get(request: web.Request, visitor: Visitor) -> web.Response:
     """``GET points/PATH``."""
     return answer(point_row(await visitor.kv.point(place_of(request))))
+
+
+async def why(request: web.Request, visitor: Visitor) -> web.Response:
+    """``GET why/PATH``: the cause that ``kv why`` shows."""
+    path = place_of(request)
+    current = (await visitor.kv.history(path, limit=1)).current
+    return answer((await cause_of(visitor.kv, path, current[0].version.author if current else "")).row())
 
 
 async def command(request: web.Request, visitor: Visitor) -> web.Response:

@@ -28,6 +28,7 @@ from kvagents.web.app import make_app
 from kvagents.web.assets import Assets, installed_pages
 from kvagents.web.certificate import CertificateError, context_of
 from kvagents.web.guard import Guard, name_of
+from kvagents.web.remembered import Remembered
 from kvagents.web.visitors import AUTHOR, Visitors
 from kvnode.client import Address, Client, connect
 from kvnode.client.identity import Identity, identity_in
@@ -79,7 +80,8 @@ async def serve(options: Options, *, task_status: TaskStatus[str] = anyio.TASK_S
     async with AsyncExitStack() as stack:
         kv = await stack.enter_async_context(connect(options.nodes, author=AUTHOR, patient=True, identity=identity))
         async with anyio.create_task_group() as tasks:
-            visitors = Visitors(kv, options.nodes, tasks, wants_login=is_open, identity=identity)
+            remembered = Remembered(options.data)
+            visitors = Visitors(kv, options.nodes, tasks, wants_login=is_open, identity=identity, remembered=remembered)
             hosts, names = (frozenset(map(name_of, given)) for given in (options.hosts, options.names))
             guard = Guard(hosts, any_address=is_open, names=names)
             pages = await anyio.to_thread.run_sync(installed_pages)

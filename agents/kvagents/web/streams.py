@@ -158,7 +158,7 @@ async def socket(request: web.Request, visitor: Visitor) -> web.WebSocketRespons
                 tasks.start_soon(_send, stream, outbox)
                 async for message in stream:
                     if message.type is WSMsgType.TEXT:
-                        _handle(message.data, outbox)
+                        _handle(message.data, outbox, visitor)
                 tasks.cancel_scope.cancel()
         finally:
             outbox.close()
@@ -172,7 +172,11 @@ async def _report_node(visitor: Visitor, outbox: Outbox) -> None:
         with anyio.move_on_after(HEARTBEAT_S):
             if await anext(changes, None) is None:
                 return
-        outbox.notify({"node": visitor.kv.node or None, "time": rfc3339(datetime.now(UTC))})
+        outbox.notify(_heartbeat(visitor))
+
+
+def _heartbeat(visitor: Visitor) -> dict[str, Any]:
+    return {"node": visitor.kv.node or None, "time": rfc3339(datetime.now(UTC))}
 
 
 async def _send(stream: web.WebSocketResponse, outbox: Outbox) -> None:
@@ -191,13 +195,16 @@ def message_of(number: int | None, rows: list[bytes], marks: dict[str, Any]) -> 
     return b'{"watch":%d,"rows":[%s]%s}' % (number, b",".join(rows), more)
 
 
-def _handle(text: str, outbox: Outbox) -> None:
+def _handle(text: str, outbox: Outbox, visitor: Visitor) -> None:
     """Handle a message from a page."""
     number: Any = 0
     try:
         asked = msgspec.json.decode(text)
         if not isinstance(asked, dict):
             raise Problem("bad_request", "a message must be an object")
+        if "ping" in asked:
+            outbox.notify(_heartbeat(visitor) | {"pong": True})
+            return
         number = asked.get("watch", asked.get("stop"))
         if type(number) is not int:
             number = 0

@@ -22,6 +22,7 @@ from anyio.abc import TaskGroup
 
 from kvagents.web.feeds import Feeds
 from kvagents.web.problem import Problem, problem_of
+from kvagents.web.remembered import KEPT_S, Remembered
 from kvnode.client import Client, KvError, Options, connect
 from kvnode.client.identity import Identity
 
@@ -35,8 +36,6 @@ POLL_S: Final = 0.05
 MAX_SESSIONS: Final = 64
 MAX_STREAMS: Final = 64
 WRITES_PER_S: Final = 100
-KEPT_S: Final = 30 * 24 * 3600.0
-"""An unused session ends after this time."""
 LOGIN_TIMEOUT_S: Final = 40.0
 """Longer than the pause that a node imposes after failed logins."""
 LOGINS_AT_ONCE: Final = 4
@@ -103,7 +102,9 @@ class Visitors:
         *,
         wants_login: bool = False,
         identity: Identity | None = None,
+        remembered: Remembered | None = None,
     ) -> None:
+        self._remembered: Final = remembered or Remembered()
         self._kv: Final = kv
         self._nodes: Final = nodes
         self._tasks: Final = tasks
@@ -153,7 +154,7 @@ class Visitors:
             await self._check_secured()  # every time: on a Unix socket the shared connection keeps all rights
         if not self.needs_login:
             return self._shared
-        visitor = self._sessions.get(_key("cookie", request.cookies.get(COOKIE, "")))
+        visitor = await self._of_cookie(request.cookies.get(COOKIE, ""), request.remote or "")
         if visitor is None and "Authorization" in request.headers:
             user, secret = _credentials(request.headers["Authorization"])
             visitor = await self._open(_key("header", user, secret), user, secret, request.remote or "")
@@ -162,14 +163,30 @@ class Visitors:
         visitor.used = anyio.current_time()
         return visitor
 
+    async def _of_cookie(self, token: str, address: str) -> Visitor | None:
+        """Return the session of a cookie, and open it again if the server has restarted."""
+        visitor = self._sessions.get(_key("cookie", token))
+        if visitor is None and (login := self._remembered.find(token)) is not None:
+            try:
+                visitor = await self._open(_key("cookie", token), *login, address)
+            except Problem as problem:
+                if problem.code != "login_required":
+                    raise
+                await self._remembered.forget(token)
+        if visitor is not None:
+            await self._remembered.touch(token)
+        return visitor
+
     async def log_in(self, user: str, secret: str, address: str) -> str:
         """Open a session and return its cookie. Raises Problem."""
         token = secrets.token_urlsafe(32)
         await self._open(_key("cookie", token), user, secret, address)
+        await self._remembered.add(token, user, secret)
         return token
 
     async def log_out(self, request: web.Request) -> None:
         """End the session of this request."""
+        await self._remembered.forget(request.cookies.get(COOKIE, ""))
         if visitor := self._sessions.pop(_key("cookie", request.cookies.get(COOKIE, "")), None):
             visitor.end()
 

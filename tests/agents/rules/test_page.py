@@ -36,7 +36,7 @@ def test_a_rule_is_traced_paused_and_resumed(tab: Tab, web: WebProcess):
     hall, fridge = (page.get_by_role("article", name=name) for name in ("house.hall", "house.fridge"))
     expect(hall.locator(".tag")).to_have_text("on")
     expect(fridge).to_contain_text("home.kitchen.fridge is missing")
-    expect(fridge).to_contain_text("<b>open</b>")
+    expect(fridge).to_contain_text("While fridge is '<b>open</b>': send “Open”.")
     tab.press(hall.locator("summary"))
     expect(hall.get_by_role("listitem")).to_contain_text("home.hall.lux was 7")
     hall.get_by_role("button", name="Pause").press("Enter")

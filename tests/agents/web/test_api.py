@@ -266,3 +266,12 @@ def test_an_unconfirmed_write_is_accepted():
 def test_a_gap_interrupts_a_plot():
     found = columns(Points([1, 5], [1, 2], [2, 3], [3, 4], gaps=[(0, 1), (3, 5)]))
     assert (found["times"], found["mean"], found["high"]) == ([1, 3, 5], [2, None, 3], [3, None, 4])
+
+
+def test_a_body_of_too_many_items_is_refused_before_it_is_parsed(web: WebProcess):
+    unfinished = b"[" + b"0," * 2_000_000  # parsing it would find another fault
+    for method, call in (("PUT", "entries/big"), ("POST", "commands/big"), ("POST", "batch"), ("POST", "check")):
+        answer = web.ask(method, call, raw=unfinished)
+        assert (answer.status, "items" in answer.data["detail"]) == (413, True)
+    assert web.ask("POST", "session", raw=b" " * 200_000).status == 413
+    assert web.ask("PUT", "entries/text", '\\",[' * 200_000).status == 200

@@ -14,6 +14,7 @@ import pytest
 from kvagents.framework.past import Past
 from kvnode.security.statements import LOGIN
 from kvnode.testing.processes import NodeProcess, run_kv
+from tests.agents.web.adopted import ADOPTED, STATUS, sensor
 from tests.agents.web.house import HOUSE, button, fill
 from tests.agents.web.server import WebProcess, demo_house
 from tests.agents.web.users import Admin, at_node
@@ -40,6 +41,9 @@ def web(node, tmp_path):
 def test_the_demo_house_works_on_every_page(chromium):
     with demo_house() as url, new_tab(chromium, url) as tab:
         page = tab.open()
+        expect(page.locator(".tile", has_text="Blind")).to_contain_text("40")
+        tab.check("demo-rooms")
+        tab.open("#//favourites")
         expect(page.locator(".spark")).to_have_count(6)
         porch = page.locator(".tile", has_text="Porch")
         expect(porch.locator(".big")).to_have_text("off")
@@ -49,7 +53,8 @@ def test_the_demo_house_works_on_every_page(chromium):
         button(page, "Arrange").click()
         tab.check("demo-arrange")
         shows = {"value/home.heating.power": "canvas", "tree": ".row", "inbox": ".version", "nodes": "td"}
-        for address, selector in (shows | {"agents": ".list button"}).items():
+        plug_ins = {"energy": ".flow", "heat": ".summary", "inv": ".host", "rules": "article"}
+        for address, selector in (shows | plug_ins | {"agents": ".list button", "setup": ".card"}).items():
             expect(tab.open(f"#/{address}").locator(selector).first).to_be_visible()
             tab.check(f"demo-{address.partition('/')[0]}")
 
@@ -76,6 +81,48 @@ def test_a_user_logs_in_and_gets_only_the_controls_they_may_use(tab, node):
     expect(page.get_by_role("treeitem", name="note")).to_have_count(0)
     admin.sign(LOGIN, "family.token", None)
     expect(page.locator("h1")).to_have_text("Log in")
+
+
+def test_an_invited_family_member_gets_only_what_she_can_use(chromium, node, web):
+    web.write(ADOPTED | {"agent.rules.house.hall": {"at": "07:00", "do": {"home.target": 21}}})
+    admin = Admin(node)
+    owner = admin.add("owner", operator=True)
+    token = admin.add("eva", [[["home.#"], [], mode] for mode in ("read", "write")])
+    with new_tab(chromium, web.url) as tab:
+        page = tab.open(f"#login=owner:{owner}")
+        page.get_by_role("link", name="Set up").click()
+        button(page, "Invite eva").click()
+        page.get_by_label("Token").fill(token)
+        with page.expect_request("**/qr-code") as request:
+            page.keyboard.press("Enter")
+        expect(page.get_by_role("img", name="QR code")).to_be_visible()
+        tab.check("invitation")
+        link = request.value.post_data_json["text"]
+    with new_tab(chromium, web.url) as tab:
+        page = tab.open(link.removeprefix(web.url))
+        assert token not in page.url
+        expect(page.locator(".nav a")).to_have_text(["Home", "Energy"])
+        expect(page.locator(".tile", has_text="Ceiling lamp").get_by_role("switch")).to_be_checked()
+        tab.check("family")
+        devtools = page.context.new_cdp_session(page)
+        manifest = devtools.send("Page.getAppManifest")
+        assert (manifest["errors"], manifest["manifest"]["startUrl"]) == ([], web.url)
+        expect(tab.open("#/energy").locator(".flow")).to_contain_text("3.4 kW")
+        tab.open("#/value/home.lamp.light.switch").get_by_text("Details").click()
+        expect(page.get_by_text("Conflict policy")).to_be_visible()
+        expect(button(page, "Delete")).to_have_count(0)
+
+
+def test_of_2000_devices_only_those_near_the_screen_are_drawn(tab, web):
+    for first in range(0, 2000, 80):
+        devices = [sensor(f"home.s{n}", f"Sensor {n}", f"Room {n // 10}") for n in range(first, first + 80)]
+        web.write(STATUS | {path: value for entries in devices for path, value in entries.items()})
+    page = tab.open()
+    expect(page.locator(".room h2").last).to_have_text("Room 199")
+    page.locator(".room").last.scroll_into_view_if_needed()
+    expect(page.locator(".tile", has_text="Sensor 1999")).to_contain_text("21.5 °C")
+    assert page.locator(".tile").count() < 100
+    expect(tab.open("#/setup").get_by_text("and 1900 more")).to_be_visible()
 
 
 def test_the_page_outlives_its_node(tab, web, node):
@@ -111,6 +158,7 @@ def test_editing_loses_nothing(tab, web):
     button(page, "Save").click()
     expect(page.get_by_text("someone else changed this")).to_be_visible()
     assert web.read("large") == "theirs"
+    page.get_by_text("Details").click()
     button(page, "Keep history").click()
     web.wait_for("@.history.large", {"pattern": "large", "versions": 1000, "days": 31})
 

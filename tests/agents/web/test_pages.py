@@ -31,7 +31,7 @@ def tab(chromium, web):
 
 def test_the_board_fills_itself_sends_commands_and_is_arranged(tab, web):
     page = tab.open("#/")
-    light, temp = page.locator(".tile", has_text="Hall"), page.locator(".tile", has_text="Attic")
+    light, temp = page.locator(".tile", has_text="Light"), page.locator(".tile", has_text="Temperature")
     expect(temp).to_contain_text("21.5°C")
     expect(temp.get_by_role("button")).to_have_count(0)
     tab.press(light.get_by_role("switch"), "Space")
@@ -47,11 +47,11 @@ def test_the_board_fills_itself_sends_commands_and_is_arranged(tab, web):
     tab.type(page.get_by_label("Path of a value"), "home.note")
     page.keyboard.press("Enter")
     expect(page.locator(".tile")).to_have_count(3)
-    tab.press(button(light, "Move right"))
+    tab.press(button(light, "Move left"))
     button(page, "Save").press("Enter")
-    expect(page.locator(".tile .name")).to_have_text(["Attic", "Hall", "Note"])
+    expect(page.locator(".tile .name")).to_have_text(["Hall", "Attic", "Note"])
     expect(page.locator(".tile").last).to_contain_text(MARKUP)
-    assert web.read("web.board.home")["tiles"][0]["path"] == "home.attic.temp"
+    assert web.read("web.board.home")["tiles"][0]["path"] == "home.hall.light"
 
 
 def test_a_value_is_edited_plotted_and_restored(tab, web):
@@ -63,6 +63,7 @@ def test_a_value_is_edited_plotted_and_restored(tab, web):
     tab.press(button(page, "Hour"))
     expect(page.locator(".plot canvas")).to_be_visible()
     tab.check("value")
+    tab.press(page.get_by_text("Details"))
     tab.press(button(page, "Restore 20"))
     web.wait_for("home.target", 20)
 

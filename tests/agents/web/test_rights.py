@@ -4,11 +4,13 @@ import base64
 import ssl
 from concurrent.futures import ThreadPoolExecutor
 from itertools import takewhile
+from pathlib import Path
 
 import pytest
 
 from kvagents.web.app import API
 from kvagents.web.certificate import context_of
+from kvagents.web.remembered import Remembered
 from kvnode.data.clock import Clock
 from kvnode.security.logins import new_password
 from kvnode.security.statements import GRANT, LOGIN, USER
@@ -38,6 +40,12 @@ ATTEMPTS = {
     ("GET", "/device-types"): (None, 200),
     ("GET", "/points/{path:.*}"): (None, 403),
     ("POST", "/commands/{path:.*}"): (1, 403),
+    ("GET", "/why/{path:.*}"): (None, 403),
+    ("GET", "/totals/{path:.*}"): (None, 403),
+    ("GET", "/drift"): (None, 200),
+    ("GET", "/users"): (None, 403),
+    ("POST", "/qr-code"): ({"text": "a"}, 403),
+    ("POST", "/calls/{path:.*}"): ({}, 404),
 }
 STREAMS = {("GET", "/watch"), ("GET", "/socket")}
 
@@ -160,3 +168,42 @@ def test_https_with_its_own_certificate_and_a_node_over_tcp(node, admin, tmp_pat
         cookie = web.ask("POST", "session", {"user": "remote", "password": admin.add("remote")}).headers["set-cookie"]
         assert "Secure" in cookie.split("; ")
         assert web.ask("GET", "entries/home.lamp", headers={"Cookie": cookie.partition(";")[0]}).status == 200
+
+
+def test_a_renewed_certificate_is_served_and_a_broken_one_is_not(node, admin, tmp_path):
+    for name in ("old", "new"):
+        context_of(None, None, tmp_path / name, is_needed=True)
+    file, renewed = tmp_path / "old/web.pem", (tmp_path / "new/web.pem").read_text()
+    with WebProcess(node.address, "--certfile", str(file), folder=tmp_path) as web:
+        host, _, port = web.host.partition(":")
+        first = ssl.get_server_certificate((host, int(port)))
+        file.write_text(renewed[:100])
+        assert ssl.get_server_certificate((host, int(port))) == first
+        file.write_text(renewed)
+        assert first != ssl.get_server_certificate((host, int(port))) in renewed
+
+
+def test_a_login_outlasts_a_restart_unless_it_has_ended(node, admin, tmp_path):
+    tokens = {name: admin.add(name) for name in ("stays", "leaves", "withdrawn")}
+    cookies = {}
+    with WebProcess(node.address, "--data", str(tmp_path), folder=tmp_path) as web:
+        for name, token in tokens.items():
+            cookie = web.ask("POST", "session", {"user": name, "password": token}).headers["set-cookie"]
+            cookies[name] = {"Cookie": cookie.partition(";")[0]}
+        web.ask("DELETE", "session", headers=cookies["leaves"])
+    saved = tmp_path / "logins.json"
+    assert saved.stat().st_mode & 0o077 == 0
+    assert tokens["stays"] not in saved.read_text()
+    assert cookies["stays"]["Cookie"].partition("=")[2] not in saved.read_text()
+    admin.sign(LOGIN, "withdrawn.token", None)
+    with WebProcess(node.address, "--data", str(tmp_path), folder=tmp_path) as web:
+        users = [web.ask("GET", "session", headers=cookie).data["user"] for cookie in cookies.values()]
+    assert users == ["stays", None, None]
+
+
+@pytest.mark.anyio
+async def test_a_saved_login_opens_until_it_is_unused_for_30_days():
+    folder = Path(__file__).parent / "saved"
+    for days, login in ((29, ("eva", "zwölf Zeichen lang")), (31, None)):
+        remembered = Remembered(folder, Clock(lambda days=days: 1.8e9 + days * 86_400))
+        assert (remembered.find("cookie"), remembered.find("other")) == (login, None)

@@ -1,18 +1,20 @@
-// For each site: where power flows now, what is planned, and why.
+// For each site: where power flows now, its cars and accounts, what is planned, and why. Without a site, the meter.
 
-import { Follower } from "../../follower.js"; // web/static; this file is served below pages/NAME
+import { House, partOf } from "../../devices.js"; // web/static; this file is served below pages/NAME
+import { Follower } from "../../follower.js";
+import { flow, power } from "./flow.js";
+import { PRICE, accountsTable, carCard, isGridMeter, meterView } from "./household.js";
 
 const MODES = { auto: "Follow plan", self: "Self-consumption", charge: "Charge", hold: "Hold", sell: "Sell" };
 const ACTIONS = { charge: "Charge from the grid", sell: "Sell from the battery", hold: "Hold the charge", feed: "Feed in first" };
+const [SITES, TODAY] = ["agent.ems.", ".accounts.today"];
+const MOST_METERS = 200;
 const STALE_MS = 30_000;
 const SPAN_MS = 48 * 3600_000;
 
 /** @typedef {Record<string, any>} Entry */
 
 const ms = (/** @type {any} */ time) => Date.parse(time?.$time ?? time);
-const clock = (/** @type {number} */ time) => new Date(time).toLocaleString([], { weekday: "short", hour: "2-digit", minute: "2-digit" });
-const kw = (/** @type {number | null} */ watts) => (watts === null ? "unknown" : `${(Math.abs(watts) / 1000).toFixed(1)} kW`);
-const price = (/** @type {number} */ value) => Number(value).toFixed(2);
 
 /**
  * The stretches in which the plan leaves self-consumption or runs a consumer.
@@ -36,37 +38,66 @@ function stretches(slots) {
 }
 
 /** @param {import("../../web/static/kvnode.js").Kv} kv */
-export default function energy({ api, live, html, nothing, parts, changed }) {
+export default function energy(kv) {
+  const { api, live, html, nothing, parts, paths, values, t } = kv;
   /** @type {any} */ let config;
-  /** @type {any} */ let timer;
-  const state = new Follower();
+  /** @type {House | null} */ let house = null;
+  const [state, settings] = [new Follower(), new Follower()];
+  const drawMeter = meterView(kv);
+  const clock = (/** @type {number} */ time) => new Date(time).toLocaleString(kv.locale, { weekday: "short", hour: "2-digit", minute: "2-digit" });
+  const kw = (/** @type {number} */ watts) => power(kv, watts);
+  const price = (/** @type {number} */ value) => values.number(value, 2);
 
-  const sites = () =>
-    [...config.rows.values()]
-      .map((row) => ({ name: row.path.slice("agent.ems.".length), dest: row.value?.dest?.$path ?? row.value?.dest }))
-      .filter(({ dest }) => typeof dest === "string");
+  /** The configured sites. A user who may not read the configuration finds them by their accounts. */
+  function sites() {
+    const found = new Map();
+    for (const { path, value } of config.rows.values()) {
+      const dest = values.plain(value?.dest);
+      if (path.startsWith(SITES) && typeof dest === "string") found.set(dest, path.slice(SITES.length));
+      else if (path.endsWith(TODAY) && !found.has(path.slice(0, -TODAY.length))) found.set(path.slice(0, -TODAY.length), paths.split(path)[0]);
+    }
+    return [...found].map(([dest, name]) => ({ name, dest }));
+  }
 
-  /** @param {Entry} now */
-  function flows(now) {
-    const tiles = [
-      ["Solar", now.pv, now.pv ? "producing" : "idle"],
-      ["Grid", now.export || now.import, now.export ? "feeding in" : "importing"],
-      [now.soc === null ? "Battery" : `Battery, ${now.soc} %`, now.battery, now.battery < 0 ? "charging" : now.battery ? "discharging" : "idle"],
-      ["House", now.load === null ? null : now.load + now.flexible, now.flexible ? `${kw(now.flexible)} of it flexible` : "consuming"],
-    ];
-    return html`<dl class="flows">
-      ${tiles.map(([title, watts, note]) => html`<div class="card"><dt>${title}</dt><dd class="power">${kw(watts)}</dd><dd class="quiet">${watts === null ? "" : note}</dd></div>`)}
-    </dl>`;
+  /** The devices that measure power, the most likely grid meter first. */
+  function meters() {
+    const rank = (/** @type {any} */ { device }) => 2 * Number(isGridMeter(device)) + Number(device.type === "meter");
+    const found = (house?.devices ?? []).map((device) => ({ device, path: (partOf(device, "power") ?? device.parts.find((part) => part.kind === "power"))?.path }));
+    return found.filter(({ path }) => path).sort((a, b) => rank(b) - rank(a)).slice(0, MOST_METERS);
+  }
+
+  const carsOf = (/** @type {Entry | undefined} */ why) => Object.entries(why?.parts ?? {}).filter(([, part]) => part.car);
+
+  /** @param {Entry} why */
+  function flows(why) {
+    const [now, cars] = [why.flows, carsOf(why)];
+    const grid = now.import === null ? null : now.import - now.export;
+    const charging = cars.reduce((sum, [, { car }]) => sum + (car.power ?? 0), 0);
+    const doing = now.battery < 0 ? t("charging") : now.battery ? t("discharging") : t("idle");
+    const hasBattery = now.soc !== null || now.battery !== 0;
+    return flow(
+      kv,
+      [
+        { icon: "light", colour: "yellow", title: t("Solar"), watts: now.pv },
+        { icon: "grid", colour: "violet", title: t("Grid"), watts: grid, note: grid < 0 ? t("feeding in") : t("importing") },
+        ...(hasBattery ? [{ icon: "battery", colour: "good", title: t("Battery"), watts: now.battery, note: now.soc === null ? doing : `${now.soc} %, ${doing}` }] : []),
+      ],
+      [
+        { icon: "rooms", colour: "accent", title: t("House"), watts: now.load === null ? null : Math.max(now.load + now.flexible - charging, 0) },
+        ...cars.map(([name, { car }]) => ({ icon: "car", colour: "blue", title: values.title([name]), watts: car.power })),
+      ],
+    );
   }
 
   /** @param {string} dest */
   function modes(dest) {
+    if (!kv.may("write", `${dest}.mode`)) return nothing;
     const current = state.whole(`${dest}.mode`) ?? "auto";
     const choose = (/** @type {string} */ mode) =>
       parts.attempt(() => api.ask(`entries/${api.place(`${dest}.mode`)}`, { method: "PUT", body: mode, query: { ttl: "1h" } }));
     return html`<div class="actions modes">
-      <span class="quiet">For the next hour:</span>
-      ${Object.entries(MODES).map(([mode, title]) => html`<button aria-pressed=${mode === current} @click=${() => choose(mode)}>${title}</button>`)}
+      <span class="quiet">${t("The battery, for the next hour:")}</span>
+      ${Object.entries(MODES).map(([mode, title]) => html`<button aria-pressed=${mode === current} @click=${() => choose(mode)}>${t(title)}</button>`)}
     </div>`;
   }
 
@@ -94,7 +125,7 @@ export default function energy({ api, live, html, nothing, parts, changed }) {
     const y = (/** @type {number} */ value) => 100 - (96 * (value - Math.min(low, 0))) / (Math.max(high, 0) - Math.min(low, 0) || 1);
     const outline = slots.map((slot) => `V${y(slot[key])}h${(slot.step * 100_000) / SPAN_MS}`).join("");
     return html`<figure class=${key}>
-      <figcaption>${title} <span class="quiet small">${text(low)} to ${text(high)}</span></figcaption>
+      <figcaption>${t(title)} <span class="quiet small">${text(low)} – ${text(high)}</span></figcaption>
       <svg viewBox="0 0 100 100" preserveAspectRatio="none" aria-hidden="true">
         <path class="ticks" d="M25 0V100M50 0V100M75 0V100"></path><path d=${`M0 ${y(0)}${outline}V${y(0)}`}></path>
       </svg>
@@ -103,47 +134,55 @@ export default function energy({ api, live, html, nothing, parts, changed }) {
 
   /** @param {Entry | undefined} plan */
   function outlook(plan) {
-    if (!plan?.slots?.length) return html`<p>There is no plan, so the site runs on self-consumption. The schedule agent makes plans.</p>`;
+    if (!plan?.slots?.length) return html`<p>${t("There is no plan, so the site runs on self-consumption. The schedule agent makes plans.")}</p>`;
     const { slots } = plan;
-    return html`${ms(plan.until) < live.now() ? html`<p class="notice">This plan has expired and is not followed.</p>` : nothing}
+    return html`${ms(plan.until) < live.now() ? html`<p class="notice">${t("This plan has expired and is not followed.")}</p>` : nothing}
       ${Object.entries(plan.breaches ?? {}).map(([name, energy]) => html`<p class="notice">${name} misses ${energy} kWh</p>`)}
-      <p>The next two days cost <strong>${price(plan.cost)}</strong>, against ${price(plan.cost_self)} with self-consumption alone.</p>
+      <p>${t("The next two days cost {cost}, against {other} with self-consumption alone.", { cost: price(plan.cost), other: price(plan.cost_self) })}</p>
       ${strip(slots, "buy", "Price per kWh", price)} ${strip(slots, "pv", "Solar", kw)} ${strip(slots, "load", "House", kw)}
       ${strip(slots, "soc", "Battery", (soc) => `${Math.round(soc)} %`)}
       <div class="axis quiet small">${[0, 1, 2, 3].map((part) => html`<span>${clock(ms(slots[0].start) + (part * SPAN_MS) / 4)}</span>`)}</div>
-      <ul>${stretches(slots).map(({ text, start, end }) => html`<li>${text} <span class="quiet">${clock(start)} to ${clock(end)}</span></li>`)}</ul>`;
+      <ul>${stretches(slots).map(({ text, start, end }) => html`<li>${t(text)} <span class="quiet">${clock(start)} – ${clock(end)}</span></li>`)}</ul>`;
   }
 
-  /** @param {{name: string, dest: string}} site */
-  function section({ name, dest }) {
+  /** @type {(site: {name: string, dest: string}, at: number, all: unknown[]) => any} */
+  function section({ name, dest }, _, all) {
     const why = state.whole(`${dest}.why`);
     const isLive = why?.flows && live.now() - ms(why.time) < STALE_MS;
-    return html`<h2>${name}</h2>
-      ${isLive
-        ? html`${flows(why.flows)}<section class="card"><h3>Why</h3>${Object.entries(why.parts).map(reason)}${modes(dest)}</section>`
-        : html`<p class="notice">No decision in the last 30 seconds. Check that the ems agent is running.</p>`}
-      <section class="card"><h3>Plan</h3>${outlook(state.whole(`${dest}.plan`))}</section>`;
+    return html`${all.length > 1 ? html`<h2>${name}</h2>` : nothing}
+      ${isLive ? html`${flows(why)}${carsOf(why).map(([name, part]) => carCard(kv, name, part))}` : html`<p class="notice">${t("No decision in the last 30 seconds. Check that the ems agent is running.")}</p>`}
+      ${accountsTable(kv, ["today", "this_month"].map((period) => state.whole(`${dest}.accounts.${period}`)))}
+      ${isLive ? html`<section class="card"><h2>${t("Why")}</h2>${Object.entries(why.parts).map(reason)}${modes(dest)}</section>` : nothing}
+      <section class="card"><h2>${t("Plan")}</h2>${outlook(state.whole(`${dest}.plan`))}</section>`;
+  }
+
+  function withoutSite() {
+    house ??= new House();
+    if (meters().length) return state.isComplete ? drawMeter(meters()) : nothing;
+    return house.isComplete ? html`<p class="card">${t("No site is configured, and no device measures power.")}</p>` : nothing;
   }
 
   return {
     open() {
-      config ??= live.watch({ patterns: ["agent.ems.#"] });
-      timer ??= setInterval(changed, STALE_MS / 6); // a silent agent causes no redraw
+      config ??= live.watch({ patterns: [`${SITES}+`, `+.+${TODAY}`, PRICE] });
     },
     close() {
       state.follow([]);
+      settings.follow([]);
       live.drop(config);
-      clearInterval(timer);
-      config = timer = null;
+      house?.close();
+      config = house = null;
     },
     drawn() {
-      state.follow(sites().flatMap(({ dest }) => ["why", "plan", "mode"].map((name) => `${dest}.${name}`)));
+      const ofSite = (/** @type {string} */ dest) => ["why", "plan", "mode", "accounts.today", "accounts.this_month"].map((name) => `${dest}.${name}`);
+      const wanted = sites().length ? sites().flatMap(({ dest }) => ofSite(dest)) : meters().map(({ path }) => path);
+      state.follow(wanted.map(paths.pattern));
+      settings.follow(sites().flatMap(({ dest }) => carsOf(state.whole(`${dest}.why`)).map(([, { car }]) => `${paths.pattern(car.at)}.+`)));
     },
     draw() {
       return html`<div class="stack">
-        <div class="page-head"><h1>Energy</h1></div>
-        ${state.isComplete ? sites().map(section) : nothing}
-        ${config.isComplete && !sites().length ? html`<p class="card">No site is configured. To see one, run <code>kv demo --energy --keep</code>.</p>` : nothing}
+        <div class="page-head"><h1>${t("Energy")}</h1></div>
+        ${!config.isComplete ? nothing : !sites().length ? withoutSite() : state.isComplete ? sites().map(section) : nothing}
       </div>`;
     },
   };

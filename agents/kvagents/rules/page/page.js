@@ -1,23 +1,57 @@
-// All rules, each with its state, its last runs, and a button to pause it.
+// All rules, each as a sentence, with its state, its last runs, and a button to pause it.
+
+import { House, labelOf } from "../../devices.js"; // web/static; this file is served below pages/NAME
+import { Follower } from "../../follower.js";
+import { recipeForm } from "./recipes.js";
+import { explain } from "./sentences.js";
 
 /** @typedef {import("../../web/static/live.js").Row} Row */
 
 const PREFIX = "agent.rules.";
-const CLAUSES = ["in", "use", "during", "while", "when", "at", "for", "if", "until", "linger", "do", "else"];
 const MARKS_A_RULE = ["during", "while", "when", "at", "do", "else"];
 const PAUSE_HOURS = { "1 hour": 1, "2 hours": 2, "8 hours": 8, "1 day": 24, "1 week": 168 };
 /** @type {Record<string, string>} */
 const TONES = { on: "good", paused: "warn", error: "bad", "not running": "bad" };
 const MAX_SHOWN = 200;
+const MAX_INPUTS = 1000;
 
 /** @param {import("../../web/static/kvnode.js").Kv} kv */
 export default function rules(kv) {
-  const { api, live, changed, html, nothing, repeat, parts, paths, values } = kv;
+  const { api, live, changed, html, nothing, repeat, parts, paths, values, t } = kv;
   /** @type {ReturnType<typeof live.watch> | null} */
   let watch = null;
   let filter = "";
   /** The rules whose traces are open. */
   const traced = new Set();
+  const inputs = new Follower();
+  let house = null;
+  let known = { devices: null, points: new Map() };
+  /** Draws the form for a new rule, while it is open. */
+  let form = null;
+
+  /** The points of the house, by path, with names for sentences and lists. */
+  function points() {
+    if (known.devices === house.devices) return known.points;
+    const found = house.devices.flatMap((device) =>
+      device.parts.map((part) => {
+        const name = [device.room, device.name, part === device.main ? "" : labelOf(part)].filter((word, at, all) => word && !all[at + 1]?.toLowerCase().startsWith(word.toLowerCase()));
+        return [part.path, { kind: part.kind, name: name.join(" "), isOutput: !part.source || !!part.source.set }];
+      }),
+    );
+    known = { devices: house.devices, points: new Map(found.sort(([, a], [, b]) => a.name.localeCompare(b.name))) };
+    return known.points;
+  }
+
+  /** The agent that gets new rules: one that has rules, or one that runs. */
+  function agentName() {
+    const running = [...live.house.rows.keys()].find((path) => path.startsWith("@.status.agent.rules."));
+    return paths.split([...watch.rows.keys()].find((path) => path.startsWith(PREFIX)) ?? "")[2] ?? paths.split(running ?? "")[4] ?? "house";
+  }
+
+  function create() {
+    form = recipeForm(kv, agentName(), watch.rows, points, () => ((form = null), changed()));
+    kv.focusSoon("#recipe");
+  }
 
   /** @type {(value: any) => string} */
   const text = (value) => {
@@ -40,22 +74,24 @@ export default function rules(kv) {
     let word = "when" in row.value || "at" in row.value ? "ready" : state?.active ? "on" : "off";
     if (enabled === false) word = "disabled";
     else if (Date.parse(text(row.value.paused)) > live.now()) word = "paused";
-    else if (status && values.stateOf(status, live.now()) !== "running") word = "not running";
+    else if (live.house.isComplete && values.stateOf(status, live.now()) !== "running") word = "not running";
     else if (error) word = "error";
     else if (!state) word = "new";
-    return { name, word, problem: error?.message, runs: Array.isArray(state?.runs) ? state.runs : [] };
+    const base = chain.map((one) => live.get(PREFIX + one)?.value?.in).find(Boolean);
+    const said = explain(kv, { in: base, ...row.value }, (path) => points().get(path)?.name);
+    return { row, name, word, said, problem: error?.message, runs: Array.isArray(state?.runs) ? state.runs : [] };
   }
 
   /** @param {Row} row */
   async function pause(row) {
     let hours = 1;
     const choice = html`<div class="field">
-      <label for="pause">For</label>
+      <label for="pause">${t("For")}</label>
       <select id="pause" @change=${(/** @type {any} */ event) => (hours = Number(event.target.value))}>
-        ${Object.entries(PAUSE_HOURS).map(([label, length]) => html`<option value=${length}>${label}</option>`)}
+        ${Object.entries(PAUSE_HOURS).map(([label, length]) => html`<option value=${length}>${t(label)}</option>`)}
       </select>
     </div>`;
-    if (await parts.confirm(`Pause ${row.path.slice(PREFIX.length)}?`, choice, "Pause")) {
+    if (await parts.confirm(values.title(paths.split(row.path)), choice, t("Pause"))) {
       await setPause(row, new Date(live.now() + hours * 3_600_000).toISOString());
     }
   }
@@ -72,62 +108,80 @@ export default function rules(kv) {
   /** @param {any} run */
   function drawRun(run) {
     return html`<li class="small">
-      <p><strong>${values.when(values.plain(run.time))}</strong> ${run.did === "else" ? "ended" : "ran"}: ${run.why}</p>
-      ${Object.values(run.inputs ?? {}).map((one) => html`<p class="quiet">${link(one.of)} was ${one.trouble ?? text(one.value)}</p>`)}
+      <p><strong>${values.when(values.plain(run.time))}</strong> ${run.did === "else" ? t("ended") : t("ran")}: ${run.why}</p>
+      ${Object.values(run.inputs ?? {}).map((one) => html`<p class="quiet">${link(one.of)} ${t("was {value}", { value: one.trouble ?? text(one.value) })}</p>`)}
       ${Object.entries(run.wrote ?? {}).map(([path, value]) => html`<p>set ${link(path)} to ${text(value)}</p>`)}
       ${Object.entries(run.sent ?? {}).map(([path, value]) => html`<p>sent to ${path}: ${text(value)}</p>`)}
     </li>`;
   }
 
-  /** @param {Row} row */
-  function drawRule(row) {
-    const { name, word, problem, runs } = describe(row);
+  /** Why a rule is not acting now. @param {ReturnType<typeof describe>} rule */
+  function reason({ row, name, word, said }) {
+    if (word === "paused") return t("Paused until {time}", { time: values.when(text(row.value.paused)) });
+    if (word === "disabled") return t("It is disabled in its configuration.");
+    if (word === "not running") return t("Its agent is not running. Start it with: {command}", { command: `kv agent run rules ${paths.split(name)[0]}` });
+    if (word !== "off") return "";
+    const present = said.inputs.filter((path) => live.get(path)).map((path) => `${points().get(path)?.name ?? path}: ${values.withUnit(live.get(path), values.about(path))}`);
+    return [t("It is waiting for its condition."), present.join(", ")].join(" ");
+  }
+
+  /** @param {ReturnType<typeof describe>} rule */
+  function drawRule(rule) {
+    const { row, name, word, said, problem, runs } = rule;
+    const title = values.title(paths.split(name));
     const isPaused = word === "paused";
-    const verb = isPaused ? "Resume" : "Pause";
+    const verb = isPaused ? t("Resume") : t("Pause");
     const toggle = (/** @type {any} */ event) => (traced[event.target.open ? "add" : "delete"](name), changed());
     return html`<article class="card" aria-label=${name}>
       <div class="rule-head">
-        <h2><a href=${parts.href(row.path)}>${name}</a></h2>
-        <span class="tag ${TONES[word] ?? ""}">${word}</span>
-        <button aria-label="${verb} ${name}" @click=${() => (isPaused ? setPause(row) : pause(row))}>${verb}</button>
+        <h2>${title}</h2>
+        <span class="tag ${TONES[word] ?? ""}">${t(word)}</span>
+        ${kv.may("write", row.path) ? html`<button aria-label="${verb} ${name}" @click=${() => (isPaused ? setPause(row) : pause(row))}>${verb}</button>` : nothing}
       </div>
-      <p class="clauses">
-        ${CLAUSES.filter((key) => key in row.value).map((key) => html`<span><span class="quiet">${key}</span> ${text(row.value[key])}</span>`)}
-      </p>
-      ${isPaused ? html`<p class="small">Paused until ${values.when(text(row.value.paused))}</p>` : nothing}
+      <p>${said.text}</p>
+      ${reason(rule) ? html`<p class="quiet small">${reason(rule)}</p>` : nothing}
       ${problem ? html`<p class="rule-problem">${problem}</p>` : nothing}
       ${runs.length
         ? html`<details @toggle=${toggle}>
-            <summary class="small">Last run ${values.ago(values.plain(runs[0].time))}</summary>
+            <summary class="small">${t("Last run {ago}", { ago: values.ago(values.plain(runs[0].time)) })}</summary>
             <ol class="runs">${traced.has(name) ? runs.map(drawRun) : nothing}</ol>
           </details>`
-        : html`<p class="quiet small">Has not run yet</p>`}
+        : html`<p class="quiet small">${t("Has not run yet")}</p>`}
+      ${kv.may("write", row.path) ? html`<p class="small"><a href=${parts.href(row.path)}>${t("Edit or delete")}</a></p>` : nothing}
     </article>`;
   }
 
   return {
-    open() {
+    open(rest) {
+      filter = rest;
+      house ??= new House();
       watch ??= live.watch({ patterns: ["agent.rules.#", "@.rules.#"] });
     },
     close() {
       if (watch) live.drop(watch);
-      watch = null;
+      house?.close();
+      inputs.follow([]);
+      watch = house = form = null;
     },
     draw() {
       const all = [...(watch?.rows.values() ?? [])].filter(
         (row) => row.path.startsWith(PREFIX) && MARKS_A_RULE.some((key) => Object.hasOwn(row.value ?? {}, key)),
       );
       const found = all.filter((row) => !filter || `${row.path} ${text(row.value)}`.toLowerCase().includes(filter.toLowerCase()));
-      const shown = found.sort((a, b) => a.path.localeCompare(b.path)).slice(0, MAX_SHOWN);
-      const hint = html`<p>Add some with <code>kv rules import FILE</code>, which also reads Home Assistant automations.</p>`;
+      const shown = found.sort((a, b) => a.path.localeCompare(b.path)).slice(0, MAX_SHOWN).map(describe);
+      inputs.follow([...new Set(shown.flatMap((rule) => rule.said.inputs))].filter((path) => /^\w+(\.\w+)*$/.test(path)).slice(0, MAX_INPUTS));
+      const hint = html`<p>${t("Make one from a recipe, or import those of Home Assistant with")} <code>kv rules import FILE</code>.</p>`;
       return html`<div class="stack">
         <div class="page-head">
-          <h1>Rules</h1>
-          <input type="search" aria-label="Filter rules" placeholder="Filter" .value=${filter}
+          <h1>${t("Rules")}</h1>
+          <input type="search" aria-label=${t("Filter rules")} placeholder=${t("Filter")} .value=${filter}
             @input=${(/** @type {any} */ event) => ((filter = event.target.value), changed())} />
+          <span class="fill"></span>
+          ${!form && watch?.isComplete && kv.may("write", `${PREFIX}${agentName()}.new`) ? html`<button @click=${create}>${parts.icon("add")}${t("New rule")}</button>` : nothing}
         </div>
-        ${watch?.isComplete && !all.length ? html`<section class="card">${parts.empty("rules", "No rules yet", hint)}</section>` : nothing}
-        ${repeat(shown, (/** @type {Row} */ row) => row.path, drawRule)}
+        ${form?.() ?? nothing}
+        ${watch?.isComplete && !all.length ? html`<section class="card">${parts.empty("rules", t("No rules yet"), hint)}</section>` : nothing}
+        ${repeat(shown, (rule) => rule.name, drawRule)}
         ${shown.length < all.length ? html`<p class="quiet" role="status">Showing ${shown.length} of ${all.length} rules</p>` : nothing}
       </div>`;
     },

@@ -1,5 +1,7 @@
 // A client for the HTTP API, which docs/reference/http.md describes.
 
+import { t } from "./words.js";
+
 /** @typedef {{status: number, code: string, detail: string, dots?: string[], outcome?: string, message?: string}} ProblemBody */
 
 export class ApiError extends Error {
@@ -41,8 +43,10 @@ export async function ask(call, { method = "GET", body, exact = false, query = {
     response = await fetch(`api/v1/${call}${text && `?${text}`}`, init);
     found = (exact ? parseExact : JSON.parse)(await response.text()); // a proxy's error page is not JSON
   } catch {
-    throw new ApiError({ status: 0, code: "unavailable", detail: "kv web is not responding", outcome: method === "GET" ? undefined : "unknown" });
+    throw new ApiError({ status: 0, code: "unavailable", detail: t("kv web is not responding"), outcome: method === "GET" ? undefined : "unknown" });
   }
+  if (found?.code === "store_unavailable") window.dispatchEvent(new Event("unsaved"));
+  if (response.ok && method !== "GET" && /^(entries|batch|undo)/.test(call)) window.dispatchEvent(new Event("edited"));
   if (response.ok) return found;
   if (found.code === "login_required") refused.forEach((callback) => callback());
   throw new ApiError(found);

@@ -3,26 +3,36 @@
 import { ask, onLoginNeeded } from "./api.js";
 import { kv } from "./kvnode.js";
 import { changed, counts, live, onFrame, poll } from "./live.js";
-import { attempt, drawQuestion, drawToasts, icon } from "./parts.js";
-import { session } from "./session.js";
+import { attempt, drawQuestion, drawToasts, icon, say } from "./parts.js";
+import { split } from "./paths.js";
+import { may, session } from "./session.js";
 import { acknowledgement, kinds, loadKinds, openErrors } from "./values.js";
 import { classMap, html, nothing, render } from "./vendor/lit.js";
+import { language, locale, t } from "./words.js";
 
 /** @typedef {import("./kvnode.js").Page} Page */
 
 const base = new URL(".", import.meta.url).href;
-/** @type {{name: string, title: string, hasStyle: boolean}[]} */
+/** @typedef {{name: string, title: string, icon: string, module: string, needs?: string[] | null, isOffered?: () => boolean}} Tab */
+
+/** @type {{name: string, title: string, hasStyle: boolean, needs: string[] | null}[]} */
 const others = JSON.parse(document.body.dataset.pages ?? "[]");
+/** @type {Tab[]} A user with limited rights gets a tab only if they can read an entry that it `needs`. */
 const PAGES = [
-  { name: "", title: "Board", icon: "board", module: "pages/board.js" },
-  { name: "tree", title: "Values", icon: "tree", module: "pages/tree.js" },
-  { name: "inbox", title: "Inbox", icon: "inbox", module: "pages/inbox.js" },
-  { name: "agents", title: "Agents", icon: "agents", module: "pages/agents.js" },
-  { name: "nodes", title: "Nodes", icon: "nodes", module: "pages/nodes.js" },
-  ...others.map(({ name, title }) => ({ name, title, icon: name, module: `pages/${name}/page.js` })),
+  { name: "", title: "Home", icon: "board", module: "pages/board.js" },
+  { name: "rooms", title: "Rooms", icon: "rooms", module: "pages/rooms.js", isOffered: () => !!live.get(FIRST_BOARD) },
+  ...others.map(({ name, title, needs }) => ({ name, title, needs, icon: name, module: `pages/${name}/page.js` })),
+  { name: "inbox", title: "Inbox", icon: "inbox", module: "pages/inbox.js", isOffered: () => !session.rules || conflicts > 0 || openErrors().length > 0 },
+  { name: "setup", title: "Set up", icon: "setup", module: "pages/setup.js", isOffered: () => may("write", "agent.mqtt.house") },
+  { name: "tree", title: "Values", icon: "tree", module: "pages/tree.js", needs: ["agent.#"] },
+  { name: "agents", title: "Agents", icon: "agents", module: "pages/agents.js", needs: ["agent.#"] },
+  { name: "nodes", title: "Nodes", icon: "nodes", module: "pages/nodes.js", isOffered: () => !session.rules },
 ];
+const FIRST_BOARD = "web.board.home";
 const VALUE = { name: "value", title: "Value", icon: "tree", module: "pages/value.js" };
 const REFRESH_MS = 20_000;
+const COMPARE_MS = 120_000;
+const LISTED = 5;
 
 const app = /** @type {HTMLElement} */ (document.getElementById("app"));
 /** @type {Map<string, Page>} */
@@ -32,6 +42,10 @@ let place = { name: "", rest: "" };
 let page = null;
 let failure = "";
 let conflicts = 0;
+/** @type {string[]} */
+let drifted = [];
+/** The pages that have something to show to a user with limited rights. @type {Set<string>} */
+const filled = new Set();
 
 // -- routing ---------------------------------------------------------------------------------------------------
 
@@ -67,7 +81,7 @@ async function move() {
   if (place !== to) return;
   page = loaded.get(known.module) ?? null;
   page?.open?.(to.rest);
-  document.title = `${known === VALUE ? to.rest : known.title} · kvnode`;
+  document.title = `${known === VALUE ? to.rest : t(known.title)} · kvnode`;
   changed();
   if (!isNew) return;
   const main = document.querySelector("main");
@@ -113,13 +127,14 @@ function draw() {
   render(
     html`<div class="shell">
         <header class="top">${header()}</header>
-        <nav class="nav" aria-label="Pages">
+        <nav class="nav" aria-label=${t("Pages")}>
           <div class="brand"><img src="${base}icon.svg" alt="" />kvnode</div>
-          ${PAGES.map((one) => link(one, one.name === "inbox" ? waiting : 0))}
+          ${PAGES.filter(isOffered).map((one) => link(one, one.name === "inbox" ? waiting : 0))}
         </nav>
-        <main tabindex="0" data-page=${place.name} class=${classMap({ whole: !!page?.isWhole })}>
+        <main tabindex="0" data-page=${place.name} class=${classMap({ whole: !!page?.isWhole, behind: !live.isCurrent && !!(live.node || live.since) })}>
           ${failure ? html`<p class="notice bad" role="alert">${failure}</p>` : nothing}
-          ${live.since ? html`<p class="notice bad offline" role="alert">No connection since ${clock(live.since)}. Values may be out of date. Reconnecting …</p>` : nothing}
+          ${live.since ? html`<p class="notice bad offline" role="alert">${t("No connection since {time}. Values may be out of date. Reconnecting …", { time: clock(live.since) })}</p>` : nothing}
+          ${failingStores()} ${drift()}
           ${content()}
         </main>
       </div>
@@ -127,6 +142,33 @@ function draw() {
     app,
   );
   page?.drawn?.();
+}
+
+/** @param {Tab} tab */
+const isOffered = (tab) => tab.name === place.name || (tab.isOffered?.() ?? (!session.rules || !tab.needs || filled.has(tab.name)));
+
+/** A full or broken disk concerns every page: what is set now is lost in a power cut. */
+function failingStores() {
+  const errors = openErrors().filter(({ path, value }) => path.startsWith("@.errors.node.") && value.code === "store_failed");
+  return errors.map(({ path, value }) => {
+    const host = split(path)[3];
+    const text = /full|no space/i.test(value.message) ? t("The disk of {host} is full, so it cannot save changes. Free some space there.", { host }) : t("{host} cannot save changes.", { host });
+    return html`<p class="notice bad offline" role="alert">${text} <span class="small">${value.message}</span></p>`;
+  });
+}
+
+/** Edits that are missing from the files of the house. They are shown where one edits. */
+function drift() {
+  if (!drifted.length || ["", "rooms", "energy", "heat"].includes(place.name)) return nothing;
+  const more = drifted.length > LISTED ? ` ${t("and {count} more", { count: drifted.length - LISTED })}` : "";
+  return html`<p class="notice offline" role="status">
+    ${t("This house is kept in files, and these entries now differ from them. Make the same change there:")}<span class="mono">${drifted.slice(0, LISTED).join(", ")}${more}</span>
+  </p>`;
+}
+
+async function compareWithFiles() {
+  if (live.node && may("read", "@.house")) drifted = (await ask("drift").catch(() => null))?.paths ?? drifted;
+  changed();
 }
 
 /** A page that fails must not take the navigation with it. */
@@ -140,17 +182,17 @@ function content() {
 }
 
 /** @param {Date} time */
-const clock = (time) => time.toLocaleTimeString([], { hour: "2-digit", minute: "2-digit" });
+const clock = (time) => time.toLocaleTimeString(locale, { hour: "2-digit", minute: "2-digit" });
 
 /**
  * @param {{name: string, title: string, icon: string}} one
  * @param {number} count
  */
 function link(one, count) {
-  const isHere = one.name === place.name || (place.name === "value" && one.name === "tree");
+  const isHere = one.name === place.name || (place.name === "value" && one.name === "");
   return html`<a href="#/${one.name}" aria-current=${isHere ? "page" : nothing}>
-    ${icon(one.icon)}<span>${one.title}</span>
-    ${count ? html`<span class="badge"><span class="hidden-text">, waiting: </span>${count}</span>` : nothing}
+    ${icon(one.icon)}<span>${t(one.title)}</span>
+    ${count ? html`<span class="badge"><span class="hidden-text">, ${t("waiting")}: </span>${count}</span>` : nothing}
   </a>`;
 }
 
@@ -159,24 +201,26 @@ function header() {
   return html`
     <form class="search" role="search" @submit=${(/** @type {Event} */ event) => (event.preventDefault(), kv.focusSoon(".rows"))}>
       ${icon("search")}
-      <input id="search" type="search" placeholder="Search values" aria-label="Search values" autocomplete="off" spellcheck="false" @input=${find} />
+      <input id="search" type="search" placeholder=${t("Search")} aria-label=${t("Search")} autocomplete="off" spellcheck="false" @input=${find} />
     </form>
-    ${live.node
+    ${live.isCurrent
       ? html`<span class="state" role="status">${live.node}<span class="wide quiet">live</span></span>`
       : since
-        ? html`<span class="state away" role="status">no node<span class="wide">since ${since}</span></span>`
-        : html`<span class="state unknown" role="status">connecting</span>`}
+        ? html`<span class="state away" role="status">${t("no node")}<span class="wide">${t("since {time}", { time: since })}</span></span>`
+        : html`<span class="state unknown" role="status">${t("connecting")}</span>`}
     ${session.user
-      ? html`<button class="plain" @click=${logOut} title="Log out" aria-label="Log out ${session.user}">${icon("out")}<span class="wide">${session.user}</span></button>`
+      ? html`<button class="plain" @click=${logOut} title=${t("Log out")} aria-label="${t("Log out")} ${session.user}">${icon("out")}<span class="wide">${session.user}</span></button>`
       : nothing}
-    <button class="plain icon-only" @click=${switchTheme} aria-label=${theme() === "dark" ? "Light colours" : "Dark colours"}>
+    <button class="plain icon-only" @click=${switchTheme} aria-label=${theme() === "dark" ? t("Light colours") : t("Dark colours")}>
       ${icon(theme() === "dark" ? "light" : "dark")}
     </button>
   `;
 }
 
+/** Search devices where they are shown, and elsewhere all values, if the user has that page. */
 function find() {
-  if (place.name !== "tree") location.hash = "#/tree";
+  const hasCards = place.name === "rooms" || (place.name === "" && !place.rest && !live.get(FIRST_BOARD));
+  if (!hasCards && place.name !== "tree") location.hash = !session.rules || filled.has("tree") ? "#/tree" : "#/rooms";
   changed();
 }
 
@@ -186,14 +230,14 @@ function login() {
   return html`<main class="login">
     <form class="card" @submit=${logIn}>
       <img src="${base}icon.svg" alt="" />
-      <h1>Log in</h1>
-      <div class="field"><label for="user">Name</label><input id="user" name="user" autocomplete="username" autocapitalize="none" required /></div>
+      <h1>${t("Log in")}</h1>
+      <div class="field"><label for="user">${t("Name")}</label><input id="user" name="user" autocomplete="username" autocapitalize="none" required /></div>
       <div class="field">
-        <label for="password">Password</label>
+        <label for="password">${t("Password")}</label>
         <input id="password" name="password" type="password" autocomplete="current-password" required />
         ${failure ? html`<p class="wrong" role="alert">${failure}</p>` : nothing}
       </div>
-      <button class="main">Log in</button>
+      <button class="main">${t("Log in")}</button>
     </form>
   </main>`;
 }
@@ -206,9 +250,18 @@ async function logIn(event) {
     await ask("session", { method: "POST", body: { user: given.get("user"), password: given.get("password") } });
     location.reload(); // nothing of an earlier user stays in memory
   } catch (error) {
-    failure = error instanceof Error ? error.message : String(error);
+    failure = error instanceof Error ? t(error.message) : String(error);
   }
   changed();
+}
+
+const invitation = () => (location.hash.startsWith("#login=") ? new URLSearchParams(location.hash.slice(1)).get("login") : null);
+
+/** Log in with an invitation, `#login=USER:TOKEN`. Browsers do not send this part of an address. */
+async function join() {
+  const [user, password] = (invitation() ?? "").split(/:(.*)/s);
+  history.replaceState(null, "", "#/");
+  await attempt(() => ask("session", { method: "POST", body: { user, password } }));
 }
 
 async function logOut() {
@@ -227,9 +280,20 @@ async function look() {
   changed();
 }
 
+/** @param {Tab} tab */
+async function lookInto({ name, needs }) {
+  for (const pattern of needs ?? []) {
+    const path = pattern.replace(/(^|\.)[+#].*/, "") || ":";
+    const found = await ask("entries", { query: { path, pattern, keys: true, limit: 1 } }).catch(() => null);
+    if (found?.rows.length) return void filled.add(name);
+  }
+  filled.delete(name);
+}
+
 async function refresh() {
   if (!Object.keys(kinds).length) await loadKinds();
   if (session.user) await look();
+  if (session.rules) await Promise.all(PAGES.map(lookInto));
   conflicts = (await ask("conflicts")).rows.length;
 }
 
@@ -240,7 +304,8 @@ onLoginNeeded(() => {
   changed();
 });
 live.onRefused = look;
-window.addEventListener("hashchange", move);
+window.addEventListener("hashchange", () => (invitation() ? location.reload() : move()));
+window.addEventListener("unsaved", () => say(t("This change is not on disk: the disk of {host} is full or failing.", { host: live.node })));
 window.addEventListener("conflicts", (/** @type {any} */ event) => (conflicts = event.detail));
 system.addEventListener("change", showTheme);
 document.addEventListener("keydown", (event) => {
@@ -252,12 +317,17 @@ document.addEventListener("keydown", (event) => {
 });
 setInterval(changed, 1000);
 poll(refresh, REFRESH_MS);
+poll(compareWithFiles, COMPARE_MS);
+window.addEventListener("edited", compareWithFiles);
 /** @type {any} */ (window).kvnode = { counts, live, kv };
 for (const { name, hasStyle } of others) {
   if (hasStyle) document.head.append(Object.assign(document.createElement("link"), { rel: "stylesheet", href: `${base}pages/${name}/page.css` }));
 }
+document.documentElement.lang = language;
 showTheme();
+if (invitation()) await join();
 onFrame(draw);
+live.watch({ patterns: [FIRST_BOARD] });
 await look();
 if (!session.login) {
   live.connect();

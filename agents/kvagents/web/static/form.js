@@ -3,6 +3,7 @@
 import { parseExact } from "./api.js";
 import { plain } from "./values.js";
 import { html, ifDefined, nothing } from "./vendor/lit.js";
+import { numberOf } from "./words.js";
 
 /**
  * @typedef {{type?: string | string[], description?: string, default?: any, enum?: any[], minimum?: number, maximum?: number,
@@ -64,6 +65,7 @@ function input(id, key, property, state, inherited, described, give) {
     const typed = event.target.value;
     if (typed === "") give(undefined);
     else if (isPlain) give(typed);
+    else if (types.includes("number") && typed.includes(",") && numberOf(typed) !== undefined) give(numberOf(typed));
     else {
       try {
         give(parseExact(typed));

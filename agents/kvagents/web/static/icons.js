@@ -40,6 +40,13 @@ const ICONS = {
   pin: "M9 3h6l-1 7 4 4H6l4-4zM12 14v7",
   edit: "M4 20l1-5L16 4l4 4L9 19zM14 6l4 4",
   out: "M10 4H5v16h5M14 8l4 4-4 4M18 12H9",
+  up: "M5 15l7-7 7 7",
+  down: "M5 9l7 7 7-7",
+  stop: "M7 7h10v10H7z",
+  rooms: "M3 11 12 3l9 8M5 10v10h14V10M10 20v-6h4v6",
+  setup: "M4 7h9M17 7h3M4 17h3M11 17h9M15 5v4M9 15v4",
+  grid: "M12 3 7 21M12 3l5 18M5 8h14M6 13h12M8.5 16l8.5 5",
+  car: "M4 16v-4l2-6h12l2 6v4zM4 12h16M7 16v3M17 16v3",
   good: "M5 12.5l4.5 4.5L19 7",
 };
 

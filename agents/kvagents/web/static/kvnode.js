@@ -7,6 +7,7 @@ import * as paths from "./paths.js";
 import { may, session } from "./session.js";
 import * as values from "./values.js";
 import { classMap, html, live as bound, nothing, ref, repeat, svg } from "./vendor/lit.js";
+import { language, locale, numberOf, t } from "./words.js";
 
 /**
  * @typedef {{
@@ -20,7 +21,7 @@ import { classMap, html, live as bound, nothing, ref, repeat, svg } from "./vend
  *   A page with `isWhole` handles its own scrolling.
  */
 
-export const kv = { api, live, changed, parts, paths, values, html, svg, nothing, repeat, ref, classMap, bound, go, may, session, poll, focusSoon };
+export const kv = { api, live, changed, parts, paths, values, html, svg, nothing, repeat, ref, classMap, bound, go, may, session, poll, focusSoon, t, language, locale, numberOf };
 
 /** @typedef {typeof kv} Kv */
 

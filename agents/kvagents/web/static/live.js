@@ -13,6 +13,10 @@ const AGAIN_MS = [200, 500, 1000, 2000, 5000];
 const pause = (/** @type {number} */ failures) => AGAIN_MS[Math.min(failures, AGAIN_MS.length - 1)];
 /** Two missed heartbeats. A pulled cable does not close the socket. */
 const SILENCE_MS = 45_000;
+/** After a sleep, the server has this long to prove that the connection still works. */
+const PING_MS = 2000;
+/** A timer that is this late shows that the device has slept. */
+const SLEPT_MS = 5000;
 
 /** Counters that tests check instead of a clock. */
 export const counts = { draws: 0, frames: 0, rows: 0 };
@@ -114,7 +118,29 @@ class Live {
     this.onRefused = () => {};
     /** How far the server's clock is ahead of the browser's, in milliseconds. */
     this.ahead = 0;
+    /** @type {ReturnType<typeof setTimeout> | null} Set while a ping is unanswered. */
+    this.doubt = null;
+    this.giveUp = () => {};
     this.house = this.watch(HOUSE);
+  }
+
+  /** False while the rows may be behind: without a node, after a sleep, and until a new connection has caught up. */
+  get isCurrent() {
+    return !!this.node && !this.doubt && [...this.watches.values()].every((watch) => !watch.unseen?.size);
+  }
+
+  /** Check the connection after a sleep, in which it may have died without being closed. */
+  wake() {
+    if (!this.isWanted || this.doubt) return;
+    if (!this.socket) return this.connect();
+    this.#send({ ping: true });
+    this.doubt = setTimeout(() => this.giveUp(), PING_MS);
+    changed();
+  }
+
+  #endDoubt() {
+    if (this.doubt) clearTimeout(this.doubt);
+    this.doubt = null;
   }
 
   /** The server's time in milliseconds. Ages use it, because the browser's clock may differ from the cluster's. */
@@ -176,13 +202,14 @@ class Live {
     this.socket = socket;
     socket.onopen = () => {
       this.failures = 0;
+      this.#endDoubt();
       for (const watch of this.watches.values()) {
         watch.unseen = new Set(watch.rows.keys());
         watch.problem = null;
         this.#ask(watch);
       }
     };
-    const giveUp = () => (socket.close(), closed());
+    const giveUp = (this.giveUp = () => (socket.close(), closed()));
     let watchdog = setTimeout(giveUp, SILENCE_MS);
     socket.onmessage = (event) => {
       clearTimeout(watchdog);
@@ -194,6 +221,7 @@ class Live {
       clearTimeout(watchdog);
       if (this.socket !== socket) return;
       this.socket = null;
+      this.#endDoubt();
       this.#away();
       if (!this.isWanted) return;
       setTimeout(() => this.isWanted && !this.socket && this.connect(), pause(this.failures++));
@@ -240,6 +268,7 @@ class Live {
 
   /** @param {any} message */
   #take(message) {
+    if (message.pong) this.#endDoubt();
     if ("watch" in message) {
       const watch = [...this.watches.values()].find((one) => one.number === message.watch);
       watch?.take(message);
@@ -256,6 +285,16 @@ class Live {
 }
 
 export const live = new Live();
+
+let tickedAt = Date.now();
+setInterval(() => {
+  if (Date.now() - tickedAt > SLEPT_MS && !document.hidden) live.wake();
+  tickedAt = Date.now();
+}, 1000);
+document.addEventListener("visibilitychange", () => document.hidden || live.wake());
+document.addEventListener("resume", () => live.wake());
+window.addEventListener("online", () => live.wake());
+window.addEventListener("pageshow", (event) => event.persisted && live.wake());
 
 /**
  * Call `load` now and then regularly, while the tab is visible and a node answers. Returns a function that stops it.

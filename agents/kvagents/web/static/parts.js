@@ -3,8 +3,9 @@
 import { ApiError, ask, place, set } from "./api.js";
 import { icon, lookOf } from "./icons.js";
 import { changed, live } from "./live.js";
-import { number, plain, text, withUnit } from "./values.js";
+import { age, number, plain, text, withUnit } from "./values.js";
 import { html, live as bound, nothing, svg } from "./vendor/lit.js";
+import { numberOf, t } from "./words.js";
 
 export { icon, lookOf };
 export { plot } from "./plot.js";
@@ -47,7 +48,7 @@ export const drawToasts = () =>
         html`<div class="toast">
           <span>${toast.text}</span>
           ${toast.action ? html`<button @click=${() => (dismiss(toast), toast.act?.())}>${toast.action}</button>` : nothing}
-          <button aria-label="Close" @click=${() => dismiss(toast)}>✕</button>
+          <button aria-label=${t("Close")} @click=${() => dismiss(toast)}>✕</button>
         </div>`,
     )}
   </div>`;
@@ -63,8 +64,8 @@ export async function attempt(act) {
     return await act();
   } catch (error) {
     if (!(error instanceof ApiError)) throw error;
-    if (error.code === "cas_failed") say("Not saved: someone else changed this in the meantime.");
-    else say(error.problem.outcome === "unknown" ? `${error.message}. It may have been written: check before you try again.` : error.message);
+    if (error.code === "cas_failed") say(t("Not saved: someone else changed this in the meantime."));
+    else say(error.problem.outcome === "unknown" ? t("{message}. It may have been written: check before you try again.", { message: error.message }) : error.message);
     return undefined;
   }
 }
@@ -116,7 +117,7 @@ export const drawQuestion = () =>
     <h2 id="question">${question.title}</h2>
     ${question.body}
     <div class="actions">
-      <button @click=${() => question?.answer(false)}>Cancel</button>
+      <button @click=${() => question?.answer(false)}>${t("Cancel")}</button>
       <button class=${question.isDanger ? "main danger-main" : "main"} @click=${() => question?.answer(true)}>${question.yes}</button>
     </div>
   </dialog>`;
@@ -133,10 +134,30 @@ export const href = (path) => `#/value/${encodeURIComponent(path)}`;
  */
 export function big(row, what) {
   const isNumber = typeof plain(row?.value) === "number";
-  return html`<span class=${isNumber || !row ? "big" : typeof row.value === "boolean" ? "big words yes-no" : "big words"}
-    >${text(row, what)}${isNumber && what.unit ? html`<span class="unit">${what.unit}</span>` : nothing}</span
+  const shown = text(row, what);
+  // The style sheet shrinks a long number to fit its card.
+  return html`<span class=${isNumber || !row ? "big" : typeof row.value === "boolean" ? "big words yes-no" : "big words"} .style=${`--length: ${shown.length}`}
+    >${shown}${isNumber && what.unit ? html`<span class="unit">${what.unit}</span>` : nothing}</span
   >`;
 }
+
+/**
+ * A word or two for a quality other than fresh.
+ * @param {string} quality
+ * @param {Row | undefined} row
+ */
+export const trouble = (quality, row) =>
+  ({ missing: t("no value"), lost: t("no contact"), fault: t("faulty"), unknown: t("unconfirmed") })[quality] ?? t("{age} old", { age: age(row?.time) });
+
+/**
+ * Pass on the number in a field, or say that there is none. Browsers' own number fields read 21,5 as 215.
+ * @param {(value: number) => void} give
+ */
+export const onNumber = (give) => (/** @type {any} */ event) => {
+  const found = numberOf(event.target.value);
+  if (found !== undefined) give(found);
+  else if (event.target.value.trim()) say(t("{text} is not a number.", { text: event.target.value }));
+};
 
 /** @type {Map<string, {value: any, since: number, dots?: string[]}>} */
 const commands = new Map();
@@ -158,13 +179,13 @@ export async function command(path, what, value) {
   // No compare-and-set: the last command to a device wins.
   const result = await attempt(() => ask(`commands/${place(path)}`, { method: "POST", body: value }).catch((error) => notCarriedOut(error, what)));
   if (commands.get(path) !== asked) return;
-  if (result?.outcome === "adjusted") say(`${what.name} took ${withUnit({ path, value: result.took }, what)}.`);
+  if (result?.outcome === "adjusted") say(t("{name} took {value}.", { name: what.name, value: withUnit({ path, value: result.took }, what) }));
   // Without a read-back, the value may yet arrive as a reading. An action has none to wait for.
   if (!result || result.outcome === "adjusted" || what.source?.accepts === "action") return void (commands.delete(path), changed());
   setTimeout(() => {
     if (commands.get(path) !== asked) return;
     commands.delete(path);
-    if (result.outcome !== "done" && live.get(path)?.value !== value) say(`${what.name} has not responded.`);
+    if (result.outcome !== "done" && live.get(path)?.value !== value) say(t("{name} has not responded.", { name: what.name }));
     changed();
   }, result.outcome === "done" ? SETTLE_MS : WAIT_MS);
 }
@@ -176,7 +197,7 @@ export async function command(path, what, value) {
  */
 function notCarriedOut(error, what) {
   if (!(error instanceof ApiError) || error.code !== "not_carried_out") throw error;
-  say(`${what.name}: ${error.problem.outcome}: ${error.problem.message}`);
+  say(`${what.name}: ${t(error.problem.outcome ?? "")}: ${error.problem.message}`);
 }
 
 /** @type {Map<string, Promise<string[] | undefined>>} The dots of our own latest write, until the watch shows it. */
@@ -222,12 +243,12 @@ export function control(path, what, { isWide = false } = {}) {
   if (what.writes === null) return nothing;
   const asked = awaited(path);
   const value = asked ? asked.value : plain(row?.value);
-  const label = `${what.name}, ${what.area}`;
+  const label = [what.name, what.area].filter(Boolean).join(", ");
   const give = (/** @type {any} */ next) => command(path, what, next);
   if (what.source && what.kind?.type === "event") return html`<button aria-label=${label} @click=${() => give(true)}>${what.name}</button>`;
   if (what.source?.accepts === "action" && what.kind?.states) {
-    const press = (/** @type {string} */ state, /** @type {number} */ at) => html`<button aria-label="${state}: ${label}" @click=${() => give(!!at)}>${state}</button>`;
-    return html`<span class="steps">${what.kind.states.map(press)}</span>`;
+    const press = (/** @type {string} */ state, /** @type {number} */ at) => html`<button aria-label="${t(state)}: ${label}" @click=${() => give(!!at)}>${t(state)}</button>`;
+    return html`<span class="actions">${what.kind.states.map(press)}</span>`;
   }
   if (typeof value === "boolean" || (!row && what.source && what.kind?.type === "boolean")) {
     return html`<input type="checkbox" role="switch" class="switch" aria-label=${label} .checked=${bound(!!value)}
@@ -240,8 +261,7 @@ export function control(path, what, { isWide = false } = {}) {
     </select>`;
   }
   if (!row && !asked && what.source && what.kind?.type === "number") {
-    return html`<input type="number" class="first" step="any" aria-label=${label} min=${what.min ?? nothing} max=${what.max ?? nothing}
-      @change=${(/** @type {any} */ event) => event.target.value !== "" && give(Number(event.target.value))} />`;
+    return html`<input role="spinbutton" inputmode="decimal" class="first" aria-label=${label} @change=${onNumber(give)} />`;
   }
   if (typeof value !== "number") return nothing;
   return numberControl(value, what, label, give, isWide);
@@ -259,7 +279,7 @@ function numberControl(value, what, label, give, isWide) {
   const [min, max] = [what.min ?? what.kind?.min, what.max ?? what.kind?.max];
   const step = what.unit === "°C" ? 0.5 : what.digits ? 10 ** -what.digits : 1;
   if (isWide && min !== undefined && max !== undefined && min <= value && value <= max) {
-    return html`<input type="range" aria-label=${label} min=${min} max=${max} step=${step} .value=${String(value)}
+    return html`<input type="range" aria-label=${label} min=${min} max=${max} step=${step} .value=${String(value)} aria-valuetext=${withUnit({ path: "", value }, what)}
       @change=${(/** @type {any} */ event) => give(Number(event.target.value))} />`;
   }
   const by = (/** @type {number} */ change) => () => {
@@ -268,8 +288,8 @@ function numberControl(value, what, label, give, isWide) {
     if ((limited - value) * change > 0) give(limited);
   };
   return html`<span class="steps">
-    <button aria-label="Lower ${label}" @click=${by(-step)}>−</button>
-    <button aria-label="Raise ${label}" @click=${by(step)}>+</button>
+    <button aria-label=${t("Lower {name}", { name: label })} @click=${by(-step)}>−</button>
+    <button aria-label=${t("Raise {name}", { name: label })} @click=${by(step)}>+</button>
   </span>`;
 }
 
@@ -306,7 +326,7 @@ export function spark(path, what) {
   return html`<svg class="spark" viewBox="0 0 100 40" preserveAspectRatio="none" aria-hidden="true">
       ${svg`<path class="area-under" d=${area} /><path class="line" d=${line} />`}
     </svg>
-    ${what ? html`<span class="range">${number(Math.min(...all), what.digits)} to ${number(Math.max(...all), what.digits)} ${what.unit} in ${HOURS} h</span>` : nothing}`;
+    ${what ? html`<span class="range">${t("{low} to {high} {unit} in {hours} h", { low: number(Math.min(...all), what.digits), high: number(Math.max(...all), what.digits), unit: what.unit, hours: HOURS })}</span>` : nothing}`;
 }
 
 /**

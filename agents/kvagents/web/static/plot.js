@@ -5,6 +5,7 @@ import { lookOf } from "./icons.js";
 import { changed, live } from "./live.js";
 import { about, number, when } from "./values.js";
 import { html, nothing, ref } from "./vendor/lit.js";
+import { locale, t } from "./words.js";
 
 /** @typedef {{times: number[], mean: (number | null)[], low: (number | null)[] | null, high: (number | null)[] | null, end: number, source: string}} Points */
 
@@ -121,7 +122,7 @@ class Chart {
     if (!this.element || !this.points) return;
     const step = UPlot.paths.stepped({ align: 1 });
     const axis = { stroke: colour("quiet"), grid: { stroke: colour("line"), width: 1 }, ticks: { show: false }, font: `12px ${getComputedStyle(this.element).fontFamily}` };
-    const series = [{ label: "Time", value: (/** @type {any} */ _, /** @type {number | null} */ at) => (at ? when(at * 1000) : "–") }];
+    const series = [{ label: t("Time"), value: (/** @type {any} */ _, /** @type {number | null} */ at) => (at ? when(at * 1000) : "–") }];
     /** @type {any[]} */
     const bands = [];
     const tables = this.points.map((points, at) => {
@@ -142,7 +143,7 @@ class Chart {
       return isHistory && !this.hasEnded ? columns.map((column, n) => [...column, n ? column[column.length - 1] : points.end]) : columns;
     });
     const range = (/** @type {any} */ _, /** @type {number} */ low, /** @type {number} */ high) => (low === high ? [low - 1, high + 1] : UPlot.rangeNum(low, high, 0.1, true));
-    const ticks = (/** @type {any} */ _, /** @type {number[]} */ found) => found.map((tick) => String(Number(tick.toPrecision(8))));
+    const ticks = (/** @type {any} */ _, /** @type {number[]} */ found) => found.map((tick) => tick.toLocaleString(locale, { maximumSignificantDigits: 8, useGrouping: false }));
     this.drawn?.destroy();
     this.drawn = new UPlot(
       { ...this.#size(), series, bands, scales: { y: { range } }, axes: [{ ...axis, values: TICKS, space: 76 }, { ...axis, size: 58, values: ticks }], cursor: { drag: { x: true, y: false } } },
@@ -174,5 +175,5 @@ export function plot(paths, { span = "24h", hasEnded = false } = {}) {
   chart.refresh();
   const label = `Plot of ${all.join(", ")}`;
   return html`<div class="plot" ?hidden=${chart.count < 2} role="img" aria-label=${label} ${ref(chart.attach)}></div>
-    ${chart.points && chart.count < 2 ? html`<p class="quiet">No changes were recorded in this time.</p>` : nothing}`;
+    ${chart.points && chart.count < 2 ? html`<p class="quiet">${t("No changes were recorded in this time.")}</p>` : nothing}`;
 }

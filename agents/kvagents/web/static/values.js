@@ -5,6 +5,7 @@ import { ask, parseExact } from "./api.js";
 import { changed, live } from "./live.js";
 import { escape, matches, shown, split } from "./paths.js";
 import { may } from "./session.js";
+import { locale, numberOf, t } from "./words.js";
 
 /**
  * @typedef {import("./live.js").Row} Row
@@ -86,7 +87,7 @@ export function about(path) {
     name,
     area,
     title: isPlace ? area : name,
-    subtitle: isPlace ? kind.title : area,
+    subtitle: isPlace ? t(kind.title) : area,
     kind,
     kindName,
     unit,
@@ -136,17 +137,17 @@ export function deviceOf(path, sourceAt = (at) => ({ ...sourceOf(live.get(`@.sou
 }
 
 /** @param {unknown} value */
-const words = (value) => (typeof value === "string" && value.trim()) || undefined;
+export const words = (value) => (typeof value === "string" && value.trim()) || undefined;
 
 /**
- * Parse user input as JSON, falling back to text.
+ * Parse user input as JSON, or as a number with a decimal comma, falling back to text.
  * @param {string} text
  */
 export function typed(text) {
   try {
     return parseExact(text);
   } catch {
-    return text;
+    return (/[,.]/.test(text) ? numberOf(text) : undefined) ?? text;
   }
 }
 
@@ -159,7 +160,7 @@ export function around(paths) {
 }
 
 /** @param {string[]} parts */
-function title(parts) {
+export function title(parts) {
   const text = parts.length ? shown(parts[parts.length - 1]).replace(/_/g, " ") : "";
   return text.charAt(0).toUpperCase() + text.slice(1);
 }
@@ -174,7 +175,7 @@ export function text(row, what) {
   if (!row) return "–";
   if (row.cut) return "…";
   const value = plain(row.value);
-  if (typeof value === "boolean") return what?.kind?.states?.[Number(value)] ?? (value ? "on" : "off");
+  if (typeof value === "boolean") return t(what?.kind?.states?.[Number(value)] ?? (value ? "on" : "off"));
   if (typeof value === "number") return number(value, what?.digits ?? null);
   if (value === null) return "null";
   if (typeof value === "object") return JSON.stringify(value);
@@ -192,11 +193,11 @@ export function number(value, digits) {
   let format = formats.get(digits);
   if (!format) {
     const options = digits === null ? { maximumFractionDigits: DIGITS } : { minimumFractionDigits: digits, maximumFractionDigits: digits };
-    format = new Intl.NumberFormat("en", { ...options, useGrouping: false });
+    format = new Intl.NumberFormat(locale, { ...options, useGrouping: digits === null ? false : "min2", signDisplay: "negative" });
     formats.set(digits, format);
   }
   const size = Math.abs(value);
-  return size >= 1e15 || (size > 0 && size < 1e-3 && digits === null) ? String(value) : format.format(value).replace(/^-(0(\.0*)?)$/, "$1");
+  return size >= 1e15 || (size > 0 && size < 1e-3 && digits === null) ? String(value) : format.format(value);
 }
 
 // -- time ------------------------------------------------------------------------------------------------------
@@ -226,15 +227,15 @@ export const withUnit = (row, what) => (what.unit && typeof row?.value === "numb
 /** @param {string | undefined} time */
 export function ago(time) {
   const found = age(time);
-  return found === "now" ? "just now" : `${found} ago`;
+  return found === "now" ? t("just now") : t("{age} ago", { age: found });
 }
 
 /** @param {string | number | Date} time */
 export function when(time) {
   const date = new Date(time);
   const today = new Date(live.now()).toDateString() === date.toDateString();
-  const clock = date.toLocaleTimeString("en-GB");
-  return today ? clock : `${date.toLocaleDateString("en-GB", { day: "numeric", month: "short", year: "numeric" })}, ${clock}`;
+  const clock = date.toLocaleTimeString(locale);
+  return today ? clock : `${date.toLocaleDateString(locale, { day: "numeric", month: "short", year: "numeric" })}, ${clock}`;
 }
 
 // -- freshness -------------------------------------------------------------------------------------------------

@@ -8,7 +8,7 @@ const PREFIX = "agent.heat.";
 
 /** @param {import("../../../web/static/kvnode.js").Kv} kv */
 export default function heat(kv) {
-  const { api, live, html, nothing, parts } = kv;
+  const { api, live, html, nothing, parts, t } = kv;
   const values = new Follower();
   let agents = null;
 
@@ -17,9 +17,9 @@ export default function heat(kv) {
   function modes(path) {
     const row = live.get(path);
     const mode = row && !row.expired ? row.value : "auto";
-    return html`<div class="actions" role="group" aria-label="Mode">
+    return html`<div class="actions" role="group" aria-label=${t("Mode")}>
       ${Object.entries(MODES).map(([one, title]) => html`<button aria-pressed=${one === mode} ?disabled=${!kv.may("write", path)}
-        @click=${() => parts.attempt(() => api.set(path, one, row?.dots ?? []))}>${title}</button>`)}
+        @click=${() => parts.attempt(() => api.set(path, one, row?.dots ?? []))}>${t(title)}</button>`)}
       ${row?.until && !row.expired ? html`<span class="quiet small">until ${new Date(row.until).toLocaleString()}</span>` : nothing}
     </div>`;
   }
@@ -65,7 +65,7 @@ export default function heat(kv) {
     draw() {
       const none = parts.empty("thermometer", "No heating yet", "Describe a plant at agent.heat.NAME, or try kv demo --heat.");
       return html`<div class="stack">
-        <div class="page-head"><h1>Heating</h1></div>
+        <div class="page-head"><h1>${t("Heating")}</h1></div>
         ${agents.isComplete && !plants().length ? none : plants().map(plant)}
       </div>`;
     },

@@ -6,6 +6,14 @@ const STATUS = "@.status.agent.";
 /** The number of attributes that the editor shows before it is expanded. */
 const SHOWN = 8;
 const LISTED = 50;
+/** The attributes that most people need: for an agent's top entry, and for the entries below it. */
+const FIRST = /** @type {Record<string, string[][]>} */ ({
+  modbus: [["host", "unit_id", "device", "dest", "interval", "port"], ["register", "register_type", "type", "scale", "kind", "dest", "src"]],
+  knx: [["host", "dest"], ["address", "state_address", "dpt", "kind", "dest", "src"]],
+  onewire: [["server", "dest", "interval"], ["device", "dest", "kind"]],
+  gpio: [["chip", "dest"], ["line", "mode", "kind", "dest", "state", "src"]],
+  mqtt: [["dest"], ["topic", "field", "kind", "dest", "command_topic", "src"]],
+});
 
 /** @typedef {import("../form.js").State & {path: string, dots: string[], name: string, json: string | null, keys: string[]}} Draft */
 
@@ -87,7 +95,13 @@ export default function agents(kv) {
     for (let size = 3; size < elements.length; size++) Object.assign(inherited, live.get(elements.slice(0, size).join("."))?.value ?? {});
     const hasSchema = !!schemas[chosen.split("/")[0]];
     // The order is fixed now, so that fields do not move while they are filled in.
-    const rank = (/** @type {string} */ key) => (key in own ? 0 : key in inherited ? 1 : 2);
+    const first = FIRST[chosen.split("/")[0]]?.[elements.length > 3 ? 1 : 0] ?? [];
+    const siblings = entries(chosen).filter((one) => paths.split(one.path).length === elements.length);
+    const rank = (/** @type {string} */ key) => {
+      if (key in own) return -1;
+      if (first.includes(key)) return first.indexOf(key);
+      return first.length + (siblings.some((one) => Object.hasOwn(one.value ?? {}, key)) ? 0 : key in inherited ? 1 : 2);
+    };
     const keys = Object.keys({ ...attributes(), ...own }).sort((a, b) => rank(a) - rank(b));
     draft = { keys, path, name: "", dots: row?.dots ?? [], values: own, inherited, wrong: {}, json: hasSchema ? null : JSON.stringify(own, null, 2) };
     problems = [];
@@ -193,12 +207,28 @@ export default function agents(kv) {
         ${status ? nothing : html`<p class="quiet">Start it on the host with the devices: <code>kv agent run ${agent.replace("/", " ")}</code></p>`}
       </section>
       ${errors.length ? html`<section class="card"><h2>Errors</h2>${errors.map((error) => html`<div class="item"><span class="dot ${error.value.severity}"></span><div><h3>${error.value.message}</h3><p class="quiet small">${values.plain(error.value.path)}</p></div></div>`)}</section>` : nothing}
-      ${draft ? editor(draft) : configuration(agent)}
+      ${draft ? editor(draft) : configuration(agent)} ${recent(agent)}
       ${written.length
         ? html`<section class="card"><h2>Values<span class="quiet small">${written.length}</span></h2>
             <ul class="list">${listed.map((path) => html`<li><a href=${parts.href(path)}><span class="fill">${path}</span><b>${values.withUnit(live.get(path), values.about(path))}</b></a></li>`)}</ul></section>`
         : nothing}
     </div>`;
+  }
+
+  /**
+   * What has gone wrong and come right again, from the agent's error records.
+   * @param {string} agent
+   */
+  function recent(agent) {
+    const records = [...live.house.rows.values()].filter((row) => row.path.startsWith("@.errors.") && row.value?.subsystem === agent).map((row) => row.value);
+    const lines = records.flatMap(({ opened, resolved, message, path }) => [
+      { time: values.plain(opened), text: `${values.plain(path)}: ${message}` },
+      { time: values.plain(resolved), text: `${values.plain(path)} works again` },
+    ]);
+    const newest = lines.filter((line) => line.time).sort((a, b) => Date.parse(b.time) - Date.parse(a.time)).slice(0, LISTED);
+    if (!newest.length) return nothing;
+    return html`<section class="card"><h2>Recent problems</h2>
+      <ol class="logbook">${newest.map((line) => html`<li><time class="quiet">${values.when(line.time)}</time><span>${line.text}</span></li>`)}</ol></section>`;
   }
 
   /** @param {string} agent */

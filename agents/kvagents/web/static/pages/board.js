@@ -1,12 +1,12 @@
 // Tiles that users arrange. A board is one entry, so it is the same on all hosts and kv undo works.
+// Until the first board is saved, the rooms take its place.
+
+import rooms, { plainValues } from "./rooms.js";
 
 const BOARDS = "web.board";
 const FIRST = "home";
 const SIZES = ["1x1", "2x1", "2x2"];
 const MOST_FOUND = 24;
-const LOOK_MS = 10_000;
-/** The order of kinds on an automatic board. */
-const WANTED = ["light", "switch", "setpoint", "climate", "cover", "temperature", "power", "humidity", "co2", "open", "lock", "battery", "energy"];
 const WIDE = ["power", "setpoint"];
 const KEPT = { pattern: `${BOARDS}.#`, versions: 20 };
 
@@ -14,23 +14,20 @@ const KEPT = { pattern: `${BOARDS}.#`, versions: 20 };
 
 /** @param {import("../kvnode.js").Kv} kv */
 export default function board(kv) {
-  const { api, live, changed, html, nothing, repeat, paths, values, parts } = kv;
+  const { api, live, changed, html, nothing, repeat, paths, values, parts, t } = kv;
+  const byRoom = rooms(kv);
   let name = FIRST;
   /** @type {import("../live.js").Watch | null} */
   let boards = null;
   /** @type {import("../live.js").Watch | null} */
   let watch = null;
   let watched = "";
-  /** The automatic tiles, shown until a board is saved. @type {Tile[]} */
-  let found = [];
   /** @type {Tile[] | null} */
   let draft = null;
   let dragged = -1;
   let adding = "";
   /** @type {string[]} */
   let known = [];
-  let stop = () => {};
-  let hasLooked = false;
   /** @type {string[]} The dots of the board when arranging began. */
   let edited = [];
   /** @type {{dots: string, value?: any}} A board too large for the stream. */
@@ -48,14 +45,15 @@ export default function board(kv) {
     return large.value;
   }
 
-  const isLoaded = () => !!boards?.isComplete && (live.get(entry()) ? stored() !== undefined : hasLooked || name !== FIRST);
+  const isLoaded = () => !!(boards?.isComplete || boards?.problem) && (!live.get(entry()) || stored() !== undefined);
+  const showsRooms = () => isLoaded() && name === FIRST && !draft && !live.get(entry());
 
   /** @returns {Tile[]} */
   function tiles() {
     if (draft) return draft;
     if (!isLoaded()) return [];
     const saved = stored()?.tiles;
-    return Array.isArray(saved) ? saved.filter((one) => typeof one?.path === "string") : name === FIRST ? found : [];
+    return Array.isArray(saved) ? saved.filter((one) => typeof one?.path === "string") : [];
   }
 
   /** @param {string} rest */
@@ -63,64 +61,13 @@ export default function board(kv) {
     if (rest !== name) draft = null;
     name = rest || FIRST;
     boards ??= live.watch({ path: BOARDS });
-    stop();
-    stop = kv.poll(look, LOOK_MS);
   }
 
   function close() {
-    stop();
+    byRoom.close();
     for (const one of [boards, watch]) if (one) live.drop(one);
     boards = watch = draft = null;
     watched = "";
-  }
-
-  /** Choose the automatic tiles, unless a board has been saved. */
-  async function look() {
-    if (live.get(entry()) || name !== FIRST) return;
-    const sources = (await api.ask("entries", { query: { path: "@.sources", limit: 500 } })).rows;
-    /** @type {{path: string, kind: string}[]} */
-    let wanted = everyday(new Map(sources.map((/** @type {any} */ row) => [row.path.slice("@.sources.".length), values.sourceOf(row.value)])));
-    if (!wanted.length) wanted = (await candidates(MOST_FOUND)).map((path) => ({ path, kind: "" }));
-    // The kinds take turns, so that forty lights leave room for a thermometer.
-    /** @type {Map<string, number>} */
-    const counts = new Map();
-    const turns = wanted.map((one) => ({ ...one, turn: counts.set(one.kind, (counts.get(one.kind) ?? 0) + 1).get(one.kind) ?? 0 }));
-    const rank = (/** @type {{kind: string}} */ one) => WANTED.indexOf(one.kind) + 1 || WANTED.length + 1;
-    const picked = turns.sort((a, b) => a.turn - b.turn).slice(0, MOST_FOUND);
-    found = picked.sort((a, b) => rank(a) - rank(b)).map(({ path, kind }) => ({ path, size: WIDE.includes(kind) ? "2x1" : "1x1" }));
-    hasLooked = true;
-  }
-
-  /**
-   * The points that deserve a tile. A device gets one, for the part that is used most; its page has the others.
-   * @param {Map<string, import("../values.js").Source | null>} sources
-   */
-  function everyday(sources) {
-    /** @type {Map<string, {path: string, kind: string, rank: number}>} */
-    const chosen = new Map();
-    for (const [path, source] of sources) {
-      if (!source || source.category) continue;
-      const device = values.deviceOf(path, (at) => sources.get(at));
-      const name = device ? path.slice(device.path.length + 1) : "";
-      const rank = source.kind === "setpoint" ? 0 : !name || name === values.deviceTypes[device?.type ?? ""].main ? 1 : 2;
-      const key = device && source.kind !== "temperature" ? device.path : path;
-      if (rank < (chosen.get(key)?.rank ?? Infinity)) chosen.set(key, { path, kind: source.kind ?? "", rank });
-    }
-    return [...chosen.values()];
-  }
-
-  /**
-   * Paths of values, leaving out configuration and the system's own entries.
-   * @param {number} most
-   */
-  async function candidates(most) {
-    /** @type {string[]} */
-    const all = [];
-    for (const { path } of (await api.ask("children/:")).rows.slice(0, MOST_FOUND)) {
-      if (["@", "agent", "web"].includes(path) || all.length >= most) continue;
-      for (const row of (await api.ask("entries", { query: { path, keys: true, limit: most - all.length } })).rows) all.push(row.path);
-    }
-    return all;
   }
 
   function follow() {
@@ -136,10 +83,11 @@ export default function board(kv) {
   // -- arranging -------------------------------------------------------------------------------------------------
 
   async function edit() {
-    draft = tiles().map((tile) => ({ ...tile }));
+    const first = byRoom.mainParts().slice(0, MOST_FOUND).map(({ path, kind }) => ({ path, size: WIDE.includes(kind) ? "2x1" : "1x1" }));
+    draft = showsRooms() ? first : tiles().map((tile) => ({ ...tile }));
     edited = live.get(entry())?.dots ?? [];
     kv.focusSoon("#add-tile");
-    known = (await parts.attempt(() => candidates(1000))) ?? [];
+    known = (await parts.attempt(() => plainValues(kv, 1000))) ?? [];
     changed();
   }
 
@@ -212,7 +160,7 @@ export default function board(kv) {
     const what = values.about(tile.path);
     const { quality: state, reason } = watch?.isComplete && live.house.isComplete ? values.verdict(tile.path) : { quality: "fresh", reason: "" };
     const look = parts.lookOf(what.kindName);
-    const note = what.source && parts.awaited(tile.path) ? "waiting" : row?.conflict ? "conflict" : state === "fresh" ? "" : mark(state, row);
+    const note = what.source && parts.awaited(tile.path) ? t("waiting") : row?.conflict ? t("conflict") : state === "fresh" ? "" : parts.trouble(state, row);
     const [width, height] = (SIZES.find((size) => size === tile.size) ?? "1x1").split("x");
     const value = values.plain(row?.value);
     const isOn = value === true;
@@ -238,12 +186,6 @@ export default function board(kv) {
   }
 
   /**
-   * @param {string} state
-   * @param {import("../live.js").Row | undefined} row
-   */
-  const mark = (state, row) => ({ missing: "no value", lost: "no contact", fault: "faulty", unknown: "unconfirmed" })[state] ?? `${values.age(row?.time)} old`;
-
-  /**
    * @param {Tile} tile
    * @param {number} at
    * @param {import("../values.js").About} what
@@ -261,17 +203,17 @@ export default function board(kv) {
   function head() {
     const names = [...new Set([FIRST, ...(boards ? [...boards.rows.keys()].map((path) => paths.shown(paths.split(path)[2] ?? FIRST)) : [])])];
     return html`<div class="page-head">
-      <h1>${stored()?.title ?? title(name)}</h1>
+      <h1>${stored()?.title ?? (name === FIRST ? t("Home") : title(name))}</h1>
       ${names.length > 1
         ? html`<nav class="tabs" aria-label="Boards">${names.map((one) => (one === name ? nothing : html`<a class="button" href="#//${encodeURIComponent(one)}">${live.get(entry(one))?.value?.title ?? title(one)}</a>`))}</nav>`
         : nothing}
       <span class="fill"></span>
       ${draft
-        ? html`<button class="plain" @click=${create}>New board</button>
-            ${live.get(entry()) ? html`<button class="plain" @click=${undo}>${parts.icon("undo")}Undo last save</button>` : nothing}
-            <button @click=${() => ((draft = null), changed())}>Cancel</button><button class="main" @click=${save}>Save</button>`
+        ? html`<button class="plain" @click=${create}>${t("New board")}</button>
+            ${live.get(entry()) ? html`<button class="plain" @click=${undo}>${parts.icon("undo")}${t("Undo last save")}</button>` : nothing}
+            <button @click=${() => ((draft = null), changed())}>${t("Cancel")}</button><button class="main" @click=${save}>${t("Save")}</button>`
         : isLoaded() && kv.may("write", entry())
-          ? html`<button @click=${edit}>${parts.icon("edit")}Arrange</button>`
+          ? html`<button @click=${edit}>${parts.icon("edit")}${t("Arrange")}</button>`
           : nothing}
     </div>`;
   }
@@ -279,8 +221,11 @@ export default function board(kv) {
   return {
     open,
     close,
+    drawn: byRoom.drawn,
     draw() {
       follow();
+      if (showsRooms()) return html`${head()}${byRoom.cards()}`;
+      byRoom.close();
       const shown = tiles();
       const problem = boards?.problem ?? watch?.problem;
       return html`${head()} ${problem ? html`<p class="notice offline" role="alert">${problem.detail}</p>` : nothing}
@@ -288,13 +233,13 @@ export default function board(kv) {
           ? html`<form class="page-head" @submit=${add}>
               <input id="add-tile" class="mono" list="known" aria-label="Path of a value to add" placeholder="home.attic.temp" .value=${kv.bound(adding)} @input=${(/** @type {any} */ event) => (adding = event.target.value)} />
               <datalist id="known">${known.map((path) => html`<option value=${path}></option>`)}</datalist>
-              <button>${parts.icon("add")}Add a tile</button>
+              <button>${parts.icon("add")}${t("Add a tile")}</button>
             </form>`
           : nothing}
         ${shown.length
           ? html`<ul class="board ${draft ? "editing" : ""}">${repeat(shown, (/** @type {Tile} */ tile, /** @type {number} */ at) => `${tile.path} ${at}`, draw)}</ul>`
           : isLoaded()
-            ? parts.empty("board", "Nothing to show yet", html`<p>${stored() ? "Choose Arrange to add tiles." : "Tiles appear as soon as an agent writes values."}</p>`)
+            ? parts.empty("board", t("Nothing to show yet"), html`<p>${t("Choose Arrange to add tiles.")}</p>`)
             : nothing}`;
     },
   };

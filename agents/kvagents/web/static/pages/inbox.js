@@ -10,7 +10,7 @@ const SHOWN = 50;
 
 /** @param {import("../kvnode.js").Kv} kv */
 export default function inbox(kv) {
-  const { api, live, changed, html, nothing, values, parts } = kv;
+  const { api, live, changed, html, nothing, values, parts, t } = kv;
   /** @type {Conflict[] | null} */
   let conflicts = null;
   let hasKnown = false;
@@ -58,14 +58,14 @@ export default function inbox(kv) {
   function drawConflict(conflict) {
     const mayWrite = kv.may("write", conflict.path);
     return html`<article class="card" aria-label="Conflict at ${conflict.path}">
-      <h2><a href=${parts.href(conflict.path)}>${conflict.path}</a><span class="tag warn">conflict</span><span class="fill"></span>${mayWrite ? html`<button @click=${() => replace(conflict)}>Write another value</button>` : nothing}</h2>
+      <h2><a href=${parts.href(conflict.path)}>${conflict.path}</a><span class="tag warn">${t("conflict")}</span><span class="fill"></span>${mayWrite ? html`<button @click=${() => replace(conflict)}>${t("Write another value")}</button>` : nothing}</h2>
       <ul class="versions">
         ${conflict.siblings.map(
           (one, at) => html`<li class="version">
             <span class="value">${one.cut ? html`<span class="quiet">too large to show</span>` : one.deleted ? html`<span class="quiet">deleted</span>` : values.text(/** @type {any} */ (one))}</span>
             <span class="quiet small">${one.author} at ${one.node}, ${values.when(one.time)}</span>
-            ${at === 0 ? html`<span><span class="tag">shown until you decide</span></span>` : nothing}
-            ${one.cut || !mayWrite ? nothing : html`<button class="main" aria-label="Keep this: ${one.deleted ? "deleted" : values.text(/** @type {any} */ (one))}" @click=${() => decide(conflict, one)}>Keep this</button>`}
+            ${at === 0 ? html`<span><span class="tag">${t("shown until you decide")}</span></span>` : nothing}
+            ${one.cut || !mayWrite ? nothing : html`<button class="main" aria-label="${t("Keep this")}: ${one.deleted ? "deleted" : values.text(/** @type {any} */ (one))}" @click=${() => decide(conflict, one)}>${t("Keep this")}</button>`}
           </li>`,
         )}
       </ul>
@@ -85,7 +85,7 @@ export default function inbox(kv) {
         </p>
         ${known ? html`<p class="small">${known.author}: ${known.comment || "acknowledged"}</p>` : nothing}
       </div>
-      <div class="actions">${known || !kv.may("write", error.path.replace("@.errors", "@.acknowledged")) ? nothing : html`<button aria-label="Acknowledge: ${value.message}" @click=${() => acknowledge(error)}>Acknowledge</button>`}</div>
+      <div class="actions">${known || !kv.may("write", error.path.replace("@.errors", "@.acknowledged")) ? nothing : html`<button aria-label="${t("Acknowledge")}: ${value.message}" @click=${() => acknowledge(error)}>${t("Acknowledge")}</button>`}</div>
     </div>`;
   }
 
@@ -103,14 +103,14 @@ export default function inbox(kv) {
       const waiting = errors.filter((error) => !values.acknowledgement(error));
       const shown = hasKnown ? errors : waiting;
       return html`<div class="stack">
-        <div class="page-head"><h1>Inbox</h1></div>
+        <div class="page-head"><h1>${t("Inbox")}</h1></div>
         ${conflicts?.length === 0 && !waiting.length
-          ? html`<section class="card">${parts.empty("good", "All is well", html`<p>No conflicts and no new errors.</p>`)}</section>`
+          ? html`<section class="card">${parts.empty("good", t("All is well"), html`<p>${t("No conflicts and no new errors.")}</p>`)}</section>`
           : nothing}
         ${conflicts?.slice(0, SHOWN).map(drawConflict)} ${more(conflicts ?? [])}
         ${errors.length
           ? html`<section class="card">
-              <h2>Errors<span class="fill"></span>${errors.length > waiting.length ? html`<button class="plain" aria-pressed=${hasKnown} @click=${() => ((hasKnown = !hasKnown), changed())}>${errors.length - waiting.length} acknowledged</button>` : nothing}</h2>
+              <h2>${t("Errors")}<span class="fill"></span>${errors.length > waiting.length ? html`<button class="plain" aria-pressed=${hasKnown} @click=${() => ((hasKnown = !hasKnown), changed())}>${errors.length - waiting.length} acknowledged</button>` : nothing}</h2>
               ${shown.slice(0, SHOWN).map(drawError)} ${more(shown)}
             </section>`
           : nothing}

@@ -1,5 +1,10 @@
-// One value: its current state, controls, plot and versions.
+// One value and its device: state, controls, cause and past. Versions and other technical matters are under "Details".
 
+import { blindButtons, shownParts } from "../cards.js";
+import { devicesOf, labelOf, partsOf } from "../devices.js";
+import { Story, USERS, usersOf } from "../story.js";
+
+/** @typedef {import("../devices.js").Device} Device */
 /** @typedef {{dot: string, value?: any, deleted?: boolean, time: string, node: string, author: string, after: Record<string, number>, replaced_by: string | null}} Version */
 
 const QUALITIES = { fresh: "up to date", stale: "out of date", fault: "the device reports a fault", lost: "no contact with the device", missing: "no value", unknown: "not confirmed" };
@@ -9,10 +14,11 @@ const VERSIONS = 20;
 const RELOAD_MS = 1000;
 const KEEP = { versions: 1000, days: 31 };
 const LISTED = 8;
+const MOST_PARTS = 200;
 
 /** @param {import("../kvnode.js").Kv} kv */
 export default function value(kv) {
-  const { api, live, changed, html, nothing, paths, values, parts } = kv;
+  const { api, live, changed, html, nothing, paths, values, parts, t } = kv;
   let path = "";
   /** @type {import("../live.js").Watch | null} */
   let watch = null;
@@ -23,6 +29,12 @@ export default function value(kv) {
   let hasSeries = false;
   /** @type {{key: string, watch: import("../live.js").Watch} | null} */
   let related = null;
+  /** @type {{key: string, watch: import("../live.js").Watch} | null} */
+  let next = null;
+  /** @type {import("../live.js").Watch | null} */
+  let users = null;
+  let story = new Story();
+  let wrong = "";
   let isEditing = false;
   let text = "";
   let dots = "";
@@ -31,10 +43,12 @@ export default function value(kv) {
   /** @type {string[]} The dots when editing began. */
   let edited = [];
 
-  /** @param {string} next */
-  function open(next) {
+  /** @param {string} rest */
+  function open(rest) {
     close();
-    path = next || ":";
+    story = new Story();
+    users = live.watch({ patterns: USERS });
+    path = rest || ":";
     history = null;
     if (hasSeries) span = DEFAULT_SPAN;
     hasSeries = false;
@@ -46,44 +60,79 @@ export default function value(kv) {
   }
 
   function close() {
-    for (const one of [watch, related?.watch]) if (one) live.drop(one);
-    watch = related = null;
+    for (const one of [watch, users, related?.watch, next?.watch]) if (one) live.drop(one);
+    watch = users = related = next = null;
   }
 
   /**
-   * Follow the point's command and its outcome, and the other parts of its device. Returns the paths of those parts.
+   * Follow the point's command and its outcome, and the other parts of its device. Returns the device.
    * @param {import("../values.js").About} what
    */
   function followRelated(what) {
-    const above = paths.split(path).slice(0, -1).join(".");
-    const device = values.deviceOf(path);
-    const names = device ? Object.keys(values.deviceTypes[device.type].parts) : [];
-    const others = device ? [device.path, ...names.map((name) => `${device.path}.${name}`)].filter((one) => one !== path) : [];
-    const wanted = [...values.commandPaths(what.source), ...values.around([...(above ? [above] : []), ...others])];
-    if (related?.key !== wanted.join()) {
-      const former = related;
-      related = wanted.length ? { key: wanted.join(), watch: live.watch({ patterns: [...new Set(wanted)].map(paths.pattern) }) } : null;
-      if (former) live.drop(former.watch);
-    }
-    return others.filter((one) => live.get(one) || values.about(one).source);
+    const declared = values.words(values.plain(what.source?.device?.path));
+    // The device lies at most two levels above the point, and is never a whole top-level branch.
+    const elements = paths.split(declared ?? path);
+    const top = elements.slice(0, Math.max(2, elements.length - (declared ? 1 : 2))).join(".");
+    const around = elements.length > 1 || declared ? [`${paths.pattern(top)}.#`] : [];
+    const ancestors = paths.split(path).map((_, at, all) => paths.pattern(["@.about", ...all.slice(0, at + 1)].join(".")));
+    const entries = [...(watch?.rows.keys() ?? []), ...(related?.watch.rows.keys() ?? [])];
+    const found = devicesOf(partsOf(entries, live.get(path) ? [path] : []));
+    const device = found.find((one) => one.parts.some((part) => part.path === path)) ?? found.find((one) => one.path === path);
+    const points = [...values.commandPaths(what.source), ...(device?.parts.slice(0, MOST_PARTS).map((part) => part.path) ?? [])].map(paths.pattern);
+    const wanted = [...new Set([...around.flatMap((one) => [`@.sources.${one}`, `@.about.${one}`]), ...ancestors, ...points])];
+    // The former watch stays until the new one is complete, since the device is derived from its rows.
+    if (next?.watch.isComplete || next?.watch.problem) {
+      if (related) live.drop(related.watch);
+      [related, next] = [next, null];
+      changed();
+    } else if (!next && related?.key !== wanted.join()) next = { key: wanted.join(), watch: live.watch({ patterns: wanted }) };
+    return device;
   }
 
-  /** @param {string[]} others */
-  function device(others) {
-    if (!others.length) return nothing;
-    const part = (/** @type {string} */ one, what = values.about(one)) =>
-      html`<dt><a href=${parts.href(one)}>${what.name}</a></dt>
-        <dd class="part"><span>${values.withUnit(live.get(one), what)}</span>${parts.control(one, what, { isWide: true })}</dd>`;
-    return html`<section class="card">
-      <h2>Same device</h2>
-      <dl class="facts">${others.map((one) => part(one))}</dl>
-    </section>`;
+  /** @param {Device | undefined} device */
+  function otherParts(device) {
+    const others = device?.parts.slice(0, MOST_PARTS).filter((part) => part.path !== path) ?? [];
+    const line = (/** @type {import("../devices.js").Part} */ part) => {
+      const [row, what] = [live.get(part.path), { ...values.about(part.path), name: labelOf(part), area: device?.name ?? "" }];
+      const { quality } = values.verdict(part.path);
+      return html`<dt><a href=${parts.href(part.path)}>${what.name}</a></dt>
+        <dd class="part"><span>${values.withUnit(row, what)}${row && quality !== "fresh" ? html` <span class="tag warn">${parts.trouble(quality, row)}</span>` : nothing}</span>${parts.control(part.path, what, { isWide: true })}</dd>`;
+    };
+    const section = (/** @type {string} */ title, /** @type {typeof others} */ listed) =>
+      listed.length ? html`<section class="card"><h2>${title}</h2><dl class="facts parts">${listed.map(line)}</dl></section>` : nothing;
+    return html`${section(t("Same device"), others.filter((part) => part.isEveryday))}${section(t("Settings and diagnostics"), others.filter((part) => !part.isEveryday))}`;
+  }
+
+  /** @param {Device | undefined} device */
+  function usedBy(device) {
+    const found = usersOf(users?.rows.values() ?? [], device?.parts.map((part) => part.path) ?? [path]);
+    if (!found.length) return nothing;
+    const link = (/** @type {string} */ entry, [, kind, name, ...rest] = paths.split(entry)) =>
+      kind === "rules"
+        ? html`<a href="#/rules/${encodeURIComponent([name, ...rest].join("."))}">${parts.icon("rules")}${t("Rule {name}", { name: rest.map(paths.shown).join(" ") || name })}</a>`
+        : html`<a href="#/agents/${encodeURIComponent(`${kind}/${name}`)}">${parts.icon("agents")}${kind}/${name} ${rest.join(".")}</a>`;
+    return html`<section class="card"><h2>${t("Used by")}</h2><ul class="list">${found.map((row) => html`<li>${link(row.path)}</li>`)}</ul></section>`;
+  }
+
+  /** @param {Device} device */
+  async function rename(device) {
+    const entry = `@.about.${device.path}`;
+    const [own, all] = await Promise.all([parts.attempt(() => api.read(entry)), api.ask("entries", { query: { path: "@.about" } }).catch(() => null)]);
+    if (!own) return;
+    const known = new Set(all?.rows.flatMap((/** @type {any} */ row) => values.words(row.value?.area) ?? []));
+    const fields = html`<div class="field"><label for="device-name">${t("Name")}</label><input id="device-name" .value=${device.name} /></div>
+      <div class="field"><label for="device-room">${t("Room")}</label><input id="device-room" list="rooms" .value=${device.room} /></div>
+      <datalist id="rooms">${[...known].map((room) => html`<option value=${room}></option>`)}</datalist>`;
+    if (!(await parts.confirm(t("Name and room"), fields, t("Save")))) return;
+    const said = { ...own.value, name: parts.entered("device-name") || undefined, area: parts.entered("device-room") || undefined };
+    await parts.attempt(() => api.set(entry, said, own.dots));
   }
 
   /** Reload the history when the value has changed. */
   function follow() {
     const row = live.get(path);
-    const now = `${row?.dots?.join() ?? ""}${watch?.isComplete}`;
+    const command = live.get(values.about(path).source?.set ?? path);
+    const now = `${row?.dots} ${command?.dots}`;
     if (now === dots || !watch?.isComplete || performance.now() - loadedAt < RELOAD_MS) return;
     [dots, loadedAt] = [now, performance.now()];
     void load();
@@ -96,6 +145,7 @@ export default function value(kv) {
     if (found.path !== path) location.replace(parts.href(found.path)); // rows come in the canonical spelling
     history = found;
     changed();
+    void story.load(path, found);
     if (!live.get(path) && !hasSeries) await findSeries();
   }
 
@@ -114,7 +164,13 @@ export default function value(kv) {
   // -- editing ---------------------------------------------------------------------------------------------------
 
   async function save() {
-    if (await parts.attempt(() => api.set(path, values.typed(text), edited))) isEditing = false;
+    const { kind, unit } = values.about(path);
+    const isNumber = kind ? kind.type === "number" : typeof live.get(path)?.value === "number";
+    const typed = values.typed(text);
+    const isBareText = typed === text;
+    const number = isNumber && isBareText ? kv.numberOf(unit ? text.trim().replace(unit, "") : text) : undefined;
+    wrong = isNumber && isBareText && number === undefined ? t("This is not a number. To store a text, put it in double quotes.") : "";
+    if (!wrong && (await parts.attempt(() => api.set(path, number ?? typed, edited)))) isEditing = false;
     changed();
   }
 
@@ -160,8 +216,11 @@ export default function value(kv) {
     </nav>`;
   }
 
-  /** @param {import("../values.js").About} what */
-  function hero(what) {
+  /**
+   * @param {import("../values.js").About} what
+   * @param {Device | undefined} device
+   */
+  function hero(what, device) {
     const row = live.get(path);
     const { quality: state, reason } = values.verdict(path);
     const last = values.result(path, what.source);
@@ -172,13 +231,14 @@ export default function value(kv) {
       <div>
         ${parts.big(row, what)}
         <p class="quiet">
-          <span class="dot ${state}"></span> ${QUALITIES[state]}${row?.time ? html`, written ${values.ago(row.time)}` : nothing}
-          ${asked && what.source ? html`<span class="tag warn">waiting for the device</span>` : nothing}
+          <span class="dot ${state}"></span> ${t(QUALITIES[state])}${row?.time ? `, ${values.ago(row.time)}` : nothing}
+          ${asked && what.source ? html`<span class="tag warn">${t("waiting for the device")}</span>` : nothing}
         </p>
         ${what.source && reason ? html`<p class="quiet small reason">${reason}</p>` : nothing}
-        ${last ? html`<p class="quiet small outcome">Last command: ${last.outcome}${last.message ? `: ${last.message}` : ""}</p>` : nothing}
+        ${last ? html`<p class="quiet small outcome">${t("Last command")}: ${t(last.outcome)}${last.message ? `: ${last.message}` : ""}</p>` : nothing}
       </div>
-      ${what.writes === null ? html`<p class="quiet small">${what.source && !what.source.set ? `Read-only: reported by ${what.source.agent}` : "You may not change this value"}</p>` : html`<div class="control">${parts.control(path, what, { isWide: true })}</div>`}
+      ${what.writes === null ? html`<p class="quiet small">${what.source && !what.source.set ? nothing : t("You may not change this value")}</p>` : html`<div class="control">${parts.control(path, what, { isWide: true })}</div>`}
+      ${device?.type === "cover" ? blindButtons(device) : nothing}
     </section>`;
   }
 
@@ -187,11 +247,12 @@ export default function value(kv) {
     return html`<section class="card">
       <form @submit=${(/** @type {Event} */ event) => (event.preventDefault(), void save())}>
         <div class="field">
-          <label for="edit">Value</label>
+          <label for="edit">${t("Value")}</label>
           <textarea id="edit" class="mono" rows=${Math.min(14, text.split("\n").length + 1)} .value=${text} @input=${(/** @type {any} */ event) => (text = event.target.value)}></textarea>
-          <span class="hint">JSON, or plain text. It is saved only if nobody else has changed it in the meantime.</span>
+          <span class="hint">${t("JSON, or plain text. It is saved only if nobody else has changed it in the meantime.")}</span>
+          ${wrong ? html`<span class="wrong" role="alert">${wrong}</span>` : nothing}
         </div>
-        <div class="actions"><button class="main">Save</button><button type="button" @click=${() => ((isEditing = false), changed())}>Cancel</button></div>
+        <div class="actions"><button class="main">${t("Save")}</button><button type="button" @click=${() => ((isEditing = false), changed())}>${t("Cancel")}</button></div>
       </form>
     </section>`;
   }
@@ -200,9 +261,9 @@ export default function value(kv) {
     if (!hasSeries && !["number", "boolean"].includes(typeof live.get(path)?.value)) return nothing;
     return html`<section class="card">
       <h2>
-        History<span class="fill"></span>
-        <span class="group" role="group" aria-label="Time span">
-          ${SPANS.map(([name, length]) => html`<button aria-pressed=${span === length} @click=${() => ((span = length), changed())}>${name}</button>`)}
+        ${t("History")}<span class="fill"></span>
+        <span class="group" role="group" aria-label=${t("Time span")}>
+          ${SPANS.map(([name, length]) => html`<button aria-pressed=${span === length} @click=${() => ((span = length), changed())}>${t(name)}</button>`)}
         </span>
       </h2>
       ${parts.plot(path, { span, hasEnded: !live.get(path) })}
@@ -249,6 +310,7 @@ export default function value(kv) {
     const row = live.get(path);
     const rows = [
       ["Path", html`<span class="mono">${path}</span>`],
+      ["Model", what.source?.device?.model],
       ["Meaning", what.kind?.title],
       ["Source", what.source && html`<a href="#/agents/${encodeURIComponent(what.source.agent)}">${what.source.agent}</a>`],
       ["Commands go to", what.source && what.writes && html`<a href=${parts.href(what.writes)}>${what.writes}</a>`],
@@ -266,14 +328,14 @@ export default function value(kv) {
     if (!entry) return;
     const { value = "" } = entry;
     text = typeof value === "string" && values.typed(value) === value ? value : JSON.stringify(value, null, 2);
-    [isEditing, edited] = [true, entry.dots];
+    [isEditing, edited, wrong] = [true, entry.dots, ""];
     kv.focusSoon("#edit");
   }
 
   function missing() {
     if (watch?.problem) return parts.empty("alert", "This path cannot be shown", watch.problem.detail);
-    if (!kv.may("read", path)) return parts.empty("lock", "You may not read this path", nothing);
-    return parts.empty("tree", watch?.isComplete ? "No value here" : "Loading", html`<a href="#/tree/${encodeURIComponent(path)}">Show the values below it</a>`);
+    if (!kv.may("read", path)) return parts.empty("lock", t("You may not read this path"), nothing);
+    return parts.empty("tree", watch?.isComplete ? t("No value here") : t("Loading"), html`<a href="#/tree/${encodeURIComponent(path)}">Show the values below it</a>`);
   }
 
   return {
@@ -283,19 +345,29 @@ export default function value(kv) {
       follow();
       const row = live.get(path);
       const what = values.about(path);
-      const others = followRelated(what);
+      const device = followRelated(what);
+      const isMain = !device || device.path === path || shownParts(device)[0]?.path === path;
+      const part = device?.parts.find((one) => one.path === path);
+      const [name, place] = !device ? [what.title, what.subtitle] : isMain || !part ? [device.name, device.room] : [labelOf(part), device.name];
+      // Deleting a device's value would not remove the device, and is for those who may configure it.
+      const mayDelete = kv.may("write", path) && kv.may("write", what.source?.config ?? "agent.kind.name");
+      const remover = mayDelete ? html`<button class="danger" @click=${remove}>${parts.icon("trash")}${t("Delete")}</button>` : nothing;
       return html`<div class="stack">
-        ${crumbs()}
         <div class="page-head">
-          <h1>${what.title || "All values"}</h1>
-          <span class="quiet">${what.subtitle}</span>
+          <h1>${name || t("All values")}</h1>
+          <span class="quiet">${place}</span>
           <span class="fill"></span>
-          ${what.writes !== path || !watch?.isComplete ? nothing : html`<button @click=${edit}>${parts.icon("edit")}${row ? "Edit" : "Write"}</button>`}
-          ${kv.may("write", path) ? html`<button class="danger" @click=${remove}>${parts.icon("trash")}Delete</button>` : nothing}
+          ${device && kv.may("write", `@.about.${device.path}`) ? html`<button @click=${() => rename(device)}>${parts.icon("rooms")}${t("Name and room")}</button>` : nothing}
+          ${what.writes !== path || !watch?.isComplete ? nothing : html`<button @click=${edit}>${parts.icon("edit")}${row ? t("Edit") : t("Write")}</button>`}
+          ${what.source ? nothing : remover}
         </div>
-        ${row?.conflict ? html`<p class="notice">This value has conflicting versions.<a class="button" href="#/inbox">Resolve</a></p>` : nothing}
-        ${row || what.source ? hero(what) : html`<section class="card">${missing()}</section>`}
-        ${device(others)} ${editor()} ${past()} ${versions()} ${facts(what)}
+        ${row?.conflict ? html`<p class="notice">${t("This value has conflicting versions.")}<a class="button" href="#/inbox">${t("Resolve")}</a></p>` : nothing}
+        ${row || what.source ? hero(what, device) : device ? nothing : html`<section class="card">${missing()}</section>`}
+        ${editor()} ${story.why(path, what)} ${otherParts(device)} ${past()} ${story.logbook(what)} ${usedBy(device)}
+        <details class="technical">
+          <summary>${t("Details")}</summary>
+          <div class="stack">${crumbs()} ${versions()} ${facts(what)} ${what.source ? html`<div>${remover}</div>` : nothing}</div>
+        </details>
       </div>`;
     },
   };

@@ -1,0 +1,148 @@
+// The parts of the Energy page for everyday use: cars, accounts, and a house that has only a meter.
+
+import { flow, power } from "./flow.js";
+
+/** @typedef {import("../../web/static/kvnode.js").Kv} Kv */
+/** @typedef {Record<string, any>} Entry */
+
+const MODES = { off: "Off", pv: "Solar", "min+pv": "Min + solar", fast: "Fast", target: "By departure" };
+const ACCOUNTS = { import: "From the grid", export: "Fed in", pv: "Solar", house: "House", charge: "Into the battery", discharge: "From the battery" };
+export const PRICE = "web.energy";
+const RELOAD_MS = 60_000;
+const MOST_CONSUMERS = 8;
+
+/** @type {(kv: Kv, amount: number, currency: any) => string} */
+export const money = ({ locale, values }, amount, currency) =>
+  /^[A-Za-z]{3}$/.test(currency ?? "") ? amount.toLocaleString(locale, { style: "currency", currency }) : `${values.number(amount, 2)} ${currency ?? ""}`;
+
+/**
+ * @param {Kv} kv
+ * @param {string} name
+ * @param {Entry} part its row in `why`
+ */
+export function carCard(kv, name, { car, reason }) {
+  const { api, live, html, nothing, parts, values, t } = kv;
+  const mayNot = (/** @type {string} */ key) => !kv.may("write", `${car.at}.${key}`);
+  const give = (/** @type {string} */ key, /** @type {any} */ value) => parts.attempt(() => api.ask(`commands/${api.place(`${car.at}.${key}`)}`, { method: "POST", body: value }));
+  // The decision follows a few seconds after a setting.
+  const setting = (/** @type {string} */ key) => live.get(`${car.at}.${key}`)?.value ?? car[key];
+  const share = (/** @type {string} */ key, /** @type {string} */ label) => html`<label class="field">
+    <span>${label}: <b>${setting(key) ?? "–"} %</b></span>
+    <input type="range" min="0" max="100" step="5" .value=${String(setting(key) ?? 100)} ?disabled=${mayNot(key)} @change=${(/** @type {any} */ event) => give(key, Number(event.target.value))} />
+  </label>`;
+  const by = setting("by");
+  const departure = /^\d\d:\d\d$/.test(by) ? by : car.deadline ? new Date(values.plain(car.deadline)).toTimeString().slice(0, 5) : "";
+  const figures = [[t("Power"), power(kv, car.power)], [t("Charge level"), typeof car.soc === "number" && `${values.number(car.soc, 0)} %`], [t("Charged"), typeof car.charged === "number" && `${values.number(car.charged, 1)} kWh`]];
+  return html`<section class="card car" aria-label=${name}>
+    <h2>${parts.icon("car")}${values.title([name])}${typeof car.connected === "boolean" ? html`<span class="tag ${car.connected ? "good" : ""}">${car.connected ? t("plugged in") : t("not plugged in")}</span>` : nothing}</h2>
+    <dl class="figures">${figures.map(([title, text]) => (text ? html`<div><dt>${title}</dt><dd>${text}</dd></div>` : nothing))}</dl>
+    <p class="quiet small">${reason}</p>
+    ${mayNot("mode")
+      ? html`<p>${t("Mode")}: <b>${t(MODES[setting("mode")] ?? setting("mode"))}</b></p>`
+      : html`<div class="actions modes" role="group" aria-label=${t("Mode")}>
+          ${Object.entries(MODES).map(([mode, title]) => html`<button aria-pressed=${mode === setting("mode")} @click=${() => give("mode", mode)}>${t(title)}</button>`)}
+        </div>`}
+    <div class="settings">
+      ${share("max_soc", t("Charge limit"))}
+      <label class="field"><span>${t("Departure")}</span>
+        <input type="time" .value=${departure} ?disabled=${mayNot("by")} @change=${(/** @type {any} */ event) => event.target.value && give("by", event.target.value)} /></label>
+      ${setting("mode") === "target" ? share("target", t("Level at departure")) : nothing}
+    </div>
+  </section>`;
+}
+
+/**
+ * Today and this month, side by side.
+ * @param {Kv} kv
+ * @param {(Entry | undefined)[]} periods each with `currency` and `accounts`
+ */
+export function accountsTable(kv, periods) {
+  const { html, nothing, values, t } = kv;
+  const found = new Set(periods.flatMap((period) => Object.keys(period?.accounts ?? {})));
+  const names = [...Object.keys(ACCOUNTS).filter((name) => found.has(name)), ...[...found].filter((name) => name.startsWith("car."))];
+  if (!names.length) return nothing;
+  const cell = (/** @type {Entry | undefined} */ period, /** @type {string} */ name, account = period?.accounts?.[name]) => {
+    if (typeof account?.energy !== "number") return html`<td class="number">–</td>`;
+    const hasShare = account.solar > 0 && (name === "house" || name.startsWith("car."));
+    return html`<td class="number"><b>${values.number(account.energy, 1)} kWh</b>
+      ${account.cost ? html`<br />${money(kv, account.cost, period.currency)}` : nothing}
+      ${hasShare ? html`<br /><span class="quiet small">${t("{share} % solar", { share: values.number((100 * account.solar) / account.energy, 0) })}</span>` : nothing}
+      ${account.unpriced >= 0.05 && account.cost ? html`<br /><span class="quiet small">${t("partly without a price")}</span>` : nothing}
+      ${account.isPartial ? html`<br /><span class="quiet small">${t("partly recorded")}</span>` : nothing}</td>`;
+  };
+  return html`<section class="card"><table>
+    <thead><tr><th>${t("Energy")}</th><th class="number">${t("Today")}</th><th class="number">${t("This month")}</th></tr></thead>
+    <tbody>${names.map((name) => html`<tr><td>${name in ACCOUNTS ? t(ACCOUNTS[name]) : values.title([name.slice("car.".length)])}</td>${periods.map((period) => cell(period, name))}</tr>`)}</tbody>
+  </table></section>`;
+}
+
+/**
+ * The page for a house without a site: its meter, the totals from the meter's time series, and what else measures power.
+ * @param {Kv} kv
+ */
+export function meterView(kv) {
+  const { api, live, changed, html, nothing, parts, values, t } = kv;
+  /** @type {Map<string, {at: number, days: Entry[]}>} */
+  const totals = new Map();
+  const wattsAt = (/** @type {string} */ path, row = live.get(path)) =>
+    typeof row?.value === "number" && values.judge(path) === "fresh" ? row.value * ({ mW: 1e-3, kW: 1e3, MW: 1e6 }[values.about(path).unit] ?? 1) : null;
+
+  /** @param {string} path */
+  function daysOf(path) {
+    const known = totals.get(path);
+    if (live.node && (!known || live.now() - known.at > RELOAD_MS)) {
+      const [now, mine] = [new Date(live.now()), { at: live.now(), days: known?.days ?? [] }];
+      const start = new Date(now.getFullYear(), now.getMonth(), 1, 0, 0, 1).toISOString();
+      totals.set(path, mine);
+      api.ask(`totals/${api.place(path)}`, { query: { start } }).then(({ rows }) => ((mine.days = rows), changed()), () => {});
+    }
+    return known?.days ?? [];
+  }
+
+  /** @type {(days: Entry[], name: string, price: any) => Entry} */
+  function account(days, name, price) {
+    const known = days.filter((day) => day.value !== null);
+    if (!known.length) return {};
+    const energy = known.reduce((sum, day) => sum + day.value * ({ Wh: 1e-3, MWh: 1e3 }[day.unit] ?? 1), 0);
+    return { [name]: { energy, cost: typeof price === "number" ? energy * price : 0, isPartial: days.slice(0, -1).some((day) => day.covered < 0.9) } };
+  }
+
+  async function askPrice() {
+    const row = live.get(PRICE);
+    const fields = html`<div class="field"><label for="price">${t("Price per kWh")}</label><input id="price" inputmode="decimal" .value=${typeof row?.value?.price === "number" ? values.number(row.value.price, 4) : ""} /></div>
+      <div class="field"><label for="currency">${t("Currency")}</label><input id="currency" .value=${row?.value?.currency ?? "EUR"} /></div>`;
+    if (!(await parts.confirm(t("Price"), fields, t("Save")))) return;
+    const price = kv.numberOf(parts.entered("price"));
+    if (price === undefined) parts.say(t("{text} is not a number.", { text: parts.entered("price") }));
+    else await parts.attempt(() => api.set(PRICE, { price, currency: parts.entered("currency") }, row?.dots ?? []));
+  }
+
+  /** @param {{device: import("../../web/static/devices.js").Device, path: string}[]} meters the most likely grid meter first */
+  return (meters) => {
+    const [{ device, path }, ...others] = meters;
+    const isGrid = isGridMeter(device) || device.type === "meter";
+    const partAt = (/** @type {string} */ name) => device.parts.find((part) => part.path === `${device.path}.${name}`)?.path;
+    const exported = partAt("exported");
+    const counter = partAt("energy") ?? device.parts.find((part) => part.kind === "energy" && part.path !== exported)?.path;
+    const { price, currency } = live.get(PRICE)?.value ?? {};
+    const period = (/** @type {number} */ first) => ({
+      currency,
+      accounts: { ...account(daysOf(counter ?? path).slice(first), "import", price), ...(exported && account(daysOf(exported).slice(first), "export", null)) },
+    });
+    const [watts, table] = [wattsAt(path), accountsTable(kv, [period(-1), period(0)])];
+    const grid = { icon: "grid", colour: "violet", title: isGrid ? t("Grid") : device.name, watts, note: watts < 0 ? t("feeding in") : t("importing") };
+    const drawing = others.map((one) => ({ ...one, watts: wattsAt(one.path) })).sort((a, b) => (b.watts ?? 0) - (a.watts ?? 0)).slice(0, MOST_CONSUMERS);
+    return html`${flow(kv, [grid], [{ icon: "rooms", colour: "accent", title: t("House"), watts, note: watts < 0 ? t("surplus") : "" }])}
+      ${table === nothing ? html`<p class="card quiet">${t("Totals appear once the series agent records the meter.")}</p>` : table}
+      ${kv.may("write", PRICE) ? html`<p><button @click=${askPrice}>${parts.icon("edit")}${t("Price per kWh")}${typeof price === "number" ? `: ${money(kv, price, currency)}` : ""}</button></p>` : nothing}
+      <section class="card"><h2><a href=${parts.href(path)}>${device.name}</a></h2>${parts.plot(path, { span: "24h" })}</section>
+      ${drawing.length
+        ? html`<section class="card"><h2>${t("Devices")}</h2><ul class="list">
+            ${drawing.map((one) => html`<li><a href=${parts.href(one.path)}><span class="fill">${one.device.name} <span class="quiet">${one.device.room}</span></span><b>${power(kv, one.watts)}</b></a></li>`)}
+          </ul></section>`
+        : nothing}`;
+  };
+}
+
+/** @param {import("../../web/static/devices.js").Device} device */
+export const isGridMeter = (device) => /grid|mains|meter|netz|zähler|zaehler/i.test(`${device.path} ${device.name}`);

@@ -1,0 +1,50 @@
+"""The server's side of the Rules page."""
+
+from __future__ import annotations
+
+from contextlib import aclosing
+from datetime import timedelta
+from typing import Any, Final
+
+import anyio.lowlevel
+
+from kvagents.framework.errors import Failed
+from kvagents.framework.past import Past
+from kvagents.framework.planning.config import Config
+from kvagents.rules.checks import read_plan
+from kvagents.rules.files import merged
+from kvagents.rules.importing import config_in_tree
+from kvagents.rules.overview import RULES
+from kvagents.rules.replay import Replay
+from kvnode.client import Client
+from kvnode.data.clock import SYSTEM
+
+WEEK: Final = timedelta(days=7)
+MAX_LINES: Final = 50
+
+
+async def replay(client: Client, arguments: dict[str, Any]) -> dict[str, Any]:
+    """Check the new rule `entry`, and return what it would have done in the last week. Raises Failed."""
+    agent, name, entry = (arguments.get(key) for key in ("agent", "name", "entry"))
+    if not (isinstance(agent, str) and isinstance(name, str) and isinstance(entry, dict)):
+        raise Failed("bad_request", "agent and name must be strings, and entry a rule")
+    path = RULES / (agent, name)
+    old, sources = await config_in_tree(client, agent)
+    plan = read_plan(Config(RULES / (agent,), merged(old, {path: entry}), sources))
+    for problem in plan.problems:
+        if path.is_below(problem.path):
+            raise Failed(problem.code, problem.message)
+    if path not in plan.bindings:
+        raise Failed("bad_request", "the rule is empty or disabled")
+    end = SYSTEM.now()
+    run = Replay([plan.bindings[path]], end - WEEK)
+    async with aclosing(Past(client).changes(run.patterns, end - WEEK, end)) as changes:
+        async for change in changes:
+            run.feed(change)
+            await anyio.lowlevel.checkpoint()  # other pages share this event loop
+    lines = [line for line in run.finish(end) if line.rule is not None]
+    shown = [{"time": line.time, "path": str(line.path), "value": line.value} for line in lines[-MAX_LINES:]]
+    return {"count": len(lines), "changes": shown, "not_recorded": list(run.not_recorded())}
+
+
+CALLS: Final = {"replay": replay}

@@ -1,0 +1,107 @@
+"""Logins that outlast a restart of the server.
+
+The node wants a user's password on each new connection. It is kept here, encrypted with a key that only the browser's
+cookie yields, so neither this file nor the cookie reveals it alone.
+"""
+
+from __future__ import annotations
+
+import json
+import logging
+from hashlib import sha256
+from pathlib import Path
+from typing import Final
+
+import anyio
+import anyio.to_thread
+import msgspec
+from cryptography.exceptions import InvalidTag
+from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+
+from kvnode.data.clock import SYSTEM, Clock
+from kvnode.data.private_files import write_private
+
+log: Final = logging.getLogger(__name__)
+
+FILE: Final = "logins.json"
+KEPT_S: Final = 30 * 24 * 3600.0
+"""An unused login ends after this time."""
+MAX_PER_USER: Final = 16
+_SAVE_EVERY_S: Final = 24 * 3600.0
+_NONCE: Final = bytes(12)
+"""Each key encrypts a single message."""
+
+
+class _Login(msgspec.Struct):
+    user: str
+    sealed: bytes
+    used: float
+
+
+class Remembered:
+    """The logins of browsers, by their cookies. Without a `folder` they are kept in memory only."""
+
+    def __init__(self, folder: Path | None = None, clock: Clock = SYSTEM) -> None:
+        self._file: Final = None if folder is None else folder / FILE
+        self._clock: Final = clock
+        self._saving: Final = anyio.Lock()
+        self._logins: dict[str, _Login] = {}
+        try:
+            if self._file is not None and self._file.exists():
+                self._logins = msgspec.json.decode(self._file.read_bytes(), type=dict[str, _Login])
+        except (OSError, msgspec.DecodeError) as error:
+            log.warning("everyone has to log in again: %s: %s", self._file, error)
+
+    async def add(self, token: str, user: str, secret: str) -> None:
+        """Remember a login. At the limit, the user loses the one that was used least recently."""
+        own = [name for name, login in self._logins.items() if login.user == user]
+        if len(own) >= MAX_PER_USER:
+            del self._logins[min(own, key=lambda name: self._logins[name].used)]
+        sealed = _cipher(token).encrypt(_NONCE, secret.encode(), user.encode())
+        self._logins[_name(token)] = _Login(user, sealed, self._clock.wall())
+        await self._save()
+
+    def find(self, token: str) -> tuple[str, str] | None:
+        """Return the user and the password for a cookie."""
+        login = self._logins.get(_name(token))
+        if login is None or self._clock.wall() - login.used > KEPT_S:
+            return None
+        try:
+            return login.user, _cipher(token).decrypt(_NONCE, login.sealed, login.user.encode()).decode()
+        except InvalidTag:
+            return None
+
+    async def touch(self, token: str) -> None:
+        """Note that a login is in use."""
+        login = self._logins.get(_name(token))
+        if login is not None and abs(self._clock.wall() - login.used) > _SAVE_EVERY_S:
+            login.used = self._clock.wall()
+            await self._save()
+
+    async def forget(self, token: str) -> None:
+        """End a login."""
+        if self._logins.pop(_name(token), None) is not None:
+            await self._save()
+
+    async def _save(self) -> None:
+        if self._file is None:
+            return
+        with anyio.CancelScope(shield=True):
+            async with self._saving:
+                try:
+                    await anyio.to_thread.run_sync(_write, self._file, msgspec.json.encode(self._logins))
+                except OSError as error:  # a full disk must not lock anyone out
+                    log.warning("logins cannot be saved: %s: %s", self._file, error.strerror)
+
+
+def _write(file: Path, data: bytes) -> None:
+    file.parent.mkdir(parents=True, exist_ok=True)
+    write_private(file, data)
+
+
+def _name(token: str) -> str:
+    return sha256(json.dumps(["name", token]).encode()).hexdigest()
+
+
+def _cipher(token: str) -> AESGCM:
+    return AESGCM(sha256(json.dumps(["key", token]).encode()).digest())

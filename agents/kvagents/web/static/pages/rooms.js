@@ -1,0 +1,149 @@
+// The house by room, with one card for each device. Only the cards near the screen are drawn and watched.
+
+import { card, shownParts } from "../cards.js";
+import { House, roomsOf } from "../devices.js";
+
+/** @typedef {import("../devices.js").Device} Device */
+/** @typedef {{key: string, room: string | null, devices: Device[]}} Block `room` is null if it continues a room. */
+
+/** The number of cards in a block. It fills whole rows of up to six columns. */
+const BLOCK = 60;
+/** Up to this many cards, all are drawn. */
+const FEW = 120;
+const MOST_PATHS = 1000;
+const MOST_PLAIN = 48;
+const LOOK_MS = 10_000;
+const [CARD_WIDTH, CARD_HEIGHT, TITLE_HEIGHT] = [230, 150, 50];
+
+/**
+ * Paths of values, leaving out configuration and the system's own entries.
+ * @param {import("../kvnode.js").Kv} kv
+ * @param {number} most
+ */
+export async function plainValues({ api }, most) {
+  /** @type {string[]} */
+  const all = [];
+  for (const { path } of (await api.ask("children/:")).rows.slice(0, MOST_PLAIN)) {
+    if (["@", "agent", "web"].includes(path) || all.length >= most) continue;
+    for (const row of (await api.ask("entries", { query: { path, keys: true, limit: most - all.length } })).rows) all.push(row.path);
+  }
+  return all;
+}
+
+/** @param {import("../kvnode.js").Kv} kv */
+export default function rooms(kv) {
+  const { live, changed, html, nothing, repeat, paths, parts, t } = kv;
+  /** @type {House | null} */
+  let house = null;
+  /** @type {{devices: Device[] | null, filter: string, blocks: Block[], count: number}} */
+  let layout = { devices: null, filter: "", blocks: [], count: 0 };
+  /** The watch of the shown values, and the one that will replace it once it is complete. @type {import("../live.js").Watch[]} */
+  let watches = [];
+  let covered = new Set();
+  /** @type {Set<string>} */
+  const near = new Set();
+  /** @type {Map<string, number>} */
+  const heights = new Map();
+  /** @type {IntersectionObserver | null} */
+  let observer = null;
+  /** @type {Set<Element>} */
+  let observed = new Set();
+  let hasLooked = false;
+  /** @type {(() => void) | null} */
+  let stop = null;
+
+  function close() {
+    stop?.();
+    house?.close();
+    observer?.disconnect();
+    watches.forEach((watch) => live.drop(watch));
+    [house, observer, stop, watches, observed, covered] = [null, null, null, [], new Set(), new Set()];
+    near.clear();
+  }
+
+  /** A house without agents still shows its values. */
+  async function look() {
+    const mine = house;
+    if (!mine) return;
+    mine.others = mine.devices.some((device) => device.main.source) ? [] : await plainValues(kv, MOST_PLAIN);
+    hasLooked = true;
+  }
+
+  /** @param {Device[]} devices */
+  function arrange(devices) {
+    const filter = /** @type {HTMLInputElement | null} */ (document.getElementById("search"))?.value.trim().toLowerCase() ?? "";
+    if (devices === layout.devices && filter === layout.filter) return;
+    const fits = (/** @type {Device} */ device) => filter.split(/\s+/).every((word) => `${device.name} ${device.room} ${device.path}`.toLowerCase().includes(word));
+    const shown = devices.filter((device) => device.main.isEveryday && (!filter || fits(device)));
+    const found = roomsOf(shown);
+    const blocks = found.flatMap(({ name, devices }) =>
+      Array.from({ length: Math.ceil(devices.length / BLOCK) }, (_, at) => ({
+        key: `${at} ${name}`,
+        room: at ? null : name || (found.length > 1 ? t("Other") : t("Devices")),
+        devices: devices.slice(at * BLOCK, (at + 1) * BLOCK),
+      })),
+    );
+    layout = { devices, filter, blocks, count: shown.length };
+  }
+
+  /** @type {(block: Block, at: number) => boolean} */
+  const isDrawn = (block, at) => layout.count <= FEW || near.has(block.key) || (!near.size && at === 0);
+
+  function follow() {
+    if (watches.at(-1)?.isComplete || watches.at(-1)?.problem) {
+      watches.splice(0, watches.length - 1).forEach((watch) => live.drop(watch));
+      covered = new Set(watches[0].scope.patterns);
+    } else if (watches.length) return;
+    const wanted = layout.blocks.filter(isDrawn).flatMap((block) => block.devices.flatMap(shownParts));
+    const patterns = wanted.slice(0, MOST_PATHS).map((part) => paths.pattern(part.path));
+    if (patterns.some((one) => !covered.has(one))) watches.push(live.watch({ patterns }));
+  }
+
+  /** @param {IntersectionObserverEntry[]} entries */
+  function moved(entries) {
+    for (const { target, isIntersecting, boundingClientRect } of entries) {
+      const key = /** @type {HTMLElement} */ (target).dataset.block ?? "";
+      if (isIntersecting) near.add(key);
+      else if (near.delete(key)) heights.set(key, boundingClientRect.height);
+    }
+    changed();
+  }
+
+  /** @type {(block: Block, at: number) => any} */
+  function drawBlock(block, at) {
+    const isShown = isDrawn(block, at);
+    const height = heights.get(block.key) ?? TITLE_HEIGHT + CARD_HEIGHT * Math.ceil(block.devices.length / Math.max(2, Math.floor(innerWidth / CARD_WIDTH) - 1));
+    const draw = (/** @type {Device} */ device) => card(device, covered.has(paths.pattern(shownParts(device)[0].path)));
+    return html`<section class="room ${block.devices.length > 2 ? "" : `of-${block.devices.length}`}" data-block=${block.key} .style=${isShown ? "" : `height: ${height}px`}>
+      ${block.room === null ? nothing : html`<h2>${block.room}</h2>`}
+      ${isShown ? html`<ul class="cards">${repeat(block.devices, (/** @type {Device} */ device) => device.path, draw)}</ul>` : nothing}
+    </section>`;
+  }
+
+  function cards() {
+    house ??= new House();
+    arrange(house.devices);
+    if (house.isComplete) stop ??= kv.poll(look, LOOK_MS);
+    follow();
+    const problem = house.problem ?? watches[0]?.problem;
+    if (problem) return html`<p class="notice offline" role="alert">${problem.detail}</p>`;
+    if (layout.count || !house.isComplete || !hasLooked) return html`<div class="rooms">${repeat(layout.blocks, (/** @type {Block} */ block) => block.key, drawBlock)}</div>`;
+    if (layout.filter) return parts.empty("search", t("Nothing found"), html`<p><a href="#/tree">${t("Search all values")}</a></p>`);
+    return parts.empty("board", t("Nothing to show yet"), html`<p>${t("Devices appear here as soon as an agent reports them.")}</p>`);
+  }
+
+  return {
+    close,
+    cards,
+    mainParts: () => layout.blocks.flatMap((block) => block.devices.map((device) => shownParts(device)[0])),
+    draw: () => html`<div class="page-head"><h1>${t("Rooms")}</h1></div>${cards()}`,
+    drawn() {
+      if (!house || layout.count <= FEW) return;
+      observer ??= new IntersectionObserver(moved, { root: document.querySelector("main"), rootMargin: "600px 0px" });
+      const present = new Set(document.querySelectorAll(".room"));
+      for (const element of present) if (!observed.has(element)) observer.observe(element);
+      for (const element of observed) if (!present.has(element)) observer.unobserve(element);
+      observed = present;
+    },
+  };
+}

@@ -1,0 +1,210 @@
+"""The pages of a house that was adopted and not arranged, in Chromium."""
+
+import re
+
+import pytest
+
+from kvagents.web.assets import STATIC
+from kvnode.core.path import Path
+from kvnode.data.applied import record_of
+from kvnode.data.kinds import catalogue
+from tests.agents.web.adopted import ADOPTED
+from tests.agents.web.house import MARKUP, THEN, button
+from tests.support.browser import PHONE, expect, new_tab
+
+pytestmark = [pytest.mark.integration, pytest.mark.needs("chromium")]
+
+CUT_OFF = """[...document.querySelectorAll(".tile :is(.name, .big, b)")].filter((text) => {
+  const [range, card] = [document.createRange(), text.closest(".tile").getBoundingClientRect()];
+  range.selectNodeContents(text);
+  const box = range.getBoundingClientRect();
+  return box.right > card.right || box.bottom > card.bottom || text.scrollWidth > text.clientWidth + 1;
+}).map((text) => text.textContent)"""
+
+
+@pytest.fixture(scope="module")
+def tab(chromium, web):
+    web.write(ADOPTED | {"@.history.home": {"pattern": "home.#", "versions": 10}})
+    with new_tab(chromium, web.url) as opened:
+        yield opened
+
+
+def card(page, name):
+    return page.locator(".tile", has=page.get_by_role("link", name=name))
+
+
+def test_each_device_has_one_card_in_its_room(tab, web):
+    page = tab.open("#/")
+    expect(page.locator(".room h2")).to_have_text(["Cellar", "Hall", "Living room"])
+    names = ["Meter", MARKUP, "Hall motion and climate sensor", "Ceiling lamp", "Blind", "Thermostat"]
+    expect(page.locator(".tile .name")).to_have_text(names)
+    expect(card(page, "Meter")).to_contain_text("98,221.37 kWh")
+    expect(page.get_by_text("Linkquality")).to_have_count(0)
+    tab.check("rooms")
+    card(page, "Ceiling lamp").get_by_role("slider").fill("30")
+    web.wait_for("home.lamp.light.brightness.set", 30)
+    tab.press(button(page, "Down: Blind"))
+    web.wait_for("home.living_room.blind.move.set", True)
+    tab.press(button(page, "Raise Thermostat"))
+    web.wait_for("home.living_room.thermostat.setpoint.set", 21.5)
+
+    page.set_viewport_size(PHONE)
+    page.evaluate("document.body.style.cssText = 'font-family: monospace; letter-spacing: 0.2em'")
+    assert page.evaluate(CUT_OFF) == []
+    page.evaluate("document.body.style.cssText = ''")
+    page.get_by_role("searchbox").fill("living lamp")
+    expect(page.locator(".tile .name")).to_have_text(["Ceiling lamp"])
+    page.get_by_role("searchbox").clear()
+
+
+def test_a_devices_page_explains_it_and_moves_it_to_another_room(tab, web):
+    lamp = "home.lamp.light.switch"
+    run = {"why": "while motion", "wrote": {lamp: True}, "inputs": {"motion": {"of": "home.pir.motion", "value": True}}}
+    rule = {"in": "home.pir", "while": "motion", "do": {lamp: True}}
+    web.write({"agent.rules.house.evening": rule, "@.rules.house.evening": {"runs": [run]}})
+    web.ask("PUT", f"entries/{lamp}.set?author=rules/house.evening", True)
+    page = tab.open(f"#/value/{lamp}")
+    expect(page.locator("h1")).to_have_text("Ceiling lamp")
+    for text in ("Set to on by the rule evening", "while motion", "on requested by the rule evening", "Linkquality"):
+        expect(page.get_by_text(text).first).to_be_visible()
+    expect(page.get_by_role("link", name="Rule evening")).to_be_visible()
+    expect(page.get_by_text("Conflict policy")).to_be_hidden()
+    expect(button(page, "Delete")).to_have_count(0)
+    tab.check("lamp")
+    tab.press(button(page, "Name and room"))
+    page.get_by_label("Room", exact=True).fill("Study")
+    page.keyboard.press("Enter")
+    web.wait_for("@.about.home.lamp", {"name": "Ceiling lamp", "area": "Study"})
+
+
+def test_setting_up_adopts_a_device_and_lists_batteries_and_dead_devices(tab, web):
+    adopt = {"path": "agent.mqtt.house.plug", "value": {"adopt_device": "plug_1", "dest": "home.plug"}}
+    down = [{"path": {"$path": "agent.bus.house.home.cellar.meter"}, "quality": "lost", "reason": "no answer"}]
+    status = ADOPTED["@.status.agent.bus.house"]
+    web.write({"@.mqtt.discovered.house.plug": {"name": MARKUP, "maker": "Acme", "adopt": adopt}})
+    web.write({"@.status.agent.bus.house": status | {"down": down}})
+    page = tab.open("#/setup")
+    expect(page.locator(".list li")).to_have_text([re.compile("Meter.*no contact", re.S), re.compile("9 %")])
+    tab.check("setup")
+    tab.press(button(page, f"Adopt {MARKUP}"))
+    page.get_by_label("Room").fill("Hall")
+    page.keyboard.press("Enter")
+    web.wait_for(adopt["path"], adopt["value"])
+    assert web.read("@.about.home.plug") == {"name": MARKUP, "area": "Hall"}
+    web.write({"@.status.agent.bus.house": status})
+
+
+def test_a_meter_alone_fills_the_energy_page(tab, web):
+    for energy in (98221.5, 98223.5):
+        web.write({"home.cellar.meter.energy": energy})
+    page = tab.open("#/energy")
+    expect(page.locator(".flow")).to_contain_text("3.4 kW")
+    tab.press(button(page, "Price per kWh"))
+    page.get_by_label("Price per kWh").fill("0,50")
+    page.keyboard.press("Enter")
+    expect(page.get_by_role("row", name="From the grid")).to_contain_text(re.compile(r"2\.\d kWh\s*€1\.0\d"))
+    tab.check("meter")
+
+
+def test_a_rule_is_made_from_a_recipe_after_a_replay(tab, web):
+    for motion in (False, True):
+        web.write({"home.pir.motion": motion})
+    page = tab.open("#/rules")
+    tab.press(button(page, "New rule"))
+    page.get_by_label("Name").fill("hall light")
+    expect(button(page, "Save")).to_have_count(0)
+    page.get_by_label("It outranks").check()
+    page.get_by_label("Minutes until off").fill("2,5")
+    page.keyboard.press("Enter")
+    expect(page.locator(".replay")).to_contain_text(re.compile(r"While Hall motion.*turn .*Ceiling lamp on", re.S))
+    expect(page.locator(".replay li").last).to_contain_text("Ceiling lamp: on")
+    tab.check("recipe")
+    assert web.read("agent.rules.house.hall_light") is None
+    button(page, "Save").click()
+    expect(page.get_by_role("article", name="house.hall_light")).to_contain_text("Its agent is not running")
+    assert web.read("agent.rules.house.hall_light")["linger"] == "2.5 min"
+
+
+def test_a_form_asks_first_for_what_a_point_needs(tab, web):
+    web.write({"agent.modbus.meter": {"host": "127.0.0.1"}})
+    page = tab.open("#/agents/modbus/meter")
+    button(page, "Add").click()
+    expect(page.locator(".editor label").nth(1)).to_have_text("register")
+    expect(page.get_by_label("parity")).to_have_count(0)
+
+
+def test_an_edit_that_differs_from_the_files_is_named(tab, web):
+    entries = {"agent.modbus.shed": {"host": "127.0.0.1"}, "agent.modbus.barn": {"host": "127.0.0.1"}}
+    web.write(entries | {"@.house": record_of({Path.parse(path): value for path, value in entries.items()})})
+    assert web.ask("GET", "drift").data == {"paths": []}
+    page = tab.open("#/agents/modbus/shed")
+    button(page, "General").click()
+    page.get_by_label("device", exact=True).fill("sunspec-hybrid")
+    page.get_by_label("dest", exact=True).fill("shed")
+    page.keyboard.press("Enter")
+    expect(page.locator(".notice", has_text="kept in files").locator(".mono")).to_have_text("agent.modbus.shed")
+    web.ask("DELETE", "entries/agent.modbus.barn")
+    assert web.ask("GET", "drift").data == {"paths": sorted(entries)}
+
+
+def test_a_full_disk_is_named_on_every_page(tab, web):
+    error = {"code": "store_failed", "message": "database or disk is full", "severity": "error", "opened": THEN}
+    web.write({"@.errors.node.cellar.store": error})
+    expect(tab.open("#/").get_by_role("alert")).to_contain_text("The disk of cellar is full")
+    web.write({"@.errors.node.cellar.store": error | {"resolved": THEN}})
+    expect(tab.page.get_by_role("alert")).to_have_count(0)
+
+
+def test_a_page_that_wakes_is_not_live_until_the_server_has_answered(tab, web):
+    page = tab.open("#/value/home.pir.humidity")
+    expect(page.locator(".state")).to_contain_text("live")
+    page.evaluate("kvnode.live.socket.onmessage = null")  # as if the connection had died in silence
+    web.write({"home.pir.humidity": 77})
+    assert not page.evaluate("document.dispatchEvent(new Event('visibilitychange')), kvnode.live.isCurrent")
+    expect(page.locator(".hero")).to_contain_text("77", timeout=30_000)  # sooner than missed heartbeats would tell
+    page.evaluate("window.socket = kvnode.live.socket; kvnode.live.wake()")
+    expect(page.locator(".state")).to_contain_text("live")
+
+
+@pytest.mark.parametrize(
+    ("typed", "english", "german"),
+    [
+        ("21,5", 21.5, 21.5),
+        (" -0,125", -0.125, -0.125),
+        ("1,234", 1234, 1.234),
+        ("1.234", 1.234, 1234),
+        ("1.234,5", 1234.5, 1234.5),
+        ("1,234.5", 1234.5, 1234.5),
+        ("1 234,5", 1234.5, 1234.5),
+        ("1,2,3", None, None),
+        ("", None, None),
+    ],
+)
+def test_numbers_are_read_as_people_type_them(tab, typed, english, german):
+    found = tab.open("#/inbox").evaluate("text => [false, true].map((comma) => kvnode.kv.numberOf(text, comma))", typed)
+    assert found == [english, german]
+
+
+def test_a_german_browser_gets_german_words_and_numbers(chromium, tab, web):
+    web.write({"home.target": 19.0, "@.about.home.target": {"kind": "setpoint"}})
+    with new_tab(chromium, web.url, locale="de-DE") as german:
+        page = german.open("#/value/home.target")
+        button(page, "Bearbeiten").click()
+        page.get_by_label("Wert").fill("warm")
+        button(page, "Speichern").click()
+        expect(page.get_by_role("alert")).to_contain_text("keine Zahl")
+        page.get_by_label("Wert").fill("21,5")
+        button(page, "Speichern").click()
+        web.wait_for("home.target", 21.5)
+        expect(card(german.open("#/"), "Thermostat")).to_contain_text("19,6 °C")
+        german.check("german")
+
+
+def test_every_text_has_a_german_one():
+    modules = [*STATIC.glob("*.js"), *STATIC.glob("pages/*.js"), *STATIC.parents[1].glob("**/page/*.js")]
+    texts = {text for module in modules for text in re.findall(r'\bt\("([^"]+)"', module.read_text(encoding="utf-8"))}
+    texts |= {text for kind in catalogue()["kinds"].values() for text in kind.get("states", ())}
+    german = dict(re.findall(r'"([^"]+)": "([^"]+)"', (STATIC / "german.js").read_text(encoding="utf-8")))
+    assert texts - german.keys() == set()
+    for english, text in german.items():
+        assert set(re.findall(r"{\w+}", text)) == set(re.findall(r"{\w+}", english)), english
