@@ -47,7 +47,8 @@ SWITCHED_ON: Final = dict.fromkeys((SET_HEATER, "home.set.kitchen", "home.set.st
     "home.living_room.blind.position.set": 40,
 }
 RULES: Final = {
-    "porch": {"in": "home.porch", "during": "18:00..23:00", "do": {"light": True}, "else": {"light": False}},
+    "": {"zone": "Europe/Berlin"},
+    "hall": {"in": "home.hall", "during": "18:00..23:00", "do": {"light": True}, "else": {"light": False}},
     "frost": {
         "while": "temp < 3",
         "in": "home.greenhouse",

@@ -8,7 +8,7 @@ from kvagents.web.assets import STATIC
 from kvnode.core.path import Path
 from kvnode.data.applied import record_of
 from kvnode.data.kinds import catalogue
-from tests.agents.web.adopted import ADOPTED
+from tests.agents.web.adopted import ADOPTED, device
 from tests.agents.web.house import MARKUP, THEN, button
 from tests.support.browser import PHONE, expect, new_tab
 
@@ -123,6 +123,22 @@ def test_a_rule_is_made_from_a_recipe_after_a_replay(tab, web):
     button(page, "Save").click()
     expect(page.get_by_role("article", name="house.hall_light")).to_contain_text("Its agent is not running")
     assert web.read("agent.rules.house.hall_light")["linger"] == "2.5 min"
+
+
+def test_every_recipe_makes_a_valid_rule(tab, web):
+    web.write(device("home.door", {"contact": ("open", False)}))
+    page = tab.open("#/rules")
+    button(page, "New rule").click()
+    page.get_by_label("Name").fill("trial")
+    page.get_by_label("It outranks").check()
+    for recipe in page.get_by_label("Recipe").locator("option").all_text_contents():
+        page.get_by_label("Recipe").select_option(recipe)
+        tab.settle()
+        for message in page.get_by_role("textbox", name="Message").all():
+            message.fill("The door is open")
+        with page.expect_response("**/rules.replay") as answer:
+            button(page, "Try on last week").click()
+        assert answer.value.ok, answer.value.text()
 
 
 def test_a_form_asks_first_for_what_a_point_needs(tab, web):

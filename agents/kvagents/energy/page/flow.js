@@ -3,7 +3,7 @@
 /** @typedef {{icon: string, colour: string, title: string, watts: number | null, note?: string}} End */
 
 /** Less than this counts as idle. */
-const IDLE_W = 10;
+export const IDLE_W = 10;
 
 /**
  * @param {import("../../web/static/kvnode.js").Kv} kv

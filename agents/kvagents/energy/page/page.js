@@ -2,7 +2,7 @@
 
 import { House, partOf } from "../../devices.js"; // web/static; this file is served below pages/NAME
 import { Follower } from "../../follower.js";
-import { flow, power } from "./flow.js";
+import { IDLE_W, flow, power } from "./flow.js";
 import { PRICE, accountsTable, carCard, isGridMeter, meterView } from "./household.js";
 
 const MODES = { auto: "Follow plan", self: "Self-consumption", charge: "Charge", hold: "Hold", sell: "Sell" };
@@ -79,7 +79,7 @@ export default function energy(kv) {
       kv,
       [
         { icon: "light", colour: "yellow", title: t("Solar"), watts: now.pv },
-        { icon: "grid", colour: "violet", title: t("Grid"), watts: grid, note: grid < 0 ? t("feeding in") : t("importing") },
+        { icon: "grid", colour: "violet", title: t("Grid"), watts: grid, note: Math.abs(grid) < IDLE_W ? "" : grid < 0 ? t("feeding in") : t("importing") },
         ...(hasBattery ? [{ icon: "battery", colour: "good", title: t("Battery"), watts: now.battery, note: now.soc === null ? doing : `${now.soc} %, ${doing}` }] : []),
       ],
       [

@@ -63,7 +63,10 @@ export function recipeForm(kv, agent, rules, points, close) {
       given[key] = typeof blank.initial === "number" ? kv.numberOf(form.get(key)) : form.get(key);
       if (given[key] === undefined) return ((wrong = t("{text} is not a number.", { text: form.get(key) })), changed());
     }
-    const mine = (entry = { ...recipe.rule(given), ...(form.has("wins") && { rank: topRank() + 1 }) });
+    const rule = recipe.rule(given);
+    const lacksZone = ("at" in rule || "during" in rule) && !rules.get(`agent.rules.${agent}`)?.value?.zone;
+    if (lacksZone) rule.zone = Intl.DateTimeFormat().resolvedOptions().timeZone;
+    const mine = (entry = { ...rule, ...(form.has("wins") && { rank: topRank() + 1 }) });
     [name, wrong, isBusy] = [form.get("name").trim().replace(/\s+/g, "_"), "", true];
     changed();
     try {
