@@ -1,4 +1,4 @@
-"""The agent's side of ``kv series list``, ``import`` and ``delete``."""
+"""The agent's side of ``kv series list``, ``import``, ``correct``, ``rename`` and ``delete``."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from kvagents.framework.errors import Failed
 from kvagents.framework.past import wire
 from kvagents.framework.past.client import MOST_PATHS
-from kvagents.framework.past.track import Track, between, merged
+from kvagents.framework.past.track import AMOUNT, Track, between, merged
 from kvagents.framework.tree.questions import Question
 from kvagents.series import edits
 from kvagents.series.answers import Answers, checked
@@ -31,6 +31,20 @@ class _Import(msgspec.Struct):
     hours: bytes = b""
     unit: str | None = None
     record: str | None = None
+
+
+class _Correction(msgspec.Struct):
+    path: str
+    time: int
+    gain: float | None
+    made: int
+
+
+class _Move(msgspec.Struct):
+    id: str
+    path: str
+    to: str
+    end: int
 
 
 class Admin:
@@ -54,6 +68,8 @@ class Admin:
         catalogue = self._recorder.recording.catalogue
         sample = next((value for value in track.values if value is not None), 0)
         about = catalogue.meaning_of(path, catalogue.rule_of(path), sample, given.record)
+        if given.record == AMOUNT:  # whatever its kind says, the values are not a running total
+            about = replace(about, record=AMOUNT)
         if path not in await self._file.known([path]):
             await self._file.store({path: replace(about, unit=about.unit or given.unit)}, [])
         hours = wire.to_spans(given.hours)
@@ -67,6 +83,23 @@ class Admin:
         if not dry:
             self._recorder.recording.edited(path)
         yield found
+
+    async def correct(self, question: Question) -> AsyncIterator[Any]:
+        """Set the gain of one hour."""
+        given = checked(dict(question), _Correction)
+        path, now = await self._editable(question, given.path), self._file.now()
+        yield await self._file.use(lambda store: edits.correct(store, path, given.time, given.gain, given.made, now))
+
+    async def rename(self, question: Question) -> AsyncIterator[Any]:
+        """Move one series to another path."""
+        given = checked(dict(question), _Move)
+        old, new = await self._editable(question, given.path), await self._editable(question, given.to)
+        if old != new and await self._file.known([old]):
+            deletion = edits.Deletion(given.id, str(old), 0, given.end)
+            await self._file.use(partial(edits.rename, deletion=deletion, to=new))
+            for path in (old, new):
+                self._recorder.recording.edited(path)
+        yield True
 
     async def _editable(self, question: Question, text: str) -> Path:
         path = Path.parse(text)

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import fcntl
+import math
 from collections.abc import AsyncGenerator, Callable, Sequence
 from contextlib import ExitStack, asynccontextmanager
 from dataclasses import dataclass
 from datetime import UTC, datetime
+from functools import partial
 from pathlib import Path as FilePath
 from typing import ClassVar, Final, Literal, cast
 from urllib.parse import quote
@@ -25,6 +27,7 @@ from kvagents.framework.toolbox.http_client import ALLOW, HttpClient
 from kvagents.series.admin import Admin
 from kvagents.series.answers import Answers, Archive
 from kvagents.series.config import EMBEDDED, SCHEMA, Target, read_plan
+from kvagents.series.expiry import ExpiryClock
 from kvagents.series.file import File, opened
 from kvagents.series.peers import Peers
 from kvagents.series.recorder import Recorder
@@ -33,12 +36,16 @@ from kvagents.series.remote.archive import RemoteArchive
 from kvagents.series.remote.names import Names
 from kvagents.series.remote.outbox import Outbox, open_outbox
 from kvagents.series.remote.sender import send_forever
+from kvagents.series.store import Store
 from kvnode.client import Client
 from kvnode.core.path import Path, Pattern
+from kvnode.data.clock import CLOCK, SYSTEM
 from kvnode.data.errors import Severity
 
 TIDY_S: Final = 3_600.0
 LOCK_WAIT_S: Final = 3.0
+EXPIRED: Final = "expired"
+"""The name under which the store keeps the time of its last expiry."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,7 +55,7 @@ class Timing:
     flush_s: float = 1.0
     peers_s: float = 5.0
     settle_s: float = 600.0
-    """Time to finish an edit, or to correct a wrong clock, before anything is dropped."""
+    """Time to finish an edit before anything is dropped."""
 
 
 class Series(AgentKind[Target]):
@@ -61,7 +68,7 @@ class Series(AgentKind[Target]):
     options: ClassVar[Sequence[Option]] = (ALLOW,)
     default_store: ClassVar[str] = EMBEDDED
 
-    def __init__(self, timing: Timing | None = None, wall: Callable[[], datetime] = lambda: datetime.now(UTC)) -> None:
+    def __init__(self, timing: Timing | None = None, wall: Callable[[], datetime] = SYSTEM.now) -> None:
         self._timing: Final = timing or Timing()
         self._wall: Final = wall
         self._notes: Final[dict[Path, str]] = {}
@@ -117,7 +124,15 @@ class Series(AgentKind[Target]):
         with ExitStack() as stack:
             await _answer(stack, file, recorder, link)
             stack.enter_context(link.answering("inventory", admin.inventory, public=True))
-            for call in (admin.insert, admin.delete, peers.hello, peers.journal, peers.day):
+            for call in (
+                admin.insert,
+                admin.correct,
+                admin.rename,
+                admin.delete,
+                peers.hello,
+                peers.journal,
+                peers.day,
+            ):
                 stack.enter_context(link.answering(call.__name__, call))
             async with anyio.create_task_group() as tasks:
                 if spec.is_complete:
@@ -125,17 +140,31 @@ class Series(AgentKind[Target]):
                 await peers.run(link.kv, "/".join(map(str, link.agent)), recorder, self._timing.peers_s)
 
     async def _tidy(self, spec: Target, file: File, recorder: Recorder, link: Link) -> None:
-        place, rule_of, full = spec.entry / ("max_bytes",), recorder.recording.catalogue.rule_of, 0
+        place, rule_of, full = spec.entry / ("max_bytes",), recorder.recording.catalogue.rule_of, -math.inf
+
+        def trusted() -> int:
+            return file.now() - round((SYSTEM.wall() - SYSTEM.trusted()) * SECOND)
+
+        last = await file.use(partial(Store.meta, name=EXPIRED)) or file.stopped or trusted()
+        await file.use(partial(Store.set_meta, name=EXPIRED, value=last))
+        clock = ExpiryClock(last)
         await anyio.sleep(self._timing.settle_s)
         while True:
-            cutoff = await file.tidy(lambda path: (rule_of(path) or spec).keep, spec.max_bytes)
+            steady = SYSTEM.steady()
+            now = clock.advance(trusted(), steady)
+            await file.use(partial(Store.set_meta, name=EXPIRED, value=now))
+            if doubt := SYSTEM.doubt() or clock.doubt:
+                link.failed(spec.entry / ("clock",), CLOCK, f"{doubt}, so old points are kept", Severity.WARNING)
+            else:
+                link.works(spec.entry / ("clock",))
+            cutoff = await file.tidy(lambda path: (rule_of(path) or spec).keep, spec.max_bytes, now)
             if cutoff is not None:
-                full, day = file.now(), datetime.fromtimestamp(cutoff / SECOND, UTC).date()
+                full, day = steady, datetime.fromtimestamp(cutoff / SECOND, UTC).date()
                 message = f"the store is full, so data before {day} was dropped; raise max_bytes or shorten keep"
                 link.failed(place, "store_full", message, Severity.WARNING)
-            elif file.now() - full > 7 * DAY:
+            elif steady - full > 7 * DAY / SECOND:
                 link.works(place)
-            await anyio.sleep(TIDY_S)
+            await SYSTEM.wait(anyio.Event(), TIDY_S)
 
     async def _forward(self, spec: Target, outbox: Outbox, recorder: Recorder, link: Link) -> None:
         assert spec.server is not None

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
-from datetime import datetime
+from datetime import datetime, tzinfo
 from importlib import import_module
 from pathlib import Path as FilePath
 from typing import Any, Final
+from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 import asyncclick as click
 
@@ -59,6 +60,19 @@ class OffsetParam(click.ParamType[str]):
         return str(value)
 
 
+class ZoneParam(click.ParamType[tzinfo]):
+    """The name of a time zone."""
+
+    name = "zone"
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> tzinfo:
+        """Look the zone up."""
+        try:
+            return value if isinstance(value, tzinfo) else ZoneInfo(value)
+        except (ZoneInfoNotFoundError, ValueError, OSError):
+            self.fail(f"{value!r} is not a time zone, such as UTC or Europe/Berlin", param, ctx)
+
+
 def _lazy(module: str, name: str) -> Callable[..., Awaitable[None]]:
     async def run(ctx: click.Context, **given: Any) -> None:
         await getattr(import_module(f"kvagents.series.commands.{module}"), name)(ctx, **given)
@@ -78,6 +92,7 @@ _EVER: Final = click.Option(
 _OFFSET: Final = click.Option(["--offset"], type=OffsetParam(), help='Compare with this much earlier: 7d, "1 year".')
 _AGENT: Final = click.Option(["--agent"], metavar="NAME", help="The series agent, if there are several.")
 _FILE: Final = click.Path(dir_okay=False, path_type=FilePath)
+_FOLDER: Final = click.Path(file_okay=False, path_type=FilePath)
 
 series = AgentGroup(
     "series",
@@ -167,7 +182,8 @@ series = AgentGroup(
             help="""Add points from a file to the embedded store.
 
             FILE is CSV, JSON lines, line protocol or Home Assistant's database; - is standard input, and @.history is
-            the node's own history. The whole file is checked first. Importing it twice is harmless.""",
+            the node's own history. The whole file is checked first, and rows that cannot be read are listed and
+            skipped. Importing it twice is harmless.""",
             examples=[
                 "kv series import readings.csv --to home.meter",
                 "kv series import home-assistant_v2.db --dry-run",
@@ -187,9 +203,51 @@ series = AgentGroup(
                 click.Option(
                     ["--decimal"], type=click.Choice((".", ",")), help="The decimal mark (default: detected)."
                 ),
+                click.Option(["--zone"], type=ZoneParam(), help="The zone of times without one (default: local)."),
+                click.Option(
+                    ["--label"], multiple=True, metavar="COLUMN", help="A column that names the series; repeatable."
+                ),
+                click.Option(["--keep-ties"], is_flag=True, help="Keep all values that share a path and a time."),
+                click.Option(
+                    ["--record"],
+                    type=click.Choice(("gauge", "counter", "state", "amount")),
+                    help="What the values are; an amount is the use in one period (default: detected).",
+                ),
                 click.Option(["--dry-run"], is_flag=True, help="Only show what the file holds."),
                 _AGENT,
             ],
+        ),
+        "correct": command(
+            "correct",
+            _lazy("rewrite", "correct"),
+            help="""Set what a counter gained in one hour. Days and months follow, and the readings stay as they are.
+
+            To find the hour, use kv series query --by hour.""",
+            examples=[
+                "kv series correct home.meter --at '2026-01-31 12:00' --gain 0.4",
+                "kv series correct home.meter --at '2026-01-31 12:00' --undo",
+            ],
+            params=[
+                click.Argument(["path"], type=PathParam()),
+                click.Option(["--at"], type=_TIME, required=True, metavar="TIME", help="A time in that hour."),
+                click.Option(["--gain"], type=float, metavar="NUMBER", help="The right gain, in the series' unit."),
+                click.Option(["--undo"], is_flag=True, help="Compute it from the readings again."),
+                _AGENT,
+            ],
+        ),
+        "rename": command(
+            "rename",
+            _lazy("rewrite", "rename"),
+            help="Move the series at and below OLD to NEW, and merge them with what is recorded there.",
+            examples=["kv series rename home.temp home.attic.temp", "kv series rename home.office home.nursery"],
+            params=[click.Argument(["old"], type=PathParam()), click.Argument(["new"], type=PathParam()), _AGENT],
+        ),
+        "backup": command(
+            "backup",
+            _lazy("rewrite", "backup"),
+            help="Copy the store in DATA, the folder of an agent that may be running, to the new folder TARGET.",
+            examples=["kv series backup ./series ./series-copy", "kv series backup ./series /mnt/backup/series"],
+            params=[click.Argument(["data"], type=_FOLDER), click.Argument(["target"], type=_FOLDER)],
         ),
         "delete": command(
             "delete",

@@ -1,4 +1,4 @@
-"""Edits of stored data: imports, deletions and expiry. These functions block, like the store's methods."""
+"""Edits of stored data: imports, corrections, moves, deletions and expiry. These functions block."""
 
 from __future__ import annotations
 
@@ -6,9 +6,11 @@ from collections.abc import Sequence
 from typing import Any, Final
 
 import msgspec
+from msgspec.structs import replace
 
 from kvagents.framework.errors import Failed
 from kvagents.framework.past.track import DAY, EMPTY, HOUR, Span, Track, between, edges_of, merged, number
+from kvagents.series.corrections import Correction
 from kvagents.series.meaning import conversion, converted_hour, converted_track
 from kvagents.series.store import Series, Store
 from kvagents.series.tables import NEVER
@@ -120,8 +122,40 @@ def delete(store: Store, deletion: Deletion, *, dry: bool = False) -> dict[str, 
                 store.blocks.replace(series.id, 0, deletion.end, EMPTY)
                 end = NEVER if series.last < deletion.end else deletion.end - HOUR
                 store.hourly.remove(series.id, 0, end, frozen_too=True)
+            if deletion.is_total:
+                for one in store.corrections.read(deletion.path):
+                    if deletion.start <= one.start < deletion.end:
+                        store.corrections.add(replace(one, gain=None, made=one.made + 1))
             refresh(store, series)
     return found
+
+
+def correct(store: Store, path: Path, time: int, gain: float | None, made: int, now: int) -> dict[str, Any]:
+    """Set the gain of the hour that `time` is in, or with None compute it again. Returns the change."""
+    hour = store.hours(path, time, time + 1, now)[0] if path in store.series and time < now else None
+    if hour is None or hour.mean is None:
+        raise Failed("bad_value", f"{path} has no value in that hour; a gap is booked to the hour of the next reading")
+    unit = store.series[path].about.unit
+    made = max([made, *(one.made + 1 for one in store.corrections.read(str(path)))])
+    store.corrections.add(Correction(str(path), hour.start, gain, unit, made))
+    after = store.hours(path, time, time + 1, now)[0].gain
+    return {"start": hour.start, "before": hour.gain, "gain": after, "unit": unit}
+
+
+def rename(store: Store, deletion: Deletion, to: Path) -> None:
+    """Merge a series into the one at `to`, then carry out its deletion. After a crash it can be repeated."""
+    store.compress()
+    old = store.series[Path.parse(deletion.path)]
+    if to not in store.series:
+        store.name([(to, old.about)])
+    insert(store, to, old.about.unit, EMPTY, store.hourly.frozen(old.id))
+    days = store.blocks.days(old.id)
+    for month in (days[at : at + 31] for at in range(0, len(days), 31)):
+        start, end = month[0], month[-1] + DAY
+        insert(store, to, old.about.unit, between(store.blocks.read(old.id, start, end), start, end))
+    for correction in store.corrections.read(deletion.path):
+        store.corrections.add(replace(correction, path=str(to)))
+    delete(store, replace(deletion, end=max(deletion.end, old.last + 1)))
 
 
 def expire(store: Store, series: Series, before: int) -> None:

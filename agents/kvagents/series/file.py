@@ -66,10 +66,11 @@ class File:
             self._failure = Failed("store_unavailable", "the store is closed")
             await anyio.to_thread.run_sync(self._store.close)
 
-    async def tidy(self, keep: Callable[[Path], int], max_bytes: int) -> int | None:
+    async def tidy(self, keep: Callable[[Path], int], max_bytes: int, now: int | None = None) -> int | None:
         """Drop expired points. Returns the time up to which data was dropped for lack of room, if any."""
+        now = self.now() if now is None else now
         for series in await self.use(lambda store: list(store.series.values())):
-            await self.use(partial(edits.expire, series=series, before=self.now() - keep(series.path)))
+            await self.use(partial(edits.expire, series=series, before=now - keep(series.path)))
         return await self.use(partial(edits.shrink, max_bytes=max_bytes, now=self.now()))
 
     # -- as a sink ---------------------------------------------------------------------------------------------

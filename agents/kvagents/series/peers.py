@@ -21,6 +21,7 @@ from kvagents.framework.tree.kv import FullKv
 from kvagents.framework.tree.questions import Question, ask
 from kvagents.series import edits
 from kvagents.series.codec import decode, encode
+from kvagents.series.corrections import Correction
 from kvagents.series.file import File
 from kvagents.series.meaning import About
 from kvagents.series.recorder import Recorder
@@ -49,10 +50,16 @@ class Peers:
         self._file: Final = file
 
     async def hello(self, question: Question) -> AsyncIterator[Any]:
-        """Yield this store's id and its deletions."""
+        """Yield this store's id, its deletions and its corrections."""
         id, done = await self._file.use(lambda store: (store.meta("id"), edits.deletions(store)))
-        visible = set(map(str, await question.permitted([Path.parse(one.path) for one in done])))
-        yield {"id": id, "deletions": [msgspec.to_builtins(one) for one in done if one.path in visible]}
+        corrections = await self._file.use(lambda store: store.corrections.read())
+        paths = {one.path for one in done} | {one.path for one in corrections}
+        visible = set(map(str, await question.permitted(list(map(Path.parse, paths)))))
+        yield {
+            "id": id,
+            "deletions": [msgspec.to_builtins(one) for one in done if one.path in visible],
+            "corrections": [msgspec.to_builtins(one) for one in corrections if one.path in visible],
+        }
 
     async def journal(self, question: Question) -> AsyncIterator[Any]:
         """Yield the next page of the journal: first the cursor, then days with their checksums."""
@@ -112,6 +119,8 @@ class Peers:
         theirs = {one.id: one for one in msgspec.convert(hello["deletions"], list[edits.Deletion])}
         for id in theirs.keys() - {one.id for one in await use(edits.deletions)}:
             await use(partial(edits.delete, deletion=theirs[id]))
+        corrections = msgspec.convert(hello.get("corrections", []), list[Correction])
+        await use(lambda store: list(map(store.corrections.add, corrections)))
         cursor, changed = f"peer {hello['id']}", 0
         place = {"after": await use(lambda store: store.meta(cursor)), "more": True}
         while place["more"]:

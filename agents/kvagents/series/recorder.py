@@ -18,6 +18,7 @@ from kvagents.series.sampling import Point
 from kvnode.client import Change, Client, Gap, KvError, Uptodate
 from kvnode.client.follow import FollowStream
 from kvnode.core.path import Path, Pattern
+from kvnode.data.clock import SYSTEM
 from kvnode.data.sources import SOURCES
 
 log = logging.getLogger(__name__)
@@ -133,11 +134,12 @@ class Recorder:
             self._stream.add(Path(item.path[2:]))
 
     async def _flush_often(self) -> None:
-        online = self._wall()
+        online = SYSTEM.steady()
         while True:
             await anyio.sleep(self._flush_s)
             now = self._wall()
             if self._kv.is_connected:
-                online = now
-            self.recording.tick(now, gaps=self._gaps, offline=online if now - online > OFFLINE else None)
+                online = SYSTEM.steady()
+            away = timedelta(seconds=SYSTEM.steady() - online)
+            self.recording.tick(now, gaps=self._gaps, offline=now - away if away > OFFLINE else None)
             await self.flush()

@@ -12,6 +12,8 @@ journal   which days of which series changed, in order, for other instances to c
 deletions what users deleted, so that other instances do not bring it back
 ========= ==========================================================================================
 
+Gains that users have set are in a table of their own; see :mod:`.corrections`.
+
 All methods block on the disk: call them in a worker thread, one at a time. After an error, open the store again.
 """
 
@@ -23,6 +25,7 @@ from bisect import bisect_left
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
+from itertools import pairwise
 from operator import lt
 from pathlib import Path as FilePath
 from typing import Any, Final
@@ -30,10 +33,12 @@ from typing import Any, Final
 import msgspec
 from msgspec.structs import replace
 
-from kvagents.framework.past.track import DAY, EMPTY, SECOND, Span, Track, between, edges_of, merged, number, summarized
+from kvagents.framework.past.gains import REACH
+from kvagents.framework.past.track import AMOUNT, DAY, EMPTY, SECOND, Span, Track, between, edges_of, merged, summarized
+from kvagents.series import corrections
 from kvagents.series.log import Log, frame
 from kvagents.series.meaning import About, conversion, converted_hour, converted_track
-from kvagents.series.tables import NEVER, Blocks, Hours, by_day, chained
+from kvagents.series.tables import NEVER, Blocks, Hours, by_day, chained, widened
 from kvagents.series.union import observed
 from kvnode.core.path import Path
 
@@ -45,6 +50,9 @@ ALIVE: Final = 60 * SECOND
 """The log gets a frame at least this often, so that a crash can be dated."""
 SHORTEST_GAP: Final = 90 * SECOND
 """A shorter downtime, such as a restart, is not recorded as a gap."""
+CONTEXT: Final = 2 * REACH + 2
+"""A point decides the gains of its neighbours, and those depend on their own neighbours."""
+MONTH: Final = 31 * DAY
 
 _SCHEMA: Final = f"""
 BEGIN;
@@ -76,12 +84,14 @@ class Series:
 
     @property
     def lead(self) -> int:
-        """How far to look back for statistics: after a dip, a counter counts on from its earlier high."""
+        """A period before any other that is enough to judge most of a counter's steps."""
         return DAY if self.about.record == "counter" else 0
 
     def summarized(self, track: Track, edges: Sequence[int]) -> list[Span]:
         """Compute statistics for a track of this series."""
-        return summarized(track, edges, self.about.wraps, dict(self.about.sections))
+        return summarized(
+            track, edges, self.about.wraps, dict(self.about.sections), amounts=self.about.record == AMOUNT
+        )
 
 
 class Store:
@@ -93,6 +103,7 @@ class Store:
         self.db: Final = sqlite3.connect(folder / FILE, isolation_level=None, check_same_thread=False)
         self.blocks: Final = Blocks(self.db)
         self.hourly: Final = Hours(self.db)
+        self.corrections: Final = corrections.Corrections(self.db)
         self.series: Final[dict[Path, Series]] = {}
         self.by_id: Final[dict[int, Series]] = {}
         self._open: Final[dict[int, tuple[list[int], list[Any]]]] = {}
@@ -120,6 +131,7 @@ class Store:
             self.db.execute(f"PRAGMA {pragma}")
         if version < FORMAT:
             self.db.executescript(_SCHEMA)
+        self.db.execute(corrections.TABLE)
         for id, path, about, last, value, floor in self.db.execute("SELECT * FROM series"):
             meaning = msgspec.json.decode(about, type=About)
             self._register(Series(id, Path.parse(path), meaning, last, msgspec.msgpack.decode(value), floor))
@@ -128,6 +140,12 @@ class Store:
                 self.set_meta("id", secrets.randbits(62) + 1)
                 for series in self.series.values():
                     self.touch(series, self.blocks.days(series.id))
+        if not self.meta("recounted"):  # earlier versions judged a counter's drop without what follows
+            with self.transaction():
+                for series in self.series.values():
+                    if series.about.record == "counter":
+                        self._sum_up_days(series, self.blocks.days(series.id, series.floor))
+                self.set_meta("recounted", 1)
 
     def _recover(self, now: int) -> None:
         for old in self._log.frames():
@@ -170,11 +188,14 @@ class Store:
                 series.last, series.value = series.last + 1, None
                 series.about = replace(about, sections=(*old.sections, (series.last, old.unit)))
                 self.put(series, Track([series.last], [None]))
-            if convert is not None or old.wraps != about.wraps:
+            if convert is not None:
                 for day in self.blocks.days(series.id, since):
                     start, end = max(day, since), day + DAY
                     track = between(self.blocks.read(series.id, start, end), start, end)
-                    self.rewrite(series, start, end, converted_track(track, convert) if convert else track)
+                    self.blocks.replace(series.id, start, end, converted_track(track, convert))
+                    self.touch(series, [start])
+            if convert is not None or old.wraps != about.wraps or (old.record == AMOUNT) != (about.record == AMOUNT):
+                self._sum_up_days(series, self.blocks.days(series.id, since))
             self.save(series)
 
     def append(self, now: int, points: Sequence[tuple[Path, int, Any]]) -> None:
@@ -246,9 +267,25 @@ class Store:
         if changed < now - 2 * DAY:  # a very late point: do not recompute everything since
             self.compress()
             changed = now
-        at = max(bisect_left(edges, changed) - 1, 0)
-        stored = list(self.hourly.read(series.id, edges[: at + 1]))
-        return stored + series.summarized(self.read(path, edges[at] - series.lead, edges[-1]), edges[at:])
+        hours = list(self.hourly.read(series.id, edges))
+        logged = self.logged(series.id)
+
+        def around(start: int, end: int, changes: int) -> Track:
+            stored = self.blocks.around(series.id, start, end, changes)
+            return merged([stored, logged]) if logged.times else stored
+
+        earlier = widened(around(changed, changed, REACH), changed, changed, REACH).times[:1] if logged.times else []
+        at = max(bisect_left(edges, min([changed, *earlier])) - 1, 0)
+        track = (
+            widened(around(edges[at], edges[-1], CONTEXT), edges[at], edges[-1], CONTEXT) if edges[at + 1 :] else EMPTY
+        )
+        frozen = {hour.start for hour in self.hourly.frozen(series.id, edges[at], edges[-1])}
+        for place, hour in enumerate(series.summarized(track, edges[at:]), at):
+            if hour.end >= changed:
+                hours[place] = hour
+            elif hour.start not in frozen:
+                hours[place] = hours[place]._replace(gain=hour.gain)
+        return self.corrections.applied(str(path), series.about.unit, hours)
 
     def size(self) -> int:
         """Return the number of bytes in use in the database."""
@@ -271,14 +308,17 @@ class Store:
 
     def put(self, series: Series, track: Track) -> int:
         """Merge points into the blocks; returns how many of them are new."""
-        added = 0
+        added, days = 0, []
         for part in by_day(track):
             start, end = part.times[0], part.times[-1] + 1
             old = between(self.blocks.read(series.id, start, end), start, end)
             new = merged([old, part]) if old.times else part
             if new != old:
-                self.rewrite(series, start, end, new)
+                self.blocks.replace(series.id, start, end, new)
+                days.append((start, end))
             added += len(new.times) - len(old.times)
+        self.touch(series, [start for start, _ in days])
+        self._sum_up_periods(series, days)
         return added
 
     def rewrite(self, series: Series, start: int, end: int, track: Track) -> None:
@@ -286,10 +326,6 @@ class Store:
         self.blocks.replace(series.id, start, end, track)
         self.touch(series, [start])
         self._sum_up(series, start, end)
-        later = between(self.blocks.read(series.id, end, NEVER, most=4), end, NEVER)
-        reading = next((time for time, value in zip(*later, strict=True) if number(value) is not None), None)
-        for time in {*later.times[:1], *([reading] if reading else [])}:
-            self._sum_up(series, time, time + 1)
 
     def touch(self, series: Series, times: Iterable[int]) -> None:
         """Note in the journal that the days of these times have changed."""
@@ -306,14 +342,37 @@ class Store:
         """Set a named number."""
         self.db.execute("INSERT OR REPLACE INTO meta VALUES (?, ?)", (name, value))
 
+    def _sum_up_days(self, series: Series, days: Iterable[int]) -> None:
+        self._sum_up_periods(series, [(day, day + DAY) for day in days])
+
+    def _sum_up_periods(self, series: Series, periods: Iterable[tuple[int, int]]) -> None:
+        """Recompute periods in order of time, up to a month in one go."""
+        months: dict[int, tuple[int, int]] = {}
+        for start, end in periods:
+            months[start // MONTH] = months.get(start // MONTH, (start, end))[0], end
+        for start, end in months.values():
+            self._sum_up(series, start, end)
+
     def _sum_up(self, series: Series, start: int, end: int) -> None:
-        edges = edges_of(max(start - 1, 0), end, "hour")
-        track = self.blocks.read(series.id, edges[0] - series.lead, edges[-1])
-        times, hours = track.times, series.summarized(track, edges)
-        self.hourly.remove(series.id, edges[0], edges[-1])
-        self.hourly.add(
-            series.id, [h for h in hours if h.gain or bisect_left(times, h.start) < bisect_left(times, h.end)]
-        )
+        """Recompute the hours of a period, and those of the points nearby."""
+        first, *_, last = edges_of(max(start - 1, 0), end, "hour")
+        self.hourly.remove(series.id, first, last)
+        track = self.blocks.around(series.id, first, last, CONTEXT)
+        near = between(widened(track, start, end, REACH), min(series.floor, first), NEVER).times
+        wanted = _hours_of(sorted({*near, *between(track, first, last + 1).times}))
+        if not wanted:
+            return
+        edges = sorted({edge for hour in wanted for edge in hour})
+        if edges[0] < first or edges[-1] > last:
+            track = self.blocks.around(series.id, edges[0], edges[-1], REACH + 1)
+        track = widened(track, edges[0], edges[-1], REACH + 1)
+        times = track.times
+        for hour in series.summarized(track, edges):
+            if hour[:2] in wanted:
+                has_points = bisect_left(times, hour.start) < bisect_left(times, hour.end)
+                self.hourly.remove(series.id, hour.start, hour.end, unknown_too=has_points)
+                if hour.gain or has_points:
+                    self.hourly.add(series.id, [hour])
 
     def _register(self, series: Series) -> None:
         self.series[series.path] = self.by_id[series.id] = series
@@ -326,3 +385,15 @@ class Store:
             self._count += 1
             series = self.by_id[id]
             series.last, series.value = time, value
+
+
+def _hours_of(times: Iterable[int]) -> set[tuple[int, int]]:
+    """Return the start and end of the local hours that these ascending times are in, or close."""
+    hours: set[tuple[int, int]] = set()
+    end = 0
+    for time in times:
+        if time >= end:
+            edges = edges_of(time - 1, time + 1, "hour")
+            hours.update(pairwise(edges))
+            end = edges[-1]
+    return hours

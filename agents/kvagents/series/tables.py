@@ -5,7 +5,7 @@ from __future__ import annotations
 import sqlite3
 from bisect import bisect_left
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import pairwise
+from itertools import groupby, pairwise
 from typing import Any, Final
 
 from kvagents.framework.past.track import DAY, HOUR, Span, Track, between
@@ -15,7 +15,7 @@ from kvagents.series.union import MS
 FULL: Final = 1_440
 """The target number of points per block. A block with less than half as many absorbs the points that follow."""
 CONTEXT: Final = 8
-"""The number of readings loaded before a period, to interpret the steps of a counter."""
+"""The number of readings loaded before a period."""
 LOOK_BACK: Final = 30
 """Maximum number of blocks searched for those readings."""
 _TIME_BITS: Final = 43
@@ -48,6 +48,21 @@ class Blocks:
             count += len(tracks[-1].times) - bisect_left(tracks[-1].times, start)
             if most is not None and count > most:
                 break
+        return chained(tracks)
+
+    def around(self, series: int, start: int, end: int, changes: int) -> Track:
+        """Read the whole blocks that cover a period, and that many changes of the value on either side."""
+        inside = "SELECT data FROM blocks WHERE id >= ? AND id < ? ORDER BY id"
+        tracks = [decode(data) for (data,) in self._db.execute(inside, _keys(series, start, end + MS))]
+        for first, last, order in ((0, start, "DESC"), (end + MS, NEVER, "ASC")):
+            found = 0
+            for (data,) in self._db.execute(f"{inside} {order} LIMIT {LOOK_BACK}", _keys(series, first, last)):
+                track = decode(data)
+                tracks.insert(0 if order == "DESC" else len(tracks), track)
+                values = (value for value in between(track, first, last).values if value is not None)
+                found += sum(1 for _ in groupby(values)) - (len(track.times) > 1)
+                if found > changes:
+                    break
         return chained(tracks)
 
     def replace(self, series: int, start: int, end: int, track: Track) -> None:
@@ -116,10 +131,10 @@ class Hours:
         query = f"{verb} INTO hours VALUES (?, ?, ?, ?, ?, ?, ?, ?)"
         return self._db.executemany(query, [(_key(series, hour.start), *hour[2:], frozen) for hour in hours]).rowcount
 
-    def remove(self, series: int, start: int, end: int, *, frozen_too: bool = False) -> None:
-        """Remove the hours that begin in the period."""
-        query = "DELETE FROM hours WHERE id >= ? AND id < ? AND (? OR NOT frozen OR mean IS NULL)"
-        self._db.execute(query, (*_keys(series, start, end), frozen_too))
+    def remove(self, series: int, start: int, end: int, *, frozen_too: bool = False, unknown_too: bool = True) -> None:
+        """Remove the hours that begin in the period. `unknown_too` includes frozen hours without data."""
+        query = "DELETE FROM hours WHERE id >= ? AND id < ? AND (? OR NOT frozen OR (? AND mean IS NULL))"
+        self._db.execute(query, (*_keys(series, start, end), frozen_too, unknown_too))
 
     def freeze(self, series: int, end: int) -> None:
         """Freeze the hours that begin before `end`."""
@@ -138,6 +153,24 @@ def chained(tracks: Iterable[Track]) -> Track:
         times += track.times
         values += track.values
     return Track(times, values)
+
+
+def widened(track: Track, start: int, end: int, changes: int) -> Track:
+    """Return the points of a period, and those on either side up to that many changes of the value."""
+    times, values = track
+
+    def reach(positions: range, default: int) -> int:
+        left, last = changes, None
+        for at in positions:
+            if values[at] is not None and values[at] != last:
+                left, last = left - 1, values[at]
+                if left < 0:
+                    return at
+        return default
+
+    first = reach(range(bisect_left(times, start) - 1, -1, -1), 0)
+    last = reach(range(bisect_left(times, end), len(times)), len(times))
+    return Track(times[first : last + 1], values[first : last + 1])
 
 
 def by_day(track: Track) -> Iterator[Track]:

@@ -89,6 +89,19 @@ async def test_points_expire_by_pattern_and_plots_use_the_hours(tmp_path: FilePa
 
 
 @pytest.mark.anyio
+async def test_a_boot_in_the_wrong_year_expires_nothing_and_says_so(tmp_path: FilePath):
+    now = micros(datetime.now(UTC))
+    with closing(Store(tmp_path / "here", now)) as store:
+        store.name([(TEMP, About())])
+        store.append(now, [(TEMP, now - (5 - n) * DAY, n) for n in range(5)])
+        store.compress()
+    kind = Series(Timing(settle_s=0), lambda: datetime.now(UTC) + timedelta(days=3650))
+    async with served() as (dial, kv), running(dial, tmp_path, kind=kind) as agent:
+        await until(partial(errors, kv), {"clock"})
+        assert (await stored(kv, agent))[:5] == [0, 1, 2, 3, 4]
+
+
+@pytest.mark.anyio
 async def test_a_damaged_store_is_reported(tmp_path: FilePath):
     (tmp_path / "here").mkdir()
     (tmp_path / "here/series.sqlite").write_bytes(b"junk" * 1000)

@@ -129,9 +129,10 @@ def test_files_as_people_save_them(tmp_path: Path, data: bytes):
         ("time,bad\n2025-01-01,1\n01/02/2025,1", "line 3: cannot read the time"),
         ("time;bad\n2025-01-01;1.234", "--decimal"),
         ("time,bad\n2025-01-01,21,5", "more cells"),
-        ("time,bad\n2025-01-01,5 kWh", "not a number"),
+        ("time,bad\n2025-01-01,5x", "not a number"),
         ("time,bad\n2205-01-01,5", "future"),
         ("time,value\n2025-01-01,5", "--to"),
+        ("time,bad\n2025-01-01,1\n2025-01-01,2", "different values for the same time"),
         ("bad value=1", "TIMESTAMP"),
         ("", "no header"),
     ],
@@ -140,6 +141,53 @@ def test_a_bad_file_is_explained_and_imports_nothing(series: Run, text: str, mes
     Path("f").write_text(text)
     assert message in series("import f", code=2).err
     assert series("list bad --format json").json == []
+
+
+def test_bad_rows_are_listed_and_the_others_imported(series: Run):
+    Path("f").write_text(
+        "time,some\n2025-01-01,1\n2025-13-45,2\n2025-01-03,x1,5\n2205-01-01,4\n2025-01-05,5\nTotal,6\n"
+    )
+    result = series("import f")
+    assert [line.split(":")[0] for line in result.err.splitlines()] == [
+        "skipped line 3",
+        "skipped line 4",
+        "skipped some at 2205-01-01T00",
+        "skipped line 7",
+    ]
+    assert [row["value"] for row in series("export some --as jsonl").lines] == [1, 5]
+
+
+def test_rows_that_share_a_time_are_told_apart_or_all_kept(series: Run):
+    Path("f").write_text("time,room,value\n2025-01-01,hall,1\n2025-01-01,attic,2\n")
+    assert "--label" in series("import f --to tie", code=2).err
+    assert "into 2 paths" in series("import f --to tie --label room").out
+    series("import f --to tie --keep-ties")
+    assert [row["value"] for row in series("export tie --as jsonl").lines] == [1, 2]
+
+
+def test_amounts_add_up_and_do_not_mix_with_readings(series: Run):
+    rows = ("01.03.2025 23:30;01.03.2025 23:45;0,5", "01.03.2025 23:45;02.03.2025 00:00;0,5", "02.03.2025 00:00;;0,25")
+    Path("f").write_text("Von;Bis;Wert (kWh)\n" + "\n".join(rows))
+    series("import f --to grid")
+    days = series("query grid --since 2025-03-01 --until 2025-03-03 --by day --format json").json
+    assert [day["gain"] for day in days] == [1, 0.25]
+    Path("f").write_text("time,value\n2025-03-05,5000")
+    assert "is recorded as amount" in series("import f --to grid", code=2).err
+
+
+def test_an_hour_is_corrected_and_moves_with_its_series(series: Run):
+    def total(path: str) -> float:
+        (day,) = series(f"query {path} --since 2025-03-04 --until 2025-03-05 --as gain --format json").json
+        return float(day["gain"])
+
+    Path("f").write_text("time,value\n2025-03-04 08:10,10\n2025-03-04 09:10,50\n2025-03-04 10:10,51\n")
+    series("import f --to old.meter")
+    assert "2 instead of 40" in series("correct old.meter --at 2025-03-04T09:30 --gain 2").out
+    assert "no value in that hour" in series("correct old.meter --at 2025-03-01 --gain 2", code=2).err
+    series("rename old new")
+    assert (total("new.meter"), series("list old.# --format json").json) == (3, [])
+    series("correct new.meter --at 2025-03-04T09:00 --undo")
+    assert total("new.meter") == 41
 
 
 def test_local_times_across_a_clock_change(tmp_path: Path, zone: Run):

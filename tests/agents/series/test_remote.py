@@ -135,6 +135,31 @@ async def test_influxdb_takes_odd_text_and_a_partial_write_is_not_repeated(tmp_p
                 await remote.write(samples)
 
 
+async def test_a_batch_that_is_rejected_whole_loses_only_the_bad_points(tmp_path: FilePath):
+    kept: list[bytes] = []
+
+    def answer(request: Any) -> Response:
+        if b"clash" in request.body or b"value=13.0" in request.body:
+            return Response(b'{"error": "parsing failed for write_lp endpoint"}', status=400)
+        kept.extend(request.body.splitlines())
+        return Response(status=204)
+
+    samples = [Sample(name, (), T0 + n, n) for n in range(1_000) for name in ("temp", "clash")]
+    with LocalServer(answer) as server:
+        async with client("influx", server, tmp_path) as remote:
+            assert "parsing failed" in (await remote.write(samples) or "")
+    assert len(set(kept)) == 999
+    assert len(server.requests) < 60
+
+
+async def test_a_server_that_answers_everything_with_nothing_gets_text(tmp_path: FilePath):
+    with LocalServer(lambda _: Response(b"")) as server:
+        async with client("influx", server, tmp_path) as remote:
+            assert await remote.connect() is None
+            await remote.write([Sample("mode", (), T0, "eco")])
+    assert b"eco" in server.requests[-1].body
+
+
 async def test_a_full_write_url_gets_the_token_and_smaller_batches_on_request(tmp_path: FilePath):
     with LocalServer(lambda request: Response(status=413 if request.body.count(b"\n") > 1 else 204)) as server:
         (tmp_path / "secrets.yaml").write_text(f"'{server.host}': {{token: abc}}")

@@ -20,8 +20,10 @@ from kvagents.framework.past.points import points_of
 from kvagents.framework.past.track import DAY, HOUR, SECOND, edges_of, summarized
 from kvagents.series import edits
 from kvagents.series.answers import gathered
+from kvagents.series.backup import copy_store
 from kvagents.series.catalogue import recordable
 from kvagents.series.codec import decode, encode
+from kvagents.series.expiry import ExpiryClock
 from kvagents.series.meaning import About
 from kvagents.series.store import Store
 from kvagents.series.tables import NEVER
@@ -90,6 +92,72 @@ def test_counters(store: Store, readings: list[Any], wraps: int | None, gain: in
     fill(store, {T0 + at * DAY: value for at, value in enumerate(readings)})
     store.name([(TEMP, About("counter", wraps=wraps))])
     assert sum(hour.gain for hour in store.hours(TEMP, T0, T0 + 4 * DAY, NEVER)) == gain
+
+
+@pytest.mark.parametrize(
+    ("readings", "gain"),
+    [
+        ([5000, 5001, 0, 5001.5, 5003], 3),
+        ([5000, 5001, *[0] * 30, None, 5002], 2),
+        ([5000, 5001, 2500.5, 2501, 5003], 3),
+        ([5000, 5001, 99999, 5002, 5003], 3),
+        ([5000, 5001, 9001, 9002, 5003], 3),
+        ([0, 5000, 5001, 5002], 2),
+        ([5000, 5001, 4800, 4801, 4802], 3),
+        ([5000, 5001, 120, 121, 122], 3),
+        ([5000, 5001, 80000, 80001, 80002], 3),
+        ([5000, 5001, 0, 1, 2], 3),
+        ([0, 4, 10, 0, 3, 7, 12, 0, 13], 35),
+        ([0, 1, 0, 1, 2, 3, 0, 1, 2, 3, 4], 8),
+        ([5000, 5000.25, 5011, 5011.25], 11.25),
+    ],
+    ids=str,
+)
+@pytest.mark.parametrize("apart", [HOUR // 2, 2 * DAY], ids=["dense", "sparse"])
+def test_a_reading_is_judged_by_what_follows(store: Store, readings: list[Any], gain: float, apart: int):
+    store.name([(TEMP, About("counter"))])
+    end = T0 + len(readings) * apart
+    for at, value in enumerate(readings):
+        store.compress()  # the earlier hours are stored before the reading that explains them
+        store.append(T0 + at * apart, [(TEMP, T0 + at * apart, value)])
+    for _ in range(2):
+        assert sum(hour.gain for hour in store.hours(TEMP, T0, end, end)) == gain
+        store.compress()
+
+
+def test_totals_of_an_earlier_version_are_counted_again(tmp_path: FilePath):
+    shutil.unpack_archive(FilePath(__file__).parent / "fixtures/format-1-glitch.zip", tmp_path)
+    with closing(Store(tmp_path, T0)) as store:
+        assert sum(hour.gain for hour in store.hours(TEMP, T0, T0 + DAY, NEVER)) == 3
+
+
+def test_a_stored_correction_opens(tmp_path: FilePath):
+    shutil.unpack_archive(FilePath(__file__).parent / "fixtures/format-1-corrected.zip", tmp_path)
+    with closing(Store(tmp_path, T0)) as store:
+        assert sum(hour.gain for hour in store.hours(TEMP, T0, T0 + DAY, NEVER)) == 9
+
+
+def test_an_open_store_is_copied_with_its_log(store: Store, tmp_path: FilePath):
+    fill(store, {T0: 1})
+    store.append(T0, [(TEMP, T0 + SECOND, 2)])
+    copy_store(tmp_path, tmp_path / "copy")
+    with closing(Store(tmp_path / "copy", T0)) as copy:
+        assert everything(copy) == {T0: 1, T0 + SECOND: 2}
+    with pytest.raises(FileExistsError):
+        copy_store(tmp_path, tmp_path / "copy")
+
+
+@pytest.mark.parametrize("wrong", [T0 + 3650 * DAY, SECOND], ids=["ten years ahead", "1970"])
+def test_expiry_does_not_follow_a_wrong_year_even_across_a_restart(wrong: int):
+    last = ExpiryClock(T0).advance(wrong, 0)
+    clock = ExpiryClock(last)
+    assert max(clock.advance(wrong + hour * HOUR, hour * 3600) for hour in range(48)) < T0 + 4 * DAY
+    assert (clock.advance(T0 + 2 * DAY, 48 * 3600), clock.doubt) == (T0 + 2 * DAY, None)
+
+
+def test_expiry_believes_a_leap_after_a_week():
+    clock, later = ExpiryClock(T0), T0 + 300 * DAY
+    assert [clock.advance(later + day * DAY, day * 86_400) > later for day in (0, 6, 7)] == [False, False, True]
 
 
 @pytest.mark.parametrize(("name", "day", "hours"), [(BERLIN, 87, 23), (BERLIN, 297, 25), ("IST-5:30", 10, 24)])

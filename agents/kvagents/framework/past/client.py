@@ -18,6 +18,7 @@ from kvagents.framework.tree.kv import FullKv
 from kvagents.framework.tree.questions import ask
 from kvnode.client import Client, KvError
 from kvnode.core.path import Path, Pattern
+from kvnode.data.clock import SYSTEM
 from kvnode.data.kinds import COUNTER, GAUGE, kinds
 from kvnode.data.sources import STATUS, state_of
 
@@ -63,7 +64,7 @@ class Total:
 
 @dataclass(frozen=True, slots=True)
 class Spans:
-    """Hours, days or months of one path. `record` is ``gauge``, ``counter`` or ``state``."""
+    """Hours, days or months of one path. `record` is ``gauge``, ``counter``, ``state`` or ``amount``."""
 
     spans: Sequence[Span]
     unit: str | None
@@ -78,7 +79,7 @@ class Spans:
 class Past:
     """History queries over the connection `kv`. Methods raise KvError, or ValueError for bad arguments."""
 
-    def __init__(self, kv: FullKv, *, wall: Callable[[], datetime] = lambda: datetime.now(UTC)) -> None:
+    def __init__(self, kv: FullKv, *, wall: Callable[[], datetime] = SYSTEM.now) -> None:
         self._kv: Final = cast("Client", kv)
         self._wall: Final = wall
         self.failures: Final[dict[str, str]] = {}

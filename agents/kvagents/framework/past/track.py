@@ -3,8 +3,7 @@
 A track has points in order of time. A value holds until the next point; None means that it is unknown from there on.
 Times are whole microseconds since 1970 UTC. The last three digits only order writes within one millisecond.
 
-A counter that decreases was reset, replaced or misread: see :func:`gained`. This is decided at query time, so a wrong
-guess never alters the recorded data.
+A counter that decreases was reset, replaced or misread: see :mod:`.gains`.
 """
 
 from __future__ import annotations
@@ -16,11 +15,15 @@ from itertools import pairwise
 from operator import mul, sub
 from typing import Any, Final, Literal, NamedTuple
 
+from kvagents.framework.past.gains import NOISE as NOISE
+from kvagents.framework.past.gains import Reading, increases
+from kvagents.framework.past.gains import gained as gained
+
 SECOND: Final = 1_000_000
 HOUR: Final = 3_600 * SECOND
 DAY: Final = 24 * HOUR
-NOISE: Final = 0.1
-"""A decrease by less than this fraction is a misreading. A drop to below this fraction of the old value is a reset."""
+AMOUNT: Final = "amount"
+"""The record type of an imported series whose values are quantities per period, such as kWh per quarter of an hour."""
 
 By = Literal["hour", "day", "month"]
 
@@ -95,32 +98,22 @@ def number(value: Any) -> float | None:
     return None if isinstance(value, str) else value
 
 
-def gained(old: float, new: float, wraps: float | None = None) -> tuple[float, float]:
-    """Return a counter's increase from `old` to `new`, and the baseline for the next step.
-
-    A small decrease is noise. A drop to near zero is a reset, so the counter has counted from 0. Anything in between is
-    a replaced meter, whose total is meaningless. A register restarts from 0 when it reaches `wraps`.
-    """
-    if new >= old:
-        return new - old, new
-    if wraps is not None and old <= wraps and new + wraps - old < wraps / 2:
-        return new + wraps - old, new
-    if old - new < NOISE * abs(old):
-        return 0.0, old
-    return (max(new, 0.0) if new < NOISE * old else 0.0), new
-
-
 def summarized(
-    track: Track, edges: Sequence[int], wraps: float | None = None, restarts: Container[int] = ()
+    track: Track,
+    edges: Sequence[int],
+    wraps: float | None = None,
+    restarts: Container[int] = (),
+    *,
+    amounts: bool = False,
 ) -> list[Span]:
     """Statistics for each interval between `edges`. Points before the first edge give the value that held there.
 
     A meter reading exactly on an edge closes the interval before it. Nothing is counted across a gap whose time is in
-    `restarts`.
+    `restarts`. With `amounts`, each value is the gain of the period that begins at its time.
     """
     times = track.times
     values = [None if type(value) is str else value for value in track.values]
-    gains = _gains(times, values, wraps, restarts)
+    gains = [value or 0.0 for value in values] if amounts else _gains(times, values, wraps, restarts)
     at = bisect_right(times, edges[0])
     spans: list[Span] = []
     for start, end in pairwise(edges):
@@ -133,23 +126,28 @@ def summarized(
         known = [value for value in held if value is not None]
         covered, low, high = sum(lengths), min(known, default=None), max(known, default=None)
         mean = sum(map(mul, known, lengths)) / covered if covered and low != high else high
-        spans.append(Span(start, end, low, mean, high, last, sum(gains[at:following], 0.0), covered))
+        gain = sum(gains[bisect_left(times, start) : stop] if amounts else gains[at:following], 0.0)
+        spans.append(Span(start, end, low, mean, high, last, gain, covered))
         at = following
     return spans
 
 
 def _gains(times: Sequence[int], values: Sequence[Any], wraps: float | None, restarts: Container[int]) -> list[float]:
     """Return each reading's contribution to a counter's total."""
-    gains, counted = [], None
-    for time, value in zip(times, values, strict=True):
-        step = 0.0
+    sections: list[list[Reading]] = [[]]
+    last = None
+    for at, (time, value) in enumerate(zip(times, values, strict=True)):
         if value is None:
-            counted = None if time in restarts else counted
-        elif counted is None:
-            counted = value
-        else:
-            step, counted = gained(counted, value, wraps)
-        gains.append(step)
+            if time in restarts:
+                sections.append([])
+                last = None
+        elif value != last:
+            sections[-1].append(Reading(value, time, at))
+            last = value
+    gains = [0.0] * len(times)
+    for readings in sections:
+        for at, step in increases(readings, wraps):
+            gains[at] = step
     return gains
 
 

@@ -38,6 +38,7 @@ from kvagents.framework.kind import Option
 from kvagents.framework.running.machine import Machine
 from kvagents.framework.toolbox.text import one_line
 from kvagents.framework.toolbox.tls import client_context
+from kvnode.data.clock import SYSTEM
 from kvnode.data.versions import software
 
 TIMEOUT_S: Final = 30.0
@@ -305,7 +306,7 @@ class HttpClient:
     def _refusal(self, origin: Origin, reply: Reply, secret: Mapping[str, Any]) -> HttpError:
         codes = {401: "unauthorized", 403: "unauthorized", 408: "timeout", 429: "rate_limited"}
         code = codes.get(reply.status, "server_error" if reply.status >= 500 else "rejected")
-        pause_s = retry_after(reply.headers, datetime.now(UTC))
+        pause_s = retry_after(reply.headers, SYSTEM.now())
         if pause_s:
             self._paused_until[origin] = self._clock() + pause_s
         message = f"{origin} answered {reply.status} {httpx2.codes.get_reason_phrase(reply.status)}".rstrip()

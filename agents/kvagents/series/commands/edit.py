@@ -5,13 +5,15 @@ from __future__ import annotations
 import secrets
 import shutil
 import sys
+from array import array
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import ExitStack
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 from functools import cache
 from itertools import islice
+from operator import lt
 from pathlib import Path as FilePath
 from tempfile import NamedTemporaryFile
 from typing import Any, Final
@@ -21,12 +23,14 @@ import asyncclick as click
 from kvagents.framework.cli.console import Console, console_of
 from kvagents.framework.errors import shown as quoted
 from kvagents.framework.past import Span, wire
-from kvagents.framework.past.track import DAY, micros
+from kvagents.framework.past.track import AMOUNT, DAY, micros
+from kvagents.framework.toolbox.text import printable
 from kvagents.series.catalogue import LONGEST_TEXT, recordable
 from kvagents.series.commands.common import call, inventories, local, patterns_of, shown
 from kvagents.series.formats import EPOCH, Hints, Row, iso
 from kvagents.series.formats.detect import read_file
 from kvagents.series.meaning import conversion
+from kvagents.series.tables import NEVER
 from kvagents.series.union import MS
 from kvnode.client import Change, Client
 from kvnode.core.path import ROOT, Path, PathError, Pattern
@@ -37,6 +41,7 @@ BUFFERED: Final = 200_000
 """The number of rows that are grouped by path before sending."""
 PART: Final = 3_000
 """Rows per call. They fit in one event even with the longest texts."""
+MOST_LISTED: Final = 100
 
 
 @dataclass(slots=True)
@@ -47,6 +52,29 @@ class _Found:
     last: int
     unit: str | None = None
     rows: int = 0
+    record: str | None = None
+    times: array[int] = field(default_factory=lambda: array("q"))
+    values: array[int] = field(default_factory=lambda: array("q"))
+    """A hash of each value."""
+
+
+@dataclass(slots=True)
+class _Skipped:
+    """The things that an import leaves out."""
+
+    count: int = 0
+    reasons: list[str] = field(default_factory=list)
+
+    def add(self, reason: str) -> None:
+        self.count += 1
+        if self.count <= MOST_LISTED:
+            self.reasons.append(reason)
+
+    def show(self) -> None:
+        for reason in self.reasons:
+            click.echo(f"skipped {printable(reason)}", err=True)
+        if self.count > MOST_LISTED:
+            click.echo(f"skipped {self.count - MOST_LISTED} more", err=True)
 
 
 def _mapping(only: Sequence[str], renames: Sequence[str], to: Path | None) -> Callable[[str], str | None]:
@@ -76,20 +104,29 @@ async def import_(ctx: click.Context, *, file: str, since: datetime, until: date
     """Check the whole file, then send it."""
     console, target = console_of(ctx), _mapping(given["only"], given["map"], given["to"])
     start, end = micros(since), micros(until) if until else None
+    latest = micros(datetime.now().astimezone()) + DAY
     with ExitStack() as stack:
         history = await _history(console, given["only"], since) if file == HISTORY else None
         source = _rereadable(file, stack)
 
-        def rows() -> Iterator[Row]:
-            hints = Hints(given["time_format"], given["decimal"])
+        def rows(skip: Callable[[str], None]) -> Iterator[Row]:
+            hints = Hints(given["time_format"], given["decimal"], given["zone"], given["label"], skip)
             for row in read_file(source, hints, lambda name: bool(target(name))) if history is None else history:
                 if (path := target(row.name)) and start <= row.time and (end is None or row.time < end):
-                    yield Row(path, *row[1:])
+                    if problem := _problem(row, latest):
+                        skip(f"{path} at {iso(min(row.time, NEVER))}: {problem}")
+                    else:
+                        yield Row(path, row.time, row.value, row.unit, given["record"] or row.record)
 
+        skipped = _Skipped()
         try:
-            found = _survey(console, rows())
+            found = _survey(console, rows(skipped.add))
+            if not found:
+                raise ValueError(next(reversed(skipped.reasons), "found nothing to import"))
+            ties = _ties(found, are_allowed=given["keep_ties"])
         except ValueError as error:
             raise click.UsageError(f"{file}: {error}") from None
+        skipped.show()
         if given["dry_run"]:
             console.show(
                 ("PATH", "UNIT", "ROWS", "FIRST", "LAST"), [_surveyed(*item) for item in sorted(found.items())]
@@ -97,11 +134,47 @@ async def import_(ctx: click.Context, *, file: str, since: datetime, until: date
             return
         async with console.session() as session:
             agents = await _importers(session.client, found, given["agent"])
-            new = await _send(console, session.client, agents, rows(), sum(one.rows for one in found.values()))
+            total = sum(one.rows for one in found.values())
+            new = await _send(console, session.client, agents, _untied(rows(lambda _: None), ties), total)
     hours = f" and {counted(new['hours'], 'hour')} of statistics" if new["hours"] else ""
     known = f"; {new['known']} were already there" if new["known"] else ""
-    text = f"imported {counted(new['points'], 'point')}{hours} into {counted(len(found), 'path')}{known}"
-    console.answer({**new, "paths": len(found)}, text)
+    left = f"; skipped {skipped.count}" if skipped.count else ""
+    text = f"imported {counted(new['points'], 'point')}{hours} into {counted(len(found), 'path')}{known}{left}"
+    console.answer({**new, "paths": len(found), "skipped": skipped.count}, text)
+
+
+def _problem(row: Row, latest: int) -> str | None:
+    if row.time > latest:
+        return "it is in the future"
+    if row.value is not None and not isinstance(row.value, Span) and recordable(row.value) is None:
+        return f"{quoted(row.value)} is not a number, boolean or text of up to {LONGEST_TEXT} characters"
+    return None
+
+
+def _ties(found: dict[str, _Found], *, are_allowed: bool) -> set[tuple[str, int]]:
+    """Find the paths and times that have several different values."""
+    ties = set()
+    for path, one in found.items():
+        if all(map(lt, one.times, islice(one.times, 1, None))):
+            continue
+        values: dict[int, int] = {}
+        for time, value in zip(one.times, one.values, strict=True):
+            if values.setdefault(time, value) != value:
+                if not are_allowed:
+                    advice = "tell the rows apart with --label COLUMN or --zone, or use --keep-ties"
+                    raise ValueError(f"{path} has different values for the same time, {local(time)}; {advice}")
+                ties.add((path, time))
+    return ties
+
+
+def _untied(rows: Iterable[Row], ties: set[tuple[str, int]]) -> Iterator[Row]:
+    """Put the rows that share a time a microsecond apart."""
+    counts = dict.fromkeys(ties, 0)
+    for row in rows:
+        count = counts.get(row[:2])
+        if count is not None:
+            counts[row[:2]] += 1
+        yield row._replace(time=row.time + count) if count else row
 
 
 def _rereadable(file: str, stack: ExitStack) -> FilePath:
@@ -130,25 +203,19 @@ async def _history(console: Console, patterns: Sequence[str], since: datetime) -
 
 def _survey(console: Console, rows: Iterable[Row]) -> dict[str, _Found]:
     found: dict[str, _Found] = {}
-    latest = micros(datetime.now().astimezone()) + DAY
     with console.progress() as progress:
-        for count, (path, time, value, unit, _) in enumerate(rows):
-            one = found.get(path) or found.setdefault(path, _Found(time, time))
+        for count, (path, time, value, unit, record) in enumerate(rows):
+            one = found.get(path) or found.setdefault(path, _Found(time, time, record=record))
             one.first, one.last = min(one.first, time), max(one.last, time)
             one.unit = one.unit or unit
             one.rows += 1
-            if time > latest:
-                raise ValueError(f"{path} has a point in the future, at {iso(time)}; --until now leaves it out")
-            if value is not None and not isinstance(value, Span) and recordable(value) is None:
-                raise ValueError(
-                    f"{path}: {quoted(value)} is not a number, boolean or text of up to {LONGEST_TEXT} characters"
-                )
+            if not isinstance(value, Span):
+                one.times.append(time)
+                one.values.append(hash(str(float(value) if type(value) is int else value)))
             if _clash(unit, one.unit):
                 raise ValueError(f"{path} changes from {one.unit} to {unit} at {iso(time)}; use --since or --only")
             if count % 10_000 == 0:
                 progress.show(f"checking: {count} rows", count)
-    if not found:
-        raise ValueError("found nothing to import")
     return found
 
 
@@ -168,6 +235,10 @@ async def _importers(kv: Client, found: dict[str, _Found], name: str | None) -> 
     for row in next(iter(agents.values())):
         if _clash(unit := found[row["path"]].unit, row["unit"]):
             raise click.UsageError(f"{row['path']} is recorded in {row['unit']}, but the file has {unit}")
+        if (found[row["path"]].record == AMOUNT) != (row["record"] == AMOUNT):
+            has = "amounts per period" if row["record"] != AMOUNT else "readings"
+            advice = f"import it to another path, or give --record {row['record']}"
+            raise click.UsageError(f"{row['path']} is recorded as {row['record']}, but the file has {has}; {advice}")
     return list(agents)
 
 

@@ -19,7 +19,7 @@ from kvnode.core.path import Path
 from kvnode.data.times import rfc3339
 
 MOST_ROWS: Final = 200_000
-USUAL: Final = {"gauge": ("mean", "low", "high"), "counter": ("gain",), "state": ("share",)}
+USUAL: Final = {"gauge": ("mean", "low", "high"), "counter": ("gain",), "amount": ("gain",), "state": ("share",)}
 _FORMS: Final = {"hour": "%Y-%m-%d %H:%M", "day": "%Y-%m-%d %a", "month": "%Y-%m"}
 _EMPTY: Final = "nothing is recorded in this period"
 

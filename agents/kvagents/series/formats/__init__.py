@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime, timedelta, tzinfo
 from typing import Any, Final, NamedTuple
 
 EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
@@ -26,6 +28,21 @@ class Hints:
 
     time_format: str | None = None
     decimal: str | None = None
+    zone: tzinfo | None = None
+    labels: tuple[str, ...] = ()
+    """The titles of the columns that say which series a row belongs to."""
+    skip: Callable[[str], None] | None = None
+    """Takes the reason for each thing that is left out. Without it, a bad record is an error."""
+
+    @contextmanager
+    def record(self, line: int) -> Iterator[None]:
+        """Read one record in the block, which skips it by raising ValueError."""
+        try:
+            yield
+        except ValueError as error:
+            if self.skip is None:
+                raise ValueError(f"line {line}: {error}") from None
+            self.skip(f"line {line}: {error}")
 
 
 def from_epoch(number: float) -> int:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Any, Final
 
 from kvagents.framework.errors import shown
@@ -14,14 +14,25 @@ _WORDS: Final[dict[str, bool | None]] = {
     **dict.fromkeys(("true", "on", "yes", "wahr"), True),
     **dict.fromkeys(("inf", "-inf", "infinity", "#div/0!", "#value!", "#ref!", "#num!", "#name?")),
     **dict.fromkeys(("false", "off", "no", "falsch"), False),
-    **dict.fromkeys(("", "-", "–", "null", "none", "nan", "na", "n/a", "#n/a", "unknown", "unavailable")),  # noqa: RUF001  # a dash
+    **dict.fromkeys(("", "-", "–", "null", "none", "nan", "na", "n/a", "#n/a", "undefined", "unknown", "unavailable")),  # noqa: RUF001  # a dash
 }
 _NUMBERS: Final = {
     mark: re.compile(rf"[-+]?(?=.?\d)(\d*|[1-9]\d{{0,2}}([{group}\s'\u2019]\d{{3}})+)([{mark}]\d*)?([eE][-+]?\d+)?")
     for mark, group in (".,", ",.")
 }
 _LIKE_A_NUMBER: Final = re.compile(r"[-+\u2212($€£.,\s]*\d")
+UNIT: Final = (
+    r"[kMGmµμh]?(?:Wh|W|VAh|VA|[vV][aA][rR]h?|V|Ah|A|Hz|Pa|bar|J|g|m|[lL]|s|B)|kwh|°[CF]?|K|%H?|m[³3](?:/h)?|pp[mb]|lu?x|dBm?"
+    r"|km/h|m/s|[lL]/(?:min|h)|W/m²|[µμ]g/m³|rpm|min|[€$£]"
+)
+"""The units that are recognized next to a number, or at the end of a title."""
+_WITH_UNIT: Final = re.compile(rf"(.*\d)\s*({UNIT}|Mil|Bil)")
 _DATE: Final = re.compile(r"(\d{1,4})([-./])(\d{1,2})\2(\d{1,4})(?:[T,\s]+(\d{1,2})(:[\d:.,]+)\s*([AP]M)?\s*(.*))?")
+_YEAR_LAST: Final = re.compile(r"(\d\d?)[-/](\d\d?)[-/](?:\d{4}|\d\d)(?!\d)")
+_COMPACT: Final = re.compile(r"(20\d\d)([01]\d)([0-3]\d)([0-2]\d)([0-5]\d)([0-5]\d)?")
+_MONTHS: Final = ("JAN", "FEB", "MAR", "APR", "MAY", "JUN", "JUL", "AUG", "SEP", "OCT", "NOV", "DEC")
+_MONTH_NAME: Final = re.compile(rf"(?:(\d\d?)[-. ]+)?({'|'.join(_MONTHS)})[A-Z]*[-. ]+(?:(\d\d?),? )?(\d{{4}})")
+_ZONES: Final = {"UTC": "Z", "GMT": "Z", "UHR": "", "CET": "+01", "MEZ": "+01", "CEST": "+02", "MESZ": "+02"}
 
 
 def decimal_mark(cells: Iterable[str], default: str | None) -> str:
@@ -37,6 +48,14 @@ def decimal_mark(cells: Iterable[str], default: str | None) -> str:
     if doubtful:
         raise ValueError(f"{doubtful} is ambiguous; name the decimal mark with --decimal . or --decimal ,")
     return "."
+
+
+def split_unit(cell: str) -> tuple[str, str | None]:
+    """Separate ``21.5 °C`` or ``$3`` into number and unit. Any other cell has no unit."""
+    if cell[:1] in ("€", "$", "£") and cell[1:2].isdecimal():
+        return cell[1:], cell[0]
+    found = _WITH_UNIT.fullmatch(cell) if cell[-1:] not in "012456789" and _LIKE_A_NUMBER.match(cell) else None
+    return (found[1], found[2].replace("%H", "%")) if found else (cell, None)
 
 
 def read_value(cell: str, decimal: str = ".") -> Any:
@@ -62,23 +81,51 @@ def write_value(value: Any) -> str:
 
 def read_time(cell: str, form: str | None = None, after: int = 0) -> int:
     """Parse a time as microseconds since 1970. An ambiguous local time resolves to the first one after `after`."""
-    if not form and re.fullmatch(r"\d{9,}([.,]\d+)?", cell):
-        return from_epoch(int(cell) if cell.isdecimal() else float(cell.replace(",", ".")))
+    time = read_datetime(cell, form)
+    found = (time.astimezone() - EPOCH) // MICROSECOND
+    return found if found > after else (time.replace(fold=1).astimezone() - EPOCH) // MICROSECOND
+
+
+def read_datetime(cell: str, form: str | None = None, is_day_first: bool | None = None) -> datetime:
+    """Parse a time, which has a zone only if the cell says so. Raises ValueError."""
     try:
-        time = datetime.strptime(cell, form) if form else parse_time(cell)  # noqa: DTZ007  # local time
-        found = (time.astimezone() - EPOCH) // MICROSECOND
-        return found if found > after else (time.replace(fold=1).astimezone() - EPOCH) // MICROSECOND
+        if not form and (compact := _COMPACT.fullmatch(cell)):
+            cell = "{}-{}-{} {}:{}:{}".format(*compact.groups("00"))
+        elif not form and re.fullmatch(r"\d{9,}([.,]\d+)?", cell):
+            return EPOCH + from_epoch(int(cell) if cell.isdecimal() else float(cell.replace(",", "."))) * MICROSECOND
+        time = datetime.strptime(cell, form) if form else parse_time(cell, is_day_first)  # noqa: DTZ007  # local time
+        if 1 < time.year < 9999:
+            return time
     except (ValueError, OverflowError):
-        hint = f"it does not match {form}" if form else "use 2026-01-31 12:30, or e.g. --time-format '%d/%m/%Y %H:%M'"
-        raise ValueError(f"cannot read the time {shown(cell)}; {hint}") from None
+        pass
+    hint = f"it does not match {form}" if form else "use 2026-01-31 12:30, or e.g. --time-format '%d/%m/%Y %H:%M'"
+    raise ValueError(f"cannot read the time {shown(cell)}; {hint}")
 
 
-def parse_time(text: str) -> datetime:
-    """Parse ISO 8601, 2026/1/31 or 31.1.2026, with an optional time. The ambiguous 01/02/2026 raises ValueError."""
-    if found := _DATE.fullmatch(text.upper()):
-        year, mark, month, day, hour, rest, half, zone = found.groups("")
-        if mark == "." and len(day) == 4:
-            year, day = day, year
-        hours = int(hour) % 12 + 12 * (half == "PM") if half else int(hour or 0)
-        text = f"{year}-{month:0>2}-{day:0>2}T{hours:02}{rest}{'Z' if zone in ('UTC', 'GMT') else zone}"
-    return datetime.fromisoformat(text)
+def day_orders(cell: str) -> set[bool] | None:
+    """For a date such as 13/01/2026, return whether its day can come first (True) or second (False)."""
+    if found := _YEAR_LAST.match(cell):
+        return {is_day_first for is_day_first, month in ((True, found[2]), (False, found[1])) if int(month) <= 12}
+    return None
+
+
+def parse_time(text: str, is_day_first: bool | None = None) -> datetime:
+    """Parse ISO 8601, 2026/1/31, 31.1.2026 or 31 Jan 2026, with an optional time.
+
+    The ambiguous 01/02/2026 raises ValueError unless `is_day_first` is given.
+    """
+    text = text.upper()
+    if (named := _MONTH_NAME.search(text[:40])) and (named[1] or named[3]):
+        text = f"{named[4]}-{_MONTHS.index(named[2]) + 1}-{named[1] or named[3]}{text[named.end() :]}"
+    found = _DATE.fullmatch(text)
+    if not found:
+        return datetime.fromisoformat(text)
+    year, mark, month, day, hour, rest, half, zone = found.groups("")
+    if len(year) <= 2 and len(day) in (2, 4) and (mark == "." or is_day_first is not None):
+        year, day = day.rjust(3, "0").rjust(4, "2"), year
+        if mark != "." and not is_day_first:
+            day, month = month, day
+    hours = int(hour) % 12 + 12 * (half == "PM") if half else int(hour or 0)
+    zone = _ZONES[zone] if zone in _ZONES else re.sub(r"^(UTC|GMT)| [A-Z]+$", "", zone)
+    days, hours = (1, 0) if hours == 24 else (0, hours)
+    return datetime.fromisoformat(f"{year}-{month:0>2}-{day:0>2}T{hours:02}{rest}{zone}") + timedelta(days=days)

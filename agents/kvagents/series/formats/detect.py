@@ -6,13 +6,14 @@ import codecs
 import csv
 import gzip
 import io
+import re
 import zlib
 from collections.abc import Callable, Iterator
 from functools import partial
 from pathlib import Path as FilePath
 from typing import Final
 
-from kvagents.series.formats import Hints, Row, hass, line_protocol, table
+from kvagents.series.formats import Hints, Row, hass, influx_csv, line_protocol, table
 from kvnode.data.encodings import encoding_of
 
 LONGEST_LINE: Final = 100_000
@@ -53,7 +54,9 @@ def _read_text(file: FilePath, is_compressed: bool, hints: Hints) -> Iterator[Ro
                     raise ValueError(f"a line is longer than {LONGEST_LINE} characters")
                 yield line
 
-    first = next((line for line in map(str.strip, lines()) if line and not line.startswith(("#", "CREATE "))), "")
-    if first.startswith(("{", "[")):
+    first = next((line for line in map(str.strip, lines()) if line and not line.startswith(("#", '"#', "CREATE "))), "")
+    if re.match(r'\{|\[\s*([{"]|$)', first):
         return table.read_jsonl(lines(), hints)
-    return line_protocol.read(lines()) if line_protocol.LINE.fullmatch(first) else table.read_csv(lines, hints)
+    if influx_csv.is_header(first):
+        return influx_csv.read(lines(), hints, max(",;", key=first.count))
+    return line_protocol.read(lines(), hints) if line_protocol.LINE.fullmatch(first) else table.read_csv(lines, hints)

@@ -41,9 +41,11 @@ def read(file: FilePath, wanted: Callable[[str], bool]) -> Iterator[Row]:
                 record = "counter" if has_sum else None
                 for hour in _hours(db.execute(_STATISTICS, (id,)), _micros(first[0]) if first else NEVER):
                     yield Row(name, hour.start, hour, unit, record)
+                last = 0
                 for time, state, attributes in db.execute(_STATES, (states.get(name),)):
                     unit = _unit(attributes) or unit
-                    yield Row(name, _micros(time), _value(state or ""), unit, record)
+                    last = max(_micros(time), last + 1)  # states within one millisecond keep their order
+                    yield Row(name, last, _value(state or ""), unit, record)
                 if first:  # the last state does not hold beyond the end of the database
                     yield Row(name, _micros(end) + 1_000, None, unit, record)
     except sqlite3.Error as error:

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from functools import lru_cache
 from typing import Any, Final
 
-from kvagents.series.formats import Row, from_epoch
+from kvagents.series.formats import Hints, Row, from_epoch
 from kvagents.series.remote import Tags
 from kvagents.series.remote.names import escaped
 from kvnode.core.path import Path
@@ -35,31 +35,35 @@ def _series(name: str, tags: Tags) -> str:
     return ",".join([re.sub("[ ,]", r"\\\g<0>", escaped(name, '\\"#=')), *pairs])
 
 
-def read(lines: Iterable[str]) -> Iterator[Row]:
+def read(lines: Iterable[str], hints: Hints | None = None) -> Iterator[Row]:
     """Parse lines. A series is named by its ``path`` tag, or else by measurement, tag values and field."""
+    hints = hints or Hints()
     for number, text in enumerate(map(str.strip, lines), 1):
         if not text or text.startswith(("#", "CREATE DATABASE ")):
             continue
-        try:
+        with hints.record(number):
             found = LINE.fullmatch(text)
             if found is None or not found[4]:
                 raise ValueError("expected MEASUREMENT[,TAG=VALUE] FIELD=VALUE TIMESTAMP")
             for field, value in _FIELD.findall(found[3]):
                 yield Row(_name(found[1], found[2], field), from_epoch(int(found[4])), _value(value))
-        except ValueError as error:
-            raise ValueError(f"line {number}: {error}") from None
 
 
 @lru_cache(16_384)
 def _name(measurement: str, tag_text: str, field: str) -> str:
     tags = {key: _plain(text) for key, text in sorted(_TAG.findall(tag_text))}
+    return series_name(_plain(measurement), tags, _plain(field))
+
+
+def series_name(measurement: str, tags: Mapping[str, str], field: str) -> str:
+    """Return the path for a field of InfluxDB. `tags` are in the order of their keys."""
     if "path" in tags:
         path = Path.parse(tags["path"])
     elif tags.keys() >= {"domain", "entity_id"}:  # as Home Assistant writes it
         path = Path((tags["domain"], tags["entity_id"]))
     else:
-        path = Path((_plain(measurement), *tags.values()))
-    return str(path if field in ("value", "text") else path / (_plain(field),))
+        path = Path(tuple(filter(None, (measurement, *tags.values()))))
+    return str(path if field in ("value", "text") else path / (field,))
 
 
 def _plain(text: str) -> str:

@@ -5,110 +5,223 @@ from __future__ import annotations
 import csv
 import json
 import re
-from collections.abc import Callable, Iterable, Iterator
-from dataclasses import dataclass
+from collections import Counter, defaultdict
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import nullcontext, suppress
+from dataclasses import dataclass, field
 from itertools import islice
-from typing import Final
+from typing import Any, Final
 
+from kvagents.framework.errors import shown
+from kvagents.framework.past.track import AMOUNT
 from kvagents.series.formats import Hints, Row
-from kvagents.series.formats.cells import decimal_mark, read_time, read_value
+from kvagents.series.formats.cells import day_orders, decimal_mark, read_datetime, read_value, split_unit
+from kvagents.series.formats.timeline import Timeline
+from kvagents.series.formats.titles import Title, holds_amounts, read_title
+from kvnode.core.path import Path
 
 MOST_TITLE_LINES: Final = 50
-_ROLES: Final = {
-    **dict.fromkeys(("date", "datum", "day"), "date"),
-    **dict.fromkeys(("time", "timestamp", "datetime", "lastchanged", "start", "zeit", "uhrzeit"), "time"),
-    **dict.fromkeys(("path", "entityid"), "path"),
-    **dict.fromkeys(("value", "state", "wert"), "value"),
-    "unit": "unit",
-}
-_WITH_UNIT: Final = re.compile(r"(.*?)\s*(?:[(\[](.+)[)\]])?", re.DOTALL)
+_PERIOD: Final = re.compile(r"(.*?\d:\d\d(?::\d\d)?)(?: (?:-|\u2013|bis|to) .*\d:\d\d.*)|(\d\d?:\d\d)-\d\d?:\d\d")
+_FACTORS: Final = {"K": 1e3, "Mil": 1e6, "Bil": 1e9}
+"""Grafana's abbreviations for large numbers."""
 
 Lines = Callable[[], Iterable[str]]
 """Reads the file from its beginning."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class _Header:
     line: int
     delimiter: str
     cells: list[str]
-    roles: dict[str, int]
-    columns: list[tuple[int, str, str | None]]
-    """The position, name and unit of each value column."""
+    titles: list[Title]
+    times: list[int]
+    """The columns that together hold the time."""
+    columns: list[int]
+    """The columns that hold values."""
+
+    def having(self, role: str) -> list[int]:
+        return [at for at, title in enumerate(self.titles) if title.role == role]
+
+    def when(self, cells: Sequence[str]) -> tuple[str, bool]:
+        """Return the text of a row's time, and whether it was the start of a period such as ``11:00 - 11:15``."""
+        parts = [cells[at].removeprefix("'") for at in self.times]
+        period = _PERIOD.fullmatch(parts[-1][:80])
+        if period:
+            parts[-1] = period[1] or period[2]
+        if len(parts) == 2 and re.match(r"\d{1,4}[-./]\d\d?[-./]|\d{9}", parts[1]):  # the time has its own date
+            del parts[0]
+        return " ".join(parts).strip(), period is not None
+
+
+@dataclass(slots=True)
+class _Habits:
+    """The conventions of a file, which show only in all of its rows together."""
+
+    is_day_first: bool | None = None
+    is_backwards: bool = False
+    labels: list[int] = field(default_factory=list)
+    """The columns that tell series apart."""
+    bare: set[int] = field(default_factory=set)
+    """The columns that have numbers without a unit."""
 
 
 def read_csv(lines: Lines, hints: Hints) -> Iterator[Row]:
     """Parse a table. An empty value is a gap in the long form, and is skipped in the wide form."""
-    header = _find_header(lines())
-    values = (cells[at] for _, cells in _records(lines(), header) for at, _, _ in header.columns)
+    header = _find_header(lines(), hints)
+    rows = (cells for _, cells in _records(lines(), header) if not any(cells[len(header.cells) :]))
+    values = (split_unit(cells[at])[0] for cells in rows for at in header.columns)
     decimal = hints.decimal or decimal_mark(values, None if header.delimiter == ";" else ".")
-    previous: dict[str, int] = {}
-    for number, cells in _records(lines(), header):
-        named = {role: cells[at].removeprefix("'") for role, at in header.roles.items()}
-        path, when = named.get("path", ""), f"{named.get('date', '')} {named.get('time', '')}".strip()
-        try:
-            time = previous[path] = read_time(when, hints.time_format, previous.get(path, 0))
-            for at, name, unit in header.columns:
-                if cells[at] or path:
-                    yield Row(path or name, time, read_value(cells[at], decimal), named.get("unit") or unit)
-        except ValueError as error:
-            raise ValueError(f"line {number}: {error}") from None
+    habits = _habits(_records(lines(), header), header, hints)
+    zone = hints.zone or next(filter(None, (header.titles[at].zone for at in header.times)), None)
+    timelines: dict[object, Timeline] = defaultdict(lambda: Timeline(zone, habits.is_backwards))
+    paths, units = header.having("path"), header.having("unit")
+    has_end = bool(set(header.having("end")) - set(header.times))
+    for count, (number, cells) in enumerate(_records(lines(), header)):
+        if count == 0 and _take_units(header, cells):
+            continue
+        with hints.record(number):
+            if any(cells[len(header.cells) :]):
+                raise ValueError("it has more cells than the header; is a decimal comma not quoted?")
+            when, is_period = header.when(cells)
+            if not any(map(str.isdecimal, when)):
+                raise ValueError(f"{shown(next(filter(None, cells)))} begins a row without a time, such as a total")
+            path = cells[paths[0]].removeprefix("'") if paths else ""
+            labels = tuple(filter(None, (cells[at] for at in habits.labels)))
+            time = timelines[path, labels].place(read_datetime(when, hints.time_format, habits.is_day_first))
+            for at in (at for at in header.columns if cells[at] or path):
+                with hints.record(number) if hints.skip else nullcontext():  # a bad cell spares the others
+                    title = header.titles[at]
+                    value, unit = _quantity(cells[at], decimal, at in habits.bare)
+                    if units and (title.role == "value" or at + 1 in units or len(header.columns) == 1):
+                        unit = unit or cells[at + 1 if at + 1 in units else units[0]].removeprefix("'")
+                    unit = unit or title.unit
+                    is_amount = holds_amounts(title.name, unit, has_end or is_period)
+                    yield Row(_name(path, labels, title), time, value, unit, AMOUNT if is_amount else None)
 
 
-def _role(title: str) -> str | None:
-    return _ROLES.get(re.sub(r"[\s_/-]", "", title.lower()))
+def _name(path: str, labels: tuple[str, ...], title: Title) -> str:
+    name = path or ("" if title.role == "value" else title.name)
+    if not labels:
+        return name
+    return f"{path}.{Path(labels)}" if path else str(Path((*labels, *filter(None, [name]))))
 
 
-def _find_header(lines: Iterable[str]) -> _Header:
+def _quantity(cell: str, decimal: str, has_bare_numbers: bool) -> tuple[Any, str | None]:
+    number, unit = split_unit(cell)
+    value = read_value(number, decimal)
+    if unit in _FACTORS and (unit != "K" or has_bare_numbers):
+        return value * _FACTORS[unit], None
+    return value, unit
+
+
+def _take_units(header: _Header, cells: Sequence[str]) -> bool:
+    """If this row has the units of the columns, add them to the header."""
+    units = {at: cells[at].strip("[]()") for at in header.columns if cells[at]}
+    if not units or any(re.match(r"[-+]?\d", text) for text in (header.when(cells)[0], *units.values())):
+        return False
+    for at, unit in units.items():
+        header.titles[at] = header.titles[at]._replace(unit=unit if unit != "-" else None)
+    return True
+
+
+def _habits(records: Iterable[tuple[int, list[str]]], header: _Header, hints: Hints) -> _Habits:
+    habits, orders, doubt = _Habits(), Counter[bool](), None
+    labels: dict[int, set[str]] = {at: set() for at in header.having("label")}
+    first = last = ""
+    for number, cells in records:
+        when = header.when(cells)[0]
+        if not when[:1].isdecimal() and not when[-1:].isdecimal():
+            continue
+        first, last = first or when, when
+        if (possible := day_orders(when)) and len(possible) == 1:
+            orders.update(possible)
+        elif possible and when.split()[0][:2] != when.split()[0][3:5]:
+            doubt = doubt or f"line {number}: cannot read the time {shown(when)}: is the day first, or the month?"
+        habits.bare.update(at for at in header.columns if cells[at][-1:].isdecimal())
+        for at, seen in labels.items():
+            if len(seen) < 2:
+                seen.add(cells[at])
+    if not hints.time_format and (len(orders) == 2 or (doubt and not orders)):
+        reason = doubt if not orders else "some dates begin with the day, and others with the month."
+        raise ValueError(f"{reason} Give e.g. --time-format '%d/%m/%Y %H:%M'")
+    habits.is_day_first = next(iter(orders), True)
+    habits.labels = [at for at, seen in labels.items() if len(seen) > 1 or header.cells[at] in hints.labels]
+    with suppress(ValueError, TypeError):
+        start, end = (read_datetime(text, hints.time_format, habits.is_day_first) for text in (first, last))
+        habits.is_backwards = end < start
+    return habits
+
+
+def _find_header(lines: Iterable[str], hints: Hints) -> _Header:
+    """Find the line with the titles. One such as ``From;1.1.2026`` belongs to a preamble, unless there is no other."""
+    doubtful = None
     for number, line in enumerate(islice(lines, MOST_TITLE_LINES), 1):
         for delimiter in sorted(",;\t|", key=line.count, reverse=True):
             cells = [cell.strip() for cell in next(csv.reader([line], delimiter=delimiter, skipinitialspace=True), [])]
-            titles = [
-                (at, found[1], found[2]) for at, cell in enumerate(cells) if (found := _WITH_UNIT.fullmatch(cell))
-            ]
-            found_roles = [
-                (role, at) for at, name, unit in titles if (role := _role(name)) and (not unit or role == "value")
-            ]
-            roles = dict(found_roles)
-            if "value" in roles:
-                columns = [(roles["value"], "", titles[roles["value"]][2])]
-            else:
-                columns = [title for title in titles if title[1] and title[0] not in roles.values()]
-            if not (roles.keys() & {"date", "time"} and columns):
-                continue
-            if len(roles) < len(found_roles) or len({name for _, name, _ in columns}) < len(columns):
-                raise ValueError(f"line {number}: two columns have the same meaning; remove or rename one")
-            if "path" in roles and "value" not in roles:
-                raise ValueError(f"line {number}: there is a path column but no value column")
-            return _Header(number, delimiter, cells, roles, columns)
+            titles = [Title(cell, "label") if cell in hints.labels else read_title(cell) for cell in cells]
+            header = _Header(number, delimiter, cells, titles, [], [])
+            if not (header.having("value") or any(title.name and not title.role for title in titles)):
+                header.titles = [  # a meter that names the only column of values
+                    one._replace(role=None) if one.role == "label" else one for one in titles
+                ]
+            header.times = _time_columns(header)
+            named = [at for at, title in enumerate(header.titles) if title.name and not title.role]
+            header.columns = header.having("value") or named
+            if header.times and header.columns:
+                if not any(re.match(r"\d+[-./]\d+[-./]\d", cell) for cell in cells):
+                    return _checked(header, hints)
+                doubtful = doubtful or header
+                break
+    if doubtful:
+        return _checked(doubtful, hints)
     raise ValueError("found no header line; expected the columns time,path,value, or time and a column for each path")
+
+
+def _time_columns(header: _Header) -> list[int]:
+    """Choose a date and a time of day, or one column with both. One that names its zone is preferred."""
+    dates, times = (
+        sorted(header.having(role), key=lambda at: header.titles[at].zone is None) for role in ("date", "time")
+    )
+    return [*dates[:1], *times[:1]] or header.having("end")[:2]
+
+
+def _checked(header: _Header, hints: Hints) -> _Header:
+    where = f"line {header.line}"
+    if missing := [name for name in hints.labels if name not in header.cells]:
+        raise ValueError(f"{where}: there is no column {shown(missing[0])}")
+    names = [header.titles[at].name for at in header.columns]
+    if len(set(names)) < len(names) or len(header.having("value")) > 1 or len(header.having("path")) > 1:
+        raise ValueError(f"{where}: two columns have the same meaning; remove or rename one")
+    if header.having("path") and not header.having("value"):
+        raise ValueError(f"{where}: there is a path column but no value column")
+    for at, title in enumerate(header.titles):
+        is_unused = title.role in (None, "date", "time") and at not in (*header.columns, *header.times)
+        if title.name and is_unused and hints.skip:
+            hints.skip(f"the column {shown(header.cells[at])}")
+    return header
 
 
 def _records(lines: Iterable[str], header: _Header) -> Iterator[tuple[int, list[str]]]:
     reader = csv.reader(islice(lines, header.line, None), delimiter=header.delimiter, skipinitialspace=True)
     for record in reader:
         cells = [cell if cell.startswith("'") else cell.strip() for cell in record]
-        number = header.line + reader.line_num
-        if not any(cells) or cells == header.cells or cells[0].startswith("#"):
-            continue
-        if any(cells[len(header.cells) :]):
-            raise ValueError(f"line {number} has more cells than the header; is a decimal comma not quoted?")
-        yield number, cells + [""] * (len(header.cells) - len(cells))
+        if any(cells) and cells != header.cells and not cells[0].startswith("#"):
+            yield header.line + reader.line_num, cells + [""] * (len(header.cells) - len(cells))
 
 
 def read_jsonl(lines: Iterable[str], hints: Hints) -> Iterator[Row]:
     """Parse one object per line, with time, path, value and an optional unit."""
+    timelines: dict[str, Timeline] = defaultdict(lambda: Timeline(hints.zone))
     for number, line in enumerate(lines, 1):
         if not line.strip():
             continue
-        try:
-            given = {_role(key): value for key, value in json.loads(line).items()}
-            time, value, unit = str(given["time"]), given["value"], given.get("unit")
-        except (ValueError, AttributeError, KeyError, RecursionError):
-            raise ValueError(f"line {number}: expected one JSON object per line, with time, path and value") from None
-        try:
-            yield Row(
-                str(given.get("path") or ""), read_time(time, hints.time_format), value, str(unit) if unit else None
-            )
-        except ValueError as error:
-            raise ValueError(f"line {number}: {error}") from None
+        with hints.record(number):
+            try:
+                given = {read_title(key).role: value for key, value in json.loads(line).items()}
+                when, value, unit = str(given.get("time") or given["date"]), given["value"], given.get("unit")
+            except (ValueError, AttributeError, KeyError, RecursionError):
+                raise ValueError("expected one JSON object per line, with time, path and value") from None
+            path = str(given.get("path") or "")
+            time = timelines[path].place(read_datetime(when, hints.time_format))
+            yield Row(path, time, value, str(unit) if unit else None)

@@ -11,12 +11,20 @@ from kvagents.framework.toolbox.http_client import HttpError
 from kvagents.series.formats.line_protocol import line
 from kvagents.series.remote import Remote, Sample, Server, read_url
 
+PROBES: Final = 5
 _DEDUPLICATES: Final = re.compile(rb'^-dedup\.minScrapeInterval="?[0.]*[1-9]', re.MULTILINE)
-_BAD_POINTS: Final = re.compile(rb"partial write|unable to parse|field type conflict|beyond retention")
+_KEPT_THE_REST: Final = re.compile(rb"partial write:")
+"""InfluxDB 1 and 2 say this. After any other refusal it is safer to send the good points again."""
+_BAD_REQUEST: Final = re.compile(
+    rb"(?i)(database|bucket|org\w*|db)( name| id)?\W+(is )?(required|not found|missing)"
+    rb"|(missing|invalid) (\w+ ){0,2}\W?(database|bucket|org|db|precision)|unsupported path|HTTP request"
+)
+"""Replies with status 400 that blame the URL. No point would get through, so the points wait until it is corrected."""
+_FLAGS: Final = re.compile(rb"-\w[\w.]*=")
 
 
 class Influx(Remote):
-    """Writes to ``URL/write?db=DATABASE``, or to the URL itself if its path ends in ``/write``."""
+    """Writes to ``URL/write?db=DATABASE``, or to the URL itself if its path ends in ``/write`` or ``/write_lp``."""
 
     _takes_text = True
 
@@ -30,28 +38,67 @@ class Influx(Remote):
 
     async def connect(self) -> str | None:
         """Find out whether this is VictoriaMetrics, which stores text as 0 and by default keeps duplicates."""
-        base = re.sub(r"(/influx)?(/api/v2)?/write(\?.*)?$", "", self.address.url)
+        base = re.sub(r"(/influx)?(/api/v[23])?/write(_lp)?(\?.*)?$", "", self.address.url)
         reply = await self.http.request("GET", f"{base}/flags", accept=range(300, 429))
-        self._takes_text = not (reply.status == 200 and reply.body[:1] in (b"-", b""))
+        is_victoria = reply.status == 200 and bool(_FLAGS.match(reply.body))
+        if reply.status == 200 and not reply.body.strip():  # started without flags, or a server that accepts anything
+            front = await self.http.request("GET", f"{base}/", accept=range(300, 429))
+            is_victoria = b"VictoriaMetrics" in front.body
+        self._takes_text = not is_victoria
         if self._takes_text or _DEDUPLICATES.search(reply.body):
             return None
         return "VictoriaMetrics keeps points that are sent twice: start it with -dedup.minScrapeInterval=1ms"
 
     async def write(self, samples: Sequence[Sample]) -> str | None:
-        """Send a batch. It is not repeated after a partial write, because the server has kept the valid points."""
-        body = "".join(line(*one) for one in samples if self._takes_text or not isinstance(one.value, str))
+        """Send a batch. If the server rejects all of it for the sake of some points, the others are sent again."""
+        samples = [one for one in samples if self._takes_text or not isinstance(one.value, str)]
+        error = await self._post(samples)
+        if error is None or error.reply is None:
+            return None
+        if len(samples) == 1:
+            return f"{samples[0].name}: {error.message}"
+        if _KEPT_THE_REST.search(error.reply.body):
+            return error.message
+        if error.reply.status != 413 and await self._is_hopeless(samples):
+            return f"{samples[0].name}: {error.message}"
+        first, second = _halves(samples)
+        reason = await self.write(first)
+        return await self.write(second) or reason
+
+    async def _is_hopeless(self, samples: Sequence[Sample]) -> bool:
+        """Return whether these are many points of one field, and the server refuses some spread over all of them."""
+        if len(samples) < 8 * PROBES or len(set(map(_field, samples))) > 1:
+            return False
+        for probe in range(PROBES):
+            if await self._post([samples[probe * (len(samples) - 1) // (PROBES - 1)]]) is None:
+                return False
+        return True
+
+    async def _post(self, samples: Sequence[Sample]) -> HttpError | None:
+        """Return the error if the points were refused, and raise any other."""
         url, params = urlsplit(self.address.url), None
-        if not url.path.endswith("/write"):
+        if not url.path.endswith(("/write", "/write_lp")):
             url, params = url._replace(path=f"{url.path}/write"), {"db": self.address.database}
         try:
-            if body:
-                await self.http.request("POST", url.geturl(), params=params, content=body.encode())
+            if samples:
+                body = "".join(line(*one) for one in samples).encode()
+                await self.http.request("POST", url.geturl(), params=params, content=body)
         except HttpError as error:
-            status, reason = (error.reply.status, _BAD_POINTS.search(error.reply.body)) if error.reply else (0, None)
-            if status == 413 and (half := len(samples) // 2):
-                first = await self.write(samples[:half])
-                return await self.write(samples[half:]) or first
-            if status == 422 or (status == 400 and reason):
-                return error.message
+            status, body = (error.reply.status, error.reply.body) if error.reply else (0, b"")
+            if status in (413, 422) or (status == 400 and not _BAD_REQUEST.search(body)):
+                return error
             raise
         return None
+
+
+def _field(sample: Sample) -> object:
+    return sample.name, sample.tags, isinstance(sample.value, str)
+
+
+def _halves(samples: Sequence[Sample]) -> tuple[Sequence[Sample], Sequence[Sample]]:
+    """Split a batch by field if it has several, since a server usually refuses all points of one."""
+    fields = list(dict.fromkeys(map(_field, samples)))
+    if len(fields) == 1:
+        return samples[: len(samples) // 2], samples[len(samples) // 2 :]
+    first = set(fields[: len(fields) // 2])
+    return [one for one in samples if _field(one) in first], [one for one in samples if _field(one) not in first]

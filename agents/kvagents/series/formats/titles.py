@@ -1,0 +1,90 @@
+"""The meaning of a table's column titles. Pure."""
+
+from __future__ import annotations
+
+import re
+from datetime import UTC, timedelta, timezone, tzinfo
+from functools import lru_cache
+from typing import Final, NamedTuple
+from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
+
+from kvagents.series.formats.cells import UNIT
+
+_TIME_WORDS: Final = {
+    "date": "date|datum|day",
+    "time": "time(?:stamp)?|lastchanged|(?:uhr)?zeit(?:stempel|punkt|raum)?|tijd(?:stip)?|horodat(?:ag)?e|heure",
+    "start": "start|from|von|ab|beginn?|van|début",
+    "end": "ende?|to|bis|until|stop|tot|fin",
+    "filler": "intervall?|period|local|reading|mess|ablese|unix|epoch|of|and|de|at|utc|gmt|ces?t|mes?z",
+}
+_TIME_TITLE: Final = re.compile("(?:" + "|".join(f"(?P<{name}>{words})" for name, words in _TIME_WORDS.items()) + ")+")
+_ROLES: Final = {
+    **dict.fromkeys(("path", "entityid"), "path"),
+    **dict.fromkeys(("value", "state", "wert"), "value"),
+    **dict.fromkeys(("unit", "units", "einheit", "eenheid"), "unit"),
+}
+_LABEL: Final = re.compile(
+    r"(meter|sensor|device|series|metric|register|channel|zähler|zählpunkt|obis|ean)(id|name|nummer|number|code)?|name|tags"
+)
+_BRACKETS: Final = re.compile(r"(.*?)\s*[(\[](.+)[)\]]", re.DOTALL)
+_UNIT_AT_END: Final = re.compile(rf"(.+?)(?: in|,| /)? ((?![ABJKLglms]$)(?:{UNIT}))")
+_TIME_DETAIL: Final = re.compile(r"(?i).*(utc|gmt|local|lokal|ces?t|mes?z|yy|jj|hh|iso|unix|epoch).*|[mn]?s")
+_SHELLY_AMOUNT: Final = re.compile(
+    r"(?i)(active|returned) energy( Wh \(?[abc]\)?)?|([abc]_)?(total|fund)_act(_ret)?_energy"
+)
+_READING: Final = re.compile(r"(?i)reading|stand\b|index")
+_QUANTITY: Final = re.compile(r"(?i)[kMG]?Wh|m[³3]|l")
+
+
+class Title(NamedTuple):
+    """A column. `role` is date, time, end, path, label, value or unit, or None for a column of named values."""
+
+    name: str
+    role: str | None = None
+    unit: str | None = None
+    zone: tzinfo | None = None
+
+
+@lru_cache(256)
+def read_title(cell: str) -> Title:
+    """Interpret one cell of a header."""
+    found = _BRACKETS.fullmatch(cell) or _UNIT_AT_END.fullmatch(cell)
+    name, detail = (found[1], found[2]) if found else (cell, None)
+    word = re.sub(r"[\s_/&.:-]|(?<=utc)[-+][\d:]+", "", name.lower())
+    time = _TIME_TITLE.fullmatch(word[:60])
+    if time and (detail is None or _TIME_DETAIL.fullmatch(detail) or _zone(cell)):
+        if time["end"] and not time["start"]:
+            return Title(cell, "end", zone=_zone(cell))
+        if time["date"] or time["time"] or time["start"]:
+            return Title(cell, "date" if time["date"] and not time["time"] else "time", zone=_zone(cell))
+    if _ROLES.get(word) == "value" or detail is None:
+        return Title(name, _ROLES.get(word) or ("label" if _LABEL.fullmatch(word) else None), _unit(name, detail))
+    if _SHELLY_AMOUNT.fullmatch(cell) and " Wh " in cell:  # the brackets hold the phase
+        return Title(cell, unit="Wh")
+    return Title(name, unit=_unit(name, detail))
+
+
+def _unit(name: str, detail: str | None) -> str | None:
+    if detail is None:
+        return "Wh" if "_" in name and _SHELLY_AMOUNT.fullmatch(name) else None
+    detail = detail.removeprefix("in ")
+    return "kWh" if detail.lower() == "kwh" else detail
+
+
+def holds_amounts(name: str, unit: str | None, has_periods: bool) -> bool:
+    """Return whether a column has what was used in each period, rather than the readings of a meter."""
+    if unit == "Wh" and _SHELLY_AMOUNT.fullmatch(name):
+        return True
+    return has_periods and bool(unit and _QUANTITY.fullmatch(unit)) and not _READING.search(name)
+
+
+def _zone(title: str) -> tzinfo | None:
+    if found := re.search(r"(?i)(?:utc|gmt)(?: ?([-+])(\d\d?)(?::?(\d\d))?)?", title):
+        offset = timedelta(hours=int(found[2] or 0) % 24, minutes=int(found[3] or 0) % 60)
+        return timezone(-offset if found[1] == "-" else offset) if offset else UTC
+    if found := re.search(r"[(\[]([A-Z]\w+/[\w/-]+)[)\]]", title):
+        try:
+            return ZoneInfo(found[1])
+        except (ZoneInfoNotFoundError, OSError, ValueError):
+            return None
+    return None

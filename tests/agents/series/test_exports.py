@@ -1,0 +1,99 @@
+"""Exports of other programs, in the layouts that they save."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from kvagents.framework.past.track import HOUR
+from kvagents.series.formats import Hints, Row, iso
+from kvagents.series.formats.detect import read_file
+from tests.agents.series.support import BERLIN
+
+Read = Callable[[str], list[Row]]
+TEN = "2024-01-18T10:00:00.000Z"
+
+
+@pytest.fixture
+def read(tmp_path: Path, zone: Callable[[str], None]) -> Read:
+    zone(BERLIN)
+
+    def run(text: str) -> list[Row]:
+        (tmp_path / "f").write_text(text)
+        return list(read_file(tmp_path / "f", Hints(skip=lambda _: None)))
+
+    return run
+
+
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [
+        ("Date/time UTC,Active energy Wh\n2024-01-18 10:00,1.50", [("Active energy", 1.5, "Wh", "amount")]),
+        ("timestamp,a_total_act_energy\n1705572000,1.5", [("a_total_act_energy", 1.5, "Wh", "amount")]),
+        ("Datum;Zeit von;Zeit bis;Bezug in kWh\n18.01.24;11:00;11:15;1,5", [("Bezug", 1.5, "kWh", "amount")]),
+        ("Von;18.01.2024\nVon;Bis;Bezug\n;;kWh\n18.1.2024 11:00;;1,5\nSumme;;9", [("Bezug", 1.5, "kWh", "amount")]),
+        ("Von;Bis;Zählerstand [kWh]\n18.01.2024 11:00;;1,5", [("Zählerstand", 1.5, "kWh", None)]),
+        ("Zeitraum;Wert (kWh)\n18.01.2024 11:00 - 18.01.2024 11:15;1,5", [("", 1.5, "kWh", "amount")]),
+        ("DATE,START TIME,END TIME,USAGE,UNITS\n1/18/2024,11:00,11:14,1.5,kWh", [("USAGE", 1.5, "kWh", "amount")]),
+        ("Use (kwh), Start, End\n1.5, 2024-01-18T10:00Z, 2024-01-18T10:30Z", [("Use", 1.5, "kWh", "amount")]),
+        ('sep=,\n"Time","A","B"\n2024-01-18 11:00:00,21.5 °C,45%', [("A", 21.5, "°C", None), ("B", 45, "%", None)]),
+        (
+            "Time,Phase A\n2024-01-18 11:00,900\n2024-01-18 11:00,1.5 K",
+            [("Phase A", n, None, None) for n in (900, 1500)],
+        ),
+        ("time,meter,value\n1705572000,a,1\n1705572000,b,2", [("a", 1, None, None), ("b", 2, None, None)]),
+        (
+            "#datatype,string,long,dateTime:RFC3339,double,string,string,string\n"
+            ",result,table,_time,_value,_field,_measurement,room\n,,0,2024-01-18T10:00:00Z,1.5,temp,air,hall\n\n"
+            "#datatype,string,long,dateTime:RFC3339,string,string,string\n"
+            ",result,table,_time,_value,_field,_measurement\n,,1,2024-01-18T10:00:00.000000000Z,12,code,door\n",
+            [("air.hall.temp", 1.5, None, None), ("door.code", "12", None, None)],
+        ),
+    ],
+)
+def test_layouts(read: Read, text: str, expected: list[Any]):
+    rows = read(text)
+    assert [(row.name, *row[2:]) for row in rows] == expected
+    assert {iso(row.time) for row in rows} == {TEN}
+
+
+@pytest.mark.parametrize(
+    "time",
+    [
+        "18/01/2024 11:00",
+        "01/18/2024 11:00 AM",
+        "18-01-2024 11:00",
+        "Jan 18, 2024 11:00",
+        "18 January 2024 11:00:00",
+        "18.01.2024 11:00 Uhr",
+        "2024-01-18 11:00 CET",
+        "2024-01-18 10:00:00 +0000 UTC",
+        "2024-01-17 24:00-10:00",
+        "202401181100",
+    ],
+)
+def test_dates(read: Read, time: str):
+    assert [iso(row.time) for row in read(f"time;a\n{time};1")] == [TEN]
+
+
+def test_one_date_shows_the_order_of_day_and_month_for_all(read: Read):
+    assert iso(read("time,a\n02/01/2024 11:00,1\n18/01/2024 11:00,1")[0].time).startswith("2024-01-02")
+
+
+@pytest.mark.parametrize("is_backwards", [False, True])
+@pytest.mark.parametrize(
+    ("clock", "halves"),
+    [
+        ("01:30 02:00 02:30 02:00 02:30 03:00", [0, 1, 2, 3, 4, 5]),
+        ("02:00 02:30 02:00 02:30", [0, 1, 2, 3]),
+        ("01:30 02:00 02:00 02:30 02:30 03:00", [0, 1, 3, 2, 4, 5]),
+    ],
+    ids=["whole", "only that hour", "sorted by the clock"],
+)
+def test_the_repeated_hour(read: Read, clock: str, halves: list[int], is_backwards: bool):
+    lines = [f"26.10.2025 {time};{half}" for time, half in zip(clock.split(), halves, strict=True)]
+    rows = sorted(read("time;a\n" + "\n".join(lines[:: -1 if is_backwards else 1])), key=lambda row: row.time)
+    assert [(row.time - rows[0].time) * 2 / HOUR for row in rows] == [row.value for row in rows]
