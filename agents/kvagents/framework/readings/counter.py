@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterator
+from contextlib import suppress
 from dataclasses import dataclass
+from datetime import datetime
 from typing import Any, Final
 from weakref import WeakKeyDictionary
 
@@ -18,6 +20,7 @@ from kvagents.framework.planning.convert import AttributeProblem, ConversionErro
 from kvagents.framework.readings.deadband import Filter, is_number
 from kvagents.framework.readings.feed import Feed
 from kvagents.framework.readings.pulses import Rate
+from kvagents.framework.tree.kv import WatchItem
 from kvnode.client import Change, Uptodate
 from kvnode.core.path import Path
 
@@ -66,6 +69,8 @@ class Total:
 
     pulses: int = 0
     token: int | None = None
+    was_set: bool = False
+    """Once a command has set it, a higher total in the tree is an outdated one."""
 
 
 class Totals:
@@ -89,6 +94,8 @@ class Counter:
         self._feed: Final = Feed(link, spec.total)
         self._rate: Final = Rate(spec.idle_s)
         self._clock_offset = 0.0
+        self._began, self._base = link.wall(), 0
+        """When the counting began, and from which total."""
 
     def add(self, pulses: int, time_s: float) -> None:
         """Count pulses; the last of them came at `time_s` on the device's clock."""
@@ -104,6 +111,8 @@ class Counter:
             stored = await stored_count(self._link, spec.total)
             total.pulses = stored if total.token is None else max(stored, total.pulses)
             total.token = self._link.token
+        self._began, self._base = self._link.wall(), total.pulses
+        unsubscribe = self._link.subscribe(spec.total.dest, self._catch_up)
         async with anyio.create_task_group() as tasks:
             tasks.start_soon(self._publish)
             if spec.preset is not None:
@@ -111,9 +120,24 @@ class Counter:
             try:
                 await count()
             finally:
+                unsubscribe()
                 self._feed.tell(total.pulses)
                 if await self._link.is_at_its_end():
                     self._link.leave(spec.total.dest, spec.total.converter.to_tree(total.pulses))
+
+    def _catch_up(self, item: WatchItem) -> None:
+        """Continue from a higher total that arrives late, as on a host that was restored from a backup."""
+        total = self._total
+        if total.was_set or not isinstance(item, Change):
+            return
+        before = total.pulses
+        for written, count in counts_in(item, self._spec.total):
+            is_foreign = item.conflict or count > total.pulses  # whatever the clock says, it is not our own echo
+            if is_foreign and count > self._base and count != before and written < self._began:
+                total.pulses, self._base = total.pulses + count - self._base, count  # ours came on top of it
+            total.pulses = max(total.pulses, count)
+        if total.pulses != before:
+            self._feed.tell(total.pulses)
 
     async def _publish(self) -> None:
         feed = None if self._spec.rate is None else Feed(self._link, self._spec.rate)
@@ -127,7 +151,7 @@ class Counter:
     async def _set(self, value: Any) -> Any:
         if not _is_count(value) or value < 0:
             raise Failed("value", f"a counter takes a non-negative number, not {shown(value)}")
-        self._total.pulses = round(value)
+        self._total.pulses, self._total.was_set = round(value), True
         self._feed.tell(self._total.pulses)
         return value
 
@@ -147,6 +171,14 @@ async def stored_count(link: Link, total: Input) -> int:
     if not _is_count(count):
         raise Failed("value", f"{dest} holds {shown(value)}, which is not a count: delete it to start at 0")
     return round(count)
+
+
+def counts_in(item: Change, total: Input) -> Iterator[tuple[datetime, int]]:
+    """Yield the time and the number of pulses of each version of a total, including those that lost a conflict."""
+    for version in item.siblings:
+        with suppress(ConversionError):
+            if is_number(version.value) and _is_count(count := total.converter.to_device(version.value)):
+                yield version.time, round(count)
 
 
 def _is_count(value: Any) -> bool:
