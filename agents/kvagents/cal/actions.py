@@ -256,6 +256,9 @@ async def import_file(console: Console, name: str, file: FilePath, dry_run: bool
     sources, now, good = _read_file(file), datetime.now(UTC), {}
     async with console.session() as session:
         ((title, calendar),) = (await _calendars(session, name)).items()
+        for uid, old in effective(*await _sources(session, calendar)).items():
+            if uid in sources and isinstance(old, str):
+                sources[uid] = ics.updated(old, sources[uid])
         with console.progress(len(sources)) as progress:
             for done, (uid, text) in enumerate(sources.items()):
                 progress.show("checking events", done)

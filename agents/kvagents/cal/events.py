@@ -12,7 +12,7 @@ import icalendar
 import recurring_ical_events
 
 from kvagents.cal.config import Calendar
-from kvagents.cal.ics import MAX_SOURCE, digest, summary_of
+from kvagents.cal.ics import EXACT, MAX_SOURCE, TIMES, digest, prepared, summary_of
 from kvagents.cal.recurrence import check_rule
 from kvagents.framework.errors import shown
 from kvagents.framework.toolbox.steps import Alarm
@@ -24,7 +24,6 @@ MAX_TRIGGERS: Final = 100
 MAX_OCCURRENCES: Final = 10_000
 """The most events and alarms that one calendar puts into the tree."""
 MAX_TEXT: Final = 500
-_TIMES: Final = ("DTSTART", "DTEND", "RECURRENCE-ID", "EXDATE", "RDATE")
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,22 +79,26 @@ def _all(component: Any, name: str) -> list[Any]:
 def _parse(source: str, zone: tzinfo, end: datetime) -> Any:
     if len(source) > MAX_SOURCE:
         raise ValueError(f"it is longer than {MAX_SOURCE} characters")
-    parsed: Any = icalendar.Calendar.from_ical(source.encode())  # a str could be taken for a file name
+    parsed: Any = icalendar.Calendar.from_ical(prepared(source).encode())  # a str could be taken for a file name
     for part in (part for definition in parsed.walk("VTIMEZONE") for part in definition.subcomponents):
         if any(rule.get("FREQ") != ["YEARLY"] or rule.get("INTERVAL", [1])[0] < 1 for rule in _all(part, "RRULE")):
             raise ValueError("the rules of its time zone are not yearly")
     for event in parsed.walk("VEVENT"):
+        if "DTSTART" not in event and "RECURRENCE-ID" in event:
+            event["DTSTART"] = event["RECURRENCE-ID"]
+        if "DTSTART" not in event and _is_cancelled(event):
+            return icalendar.Calendar()  # the whole series is cancelled
         _check_event(event, zone, end)
     return parsed
 
 
 def _check_event(event: Any, zone: tzinfo, end: datetime) -> None:
     for name, message in event.errors:
-        if name in (*_TIMES, "RRULE", "DURATION"):
+        if name in (*TIMES, "RRULE", "DURATION"):
             raise ValueError(f"invalid {name}: {message}")
     if "DTSTART" not in event:
         raise ValueError("it has no DTSTART")
-    zoned = [given for name in _TIMES for given in _all(event, name) if "TZID" in given.params]
+    zoned = [given for name in TIMES for given in _all(event, name) if "TZID" in given.params]
     for given in zoned:
         times = [one.dt for one in getattr(given, "dts", [given])]  # EXDATE and RDATE hold lists
         if any(isinstance(one, datetime) and not one.tzinfo for one in times):
@@ -145,6 +148,15 @@ def _text(event: Any, name: str) -> str:
     return " ".join(map(str, _all(event, name)))[:MAX_TEXT]
 
 
+def _period(event: Any, zone: tzinfo) -> tuple[datetime, datetime]:
+    """The start and end of an occurrence. The library has added all of DURATION by the local clock."""
+    first, last = localized(event["DTSTART"].dt, zone), localized(event["DTEND"].dt, zone)
+    if EXACT in event and isinstance(event["DTSTART"].dt, datetime) and last > first:
+        exact = timedelta(seconds=int(event[EXACT]))
+        last = ((last - exact).astimezone(UTC) + exact).astimezone(first.tzinfo)
+    return first, last
+
+
 def _expand(uid: str, parsed: Any, calendar: Calendar, start: datetime, end: datetime) -> Expansion:
     found, zone = Expansion(), calendar.zone
 
@@ -173,9 +185,9 @@ def _expand(uid: str, parsed: Any, calendar: Calendar, start: datetime, end: dat
     for event in recurring_ical_events.of(parsed).between(start - max(offsets) - DAY, end - min(offsets) + DAY):
         if _is_cancelled(event):
             continue
-        first, last = localized(event["DTSTART"].dt, zone), localized(event["DTEND"].dt, zone)
-        begins, ends = first.astimezone(UTC), last.astimezone(UTC)
+        first, last = _period(event, zone)
         all_day = not isinstance(event["DTSTART"].dt, datetime)
+        begins, ends = first.astimezone(UTC), last.astimezone(UTC)
         if ends <= begins:  # a date that ends on itself, or a start in the hour that spring skips
             ends = _shifted(first, DAY if all_day else last - first)
         if begins < end and (ends > start or begins >= start):

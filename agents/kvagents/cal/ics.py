@@ -7,9 +7,12 @@ from __future__ import annotations
 
 import hashlib
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from datetime import UTC, datetime
+from functools import cache
+from itertools import chain, takewhile
 from typing import Final
+from zoneinfo import available_timezones
 
 from kvagents.framework.errors import Failed
 from kvnode.data.encodings import decode_export, encoding_of
@@ -19,6 +22,10 @@ MAX_EVENTS: Final = 20_000
 MAX_SOURCE: Final = 200_000
 """The most characters of one event with all its exceptions."""
 MAX_UID: Final = 255
+TIMES: Final = ("DTSTART", "DTEND", "RECURRENCE-ID", "EXDATE", "RDATE")
+EXACT: Final = "X-KVNODE-EXACT"
+"""The seconds of DURATION beyond its days. They do not follow a change of the clocks."""
+_SECONDS: Final = {"H": 3600, "M": 60, "S": 1}
 _FOLD: Final = 74
 _NAME: Final = re.compile(r"[\w-]*")
 _TZID: Final = re.compile(r';TZID=(?:"([^"]*)"|([^:;]*))', re.IGNORECASE)
@@ -77,17 +84,75 @@ def split(text: str) -> dict[str, str]:
         raise Failed("bad_reply", "not an iCalendar file: BEGIN:VCALENDAR is missing")
     if marks[-1] != "END:VCALENDAR":
         raise Failed("bad_reply", "the calendar is cut off: END:VCALENDAR is missing")
-    zones = {_value(block, "TZID").replace("\\", ""): block for block in _blocks(lines, "VTIMEZONE")}
+    events: dict[str, list[str]] = {}
+    seen: dict[tuple[str, str], str] = {}
+    needed: dict[str, dict[str, list[str]]] = {}
+    for calendar in _blocks(lines, "VCALENDAR"):  # each has its own time zones
+        zones = {_value(block, "TZID").replace("\\", ""): block for block in _blocks(calendar, "VTIMEZONE")}
+        default = [line for line in calendar if line.upper().startswith("X-WR-TIMEZONE")][:1]
+        for uid, own in _by_uid(calendar, seen).items():
+            used = sorted({quoted or bare for line in own for quoted, bare in _TZID.findall(line)})
+            events.setdefault(uid, []).extend(own)
+            needed.setdefault(uid, {"": default}).update({name: zones[name] for name in used if name in zones})
     head = ["BEGIN:VCALENDAR", "VERSION:2.0", "PRODID:-//kvnode//cal//EN"]
-    head += [line for line in lines if line.upper().startswith("X-WR-TIMEZONE")][:1]
     sources, total = {}, 0
-    for uid, events in _by_uid(lines).items():
-        used = sorted({quoted or bare for line in events for quoted, bare in _TZID.findall(line)})
-        needed = [line for name in used for line in zones.get(name, ())]
-        sources[uid] = "\n".join([*head, *needed, *events, "END:VCALENDAR", ""])
+    for uid, own in events.items():
+        sources[uid] = "\n".join([*head, *chain.from_iterable(needed[uid].values()), *own, "END:VCALENDAR", ""])
         total += len(sources[uid])
         check_size(len(sources), total)
     return sources
+
+
+def updated(old: str, new: str) -> str:
+    """Apply a source that only changes or cancels single dates to the series `old`. Any other replaces it."""
+    changed = [_value(block, "RECURRENCE-ID") for block in _blocks(_lines(new), "VEVENT")]
+    if not all(changed):
+        return new
+    kept = [block for block in _blocks(_lines(old), "VEVENT") if _value(block, "RECURRENCE-ID") not in changed]
+    zones = {_value(block, "TZID"): block for text in (new, old) for block in _blocks(_lines(text), "VTIMEZONE")}
+    head = takewhile(lambda line: line.upper() not in ("BEGIN:VTIMEZONE", "BEGIN:VEVENT"), _lines(old))
+    blocks = [*zones.values(), *kept, *_blocks(_lines(new), "VEVENT")]
+    return "\n".join([*head, *chain.from_iterable(blocks), "END:VCALENDAR", ""])
+
+
+def prepared(source: str) -> str:
+    """Rewrite a source for the parser, which would otherwise misread it.
+
+    The parser shares time zones between all files by name, takes a date with a TZID for midnight, fails on an empty
+    default zone, and cannot tell ``P1D`` from ``PT24H``.
+    """
+    lines, names = _lines(source), {}
+    for block in _blocks(lines, "VTIMEZONE"):
+        name = _value(block, "TZID").replace("\\", "")
+        if name not in _known_zones() and any(_name(line) == "TZOFFSETTO" for line in block):
+            names[name] = f"zone-{digest(''.join(block))}"
+    out = []
+    for line in lines:
+        name, value = _name(line), line.rpartition(":")[2].strip()
+        if name == "X-WR-TIMEZONE" and not value:
+            continue
+        if name == "TZID" and (own := names.get(line.partition(":")[2].replace("\\", "").rstrip())):
+            out.append(f"TZID:{own}")
+        elif name in TIMES and re.fullmatch(r"\d{8}(,\d{8})*", value):
+            out.append(_TZID.sub("", line))
+        elif name in TIMES:
+            out.append(_TZID.sub(lambda found: _parameter(found, names), line))
+        else:
+            out.append(line)
+        if name == "DURATION":
+            parts = re.findall(r"(\d{1,9})([HMS])", value.upper())
+            out.append(f"{EXACT}:{sum(int(count) * _SECONDS[unit] for count, unit in parts)}")
+    return "\n".join(out)
+
+
+def _parameter(found: re.Match[str], names: Mapping[str, str]) -> str:
+    name = found[1] or found[2]
+    return f";TZID={names[name]}" if name in names else found[0]
+
+
+@cache
+def _known_zones() -> set[str]:
+    return available_timezones()
 
 
 def check_size(events: int, characters: int = 0) -> None:
@@ -96,9 +161,8 @@ def check_size(events: int, characters: int = 0) -> None:
         raise Failed("too_large", f"the calendar has more than {MAX_EVENTS} events or {MAX_BYTES >> 20} MiB")
 
 
-def _by_uid(lines: list[str]) -> dict[str, list[str]]:
+def _by_uid(lines: list[str], seen: dict[tuple[str, str], str]) -> dict[str, list[str]]:
     events: dict[str, list[str]] = {}
-    seen: dict[tuple[str, str], str] = {}
     for block in _blocks(lines, "VEVENT"):
         uid = _value(block, "UID")
         content = _value(block, "DTSTART") + _value(block, "SUMMARY")

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Any, Final
 
 import anyio
@@ -18,10 +18,14 @@ from kvagents.framework.toolbox.alarms import KEEP, Alarms
 from kvagents.framework.toolbox.mirror import Mirror
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
+from kvnode.data.clock import CLOCK, SYSTEM
+from kvnode.data.clock import SETTLE_S as DOUBT_S
 from kvnode.data.errors import Severity
 
 SETTLE_S: Final = 0.1
 """The pause after a write. It bounds the traffic while two instances disagree after a partition."""
+BEHIND: Final = timedelta(minutes=2)
+"""A clock that starts this far before the calendar's own last write is taken to be wrong."""
 
 
 class Runner:
@@ -38,11 +42,18 @@ class Runner:
         self._expansions: dict[str, Expansion] = {}
         self._current: dict[str, Expansion] = {}
         """The expansions that have events or alarms."""
+        self._clock_part = link.path / ("clock",)
+        self._stepped = 0.0
+        self._before_step: dict[str, tuple[Any, Expansion]] = {}
+        """Sources with their expansion from before a step of the clock. Their alarms stay while it is in doubt."""
+        self._held: dict[str, dict[str, Any]] = {}
+        """The outcomes that only a step of the clock has brought about, and that are not written yet."""
 
     async def run(self) -> None:
         """Run until cancelled."""
         link, calendar = self._link, self._calendar
-        link.begin([self._part, *self._alarms.parts, *self._sync.parts, *(match.path for match in calendar.matches)])
+        parts = self._part, self._clock_part, *self._alarms.parts, *self._sync.parts
+        link.begin([*parts, *(match.path for match in calendar.matches)])
         for name in ("now", "next"):
             link.feeds(calendar.at(name), link.path, None)
         for match in calendar.matches:
@@ -57,10 +68,36 @@ class Runner:
                 tasks.start_soon(self._alarms.run)
                 if calendar.url:
                     tasks.start_soon(self._sync.run, calendar.url)
+                await self._wait_for_clock()
                 while True:
-                    await self._expand(link.wall().replace(hour=0, minute=0, second=0, microsecond=0))
-                    self._update_alarms(link.wall())
-                    await tree.wait(await self._publish(link.wall()))
+                    if not SYSTEM.is_set():
+                        await self._wait_for_clock()
+                    now, has_jumped = link.wall(), self._has_jumped()
+                    await self._expand(now.replace(hour=0, minute=0, second=0, microsecond=0))
+                    self._update_alarms(now)
+                    await tree.wait(await self._publish(now, has_jumped))
+
+    async def _wait_for_clock(self) -> None:
+        """Wait while the clock is not set, and for up to an hour while it is behind what the calendar has written."""
+        top, give_up = self._calendar.dest, SYSTEM.steady() + DOUBT_S
+        times = [one.time for path, one in self._tree.entries.items() if path.is_below(top)]
+        while not SYSTEM.is_set() or (times and self._link.wall() + BEHIND < max(times) and SYSTEM.steady() < give_up):
+            reason = "the clock is behind the calendar's last change" if SYSTEM.is_set() else SYSTEM.doubt()
+            self._link.failed(self._clock_part, CLOCK, f"{reason}, so the calendar waits", Severity.WARNING)
+            await SYSTEM.wait(anyio.Event(), BEHIND.total_seconds() / 4)
+        self._stepped = SYSTEM.stepped()
+
+    def _has_jumped(self) -> bool:
+        """Return whether the clock has been stepped since the last call, to a time that may be wrong."""
+        before, self._stepped = self._stepped, SYSTEM.stepped()
+        if SYSTEM.doubt() is None:
+            self._before_step, self._held = {}, {}
+            return False
+        if before != self._stepped:
+            self._before_step = {
+                uid: (self._sources[uid], one) for uid, one in self._current.items()
+            } | self._before_step
+        return before != self._stepped
 
     def _reason(self, path: Path) -> str | None:
         matches = [match for match in self._calendar.matches if match.dest == path]
@@ -103,6 +140,9 @@ class Runner:
     def _update_alarms(self, now: datetime) -> None:
         alarms, records = {}, self._alarms.records
         acks: dict[str, datetime] = {}
+        for uid, (text, expansion) in self._before_step.items():
+            if self._sources.get(uid) == text:
+                alarms.update(expansion.alarms)
         for uid, expansion in self._current.items():
             alarms.update(expansion.alarms)
             for key, alarm in expansion.alarms.items():
@@ -117,7 +157,7 @@ class Runner:
         self._alarms.update(alarms)
         self._sync.update(acks, is_ringing=any(record.state == "ringing" for record in records.values()))
 
-    async def _publish(self, now: datetime) -> datetime | None:
+    async def _publish(self, now: datetime, has_jumped: bool) -> datetime | None:
         """Write the events and values. Returns when they change next."""
         tree, calendar = self._tree, self._calendar
         events = {
@@ -126,7 +166,12 @@ class Runner:
         ordered: list[Event] = sorted(events.values(), key=lambda event: (event.start, event.summary, event.uid))
         running = [event.summary for event in ordered if event.state(now) == "running"]
         upcoming = next((event.value(now) for event in ordered if event.start > now), None)
-        await self._write_matches(running)
+        await self._write_matches(running, has_jumped)
+        if self._held:
+            message = f"{SYSTEM.doubt()}, so {', '.join(self._held)} is left as it is"
+            self._link.failed(self._clock_part, CLOCK, message, Severity.WARNING)
+        else:
+            self._link.works(self._clock_part)
         writes = tree.replacing(calendar.at("event"), {key: event.value(now) for key, event in events.items()})
         writes |= tree.differing({calendar.at("now"): running, calendar.at("next"): upcoming})
         if writes:
@@ -134,16 +179,22 @@ class Runner:
             await anyio.sleep(SETTLE_S)
         return min((time for event in ordered for time in (event.start, event.end) if time > now), default=None)
 
-    async def _write_matches(self, running: Sequence[str]) -> None:
+    async def _write_matches(self, running: Sequence[str], has_jumped: bool) -> None:
         """Write a value only when the outcome changes, so that a manual override lasts, even across a restart."""
         tree, calendar = self._tree, self._calendar
         dests = {str(match.dest): match.dest for match in calendar.matches}
         for name, dest in dests.items():
             matches = [match for match in calendar.matches if match.dest == dest]
             values = [match.value for match in matches if match.matches(running)]
+            is_running = bool(values)
             values += [match.otherwise for match in matches if match.otherwise is not ABSENT]
             memo = calendar.at("match", name)
             outcome = {"value": values[0]} if values else {}
+            was_held = self._held.pop(name, None) == outcome
+            is_harmless = is_running and tree.value(memo) == {"value": tree.value(dest)}  # nobody has set it by hand
+            if tree.value(memo) != outcome and (was_held or (has_jumped and not is_harmless)):
+                self._held[name] = outcome
+                continue
             writes = tree.differing({memo: outcome})
             try:
                 if values and tree.value(memo) != outcome:

@@ -1,5 +1,6 @@
 """Escalation and matches in virtual time. The clock starts at 12:00, and the alarm is due a minute later."""
 
+from contextlib import asynccontextmanager
 from datetime import datetime, timedelta
 
 import anyio
@@ -8,8 +9,10 @@ from anyio import sleep_until
 
 from kvagents.cal.agent import Cal
 from kvagents.framework.planning.config import Config
+from kvagents.framework.running.agent import Agent
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
+from kvnode.data.clock import Clock, running_on
 from tests.agents.cal.samples import alarm, source
 from tests.support import virtual_tree
 from tests.support.virtual_tree import Tree, anyio_backend, running, wall
@@ -183,6 +186,46 @@ async def test_matches_follow_overlapping_events_and_keep_a_manual_override(tree
         assert tree.at("mode") == "manual"
         await sleep_until(31)
     assert tree.written("mode") == ["auto", "away", "auto"]
+
+
+@asynccontextmanager
+async def running_by(clock, tree):
+    with running_on(clock):
+        async with anyio.create_task_group() as tasks:
+            tasks.start_soon(Agent(Cal(), "house", tree).run)
+            await anyio.sleep(5)
+            yield
+            tasks.cancel_scope.cancel()
+
+
+@pytest.mark.parametrize("days", [3, 3650, -3, -20_000])
+async def test_a_wrong_clock_undoes_no_manual_choice_and_withdraws_no_alarm(tree, days):
+    tree.put(f"{ENTRY}.away", {"match": "holiday*", "dest": "mode", "value": "away", "else": "auto"})
+    tree.put(f"{BASE}.source.b", source("DTSTART;VALUE=DATE:20260301", "Holidays"))
+    step_s = 0
+    async with running_by(Clock(lambda: wall().timestamp() + step_s), tree):
+        tree.put("mode", "manual")
+        step_s = days * 86_400
+        await anyio.sleep(200)
+        assert "clock" in tree.error("cal.house.family.clock")
+        assert len(records(tree)) == 1
+        step_s = 0
+        await anyio.sleep(200)
+        assert tree.error("cal.house.family.clock") is None
+    assert (tree.written("mode"), tree.at("mode")) == (["away"], "manual")
+
+
+async def test_a_start_with_an_old_clock_waits_and_a_lasting_step_is_followed(tree):
+    tree.put(f"{ENTRY}.away", {"match": "holiday*", "dest": "mode", "value": "away", "else": "auto"})
+    tree.put(f"{BASE}.source.a", source("DTSTART;VALUE=DATE:20260301", "Holidays"))
+    async with running(Cal(), tree):
+        tree.put("mode", "manual")
+    step_s = -86_400
+    async with running_by(Clock(lambda: wall().timestamp() + step_s), tree):
+        assert "behind" in tree.error("cal.house.family.clock")
+        for step_s, seconds, mode in ((0, 100, "manual"), (86_400, 3_500, "manual"), (86_400, 200, "auto")):
+            await anyio.sleep(seconds)
+            assert tree.at("mode") == mode, step_s
 
 
 async def test_a_series_beyond_the_limit_does_not_displace_other_events(tree, monkeypatch):

@@ -148,3 +148,45 @@ def test_a_summary_survives_the_wire(text):
 )
 def test_typed_times(text, start):
     assert str(parse_start(text, SPRING.astimezone(BERLIN.zone))) == start
+
+
+def periods(text):
+    found = expanded(text)
+    assert found.problem is None
+    return sorted(f"{one.start:%d %H}-{one.end:%d %H}{'*' * one.all_day}" for one in found.events.values())
+
+
+def zone(offset):
+    rule = f"DTSTART:19700101T000000 TZOFFSETFROM:{offset} TZOFFSETTO:{offset}"
+    return f"BEGIN:VTIMEZONE TZID:Custom BEGIN:STANDARD {rule} END:STANDARD END:VTIMEZONE".replace(" ", "\n")
+
+
+def test_each_calendar_has_its_own_time_zones():
+    start = "DTSTART;TZID=Custom:20260328T120000"
+    east, west = calendar(zone("+0300"), event(start, "East")), calendar(zone("-0500"), event(start, "West"))
+    assert [periods(text) for text in (east, west)] == [["28 09-28 09"], ["28 17-28 17"]]
+    assert ics.split(east + west) == ics.split(east) | ics.split(west)
+    assert "unknown time zone" in expanded(source(start)).problem
+
+
+CANCELLED = "RECURRENCE-ID;TZID=Europe/Berlin:20260329T080000 STATUS:CANCELLED"
+
+
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [
+        (calendar("X-WR-TIMEZONE:", event("DTSTART:20260328T080000")), ["28 07-28 07"]),
+        (calendar(event(DAILY), event(CANCELLED)), ["28 07-28 07", "30 06-30 06"]),
+        (ics.updated(source(DAILY), source(CANCELLED)), ["28 07-28 07", "30 06-30 06"]),
+        (source("STATUS:CANCELLED"), []),
+        (source("DTSTART;TZID=America/New_York:20260329"), ["28 23-29 22*"]),
+        (source("DTSTART;VALUE=DATE;TZID=Nowhere:20260329"), ["28 23-29 22*"]),
+        (source(f"{AT}20260328T220000 DURATION:PT8H"), ["28 21-29 05"]),
+        (source(f"{AT}20260328T220000 DURATION:PT24H"), ["28 21-29 21"]),
+        (source(f"{AT}20260328T220000 DURATION:P1D"), ["28 21-29 20"]),
+        (source(f"{AT}20260321T220000 DURATION:PT8H RRULE:FREQ=WEEKLY"), ["28 21-29 05"]),
+        (source(f"{AT}20260329T013000 DURATION:PT1H"), ["29 00-29 01"]),
+    ],
+)
+def test_events_as_other_programs_write_them(text, expected):
+    assert periods(text) == expected
