@@ -19,10 +19,11 @@ from kvagents.framework.tree.kv import WatchItem
 from kvagents.inv import server
 from kvagents.inv.check import check
 from kvagents.inv.fields import INV, SEEN, read_address
-from kvagents.inv.sightings import Devices, Sightings, read_leases, read_neighbours
+from kvagents.inv.sightings import Devices, Sightings, join_leases, read_leases, read_neighbours
 from kvagents.inv.store import Snapshot
 from kvnode.client import Change, Gap, Uptodate
 from kvnode.core.path import Path
+from kvnode.data.clock import SYSTEM
 from kvnode.data.errors import Severity
 
 SCHEMA: Final = "agent-inv"
@@ -117,6 +118,19 @@ async def _read(file: FilePath) -> str:
         raise Failed("unreadable", f"cannot read {file}: {error.strerror}") from None
 
 
+async def _read_leases(file: FilePath) -> str:
+    """Read a lease file, and the files that Kea's clean-up moves leases to. Reading in that order misses none."""
+    texts = {}
+    for suffix in ("", ".1", ".completed", ".2"):
+        other = file.with_name(file.name + suffix)
+        try:
+            texts[suffix] = await _read(other)
+        except Failed:
+            if await anyio.Path(other).exists():
+                texts[suffix] = await _read(other)
+    return join_leases(texts) if texts else await _read(file)
+
+
 async def _observe(view: _View, link: Link, spec: Spec) -> None:
     sightings = Sightings(str(link.path[-1]))
     while True:
@@ -126,7 +140,7 @@ async def _observe(view: _View, link: Link, spec: Spec) -> None:
             table = read_neighbours(await _read(ARP_TABLE))
             devices = {mac: one for mac, one in table.items() if inventory.locate(read_address(one["address"]))}
         if leases := link.machine.options.get("leases"):
-            devices |= read_leases(await _read(leases), link.wall().timestamp())
+            devices |= read_leases(await _read_leases(leases), SYSTEM.trusted())
         for mac, value in sightings.writes(devices, view.seen, link.wall()).items():
             link.tell(SEEN / (mac,), value)
         await anyio.sleep(spec.interval_s)

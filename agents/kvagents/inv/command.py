@@ -16,7 +16,7 @@ from kvagents.inv.edit import Draft, existing
 from kvagents.inv.edit_commands import COMMANDS, EXTRA_S, apply, subcommand
 from kvagents.inv.fields import InventoryError, Port
 from kvagents.inv.formats import ansible, dhcp, dnsmasq, dot, hosts, lldp, netbox
-from kvagents.inv.formats.merge import Merge, decode
+from kvagents.inv.formats.merge import Merge, decode, merge_into
 from kvagents.inv.model import size_of
 from kvnode.data.plural import counted
 
@@ -115,8 +115,7 @@ async def _import(ctx: click.Context, tool: str, files: Sequence[str], dry_run: 
     texts = _read_files(files)
 
     def edit(draft: Draft) -> Merge:
-        merge = Merge(draft)
-        READERS[tool](merge, texts)
+        merge = merge_into(draft, lambda into: READERS[tool](into, texts))
         if not merge.records and not draft.changed():
             raise InventoryError(f"nothing to import: {next(iter(merge.skipped), f'found no {tool} records')}")
         return merge

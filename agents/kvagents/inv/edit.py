@@ -39,6 +39,8 @@ class Draft:
             for path, values in (conflicts or {}).items()
             if path.is_below(ADDRESSES) and len(ports := {p for one in values if (p := _port_in(one, "port"))}) > 1
         }
+        self.updated: set[Path] = set()
+        """The paths passed to :meth:`update`, until a caller clears it."""
         self._settled: set[Path] = set()
         self._is_rename = False
 
@@ -56,6 +58,7 @@ class Draft:
             elif value is not None:
                 merged[key] = value
         self.entries[path] = merged
+        self.updated.add(path)
 
     def names(self, kind: str) -> set[str]:
         """The names of all hosts, nets or VLANs, including invalid ones."""

@@ -101,6 +101,7 @@ def _read_net(given: dict[str, Any], old: Net) -> None:
 
     given["prefixes"] = list(map(str, prefixes)) or None
     given["gateway"] = given["gateway"] and number(given["gateway"])
+    given["dns"] = given["dns"] and [str(fields.read_address(one)) for one in given["dns"]]
     given["dhcp"] = given["dhcp"] and [number(one.strip()) for one in re.split("[-,]", given["dhcp"])]
 
 
@@ -183,6 +184,7 @@ _OPTIONS: Final = {
     "net": (
         _option("--dhcp", "FIRST-LAST", "The pool of dynamic addresses."),
         _option("--gateway", "ADDRESS", "The router's number or address."),
+        _option("--dns", "ADDRESS", "A DNS server to announce by DHCP; repeatable.", many="dns"),
         _option("--domain", "DOMAIN", "The DNS domain of its hosts."),
         _option("--vlan", "NAME", "The VLAN that carries it."),
     ),

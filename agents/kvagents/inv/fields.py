@@ -135,6 +135,7 @@ ATTRIBUTES: Final[dict[str, dict[str, Callable[[Any], Any]]]] = {
         "dhcp": _read_pool,
         "gateway": read_number,
         "domain": read_domain,
+        "dns": _list_of(lambda value: read_address(read_text(value))),
     },
     "host": {"area": read_text, "groups": _list_of(read_name), "aliases": _list_of(read_name)},
     "port": {

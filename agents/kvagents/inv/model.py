@@ -52,6 +52,7 @@ class Net:
     dhcp: range = range(0)
     gateway: int | None = None
     domain: str | None = None
+    dns: Sequence[Address] = ()
 
     def addresses(self, number: int) -> list[Address]:
         """The addresses with this number, in the prefixes that are large enough."""

@@ -13,12 +13,22 @@ from kvnode.client import ABSENT
 Devices = dict[str, dict[str, Any]]
 """The attributes of ``inv.seen`` entries by MAC address."""
 _ARP_COMPLETE: Final = 0x2
+_KEA: Final = "address,"
+
+
+def join_leases(texts: Mapping[str, str]) -> str:
+    """Join Kea's files, given by suffix, in the order in which Kea loads them. dnsmasq has only the plain one."""
+    current = texts.get("", "")
+    if current and not current.startswith(_KEA):
+        return current
+    older = [texts.get(".completed") or texts.get(".2", ""), texts.get(".1", "")]
+    return "\n".join([*(text for text in older if text.startswith(_KEA)), current])
 
 
 def read_leases(text: str, now: float) -> Devices:
     """The current IPv4 leases of dnsmasq or Kea. Other lines, such as headings and DHCPv6 leases, are skipped."""
     by_address: dict[str, tuple[float, str, str]] = {}
-    is_kea = text.startswith("address,")
+    is_kea = text.startswith(_KEA)
     for line in text.splitlines():
         with suppress(ValueError):
             if is_kea:  # a journal: the last line for an address counts

@@ -10,12 +10,13 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from kvagents.inv import fields, views
+from kvagents.inv.agent import _read_leases
 from kvagents.inv.check import check
 from kvagents.inv.command import READERS, WRITERS
 from kvagents.inv.edit import Draft
 from kvagents.inv.fields import Port
-from kvagents.inv.formats import dnsmasq, hosts, lldp, netbox
-from kvagents.inv.formats.merge import Merge, decode
+from kvagents.inv.formats import dhcp, dnsmasq, hosts, lldp, netbox
+from kvagents.inv.formats.merge import Merge, decode, merge_into
 from kvagents.inv.model import Inventory
 from kvagents.inv.sightings import Sightings, read_leases
 from kvnode.client import ABSENT
@@ -174,6 +175,35 @@ def test_lldp_is_compared_through_a_patch_panel(local, remote, found):
 )
 def test_only_current_leases_count(text):
     assert read_leases(text, now=100) == {MAC: {"address": "192.0.2.7", "name": "tv"}}
+
+
+@pytest.mark.anyio
+@pytest.mark.parametrize("older", [".1", ".2", ".completed"])
+async def test_leases_that_keas_clean_up_has_moved_still_count(tmp_path, older):
+    other = "192.0.2.8,02:00:00:00:00:08,"
+    (tmp_path / f"leases{older}").write_text(f"address,\n192.0.2.7,{MAC},,99,200,1,0,0,,0,\n{other},99,200,1,0,0,,0,\n")
+    assert len(read_leases(await _read_leases(tmp_path / "leases"), now=100)) == 2
+    (tmp_path / "leases").write_text(f"address,\n{other},0,101,1,0,0,,0,\n")
+    assert list(read_leases(await _read_leases(tmp_path / "leases"), now=100)) == [MAC]
+
+
+@pytest.mark.parametrize(("dns", "named"), [([], "192.0.2.1"), (["192.0.2.2", "192.0.2.3"], "192.0.2.2, 192.0.2.3")])
+def test_kea_names_the_dns_servers_or_the_gateway(dns, named):
+    inventory = Inventory({P("inv.net.lan"): {"prefixes": ["192.0.2.0/24"], "dhcp": [9, 19], "gateway": 1, "dns": dns}})
+    (subnet,) = json.loads(dhcp.write_kea(inventory))["Dhcp4"]["subnet4"]
+    assert {"name": "domain-name-servers", "data": named} in subnet["option-data"]
+    assert (
+        imported("dnsmasq", {"f": dnsmasq.write(inventory)}, Inventory({}))[0].entries[P("inv.net.lan")].get("dns", [])
+        == dns
+    )
+
+
+def test_a_record_or_file_that_would_break_the_inventory_is_skipped_alone():
+    files = {"ports": "Name,Device,Rear Port\nA,panel,A\nB,panel,B2", "notes": "hello"}
+    draft = Draft(Inventory({}))
+    merge = merge_into(draft, lambda into: netbox.read(into, files))
+    assert [note.partition(":")[0] for note in merge.skipped] == ["notes", "ports, line 2"]
+    assert sorted(port.name for port in draft.finish()[0].ports) == ["B", "B2"]
 
 
 def test_two_agents_do_not_fight_over_a_device():

@@ -43,10 +43,11 @@ def reservations(inventory: Inventory, net: str) -> dict[str, tuple[int, str]]:
 
 
 def write_kea(inventory: Inventory) -> str:
-    """A configuration for kea-dhcp4."""
+    """A configuration for kea-dhcp4. Kea is not a DNS server, so it names those of the net, or else its gateway."""
 
     def describe(subnet: Subnet) -> dict[str, Any]:
-        options = {"routers": subnet.router, "domain-name": subnet.net.domain}
+        servers = ", ".join(str(one) for one in subnet.net.dns if one.version == 4) or subnet.router
+        options = {"routers": subnet.router, "domain-name-servers": servers, "domain-name": subnet.net.domain}
         return {
             "id": int(subnet.prefix.network_address),  # leases refer to it, so it must not shift when a net is added
             "subnet": str(subnet.prefix),

@@ -42,6 +42,8 @@ def write(inventory: Inventory) -> str:
             out.append(f"dhcp-range=set:{tag},{prefix.network_address},static,{prefix.netmask}")
         if router:
             out.append(f"dhcp-option=tag:{tag},option:router,{router}")
+        if servers := [str(one) for one in net.dns if one.version == 4]:
+            out.append(f"dhcp-option=tag:{tag},option:dns-server,{','.join(servers)}")
         if net.domain:
             out.append(f"domain={net.domain},{prefix}")
     out += [f"dhcp-host={line}" for line in dhcp_hosts(inventory)]
@@ -80,8 +82,16 @@ def _range(merge: Merge, words: Sequence[str]) -> None:
 
 def _router(merge: Merge, words: Sequence[str]) -> None:
     addresses, others = _split(words)
+    if addresses and {"6", "option:dns-server"} & set(others):
+        tags = [word[4:] for word in words if word.startswith("tag:")]
+        nets = [name for name in merge.index.nets if not tags or name in tags]
+        if not nets or any(one.is_unspecified for one in addresses):
+            raise InventoryError("cannot tell the net or the address of this DNS server")
+        for name in nets:
+            merge.fill(NETS / (name,), {"dns": list(map(str, addresses))})
+        return
     if not addresses or not {"3", "option:router"} & set(others):
-        raise InventoryError("of the DHCP options, only the router is imported")
+        raise InventoryError("of the DHCP options, only the router and the DNS servers are imported")
     net, number = merge.place(addresses[0])
     merge.fill(NETS / (net,), {"gateway": number})
 
@@ -146,5 +156,6 @@ def read(merge: Merge, files: Mapping[str, str]) -> None:
     found["domain"].sort(key=lambda one: len(one[2]) == 1)  # the default domain comes last
     for option, reader in _READERS.items():
         for file, number, words in found[option]:
-            with merge.record(file, number):
-                reader(merge, words)
+            if merge.takes(file, number):
+                with merge.record(file, number):
+                    reader(merge, words)

@@ -45,7 +45,7 @@ def read(merge: Merge, files: Mapping[str, str]) -> None:
     """Import hosts files, except for the loopback and multicast lines that every machine has."""
     for file, number, line in lines(files):
         first, *names = line.split()
-        if _is_special(first):
+        if _is_special(first) or not merge.takes(file, number):
             continue
         with merge.record(file, number):
             address = read_address(first)

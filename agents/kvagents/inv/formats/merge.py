@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import Any, Final
 
+from kvagents.inv.check import check
 from kvagents.inv.edit import Draft
 from kvagents.inv.fields import (
     ADDRESSES,
@@ -26,6 +27,7 @@ from kvnode.data.encodings import decode_export
 
 MAX_NEW_ENTRIES: Final = 10_000
 """The default size limit of a batch."""
+MAX_ROUNDS: Final = 10
 
 
 def decode(data: bytes) -> str:
@@ -39,14 +41,23 @@ def decode(data: bytes) -> str:
 class Merge:
     """An import in progress. It keeps its own indexes up to date, so that it takes linear time."""
 
-    def __init__(self, draft: Draft) -> None:
+    def __init__(self, draft: Draft, refused: Mapping[tuple[str, int], str] | None = None) -> None:
         self.draft = draft
+        self._refused = refused or {}
+        self.origins: dict[Path, tuple[str, int]] = {}
+        """The file and line of the record that changed each entry last."""
         self.skipped: list[str] = []
         self.records = 0
         self.index = index = Inventory(draft.entries)
         self._names = {one.lower(): name for name, host in index.hosts.items() for one in (name, *host.aliases)}
         self._macs = {one.mac: port for port, one in index.ports.items() if one.mac}
         self._mac_at = {port: one.mac for port, one in index.ports.items()}
+
+    def takes(self, file: str, line: int) -> bool:
+        """Return False for a record that was found to break the inventory, and list it."""
+        if (reason := self._refused.get((file, line))) is not None:
+            self.skipped.append(f"{file}, line {line}: {reason}")
+        return reason is None
 
     @contextmanager
     def record(self, file: str, line: int) -> Iterator[None]:
@@ -56,6 +67,8 @@ class Merge:
             self.records += 1
         except InventoryError as error:
             self.skipped.append(f"{file}, line {line}: {error}")
+        self.origins |= dict.fromkeys(self.draft.updated, (file, line))
+        self.draft.updated.clear()
         if len(self.draft.entries) - len(self.draft.before.entries) > MAX_NEW_ENTRIES:
             raise InventoryError(f"{file}, line {line}: one import adds at most {MAX_NEW_ENTRIES} entries; split it up")
 
@@ -182,3 +195,19 @@ class Merge:
         self.fill(NETS / (net,), {"domain": domain})
         if (used := str(self.draft.get(NETS / (net,))["domain"]).lower()) != domain:
             raise InventoryError(f"the domain {domain}, because net {net} uses {used}")
+
+
+def merge_into(draft: Draft, read: Callable[[Merge], None]) -> Merge:
+    """Import records. If the result has new errors, start over without the records that caused them."""
+    refused: dict[tuple[str, int], str] = {}
+    known = set(check(draft.before))
+    for _ in range(MAX_ROUNDS):
+        draft.entries = dict(draft.before.entries)
+        merge = Merge(draft, dict(refused))
+        read(merge)
+        errors = [one for one in check(Inventory(draft.entries)) if one.severity == "error" and one not in known]
+        causes = {merge.origins[one.path]: f"{one.path}: {one.message}" for one in errors if one.path in merge.origins}
+        if not causes:
+            break
+        refused |= causes
+    return merge

@@ -176,8 +176,14 @@ def _parse(file: str, text: str) -> tuple[Reader, list[tuple[int, Row]]]:
 
 def read(merge: Merge, files: Mapping[str, str]) -> None:
     """Import files in any order; their headings say what they hold."""
-    tables = [(file, *_parse(file, text)) for file, text in files.items()]
+    tables = []
+    for file, text in files.items():
+        try:
+            tables.append((file, *_parse(file, text)))
+        except InventoryError as error:
+            merge.skipped.append(str(error))
     for file, reader, rows in sorted(tables, key=lambda table: _ORDER.index(table[1])):
         for line, row in rows:
-            with merge.record(file, line):
-                reader(merge, row)
+            if merge.takes(file, line):
+                with merge.record(file, line):
+                    reader(merge, row)
