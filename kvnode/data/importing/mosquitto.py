@@ -49,14 +49,20 @@ def read_mosquitto(data: bytes, into: Imported) -> None:
 
 def _messages(text: str, into: Imported) -> list[Message]:
     text = re.sub(r"(?m)^Timed out\s*\Z|\A(?:(?:#|// ).*\n)+|^```\w*$", "", text)  # from -W, or from pasting
-    return list(_json(text) if text.lstrip().startswith(("{", "[")) else _verbose(text, into))
+    return list(_json(text, into) if text.lstrip().startswith(("{", "[")) else _verbose(text, into))
 
 
-def _json(text: str) -> Iterator[Message]:
+def _json(text: str, into: Imported) -> Iterator[Message]:
+    malformed, has_messages = [], False
     for number, record in enumerate(json_records(text), 1):
-        if not isinstance(record, dict) or not isinstance(record.get("topic"), str) or "payload" not in record:
-            raise ValueError(f"message {number} lacks a topic or a payload; {_ADVICE}")
-        yield record["topic"], record["payload"], record.get("payloadlen")
+        if isinstance(record, dict) and isinstance(record.get("topic"), str) and "payload" in record:
+            has_messages = True
+            yield record["topic"], record["payload"], record.get("payloadlen")
+        else:
+            malformed.append(Skipped(f"message {number}", f"lacks a topic or a payload; {_ADVICE}"))
+    if malformed and not has_messages:
+        raise ValueError(" ".join(malformed[0]))
+    into.skipped += malformed
 
 
 def _is_json(text: str) -> bool:

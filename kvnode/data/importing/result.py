@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import Any
@@ -45,6 +45,15 @@ class Imported:
         except ValueError as error:
             why = "it is not UTF-8 text" if isinstance(error, UnicodeError) else str(error)
             self.skipped.append(Skipped(name.encode(errors="replace").decode(), why))
+
+    @contextmanager
+    def records(self) -> Iterator[Callable[[str, str], None]]:
+        """Yield a function that skips a malformed record. Raises ValueError if all records are malformed."""
+        malformed: list[Skipped] = []
+        yield lambda name, why: malformed.append(Skipped(name, why))
+        if malformed and not (self.values or self.skipped):
+            raise ValueError(": ".join(malformed[0]))
+        self.skipped += malformed
 
     def path(self, elements: Iterable[Any]) -> Path:
         """Return the destination path of an entry. Raises ValueError."""

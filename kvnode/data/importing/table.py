@@ -5,7 +5,7 @@ from __future__ import annotations
 import csv
 import io
 import re
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from typing import Any, Final, NamedTuple
 
@@ -50,18 +50,21 @@ def read_csv(data: bytes, into: Imported) -> None:
     csv.field_size_limit(max(csv.field_size_limit(), len(text)))
     lines = io.StringIO(text).readlines()
     layout = _layout(lines[:_TITLE_LINES])
-    rows = _rows(lines, layout)
-    separator = into.options.separator or _separator(rows)
-    decimal = "" if into.options.text else into.options.decimal or _decimal_mark(rows, layout.delimiter)
-    for row in rows:
-        with into.entry(f"line {row.line} ({row.path})"):
-            if not row.path or not row.value:
-                raise ValueError(f"the {'value' if row.path else 'path'} is empty")
-            if decimal and _CELL_ERROR.fullmatch(row.value):
-                raise ValueError(f"the cell holds the spreadsheet error {row.value}")
-            if decimal and _ACCOUNTING.fullmatch(row.value):
-                into.notes.append(f"line {row.line}: {row.value} stays text; a negative number needs a leading minus")
-            into.add(_elements(row.path, separator, into), _value(row.value, decimal) if decimal else row.value)
+    with into.records() as skip:
+        rows = _rows(lines, layout, skip)
+        separator = into.options.separator or _separator(rows)
+        decimal = "" if into.options.text else into.options.decimal or _decimal_mark(rows, layout.delimiter)
+        for row in rows:
+            with into.entry(f"line {row.line} ({row.path})"):
+                if not row.path or not row.value:
+                    raise ValueError(f"the {'value' if row.path else 'path'} is empty")
+                if decimal and _CELL_ERROR.fullmatch(row.value):
+                    raise ValueError(f"the cell holds the spreadsheet error {row.value}")
+                if decimal and _ACCOUNTING.fullmatch(row.value):
+                    into.notes.append(
+                        f"line {row.line}: {row.value} stays text; a negative number needs a leading minus"
+                    )
+                into.add(_elements(row.path, separator, into), _value(row.value, decimal) if decimal else row.value)
 
 
 def _layout(lines: list[str]) -> _Layout:
@@ -82,7 +85,7 @@ def _layout(lines: list[str]) -> _Layout:
     raise ValueError("found no header with the columns path and value; add the line path,value")
 
 
-def _rows(lines: list[str], layout: _Layout) -> list[_Row]:
+def _rows(lines: list[str], layout: _Layout, skip: Callable[[str, str], None]) -> list[_Row]:
     reader = csv.reader([*lines[layout.first_line :], "\n", "\0"], delimiter=layout.delimiter, skipinitialspace=True)
     rows, end = [], layout.first_line
     for raw in reader:
@@ -96,7 +99,8 @@ def _rows(lines: list[str], layout: _Layout) -> list[_Row]:
         if not any(cells) or cells[0].startswith("# ") or (path.lower() in _PATH_HEADINGS and value.lower() == "value"):
             continue
         if any(cells[layout.width :]):
-            raise ValueError(f"line {line}: too many columns; quote values that contain {layout.delimiter!r}")
+            skip(f"line {line}", f"too many columns; quote values that contain {layout.delimiter!r}")
+            continue
         rows.append(_Row(line, path, value))
     return rows
 

@@ -148,3 +148,19 @@ def test_no_document_crashes_a_reader_or_reaches_the_system_tree(document):
     for reader in dict(SAME):
         with suppress(ValueError):
             assert all(path[0] != "@" for path in values(reader, json.dumps(document)))
+
+
+@pytest.mark.parametrize(
+    ("reader", "text"),
+    [
+        (read_csv, "path,value\nb,21,5\na,1"),
+        (read_consul, '[{"key": "b"}, {"key": "a", "value": "MQ=="}]'),
+        (read_etcd, '{"kvs": [{"key": "?"}, {"key": "YQ==", "value": "MQ=="}]}'),
+        (read_redis, '[5, {"key": "a", "value": "1"}]'),
+        (read_mosquitto, '{"topic": "b"}\n{"topic": "a", "payload": "1"}'),
+    ],
+)
+def test_a_malformed_record_does_not_sink_the_others(reader, text):
+    found = Imported(Options())
+    reader(text.encode(), found)
+    assert (list(found.values.values()), len(found.skipped)) == ([1], 1)
