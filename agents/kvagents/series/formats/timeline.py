@@ -1,4 +1,4 @@
-"""Reads the times of consecutive rows, so that the hour that autumn repeats is told apart. Pure."""
+"""Reads the times of consecutive rows, so that each pass of the hour that autumn repeats gets its own. Pure."""
 
 from __future__ import annotations
 
