@@ -108,10 +108,10 @@ class House:
         self.write({str(STATUS / ("knx", "house")): {"state": state, "seen": datetime.now(UTC), "every": 86_400}})
 
     def send(self, path: str, value: Any) -> None:
-        """An event, as a button makes it."""
+        """An event, from another program. One from the point's own agent would count as the twin of a write."""
 
         async def send() -> None:
-            async with connect(self._node(), author="knx/house", patient=True) as kv:
+            async with connect(self._node(), author="panel", patient=True) as kv:
                 await kv.send(P(path), value)
 
         anyio.run(send)

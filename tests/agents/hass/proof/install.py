@@ -1,15 +1,14 @@
-"""Installs real releases of Home Assistant for the proof, each with the Python it needs: ``python -m
-tests.agents.hass.proof.install``. Debian's and PyPI's packages are all it takes; about 2 GB and ten minutes a release.
+"""Installs real releases of Home Assistant for the proofs: ``python -m tests.agents.hass.proof.install``.
 
-A release lives in a Debian system of its own, in a folder below ``KVNODE_PROOF`` (``~/.cache/kvnode-proof``), entered
-by ``chroot``. So this machine stays as it is, and whatever it runs will do; it takes root and the package
-``debootstrap``.
+Each release has a folder below ``KVNODE_PROOF`` (``~/.cache/kvnode-proof``), with its Python from conda-forge and its
+packages from PyPI. It takes ``micromamba``, a C compiler, and about 1 GB for each release.
 """
 
 from __future__ import annotations
 
 import fcntl
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -19,116 +18,76 @@ from pathlib import Path
 
 HERE = Path(__file__).parent
 CACHE = Path(os.environ.get("KVNODE_PROOF", Path.home() / ".cache" / "kvnode-proof"))
-SCRIPTS = Path("/usr/share/debootstrap/scripts")
-CERTIFICATES = Path("/etc/ssl/certs/ca-certificates.crt")
-BUILT_WITH = "gcc,g++,make,libffi-dev,ca-certificates"
-DONE = "opt/installed"
 
 
 @dataclass(frozen=True)
 class Release:
-    """A release of Home Assistant, and the suite of Debian that has its Python."""
+    """A release of Home Assistant, and the version of Python that it needs."""
 
     version: str
-    suite: str
     python: str
 
     @property
     def root(self) -> Path:
-        """Its Debian system."""
-        return CACHE / f"home-assistant-{self.version}"
+        """Its conda environment."""
+        return CACHE / f"hass-{self.version}"
 
     @property
     def is_installed(self) -> bool:
-        """Whether all went well once."""
-        return (self.root / DONE).exists()
+        """True if an installation has completed."""
+        return (self.root / "installed").exists()
 
 
 RELEASES = {
-    "2025.4": Release("2025.4.4", "trixie", "python3.13"),  # the last one tried that speaks MQTT 3.1.1 by itself
-    "2026.11": Release("2026.11.0", "forky", "python3.14"),
+    "2025.4": Release("2025.4.4", "3.13"),  # the last one tried that speaks MQTT 3.1.1 by itself
+    "2026.11": Release("2026.11.0", "3.14"),
 }
-
-_ENTER = """
-set -e
-root=$1 outside=$2 inside=$3; shift 3
-mount --make-rprivate /
-mount -t proc proc "$root/proc"
-mount --rbind /dev "$root/dev"
-mkdir -p "$root$inside"
-mount --bind "$outside" "$root$inside"
-exec chroot "$root" "$@"
-"""
 
 
 def enter(release: Release, command: Sequence[str], folder: Path = HERE) -> list[str]:
-    """What runs `command` in a release's system, where `folder` is ``/mnt``. What it mounts is gone when it ends."""
-    return ["unshare", "--mount", "sh", "-c", _ENTER, "sh", str(release.root), str(folder), "/mnt", *command]
+    """Return the command line that runs `command` with a release's programs. ``/mnt`` stands for `folder`."""
+    words = [re.sub(r"^/mnt\b", lambda _: str(folder), word) for word in command]
+    return ["env", f"PATH={release.root / 'bin'}:{os.defpath}", *words]
 
 
 def environment(more: Mapping[str, str] | None = None) -> dict[str, str]:
-    """What programs in there get."""
-    passed = {key: value for key, value in os.environ.items() if key.startswith("UV_")}
-    paths = {"PATH": "/opt/home/bin:/usr/sbin:/usr/bin:/sbin:/bin", "HOME": "/root", "SSL_CERT_FILE": str(CERTIFICATES)}
-    return {**passed, **paths, **(more or {})}
+    """Return the environment variables for such a command."""
+    return {"PATH": os.environ["PATH"], "HOME": str(Path.home()), **(more or {})}
 
 
 def install(release: Release) -> None:
-    """Install a release, unless it is there. Another process that does so is waited for."""
+    """Install a release, unless it is there. Waits for another process that is doing so."""
     CACHE.mkdir(parents=True, exist_ok=True)
-    with (CACHE / f"{release.version}.lock").open("w") as lock:
+    with (CACHE / f"hass-{release.version}.lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not release.is_installed:
             _install(release)
 
 
 def _install(release: Release) -> None:
-    if shutil.which("debootstrap") is None:
-        sys.exit("debootstrap is missing: apt-get install debootstrap")
+    if shutil.which("micromamba") is None:
+        sys.exit("micromamba is missing: https://mamba.readthedocs.io")
     shutil.rmtree(release.root, ignore_errors=True)
-    include = f"--include={release.python},{release.python}-venv,{release.python}-dev,{BUILT_WITH}"
-    script = SCRIPTS / (release.suite if (SCRIPTS / release.suite).exists() else "sid")
-    run("debootstrap", "--variant=minbase", include, release.suite, str(release.root), mirror(), str(script))
-    for file in (Path("/etc/resolv.conf"), CERTIFICATES):
-        shutil.copy(file, release.root / file.relative_to("/"))
-    python, uv = (
-        "/opt/home/bin/python",
-        ["/opt/uv/bin/uv", "pip", "install", "--quiet", "--python", "/opt/home/bin/python"],
-    )
-    within(release, release.python, "-m", "venv", "/opt/uv")
-    within(release, "/opt/uv/bin/pip", "install", "--quiet", "uv")
-    within(release, release.python, "-m", "venv", "/opt/home")
-    within(release, *uv, f"homeassistant=={release.version}")
-    needed = within(release, python, "/mnt/requirements.py").split()
-    within(release, *uv, *needed, "time-machine")  # the proof of imported rules runs in virtual time
-    (release.root / DONE).touch()
-
-
-def mirror() -> str:
-    """Where this machine gets Debian from."""
-    told = run("apt-get", "indextargets", "--format", "$(REPO_URI) $(ORIGIN) $(LABEL)", "Created-By: Packages")
-    found = [line.split()[0] for line in told.splitlines() if line.split()[1:] == ["Debian", "Debian"]]
-    if not found:
-        sys.exit("apt has no lists of Debian's packages: apt-get update")
-    return found[0]
-
-
-def within(release: Release, *command: str) -> str:
-    """Run a command in a release's system."""
-    return run(*enter(release, command))
+    where = ("--prefix", str(release.root), "--channel", "conda-forge")
+    run("micromamba", "create", "--quiet", "--yes", *where, f"python={release.python}", "pip")
+    python = str(release.root / "bin/python")
+    run(python, "-m", "pip", "install", "--quiet", "uv")
+    add = (python, "-m", "uv", "pip", "install", "--quiet", "--no-config", "--python", python)
+    run(*add, f"homeassistant=={release.version}")
+    needed = run(python, str(HERE / "requirements.py")).split()
+    run(*add, *needed, "time-machine")  # the proof of imported rules runs in virtual time
+    (release.root / "installed").touch()
 
 
 def run(*command: str) -> str:
-    """Run a command at low priority; gives what it prints, and ends the program if it fails."""
-    done = subprocess.run(
-        ["nice", *command], env={**os.environ, **environment()}, stdout=subprocess.PIPE, text=True, check=False
-    )
+    """Run a command at low priority and return its output. Ends the program if the command fails."""
+    done = subprocess.run(["nice", *command], stdout=subprocess.PIPE, text=True, check=False)
     if done.returncode:
         sys.exit(f"{' '.join(command[:6])} ... ended with {done.returncode}")
     return done.stdout
 
 
 if __name__ == "__main__":
-    for each in RELEASES.values():
+    for each in reversed(RELEASES.values()):
         sys.stderr.write(f"Home Assistant {each.version}: {'there' if each.is_installed else 'installing'}\n")
         install(each)

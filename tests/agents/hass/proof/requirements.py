@@ -11,8 +11,10 @@ import homeassistant
 from homeassistant import bootstrap
 
 COMPONENTS = Path(homeassistant.__file__).parent / "components"
-WANTED = {"mqtt", "api", "config", "history", "lovelace", "onboarding", "websocket_api", "isal"}
+WANTED = {"mqtt", "api", "config", "history", "lovelace", "onboarding", "websocket_api", "isal", "demo"}
 """Beside the defaults. Integrations of the Supervisor are imported by mqtt though they are not used."""
+LEFT_OUT = ("pymicro-vad", "pyspeex-noise")
+"""For voice assistants. They are slow to compile."""
 
 
 def main():
@@ -24,7 +26,7 @@ def main():
         needed.update(manifest.get("requirements", []))
         todo |= set(manifest.get("dependencies", [])) - seen
     needed.update(json.loads((COMPONENTS / "hassio" / "manifest.json").read_text())["requirements"])
-    sys.stdout.write("\n".join(sorted(needed)) + "\n")
+    sys.stdout.write("\n".join(sorted(one for one in needed if not one.startswith(LEFT_OUT))) + "\n")
 
 
 main()

@@ -34,22 +34,29 @@ START_S = 180.0
 PATIENCE_S = 60.0
 
 
+_WITH_NAMES = """
+set -e
+mount --bind "$1/hosts" /etc/hosts
+shift
+RESOLV_MULTI=on exec "$@"
+"""
+_NAMED: set[Release] = set()
+
+
 def name_hosts(release: Release) -> None:
-    """Give both hosts one name there, as a router's name server would."""
-    hosts = "".join(f"{address} {NAME}\n" for address in ADDRESSES)
-    (release.root / "etc/hosts").write_text(f"127.0.0.1 localhost\n{hosts}", encoding="utf-8")
-    (release.root / "etc/host.conf").write_text("multi on\n", encoding="utf-8")
+    """Give both hosts one name for this release, as a router's name server would. Takes root."""
+    _NAMED.add(release)
 
 
 class HomeAssistant:
-    """One installation: `folder` is its configuration. It has the network for itself."""
+    """One installation: `folder` is its configuration, to which `more` is added. It has the network for itself."""
 
     url = "http://127.0.0.1:8123"
 
-    def __init__(self, release: Release, folder: Path) -> None:
+    def __init__(self, release: Release, folder: Path, more: str = "") -> None:
         self.release, self.folder = release, folder
         folder.mkdir(parents=True, exist_ok=True)
-        (folder / "configuration.yaml").write_text(CONFIGURATION, encoding="utf-8")
+        (folder / "configuration.yaml").write_text(CONFIGURATION + more, encoding="utf-8")
         self._process: subprocess.Popen[bytes] | None = None
         self._token = ""
 
@@ -57,7 +64,11 @@ class HomeAssistant:
 
     def start(self) -> None:
         """Start it, and wait until it answers."""
-        command = enter(self.release, ["/opt/home/bin/hass", "--skip-pip", "--config", "/mnt"], self.folder)
+        command = enter(self.release, ["hass", "--skip-pip", "--config", "/mnt"], self.folder)
+        if self.release in _NAMED:
+            hosts = "".join(f"{address} {NAME}\n" for address in ADDRESSES)
+            (self.folder / "hosts").write_text(f"127.0.0.1 localhost\n{hosts}", encoding="utf-8")
+            command = ["unshare", "--mount", "sh", "-c", _WITH_NAMES, "sh", str(self.folder), *command]
         with (self.folder / "output.log").open("ab") as log:
             self._process = subprocess.Popen(command, env=environment(), stdout=log, stderr=log)
         self.until(lambda: self._answers(), START_S)
@@ -147,7 +158,7 @@ class HomeAssistant:
         states: list[dict[str, Any]] = self.get("/api/states")
         return next((found for found in states if found["entity_id"] == entity), {"state": None, "attributes": {}})
 
-    def command(self, type: str) -> Any:
+    def command(self, type: str, **fields: Any) -> Any:
         """Ask its WebSocket API."""
 
         async def ask() -> Any:
@@ -155,7 +166,7 @@ class HomeAssistant:
                 await socket.receive_json()
                 await socket.send_json({"type": "auth", "access_token": self._token})
                 assert (await socket.receive_json())["type"] == "auth_ok"
-                await socket.send_json({"id": 1, "type": type})
+                await socket.send_json({"id": 1, "type": type, **fields})
                 return (await socket.receive_json())["result"]
 
         with ThreadPoolExecutor(1) as thread:  # Playwright keeps an event loop running in the test's own thread
