@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Iterable
+from collections.abc import AsyncIterator, Iterable
+from contextlib import asynccontextmanager
 from typing import Any, ClassVar, Final
 
 import anyio
@@ -12,8 +13,14 @@ from kvagents.framework.errors import Failed
 from kvagents.framework.link import Link
 from kvagents.framework.planning.config import Config, Plan
 from kvagents.framework.running.agent import AgentKind, Option
+from kvagents.framework.running.connection import Connection
+from kvagents.framework.running.machine import Machine
 from kvagents.framework.running.supervise import first_error
 from kvagents.framework.tree.reads import reading_at
+from kvagents.hass.adopted import config as adopted
+from kvagents.hass.adopted.api import Login, WrongToken, login_for
+from kvagents.hass.adopted.bindings import AdoptedPoint, ServiceBridge
+from kvagents.hass.adopted.states import States, following
 from kvagents.hass.config import SCHEMA, Spec, read_plan
 from kvagents.hass.removed import Sent
 from kvagents.hass.topics import message_path, value_topic
@@ -36,28 +43,73 @@ RESUME_S: Final = 1.0
 """How long a reconnected node may take to recover changes that it had already reported."""
 
 
-class Hass(AgentKind[Spec]):
-    """The agent that exposes values of known kind as entities. Home Assistant gets `digest_s` for each step."""
+Binding = Spec | adopted.Adopted | adopted.Services
+
+
+def _patterns(text: str) -> tuple[str, ...]:
+    return tuple(part.strip() for part in text.split(",") if part.strip())
+
+
+class Hass(AgentKind[Binding]):
+    """The agent that exposes values as entities, and adopts entities. Home Assistant gets `digest_s` for each step."""
 
     kind: ClassVar[str] = "hass"
-    summary: ClassVar[str] = "values of the tree in Home Assistant"
+    summary: ClassVar[str] = "values of the tree in Home Assistant, and its devices in the tree"
     schema: ClassVar[str | None] = SCHEMA
     options: ClassVar = (
         Option("pattern", "PATTERN", "The values to show, such as home.# (default: all with a known kind)"),
+        Option(
+            "allow",
+            "SERVICE",
+            "A service of Home Assistant that rules may call, or a pattern such as 'notify.*'",
+            _patterns,
+            local=True,
+            repeatable=True,
+        ),
     )
 
     def __init__(self, digest_s: float = DIGEST_S) -> None:
         self._digest_s: Final = digest_s
+        self._refused: Final[set[Login]] = set()
 
-    def plan(self, config: Config) -> Plan[Spec]:
-        """Plan the agent's single binding."""
-        return read_plan(config)
+    def plan(self, config: Config) -> Plan[Binding]:
+        """Plan the export, and the adopted entities. These inherit nothing from the agent's own entry."""
+        root = config.root / adopted.ADOPTED
+        export = read_plan(config)
+        others = adopted.read_plan(Config(root, {path: config.value(path) for path in config if path.is_below(root)}))
+        return Plan({**export.bindings, **others.bindings}, (*export.problems, *others.problems))
 
-    def bus(self, spec: Spec) -> Path:
+    def bus(self, spec: Binding) -> Path | None:
         """Return the location of the discovery messages. Two agents there would delete each other's."""
-        return message_path(spec.prefix)
+        return message_path(spec.prefix) if isinstance(spec, Spec) else None
 
-    async def run(self, path: Path, spec: Spec, link: Link) -> None:
+    def connection(self, spec: Binding) -> Connection | None:
+        """Return the Home Assistant of an adopted entity."""
+        return None if isinstance(spec, Spec) else spec.server
+
+    @asynccontextmanager
+    async def open_with(self, connection: Connection, machine: Machine) -> AsyncIterator[States]:
+        """Follow a Home Assistant. A token that it has refused is not sent again."""
+        login = login_for(str(connection.spec), machine)
+        if login in self._refused:
+            raise WrongToken(login.url)
+        try:
+            async with following(login) as states:
+                yield states
+        except WrongToken:
+            self._refused.add(login)
+            raise
+
+    async def run(self, path: Path, spec: Binding, link: Link) -> None:
+        """Run one binding."""
+        if isinstance(spec, adopted.Adopted):
+            await AdoptedPoint(spec, link).run()
+        elif isinstance(spec, adopted.Services):
+            await ServiceBridge(spec, link).run()
+        else:
+            await self._export(spec, link)
+
+    async def _export(self, spec: Spec, link: Link) -> None:
         """Keep the messages up to date, starting over after a long node outage."""
         while True:
             try:

@@ -13,6 +13,7 @@ from kvagents.framework.cli.systemd import DRY_RUN, MODE, START
 from kvagents.framework.planning.config import Config
 from kvagents.framework.running.agent import ROOT
 from kvagents.framework.tree.reads import reading_at, values_below
+from kvagents.hass.adopted.command import adopt
 from kvagents.hass.checks import problems_of
 from kvagents.hass.config import Spec, read_plan
 from kvagents.hass.devices import Device, Entity
@@ -202,7 +203,7 @@ _ONE: Final = click.Argument(["path"], type=PATH)
 
 hass: Final = AgentGroup(
     "hass",
-    help="Choose which values Home Assistant shows.",
+    help="Choose which values Home Assistant shows, and adopt its devices.",
     examples=("sudo kv hass setup", "kv hass on 'home.#'", "kv hass expose home.away --kind switch", "kv hass check"),
     commands={
         "setup": command(
@@ -219,6 +220,7 @@ hass: Final = AgentGroup(
                 DRY_RUN,
             ),
         ),
+        "adopt": adopt,
         "on": command(
             "on",
             _on,

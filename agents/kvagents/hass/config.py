@@ -7,6 +7,7 @@ from typing import Any, Final
 
 from kvagents.framework.planning.config import Config, Plan, Problem
 from kvagents.framework.planning.schema_check import checker_for
+from kvagents.hass.adopted.config import ADOPTED
 from kvnode.core.path import PathError, Pattern
 
 SCHEMA: Final = "agent-hass"
@@ -23,11 +24,12 @@ class Spec:
 
 
 def read_plan(config: Config) -> Plan[Spec]:
-    """Plan a single binding at the agent's own entry, which may be missing.
+    """Plan the export: a single binding at the agent's own entry, which may be missing.
 
     If that entry is invalid there is no binding, and the current entities are left unchanged.
     """
-    problems = [Problem(path, "this agent accepts no entries below its own") for path in config if path != config.root]
+    strays = [path for path in config if path != config.root and not path.is_below(config.root / ADOPTED)]
+    problems = [Problem(path, f"this agent accepts no entries below its own, except {ADOPTED}") for path in strays]
     value = config.value(config.root) if config.root in config else {}
     wrong = [*checker_for(SCHEMA).entry(config.root, value)]
     if not wrong:

@@ -13,8 +13,8 @@ from kvnode.data.kinds import Kind, KindError, kind
 from kvnode.data.points import Limits, Point, describe
 from kvnode.data.sources import Source
 
-ANNOUNCED: Final = "mqtt/"
-"""Agents that read devices which announce themselves to Home Assistant."""
+ANNOUNCED: Final = ("mqtt/", "hass/")
+"""Agents whose devices Home Assistant has already: they announce themselves to it, or they come from it."""
 _NOTHING: Final = About()
 _NOT_SET: Final = frozenset(("sensor", "binary_sensor", "climate"))
 

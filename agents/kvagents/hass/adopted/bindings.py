@@ -1,0 +1,157 @@
+"""The running bindings: one for each adopted point, and one for services and events."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import ExitStack, suppress
+from functools import partial
+from typing import Any, Final
+
+import anyio
+from anyio.streams.memory import MemoryObjectSendStream
+
+from kvagents.framework.driving.drive import drive
+from kvagents.framework.errors import Failed, shown
+from kvagents.framework.link import Link
+from kvagents.framework.readings.feed import Feed
+from kvagents.framework.running.connection import Lost
+from kvagents.framework.tree.kv import WatchItem
+from kvagents.hass.adopted.config import CALLS, EVENTS, Adopted, Services, is_allowed
+from kvagents.hass.adopted.parts import UNAVAILABLE, UNCHANGED, UNKNOWN, State, has_occurred, to_unit, unit_of
+from kvagents.hass.adopted.states import States, Watch
+from kvnode.client import EventItem, KvError
+from kvnode.core.path import Path
+from kvnode.data.value_text import to_data
+
+MAX_WAITING: Final = 100
+"""The most service calls that may be in progress, and the most events that may wait for the node."""
+
+
+class AdoptedPoint:
+    """Reads and commands one part of an entity."""
+
+    def __init__(self, spec: Adopted, link: Link) -> None:
+        self._spec: Final = spec
+        self._part: Final = spec.part
+        self._link: Final = link
+        self._states: Final[States] = link.shared
+        self._feed: Final = None if spec.input is None else Feed(link, spec.input)
+        self._watch: Final = Watch(spec.entity, spec.id, self._hear)
+        flow = spec.input or spec.output
+        self._unit: Final = None if flow is None else flow.unit
+
+    async def run(self) -> None:
+        """Run until cancelled."""
+        with self._states.watching(self._watch):
+            if self._spec.output is None:
+                await anyio.sleep_forever()
+            else:
+                answer_s = 0.0 if self._feed is None or self._part.is_action else self._part.answer_s
+                await drive(self._link, self._spec.output, self._apply, answer_s=answer_s)
+
+    def _reachable(self, state: State | None) -> State:
+        if state is None:
+            raise Failed("no_entity", f"Home Assistant has no entity {self._spec.entity} of its own")
+        if state.text == UNAVAILABLE:
+            raise Failed("unavailable", f"{self._watch.entity} is unavailable in Home Assistant")
+        return state
+
+    def _unit_there(self, state: State) -> str | None:
+        return unit_of(self._spec.domain, self._spec.part_name, state, self._states.degrees)
+
+    def _read(self, state: State) -> Any:
+        if self._part.read is None or state.text == UNKNOWN:
+            return None
+        return to_unit(self._part.read(state), self._unit_there(state), self._unit)
+
+    def _hear(self, before: State | None, after: State | None) -> None:
+        try:
+            state = self._reachable(after)
+            value = UNCHANGED if self._part.is_event and not has_occurred(before, state) else self._read(state)
+        except Failed as error:
+            self._link.failed(self._link.path, error.code, error.message)
+            return
+        if self._feed is None or value is UNCHANGED:
+            self._link.works(self._link.path)
+        elif value is None:
+            self._feed.unavailable()
+        else:
+            self._feed.tell(value)
+
+    async def _apply(self, value: Any) -> Any:
+        """Call the service. Home Assistant reports success even for a missing entity, so only the state confirms."""
+        assert self._part.call is not None
+        state = self._reachable(self._states.state_of(self._watch))
+        if self._part.kind == "button" and value is False:  # the release of a press
+            return None
+        service, data = self._part.call(to_unit(value, self._unit, self._unit_there(state)), state)
+        await self._states.api.call(f"{self._spec.domain}.{service}", {**data, "entity_id": self._watch.entity})
+        with suppress(Failed):
+            if self._read(self._reachable(self._states.state_of(self._watch))) == value:
+                return value
+        return None
+
+
+class ServiceBridge:
+    """Calls the services that events in the tree ask for, and forwards Home Assistant's events."""
+
+    def __init__(self, spec: Services, link: Link) -> None:
+        self._spec: Final = spec
+        self._link: Final = link
+        self._states: Final[States] = link.shared
+        self._allowed: Final[Sequence[str]] = link.machine.options.get("allow") or ()
+        self._calls: Final = anyio.CapacityLimiter(MAX_WAITING)
+        self._event_errors: Final = link.path / ("events",)
+
+    async def run(self) -> None:
+        """Run until cancelled."""
+        queue, events = anyio.create_memory_object_stream[tuple[Path, Any]](MAX_WAITING)
+        async with anyio.create_task_group() as tasks, queue, events:
+
+            def hear(item: WatchItem) -> None:
+                if isinstance(item, EventItem) and len(item.path) == len(CALLS) + 2:
+                    tasks.start_soon(self._call, f"{item.path[-2]}.{item.path[-1]}", item.value)
+
+            with ExitStack() as stack:
+                if self._allowed:
+                    stack.callback(self._link.subscribe(CALLS, hear, below=True))
+                for event_type in self._spec.events:
+                    await self._states.forward(event_type, partial(self._enqueue, queue, EVENTS / (event_type,)))
+                self._link.facts(allows=list(self._allowed))
+                self._link.up()
+                async for path, data in events:
+                    await self._send(path, data)
+
+    async def _call(self, service: str, data: Any) -> None:
+        place = self._link.path / (service,)
+        try:
+            if not is_allowed(service, self._allowed):
+                raise Failed("not_allowed", f"{service} is not allowed; run the agent with --allow {service}")
+            if not isinstance(data, dict):
+                raise Failed("bad_value", f"{service} takes a map, not {shown(data)}")
+            if not self._calls.available_tokens:
+                raise Failed("too_many", f"{service} is not called: {MAX_WAITING} calls are in progress")
+            async with self._calls:
+                await self._states.api.call(service, to_data(data))
+        except Lost:
+            raise
+        except Failed as error:
+            self._link.failed(place, error.code, error.message)
+        else:
+            self._link.works(place)
+
+    def _enqueue(self, queue: MemoryObjectSendStream[tuple[Path, Any]], path: Path, data: Any) -> None:
+        try:
+            queue.send_nowait((path, data))
+        except anyio.WouldBlock:
+            self._link.failed(self._event_errors, "too_many", f"the event {path} is dropped: the node is too slow")
+        except (anyio.ClosedResourceError, anyio.BrokenResourceError):
+            pass  # the binding has ended, but the connection has not
+
+    async def _send(self, path: Path, data: Any) -> None:
+        try:
+            await self._link.kv.send(path, data)
+        except (KvError, ValueError) as error:
+            self._link.failed(self._event_errors, "not_sent", f"the event {path} is dropped: {error}")
+        else:
+            self._link.works(self._event_errors)

@@ -1,0 +1,114 @@
+"""``kv hass adopt``."""
+
+from __future__ import annotations
+
+from pathlib import Path as FilePath
+from typing import Any, Final
+
+import asyncclick as click
+
+from kvagents.framework.cli.console import PathParam, command, console_of
+from kvagents.framework.cli.into import INTO, write_into
+from kvagents.framework.errors import Failed
+from kvagents.framework.planning.config import Config
+from kvagents.framework.running.agent import ROOT
+from kvagents.framework.running.machine import Machine, default_data
+from kvagents.framework.tree.reads import values_below
+from kvagents.hass.adopted.api import Login, connected, login_for
+from kvagents.hass.adopted.config import ADOPTED, read_plan
+from kvagents.hass.adopted.entries import Adoption, Entity, choose, entities_of
+from kvagents.hass.adopted.parts import State
+from kvnode.client import Put
+from kvnode.core.path import Path
+from kvnode.data.about import ABOUT
+from kvnode.data.plural import counted
+from kvnode.data.sources import SOURCES
+
+BATCH: Final = 200
+
+
+async def _entities(login: Login) -> tuple[list[Entity], str]:
+    """Return all entities, and the unit of temperature. Raises Failed."""
+    async with connected(login) as api:
+        config = await api.ask("get_config")
+        if config["state"] != "RUNNING":
+            raise Failed("starting", "Home Assistant is still starting; try again in a minute")
+        states = {one["entity_id"]: State(one["state"], one["attributes"]) for one in await api.ask("get_states")}
+        registries = [await api.ask(f"config/{what}_registry/list") for what in ("entity", "device", "area")]
+    return entities_of(states, *registries), config["unit_system"]["temperature"]
+
+
+def _server(root: Path, old: Any, url: str | None, events: tuple[str, ...]) -> dict[str, Any]:
+    """Return the entry with the address. Raises UsageError."""
+    entry = dict(old) if isinstance(old, dict) else {}
+    if url is not None:
+        entry["url"] = (url if "://" in url else f"http://{url}").rstrip("/")
+    if "url" not in entry:
+        raise click.UsageError("give the address of Home Assistant, such as --url http://homeassistant.local:8123")
+    if events:
+        entry["events"] = sorted({*entry.get("events", ()), *events})
+    if wrong := read_plan(Config(root, {root: entry})).problems:
+        raise click.UsageError(wrong[0].message)
+    return entry
+
+
+async def _adopt(
+    ctx: click.Context, agent: str, below: Path, into: FilePath | None, dry_run: bool, **given: Any
+) -> None:
+    console, root = console_of(ctx), ROOT / ("hass", agent, ADOPTED)
+    if not (given["entity"] or given["area"] or given["device"] or given["event"]):
+        raise click.UsageError("name entities, or use --area or --device; '*' takes all entities")
+    async with console.session() as session:
+        client = session.client
+        with session.limit():
+            old = await values_below(client, root) | await values_below(client, ABOUT)
+            sources = [Path(path[len(SOURCES) :]) for path in await values_below(client, SOURCES / below)]
+            taken = {*sources, *await values_below(client, below)}
+        server = _server(root, old.get(root), given["url"], given["event"])
+        machine = Machine(default_data("hass", agent), given["secrets"] and FilePath(given["secrets"]))
+        try:
+            entities, degrees = await _entities(login_for(server["url"], machine))
+            chosen = choose(entities, given["area"], given["device"], given["entity"])
+        except Failed as error:
+            raise click.ClickException(error.message) from None
+        adoption = Adoption(root, below, degrees, {path: old[path] for path in old if path.is_below(root)}, taken)
+        adoption.add_all(chosen, {one.registered["id"] for one in entities if one.registered})
+        # Names and areas that people have given stay.
+        new = {path: value for path, value in adoption.entries.items() if path.is_below(root) or path not in old}
+        if into is not None:
+            return write_into(console, into, f"hass-{agent}", {root: server, **new})
+        writes = [Put(path, value) for path, value in {root: server, **new}.items() if old.get(path) != value]
+        for start in range(0, 0 if dry_run else len(writes), BATCH):
+            await client.batch(writes[start : start + BATCH], timeout=console.timeout_s)
+    paths = {name: str(path) for name, path in adoption.paths.items()}
+    rows: list[dict[str, Any]] = [
+        {"entity": one.name, "path": paths.get(one.name), "skipped": adoption.skipped.get(one.name)} for one in chosen
+    ]
+    cells = [((row["entity"], str(row["path"] or "-"), row["skipped"] or "-"), row) for row in rows]
+    console.show(("ENTITY", "PATH", "SKIPPED"), cells, empty="no entities")
+    points = counted(len(adoption.paths), "entity", "entities")
+    click.echo(f"{'would adopt' if dry_run else 'adopted'} {points}; {len(adoption.skipped)} skipped", err=True)
+
+
+adopt: Final = command(
+    "adopt",
+    _adopt,
+    help="Bring entities of Home Assistant below the tree. ENTITY is an entity id, or a pattern such as 'light.*'. "
+    "Entities that were adopted before keep their paths.",
+    examples=(
+        "kv hass adopt --url http://homeassistant.local:8123 --secrets secrets.yaml --area Kitchen",
+        "kv hass adopt 'light.*' lock.front_door --dry-run",
+    ),
+    params=(
+        click.Argument(["entity"], nargs=-1),
+        click.Option(["--area"], metavar="NAME", multiple=True, help="Take the entities of this area. Repeatable."),
+        click.Option(["--device"], metavar="NAME", multiple=True, help="Take the entities of this device. Repeatable."),
+        click.Option(["--event"], metavar="TYPE", multiple=True, help="Forward events of this type. Repeatable."),
+        click.Option(["--url"], metavar="URL", help="The address of Home Assistant; needed the first time."),
+        click.Option(["--secrets"], metavar="FILE", help="The file with the token (default: that of the agent)."),
+        click.Option(["--below"], type=PathParam(), default="home", show_default=True, help="The parent of new paths."),
+        click.Option(["--agent"], metavar="NAME", default="house", show_default=True, help="Name of the agent."),
+        INTO,
+        click.Option(["--dry-run"], is_flag=True, help="Only show what would be adopted."),
+    ),
+)

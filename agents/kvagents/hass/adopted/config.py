@@ -1,0 +1,126 @@
+"""Parses the entries at and below ``agent.hass.NAME.adopted``. Pure.
+
+::
+
+    agent.hass.house.adopted                        {"url": "http://ha.lan:8123"}
+    agent.hass.house.adopted.light.hall             {"entity": "light.hall", "id": "5f0c..."}
+    agent.hass.house.adopted.light.hall.state       {"part": "state", "dest": "home.hall.lamp", "src": true}
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass, replace
+from fnmatch import fnmatchcase
+from typing import Any, Final
+
+from kvagents.framework.planning.attributes import (
+    Details,
+    Input,
+    Output,
+    attribute_path,
+    read_bindings,
+    read_input,
+    read_output,
+)
+from kvagents.framework.planning.config import Config, Plan
+from kvagents.framework.planning.convert import AttributeProblem
+from kvagents.framework.planning.schema_check import checker_for
+from kvagents.framework.running.connection import Connection
+from kvagents.hass.adopted.parts import PARTS, Part
+from kvnode.core.path import Path, Pattern
+from kvnode.data.sources import PartOf
+
+SCHEMA: Final = "agent-hass-adopted"
+ADOPTED: Final = "adopted"
+SERVICES: Final = "services"
+"""The binding for services and events has this name below ``adopted``, so that its errors concern no entity."""
+CALLS: Final = Path(("home", "hass", "call"))
+"""An event at ``DOMAIN.SERVICE`` below this path calls that service."""
+EVENTS: Final = Path(("home", "hass", "event"))
+_ALL_CALLS: Final = Pattern.below(CALLS)
+_ALL_EVENTS: Final = Pattern.below(EVENTS)
+
+
+@dataclass(frozen=True, slots=True)
+class Adopted:
+    """One part of an entity. `id` is that of the entity registry."""
+
+    server: Connection
+    entity: str
+    id: str | None
+    part_name: str
+    input: Input | None
+    output: Output | None
+
+    @property
+    def domain(self) -> str:
+        """The domain of the entity, which a rename cannot change."""
+        return self.entity.partition(".")[0]
+
+    @property
+    def part(self) -> Part:
+        """The way in which it is read and set."""
+        return PARTS[self.domain][self.part_name]
+
+
+@dataclass(frozen=True, slots=True)
+class Services:
+    """Service calls to Home Assistant, and the types of `events` that are forwarded from it."""
+
+    server: Connection
+    events: tuple[str, ...]
+    calls: Pattern = _ALL_CALLS
+    writes: Pattern = _ALL_EVENTS
+    """With `calls`, the paths that the agent needs rights for."""
+
+
+def is_allowed(service: str, allowed: Iterable[str]) -> bool:
+    """Return True if a service matches one of these patterns, such as ``notify.*``."""
+    return any(fnmatchcase(service, pattern) for pattern in allowed)
+
+
+def read_plan(config: Config) -> Plan[Adopted | Services]:
+    """Plan a binding for each part, and one for services. The root of `config` is the entry ``adopted``."""
+    plan = read_bindings(config, _read, checker_for(SCHEMA).problems(config))
+    bindings = {(path / SERVICES if path == config.root else path): spec for path, spec in plan.bindings.items()}
+    return Plan(bindings, plan.problems)
+
+
+def _read(config: Config, path: Path) -> Adopted | Services | None:
+    attributes = config.inherited(path)
+    if path != config.root and "part" not in config.own(path):
+        return None
+    if "url" not in config.own(config.root):
+        raise AttributeProblem("url", f"give {config.root} the address of Home Assistant")
+    server = Connection(config.root, config.own(config.root)["url"].rstrip("/"))
+    if path == config.root:
+        return Services(server, tuple(attributes.get("events", ())))
+    entity, name = attributes.get("entity", ""), attributes["part"]
+    parts = PARTS.get(entity.partition(".")[0])
+    if parts is None:
+        raise AttributeProblem("entity", f"expected an entity of one of these domains: {', '.join(sorted(PARTS))}")
+    if name not in parts:
+        raise AttributeProblem("part", f"{entity} has the parts {', '.join(parts)}")
+    part, details = parts[name], _details(attributes)
+    input, output = read_input(config, path, speaks=True), read_output(config, path, is_action=part.is_action)
+    if output is not None and part.call is None:
+        raise AttributeProblem("src", f"the {name} of {entity} cannot be set")
+    if input is not None and part.read is None:
+        raise AttributeProblem("dest", f"the {name} of {entity} cannot be read; use state")
+    if input is None and output is None:
+        raise AttributeProblem("dest", "give the path of the value")
+    return Adopted(
+        server,
+        entity,
+        attributes.get("id"),
+        name,
+        input and replace(input, details=details, is_event=part.is_event),
+        output and replace(output, details=details),
+    )
+
+
+def _details(attributes: dict[str, Any]) -> Details:
+    given = attributes.get("device")
+    device = None if given is None else PartOf.from_value({**given, "path": attribute_path("device", given["path"])})
+    return Details(attributes.get("min"), attributes.get("max"), device, attributes.get("category"))

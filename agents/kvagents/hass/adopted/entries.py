@@ -1,0 +1,258 @@
+"""Turns chosen entities into the agent's entries, with paths, names and rooms. Pure."""
+
+from __future__ import annotations
+
+import re
+import unicodedata
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from fnmatch import fnmatchcase
+from itertools import count
+from typing import Any, Final
+
+from kvagents.framework.errors import Failed
+from kvagents.framework.planning.attributes import as_path
+from kvagents.hass.adopted.parts import PARTS, STATE, Part, State, is_numeric, to_unit, unit_of
+from kvagents.hass.adopted.states import is_exported
+from kvnode.core.path import Path
+from kvnode.data.about import ABOUT
+from kvnode.data.kinds import device_types, kind, kinds
+from kvnode.data.units import conversion
+
+_MAIN_BELOW: Final = {"cover": "position", "climate": "mode"}
+_CATEGORIES: Final = {"config": "setting", "diagnostic": "diagnostic"}
+_CLASSES: Final = {
+    **dict.fromkeys(("door", "window", "garage_door"), "open"),
+    "presence": "presence",
+    "energy_storage": "energy",
+}
+_COLOURS: Final = {"hs", "xy", "rgb", "rgbw", "rgbww"}
+_LIMITS: Final = {
+    STATE: ("min", "max"),
+    "setpoint": ("min_temp", "max_temp"),
+    "colour_temp": ("min_color_temp_kelvin", "max_color_temp_kelvin"),
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Entity:
+    """An entity, with its entries in the registries. They are empty where it has none."""
+
+    name: str
+    state: State
+    registered: Mapping[str, Any] = field(default_factory=dict)
+    device: Mapping[str, Any] = field(default_factory=dict)
+    area: Mapping[str, Any] = field(default_factory=dict)
+
+    @property
+    def domain(self) -> str:
+        """The part of its name before the dot."""
+        return self.name.partition(".")[0]
+
+    @property
+    def title(self) -> str:
+        """The name that people see."""
+        return str(self.state.attributes.get("friendly_name") or self.name.partition(".")[2])
+
+    @property
+    def device_name(self) -> str:
+        """The name of its device, or nothing."""
+        return str(self.device.get("name_by_user") or self.device.get("name") or "")
+
+
+def entities_of(states: Mapping[str, State], *registries: Sequence[Mapping[str, Any]]) -> list[Entity]:
+    """Join the states with the registries of entities, devices and areas."""
+    registered, devices, areas = (
+        {one[key]: one for one in registry}
+        for key, registry in zip(("entity_id", "id", "area_id"), registries, strict=True)
+    )
+    found = []
+    for name, state in sorted(states.items()):
+        own = registered.get(name, {})
+        device = devices.get(own.get("device_id"), {})
+        parent = devices.get(device.get("parent_device_id"), {})
+        area = areas.get(own.get("area_id") or device.get("area_id") or parent.get("area_id"), {})
+        found.append(Entity(name, state, own, device, area))
+    return found
+
+
+def slug(text: str) -> str:
+    """Return lower case words, joined by underscores."""
+    return re.sub(r"[\W_]+", "_", unicodedata.normalize("NFKC", text).lower()).strip("_")
+
+
+def choose(
+    entities: Sequence[Entity], areas: Iterable[str], devices: Iterable[str], patterns: Iterable[str]
+) -> list[Entity]:
+    """Return the entities of these areas and devices, and those that match. Raises Failed for a name without any."""
+    chosen: dict[str, list[Entity]] = {}
+    for name in areas:
+        chosen[f"the area {name}"] = [one for one in entities if _is(name, one.area, "area_id", "name")]
+    for name in devices:
+        chosen[f"the device {name}"] = [one for one in entities if _is(name, one.device, "id", "name", "name_by_user")]
+    for pattern in patterns:
+        chosen[f"the name {pattern}"] = [one for one in entities if fnmatchcase(one.name, pattern.lower())]
+    for what, found in chosen.items():
+        if not found:
+            raise Failed("not_found", f"Home Assistant has no entity with {what}")
+    names = {one.name for found in chosen.values() for one in found}
+    return [one for one in entities if one.name in names]
+
+
+def _is(name: str, registered: Mapping[str, Any], *keys: str) -> bool:
+    return any(slug(name) == slug(str(registered[key])) for key in keys if registered.get(key))
+
+
+class Adoption:
+    """Collects the `entries` for entities. An entity that was adopted before keeps its entries and paths.
+
+    `old` are the entries at and below `root`, and `taken` the paths that are in use.
+    """
+
+    def __init__(self, root: Path, into: Path, degrees: str, old: Mapping[Path, Any], taken: Collection[Path]) -> None:
+        self.entries: Final[dict[Path, Any]] = {}
+        self.paths: Final[dict[str, Path]] = {}
+        self.skipped: Final[dict[str, str]] = {}
+        """The reason for each entity that is left out."""
+        self._root: Final = root
+        self._into: Final = into
+        self._degrees: Final = degrees
+        self._old: Final = {path: value for path, value in old.items() if isinstance(value, dict)}
+        self._known: Final = {
+            value[key]: path for path, value in self._old.items() for key in ("entity", "id") if key in value
+        }
+        dests = (value[key] for value in self._old.values() for key in ("dest", "state") if key in value)
+        self._taken: Final = {*taken, *map(as_path, dests)}
+        self._places: Final[dict[str, Path]] = {}
+
+    def add_all(self, entities: Sequence[Entity], ids: Collection[str]) -> None:
+        """Adopt these entities. `ids` are all ids of the registry, to tell a replaced entity from a renamed one."""
+        for entity in sorted(entities, key=lambda one: len(PARTS.get(one.domain, ())) < 2):  # parts have fixed names
+            before = self._known.get(entity.registered.get("id"))
+            if (
+                before is None
+                and entity.name in self._known
+                and self._old[self._known[entity.name]].get("id") not in ids
+            ):
+                before = self._known[entity.name]
+            if is_exported(entity.registered):
+                self.skipped[entity.name] = "it comes from kvnode"
+            elif entity.domain not in PARTS:
+                self.skipped[entity.name] = f"the domain {entity.domain} is not supported"
+            elif before is not None:
+                self._keep(entity, before)
+            else:
+                self._add(entity)
+
+    def _keep(self, entity: Entity, entry: Path) -> None:
+        self.entries[entry] = self._old[entry] | _identity(entity)
+        main = self._old.get(entry / STATE, self._old[entry])
+        if "dest" in main:
+            self.paths[entity.name] = as_path(main["dest"])
+
+    def _add(self, entity: Entity) -> None:
+        parts = {name: part for name, part in PARTS[entity.domain].items() if _has(entity, name, part)}
+        place, path = self._path(entity)
+        type = entity.domain if entity.domain in device_types() else None
+        shared = _identity(entity)
+        if type or entity.device:
+            names = {"name": entity.device_name if path == place or not type else entity.title, "type": type}
+            about = {**names, "maker": entity.device.get("manufacturer"), "model": entity.device.get("model")}
+            shared["device"] = {"path": str(path if type else place)} | {k: str(v) for k, v in about.items() if v}
+        if category := _CATEGORIES.get(entity.registered.get("entity_category", "")):
+            shared["category"] = category
+        entry = _free(self._root / tuple(entity.name.split(".")), self._old.keys())
+        self.entries[entry] = shared
+        self.entries[ABOUT / path] = {"name": entity.title}
+        for name, part in parts.items():
+            below = _MAIN_BELOW.get(entity.domain) if name == STATE else name
+            dest = path if below is None else path / (below,)
+            self._taken.add(dest)
+            point = {"part": name, "dest" if part.read else "state": str(dest), **self._meaning(entity, name, part)}
+            if part.call is not None:
+                point["src"] = True
+            if len(parts) == 1:
+                shared |= point
+            else:
+                self.entries[entry / (name,)] = point
+            if name == STATE:
+                self.paths[entity.name] = dest
+                options = entity.state.attributes.get("options") or entity.state.attributes.get("hvac_modes")
+                if isinstance(options, list):
+                    self.entries.setdefault(ABOUT / dest, {})["options"] = [str(one) for one in options]
+
+    def _path(self, entity: Entity) -> tuple[Path, Path]:
+        """Return the path of the entity's device, and its own."""
+        area = slug(entity.area.get("name", ""))
+        place = self._into
+        if area:
+            place /= (area,)
+            self.entries[ABOUT / place] = {"name": entity.area["name"], "area": entity.area["name"]}
+        own = _without(slug(entity.title), area) or slug(entity.name)
+        if device := _without(slug(entity.device_name), area):
+            key = f"{area}/{entity.device['id']}"
+            if key not in self._places:
+                self._places[key] = _free(place / (device,), set(self._places.values()))
+            place = self._places[key]
+            self.entries.setdefault(ABOUT / place, {"name": entity.device_name})
+            if own == device and place not in self._taken:
+                self._taken.add(place)
+                return place, place
+            own = entity.domain if own == device else _without(own, device)
+        path = _free(place / (own if own != "set" else "set_",), self._taken)
+        self._taken.add(path)
+        return place, path
+
+    def _meaning(self, entity: Entity, name: str, part: Part) -> dict[str, Any]:
+        """Return the kind, the units here and there, and the limits."""
+        there = unit_of(entity.domain, name, entity.state, self._degrees)
+        kind_name = part.kind or (_kind_of(entity) if name == STATE else None)
+        here = there if kind_name is None else kind(kind_name).unit
+        found = {"kind": kind_name, "unit": here, "hass_unit": None if there == here else there}
+        for key, attribute in zip(("min", "max"), _LIMITS.get(name, ()), strict=False):
+            limit = entity.state.attributes.get(attribute)
+            if part.call is not None and part.kind != "text" and type(limit) in (int, float):
+                found[key] = to_unit(limit, there, here)
+        return {key: value for key, value in found.items() if value is not None}
+
+
+def _identity(entity: Entity) -> dict[str, Any]:
+    return {"entity": entity.name} | ({"id": entity.registered["id"]} if entity.registered else {})
+
+
+def _without(name: str, prefix: str) -> str:
+    return name.removeprefix(f"{prefix}_") if prefix else name
+
+
+def _free(path: Path, taken: Collection[Path]) -> Path:
+    numbered: Iterator[Path] = (path.parent / (f"{path[-1]}_{number}",) for number in count(2))
+    return path if path not in taken else next(one for one in numbered if one not in taken)
+
+
+def _has(entity: Entity, name: str, part: Part) -> bool:
+    attributes = entity.state.attributes
+    modes = set(attributes.get("supported_color_modes") or ())
+    if entity.domain == "light" and name != STATE:
+        return bool({"brightness": modes - {"onoff"}, "colour_temp": "color_temp" in modes}.get(name, modes & _COLOURS))
+    if part.call is None and part.attribute is not None:
+        return attributes.get(part.attribute) is not None
+    return not part.needs or entity.state.supports(part.needs)
+
+
+def _kind_of(entity: Entity) -> str | None:
+    """Find the kind for a device class, provided that the units agree."""
+    device_class, unit = entity.state.attributes.get("device_class"), entity.state.unit
+    component = "binary_sensor" if entity.domain == "binary_sensor" else "sensor"
+    fitting = (
+        name
+        for name, one in kinds().items()
+        if one.hass is not None and (one.hass.component, one.hass.device_class) == (component, device_class)
+    )
+    name = None if device_class is None else _CLASSES.get(device_class) or next(fitting, None)
+    if component == "binary_sensor":
+        return name or "switch"
+    if name is not None and (kind(name).unit == unit or conversion(unit, kind(name).unit)):
+        return "setpoint" if name == "temperature" and entity.domain != "sensor" else name
+    if entity.domain == "sensor" and not is_numeric(entity.state):
+        return "text"
+    return "percent" if unit == "%" else None

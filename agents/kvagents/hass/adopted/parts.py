@@ -1,0 +1,292 @@
+"""The points of an entity: how each is read from the state, and which service sets it. Pure.
+
+An entity's own state is its part ``state``. The names of the other parts are those of kvnode's device types.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
+from typing import Any, Final
+
+from kvagents.framework.errors import Failed, shown
+from kvnode.data.times import aware_time
+from kvnode.data.units import conversion
+
+STATE: Final = "state"
+UNAVAILABLE: Final = "unavailable"
+UNKNOWN: Final = "unknown"
+UNCHANGED: Final = object()
+"""The reading of a part that has nothing to report, such as a lock that is still turning."""
+CHANNELS: Final = ("red", "green", "blue")
+SET_POSITION: Final = 4
+"""A bit of ``supported_features``, for covers and valves."""
+
+
+@dataclass(frozen=True, slots=True)
+class State:
+    """The state of an entity."""
+
+    text: str
+    attributes: Mapping[str, Any] = field(default_factory=dict)
+
+    def supports(self, feature: int) -> bool:
+        """Return True if any of these bits of ``supported_features`` is set."""
+        features = self.attributes.get("supported_features")
+        return isinstance(features, int) and bool(features & feature)
+
+    @property
+    def unit(self) -> str | None:
+        """The unit of the state, with the micro sign that kvnode uses."""
+        unit = self.attributes.get("unit_of_measurement")
+        return unit.replace("\u03bc", "\u00b5") if isinstance(unit, str) else None
+
+
+Call = tuple[str, dict[str, Any]]
+"""A service of the entity's domain, and its data."""
+
+
+@dataclass(frozen=True, slots=True)
+class Part:
+    """One point of an entity. `read` returns None if the value is not known; both functions raise Failed.
+
+    `kind` is None where it follows from the device class. `needs` are bits of ``supported_features``, and `attribute`
+    is the name of the same value in Home Assistant.
+    """
+
+    kind: str | None
+    read: Callable[[State], Any] | None = None
+    call: Callable[[Any, State], Call] | None = None
+    needs: int = 0
+    attribute: str | None = None
+    answer_s: float = 5.0
+    is_action: bool = False
+    is_event: bool = False
+
+
+def to_unit(value: Any, old: str | None, new: str | None) -> Any:
+    """Convert a number. Raises Failed if the units measure different things."""
+    if old == new or old is None or new is None or type(value) not in (int, float):
+        return value
+    convert = conversion(old, new)
+    if convert is None:
+        raise Failed("conversion", f"{old} cannot be converted to {new}; adopt the entity again")
+    return convert(value)
+
+
+def has_occurred(before: State | None, after: State) -> bool:
+    """Return True if a button was pressed, an event has happened, or a script was started.
+
+    The state is the time of the last occurrence, so one that is merely restored does not count.
+    """
+    if before is None or before.text in (UNAVAILABLE, after.text):
+        return False
+    return after.text not in (UNAVAILABLE, UNKNOWN, "off")
+
+
+# -- readings ------------------------------------------------------------------------------------------------------
+
+
+def _words(**values: Any) -> Callable[[State], Any]:
+    def read(state: State) -> Any:
+        if state.text not in values:
+            raise Failed("bad_reading", f"Home Assistant reports {shown(state.text)}")
+        return values[state.text]
+
+    return read
+
+
+def _as_number(given: Any) -> float:
+    try:
+        number = float(given)
+    except (TypeError, ValueError, OverflowError):
+        number = math.nan
+    if not math.isfinite(number):
+        raise Failed("bad_reading", f"Home Assistant reports {shown(given)}, which is not a number")
+    return int(number) if number.is_integer() and abs(number) < 2**53 else number
+
+
+def is_numeric(state: State) -> bool:
+    """Return True if a sensor's state is a number."""
+    return state.unit is not None or "state_class" in state.attributes
+
+
+def _sensor(state: State) -> Any:
+    if state.attributes.get("device_class") == "timestamp":
+        return aware_time(state.text)
+    return _as_number(state.text) if is_numeric(state) else state.text
+
+
+def _text(state: State) -> str:
+    return state.text
+
+
+def _attribute(name: str, otherwise: Any = None) -> Callable[[State], Any]:
+    return lambda state: otherwise if state.attributes.get(name) is None else _as_number(state.attributes[name])
+
+
+def _brightness(state: State) -> Any:
+    level = state.attributes.get("brightness")
+    if state.text == "off" or level == 0:
+        return 0
+    return None if level is None else max(round(_as_number(level) / 2.55), 1)
+
+
+def _colour(state: State) -> Any:
+    colour = state.attributes.get("rgb_color")
+    return dict(zip(CHANNELS, colour, strict=False)) if isinstance(colour, list) else UNCHANGED
+
+
+def _position(state: State) -> Any:
+    if state.attributes.get("current_position") is not None:
+        return _as_number(state.attributes["current_position"])
+    return _words(open=100, closed=0, opening=UNCHANGED, closing=UNCHANGED)(state)
+
+
+# -- commands ------------------------------------------------------------------------------------------------------
+
+
+def _number(value: Any) -> float:
+    if type(value) not in (int, float):
+        raise Failed("bad_value", f"expected a number, not {shown(value)}")
+    number: float = value
+    return number
+
+
+def _either(if_true: str, if_false: str) -> Callable[[Any, State], Call]:
+    def call(value: Any, state: State) -> Call:
+        if value not in (True, False):
+            raise Failed("bad_value", f"expected true or false, not {shown(value)}")
+        return (if_true if value else if_false), {}
+
+    return call
+
+
+def _with(service: str, key: str, check: Callable[[Any], Any] = _number) -> Callable[[Any, State], Call]:
+    return lambda value, state: (service, {key: check(value)})
+
+
+def _plain(service: str) -> Callable[[Any, State], Call]:
+    return lambda value, state: (service, {})
+
+
+def _whole(value: Any) -> int:
+    return round(_number(value))
+
+
+def _rgb(value: Any) -> list[int]:
+    if not isinstance(value, dict) or value.keys() != set(CHANNELS):
+        raise Failed("bad_value", f"expected a map of red, green and blue, not {shown(value)}")
+    return [_whole(value[channel]) for channel in CHANNELS]
+
+
+def _move_cover(value: Any, state: State) -> Call:
+    position = _whole(value)
+    if state.supports(SET_POSITION):
+        return "set_cover_position", {"position": position}
+    if position not in (0, 100):
+        raise Failed("bad_value", "this cover only opens and closes: set it to 100 or 0")
+    return ("open_cover" if position else "close_cover"), {}
+
+
+# -- the table -----------------------------------------------------------------------------------------------------
+
+_TRAVEL_S: Final = 120.0
+_ON: Final = _words(on=True, off=False)
+_TURN: Final = _either("turn_on", "turn_off")
+_SWITCH: Final = {STATE: Part("switch", _ON, _TURN)}
+_NUMBER: Final = {STATE: Part(None, lambda state: _as_number(state.text), _with("set_value", "value"))}
+_SELECT: Final = {STATE: Part("choice", _text, _with("select_option", "option", str))}
+_TEXT: Final = {STATE: Part("text", _text, _with("set_value", "value", str))}
+_STATUS: Final = {STATE: Part("text", _text)}
+_PERSON: Final = {STATE: Part("presence", lambda state: state.text == "home"), "zone": Part("text", _text)}
+
+
+def _button(service: str) -> dict[str, Part]:
+    return {STATE: Part("button", lambda state: True, _plain(service), is_action=True, is_event=True)}
+
+
+PARTS: Final[Mapping[str, Mapping[str, Part]]] = {
+    "sensor": {STATE: Part(None, _sensor)},
+    "binary_sensor": {STATE: Part(None, _ON)},
+    **dict.fromkeys(("switch", "input_boolean", "siren", "humidifier"), _SWITCH),
+    **dict.fromkeys(("number", "input_number"), _NUMBER),
+    **dict.fromkeys(("select", "input_select"), _SELECT),
+    **dict.fromkeys(("text", "input_text"), _TEXT),
+    **dict.fromkeys(("person", "device_tracker"), _PERSON),
+    **dict.fromkeys(("button", "input_button"), _button("press")),
+    **dict.fromkeys(("scene", "script"), _button("turn_on")),
+    **dict.fromkeys(("alarm_control_panel", "media_player", "vacuum", "water_heater", "weather"), _STATUS),
+    "event": {STATE: Part("button", lambda state: state.attributes.get("event_type"), is_event=True)},
+    "light": {
+        STATE: Part("light", _ON, _TURN),
+        "brightness": Part("brightness", _brightness, _with("turn_on", "brightness_pct"), attribute="brightness"),
+        "colour_temp": Part(
+            "colour_temp",
+            _attribute("color_temp_kelvin", UNCHANGED),
+            _with("turn_on", "color_temp_kelvin", _whole),
+            attribute="color_temp_kelvin",
+        ),
+        "colour": Part(None, _colour, _with("turn_on", "rgb_color", _rgb), attribute="rgb_color"),
+    },
+    "fan": {
+        STATE: Part("fan", _ON, _TURN),
+        "speed": Part(
+            "percent", _attribute("percentage", 0), _with("set_percentage", "percentage", _whole), 1, "percentage"
+        ),
+    },
+    "lock": {
+        STATE: Part(
+            "lock",
+            _words(locked=True, unlocked=False, open=False, locking=UNCHANGED, unlocking=UNCHANGED, opening=UNCHANGED),
+            _either("lock", "unlock"),
+            answer_s=30.0,
+        )
+    },
+    "cover": {
+        STATE: Part("cover", _position, _move_cover, attribute="current_position", answer_s=_TRAVEL_S),
+        "move": Part("move", None, _either("close_cover", "open_cover"), 3, is_action=True),
+        "stop": Part("button", None, _plain("stop_cover"), 8, is_action=True),
+        "tilt": Part(
+            "percent",
+            _attribute("current_tilt_position"),
+            _with("set_cover_tilt_position", "tilt_position", _whole),
+            128,
+            "current_tilt_position",
+            _TRAVEL_S,
+        ),
+    },
+    "valve": {
+        STATE: Part(
+            "switch",
+            _words(open=True, closed=False, opening=UNCHANGED, closing=UNCHANGED),
+            _either("open_valve", "close_valve"),
+            answer_s=_TRAVEL_S,
+        ),
+        "position": Part(
+            "percent",
+            _position,
+            _with("set_valve_position", "position", _whole),
+            SET_POSITION,
+            "current_position",
+            _TRAVEL_S,
+        ),
+    },
+    "climate": {
+        STATE: Part("climate", _text, _with("set_hvac_mode", "hvac_mode", str)),
+        "setpoint": Part(
+            "setpoint", _attribute("temperature"), _with("set_temperature", "temperature"), 1, "temperature"
+        ),
+        "temperature": Part("temperature", _attribute("current_temperature"), attribute="current_temperature"),
+        "humidity": Part("humidity", _attribute("current_humidity"), attribute="current_humidity"),
+    },
+}
+"""The parts of each domain, by name."""
+
+
+def unit_of(domain: str, part: str, state: State, degrees: str) -> str | None:
+    """Return the unit in which Home Assistant gives a part. `degrees` is its unit of temperature."""
+    if domain == "climate" and part in ("setpoint", "temperature"):
+        return degrees
+    return state.unit if part == STATE else None

@@ -1,0 +1,172 @@
+"""Keeps the states of a Home Assistant current, and follows its entities through renames.
+
+A rename arrives as a removal and an addition. Both names are *unsettled* until the registry has been read again, and
+their watchers hear nothing meanwhile.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Callable, Iterator, Mapping
+from contextlib import asynccontextmanager, contextmanager
+from dataclasses import dataclass
+from typing import Any, Final
+
+import anyio
+
+from kvagents.framework.errors import Failed
+from kvagents.hass.adopted.api import ANSWER_S, Api, Login, connected
+from kvagents.hass.adopted.parts import State
+
+SETTLE_S: Final = 0.5
+STARTING_S: Final = 1.0
+"""The interval between checks of a Home Assistant that is still starting."""
+
+Hear = Callable[[State | None, State | None], None]
+"""Gets the previous state if this is a change, and the present one if the entity exists."""
+
+
+def is_exported(registered: Mapping[str, Any]) -> bool:
+    """Return True if this entry of the entity registry shows a value of kvnode."""
+    return registered.get("platform") == "mqtt" and str(registered.get("unique_id")).startswith("kv_")
+
+
+@dataclass(eq=False, slots=True)
+class Watch:
+    """A watcher of one entity. `id` is the registry's; `entity` is the present name, or None if there is none."""
+
+    name: str
+    id: str | None
+    hear: Hear
+    entity: str | None = None
+
+
+class States:
+    """The states of all entities, by entity id. `degrees` is the unit of temperature."""
+
+    def __init__(self, api: Api, degrees: str) -> None:
+        self.api: Final = api
+        self.degrees = degrees
+        self.all: Final[dict[str, State]] = {}
+        self._names: dict[str, str] = {}
+        self._exported: set[str] = set()
+        self._watches: Final[dict[str | None, set[Watch]]] = {}
+        self._unsettled: Final[set[str]] = set()
+        self._has_snapshot: Final = anyio.Event()
+        self._moved = anyio.Event()
+        self._events: Final[dict[str, Callable[[Any], None]]] = {}
+
+    async def load(self) -> None:
+        """Subscribe, and wait for all states. Raises Failed."""
+        await self.api.ask("subscribe_events", self._reconfigured, event_type="core_config_updated")
+        await self.api.ask("subscribe_entities", self._take)
+        with anyio.move_on_after(ANSWER_S):
+            await self._has_snapshot.wait()
+        if not self._has_snapshot.is_set():
+            raise Failed("timeout", f"Home Assistant has not sent its states within {ANSWER_S:g} s")
+        await self._settle()
+
+    async def follow_renames(self) -> None:
+        """Run until cancelled."""
+        while True:
+            await self._moved.wait()
+            await anyio.sleep(SETTLE_S)
+            self.degrees = (await self.api.ask("get_config"))["unit_system"]["temperature"]
+            await self._settle()
+
+    async def forward(self, event_type: str, hear: Callable[[Any], None]) -> None:
+        """Pass the data of these events to `hear`, instead of to an earlier listener. Raises Failed."""
+        is_new = event_type not in self._events
+        self._events[event_type] = hear
+        if is_new:
+            try:
+                await self.api.ask(
+                    "subscribe_events", lambda event: self._events[event_type](event["data"]), event_type=event_type
+                )
+            except Failed:
+                del self._events[event_type]
+                raise
+
+    @contextmanager
+    def watching(self, watch: Watch) -> Iterator[None]:
+        """Report the entity's present state, and its changes until the block ends."""
+        self._place(watch)
+        try:
+            if watch.entity not in self._unsettled:
+                watch.hear(None, self.state_of(watch))
+            yield
+        finally:
+            self._watches[watch.entity].discard(watch)
+
+    def state_of(self, watch: Watch) -> State | None:
+        """Return the state of a watched entity, if it is certain which entity that is."""
+        return None if watch.entity is None or watch.entity in self._unsettled else self.all.get(watch.entity)
+
+    def _entity_of(self, watch: Watch) -> str | None:
+        entity = self._names.get(watch.id or "", watch.name)  # a replaced device has a new id, under the old name
+        return entity if entity in self.all and entity not in self._exported else None
+
+    def _place(self, watch: Watch) -> None:
+        watch.entity = self._entity_of(watch)
+        self._watches.setdefault(watch.entity, set()).add(watch)
+
+    async def _settle(self) -> None:
+        self._moved = anyio.Event()
+        settled = set(self._unsettled)
+        registry = await self.api.ask("config/entity_registry/list")
+        self._names = {one["id"]: one["entity_id"] for one in registry}
+        self._exported = {one["entity_id"] for one in registry if is_exported(one)}
+        self._unsettled.difference_update(settled)
+        for watch in [watch for watches in self._watches.values() for watch in watches]:
+            if watch.entity in settled or watch.entity != self._entity_of(watch):
+                self._watches[watch.entity].discard(watch)
+                self._place(watch)
+                if watch.entity not in self._unsettled:
+                    watch.hear(None, self.state_of(watch))
+
+    def _reconfigured(self, event: Mapping[str, Any]) -> None:
+        """Hold back the thermostats until it is known whether the unit of temperature has changed."""
+        self._unsettled.update(entity for entity in self.all if entity.startswith("climate."))
+        self._moved.set()
+
+    def _take(self, event: Mapping[str, Any]) -> None:
+        for entity, added in event.get("a", {}).items():
+            self.all[entity] = State(added["s"], added.get("a", {}))
+            self._unsettle(entity)
+        for entity in event.get("r", ()):
+            self.all.pop(entity, None)
+            self._unsettle(entity)
+        for entity, change in event.get("c", {}).items():
+            before = self.all.get(entity)
+            if before is not None:
+                after = self.all[entity] = _changed(before, change)
+                if entity not in self._unsettled:
+                    for watch in self._watches.get(entity, ()):
+                        watch.hear(before, after)
+        self._has_snapshot.set()
+
+    def _unsettle(self, entity: str) -> None:
+        if self._has_snapshot.is_set():
+            self._unsettled.add(entity)
+            self._moved.set()
+
+
+def _changed(state: State, change: Mapping[str, Any]) -> State:
+    added, removed = change.get("+", {}), change.get("-", {}).get("a", ())
+    attributes = state.attributes
+    if removed or "a" in added:
+        attributes = {key: value for key, value in {**attributes, **added.get("a", {})}.items() if key not in removed}
+    return State(added.get("s", state.text), attributes)
+
+
+@asynccontextmanager
+async def following(login: Login) -> AsyncIterator[States]:
+    """Connect, and wait until Home Assistant has started: before that, its states are provisional. Raises Failed."""
+    async with connected(login) as api:
+        while (config := await api.ask("get_config"))["state"] != "RUNNING":  # noqa: ASYNC110
+            await anyio.sleep(STARTING_S)
+        states = States(api, config["unit_system"]["temperature"])
+        await states.load()
+        async with anyio.create_task_group() as tasks:
+            tasks.start_soon(states.follow_renames)
+            yield states
+            tasks.cancel_scope.cancel()

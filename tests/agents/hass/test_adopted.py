@@ -1,0 +1,198 @@
+"""Entities of Home Assistant as points, with a real node."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager
+from pathlib import Path as FilePath
+from typing import Any
+
+import anyio
+import pytest
+
+from kvagents.framework.errors import Failed
+from kvagents.framework.planning.config import Config
+from kvagents.framework.running.agent import Agent
+from kvagents.framework.running.machine import Machine
+from kvagents.framework.testing.contract import QUICK, until
+from kvagents.hass.adopted.entries import Adoption, Entity, choose, entities_of
+from kvagents.hass.adopted.parts import State
+from kvagents.hass.agent import Hass
+from kvagents.hass.values import read_values
+from kvnode.client import Client, Outcome, Put, Quality, connect
+from kvnode.core.path import Path, Pattern
+from kvnode.data.sources import STATUS, Source
+from kvnode.testing.processes import NodeProcess
+from tests.agents.hass.fake_api import TOKEN, FakeApi
+from tests.agents.hass.house import P
+
+ROOT = P("agent.hass.house.adopted")
+KITCHEN = {"area_id": "kitchen", "name": "Kitchen"}
+PLUG = {"id": "d1", "name": "Kitchen plug", "manufacturer": "Acme"}
+
+
+@pytest.fixture
+def anyio_backend() -> str:
+    return "asyncio"
+
+
+def adopted(*entities: Entity, old: dict[Path, Any] | None = None) -> Adoption:
+    adoption = Adoption(ROOT, P("home"), "°F", old or {}, ())
+    adoption.add_all(entities, {one.registered.get("id") for one in entities})
+    return adoption
+
+
+def plug(name: str, title: str, **attributes: Any) -> Entity:
+    return Entity(name, State("1", {"friendly_name": title, **attributes}), {"id": title}, PLUG, KITCHEN)
+
+
+def test_paths_follow_rooms_and_devices_and_units_are_those_of_the_kind():
+    power = plug("sensor.p", "Kitchen plug Power", device_class="power", unit_of_measurement="kW")
+    found = adopted(plug("switch.s", "Kitchen plug"), power, plug("sensor.twin", "Kitchen Plug power"))
+    assert {name: str(path) for name, path in found.paths.items()} == {
+        "switch.s": "home.kitchen.plug",
+        "sensor.p": "home.kitchen.plug.power",
+        "sensor.twin": "home.kitchen.plug.power_2",
+    }
+    assert found.entries[ROOT / ("sensor", "p")].items() >= {"kind": "power", "unit": "W", "hass_unit": "kW"}.items()
+    assert found.entries[P("@.about.home.kitchen")]["area"] == "Kitchen"
+
+
+def test_adopting_a_renamed_entity_again_keeps_its_path():
+    first = adopted(plug("switch.old", "Kitchen plug"))
+    again = adopted(Entity("switch.new", State("on"), {"id": "Kitchen plug"}), old=first.entries)
+    assert again.paths == {"switch.new": P("home.kitchen.plug")}
+    assert [entry["entity"] for entry in again.entries.values()] == ["switch.new"]
+
+
+def test_nothing_goes_round_in_a_circle():
+    exported = Entity("light.x", State("on"), {"id": "1", "platform": "mqtt", "unique_id": "kv_home.x"})
+    assert adopted(exported).skipped == {"light.x": "it comes from kvnode"}
+    assert read_values({P("home.y"): Source("hass/house", ROOT, kind="light")}, {}, [Pattern("#")]) == ({}, [])
+
+
+def test_a_name_that_matches_nothing_is_refused():
+    entities = [plug("switch.s", "Kitchen plug"), Entity("sensor.other", State("1"))]
+    assert choose(entities, ["kitchen"], [], []) == choose(entities, [], ["KITCHEN PLUG"], []) == entities[:1]
+    with pytest.raises(Failed, match="the area Attic"):
+        choose(entities, ["Attic"], [], [])
+
+
+def test_turning_the_export_off_leaves_adopted_entities():
+    entries = {ROOT.parent: {"enabled": False}, ROOT: {"url": "http://127.0.0.1:1"}}
+    entries[ROOT / ("a",)] = {"entity": "switch.a", "part": "state", "dest": "home.a"}
+    entries[ROOT / ("b",)] = {"entity": "sensor.b", "part": "state", "dest": "home.b", "src": True}
+    plan = Hass().plan(Config(ROOT.parent, entries))
+    assert ROOT / ("a",) in plan.bindings
+    assert [problem.message for problem in plan.problems] == ["the state of sensor.b cannot be set"]
+
+
+def write_token(folder: FilePath, url: str, token: str) -> None:
+    (folder / "secrets.yaml").touch(0o600)
+    (folder / "secrets.yaml").write_text(f'"{url}": {{token: {token}}}')
+
+
+@asynccontextmanager
+async def following(api: FakeApi, node: NodeProcess, name: str, folder: FilePath, token: str) -> AsyncIterator[Client]:
+    """Adopt all entities below `name`, and run the agent."""
+    if not node.is_running:
+        node.start()
+    root = P(f"agent.hass.{name}.adopted")
+    states = {entity: State(one["s"], one["a"]) for entity, one in api.states.items()}
+    adoption = Adoption(root, P(name), "°F", {}, ())
+    adoption.add_all(entities_of(states, list(api.registry.values()), [], []), ())
+    async with (
+        api.serving(),
+        connect(node.address, author="test", patient=True) as kv,
+        connect(node.address, author=f"hass/{name}", patient=True) as own,
+        anyio.create_task_group() as tasks,
+    ):
+        write_token(folder, api.url, token)
+        entries = {root: {"url": api.url, "events": ["knock"]}, **adoption.entries}
+        await kv.batch([Put(path, value) for path, value in entries.items()])
+        machine, export = Machine(folder, options={"allow": ("notify.*",)}), {"prefix": name, "enabled": False}
+        tasks.start_soon(Agent(Hass(), name, own, overrides=export, policy=QUICK, machine=machine).run)
+        yield kv
+        tasks.cancel_scope.cancel()
+
+
+async def eventually(holds: Callable[[], Any]) -> None:
+    with anyio.fail_after(30):
+        while not holds():  # noqa: ASYNC110
+            await anyio.sleep(0.02)
+
+
+async def has_quality(kv: Client, path: str, quality: Quality) -> None:
+    with anyio.fail_after(30):
+        while (await kv.point(path)).verdict.quality != quality:  # noqa: ASYNC110
+            await anyio.sleep(0.05)
+
+
+@pytest.mark.anyio
+@pytest.mark.integration
+async def test_readings_commands_and_renames(node: NodeProcess, tmp_path: FilePath):
+    api = FakeApi()
+    api.add("sensor.mains", "0.6", device_class="power", unit_of_measurement="kW")
+    api.add("climate.den", "heat", temperature=68, supported_features=1)
+    async with following(api, node, "first", tmp_path, TOKEN) as kv:
+        await until(kv, P("first.mains"), lambda value: value == 600)
+        await until(kv, P("first.den.setpoint"), lambda value: value == 20)
+        await api.rename("climate.den", "climate.study")
+        await api.change("climate.study", "cool")
+        await until(kv, P("first.den.mode"), lambda value: value == "cool")
+
+        async def obey() -> None:
+            await eventually(lambda: api.calls)
+            await api.change("climate.study", "cool", temperature=77)
+
+        async with anyio.create_task_group() as tasks:
+            tasks.start_soon(obey)
+            assert (await kv.command("first.den.setpoint", 25)).outcome is Outcome.DONE
+        assert api.calls == [("climate.set_temperature", {"temperature": 77, "entity_id": "climate.study"})]
+        await api.change("sensor.mains", "700", unit_of_measurement="W")
+        await until(kv, P("first.mains"), lambda value: value == 700)
+        await api.change("sensor.mains", "unavailable")
+        await has_quality(kv, "first.mains", Quality.LOST)
+
+
+@pytest.mark.anyio
+@pytest.mark.integration
+async def test_an_outage_loses_the_points_and_presses_nothing(node: NodeProcess, tmp_path: FilePath):
+    api = FakeApi()
+    api.add("event.bell", "2026-01-01T00:00:00Z", event_type="old")
+    api.add("switch.pump", "on")
+    async with following(api, node, "second", tmp_path, TOKEN) as kv:
+        await has_quality(kv, "second.pump", Quality.FRESH)
+        await api.go_down()
+        await has_quality(kv, "second.pump", Quality.LOST)
+        api.is_down = False
+        await has_quality(kv, "second.pump", Quality.FRESH)
+        await api.change("event.bell", "unavailable")
+        await api.change("event.bell", "2026-01-01T00:00:00Z")
+        await api.change("switch.pump", "off")
+        await until(kv, P("second.pump"), lambda value: value is False)
+        assert (await kv.point("second.bell")).reading is None
+        await api.change("event.bell", "2026-01-02T00:00:00Z", event_type="ring")
+        await until(kv, P("second.bell"), lambda value: value == "ring")
+
+
+@pytest.mark.anyio
+@pytest.mark.integration
+async def test_a_wrong_token_is_sent_once_and_only_allowed_services_are_called(node: NodeProcess, tmp_path: FilePath):
+    api = FakeApi()
+    async with following(api, node, "third", tmp_path, "wrong") as kv:
+        error = await until(kv, P("@.errors.hass.third.adopted"), lambda found: found and found["count"] > 2)
+        assert (error["code"], api.logins) == ("token", 1)
+        write_token(tmp_path, api.url, TOKEN)
+        await until(kv, STATUS / ("hass", "third"), lambda status: "allows" in status)
+        with anyio.fail_after(30):
+            while not api.calls:  # events are not stored, and the agent may not be listening yet
+                await kv.send("home.hass.call.lock.unlock", {"entity_id": "lock.door"})
+                await kv.send("home.hass.call.notify.phone", {"message": "hello"})
+                await anyio.sleep(0.05)
+        assert {service for service, _ in api.calls} == {"notify.phone"}
+        with anyio.fail_after(30):
+            async with kv.follow([Pattern("home.hass.event.knock")]) as items:
+                await anext(items)
+                await api.push("knock", {"data": {"times": 3}})
+                assert (await anext(items)).value == {"times": 3}
