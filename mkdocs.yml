@@ -91,6 +91,7 @@ nav:
       - Replication: explanation/replication.md
       - How cost grows: explanation/growth.md
       - The store: explanation/store.md
+      - Who decides: explanation/who-decides.md
       - Wrong clocks: explanation/clocks.md
       - What is promised, and how it is tested: explanation/promises.md
   - Internals:

@@ -37,6 +37,7 @@ _OTHERS: Final = [
     "commands",
     "console",
     "errors",
+    "holds",
     "jobs",
     "moat",
     "mqtt",

@@ -21,6 +21,9 @@ COMPLETE_VAR: Final = "_KV_COMPLETE"
 COMMANDS: Final = {
     "get": Lazy("get:get", "Print the value at a path."),
     "set": Lazy("set:set_", "Write a value."),
+    "hold": Lazy("hold:hold", "Set a device, and keep the rules from changing it for a while."),
+    "release": Lazy("hold:release", "Give a device back to the rules."),
+    "holds": Lazy("hold:holds", "List what is held, by whom, and for how long."),
     "delete": Lazy("delete:delete", "Delete a value."),
     "add": Lazy("add:add", "Add to a number."),
     "move": Lazy("move:move", "Move a value and everything below it."),

@@ -35,6 +35,7 @@ from .errors import (
 )
 from .follow import FollowItem, FollowStream
 from .history import History, Recorded
+from .holds import Hold
 from .items import (
     ABSENT,
     MISSING,
@@ -87,6 +88,7 @@ __all__ = [
     "FollowStream",
     "Gap",
     "History",
+    "Hold",
     "Item",
     "KvError",
     "LiveMirror",

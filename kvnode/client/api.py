@@ -22,6 +22,7 @@ from kvnode.transport.base import Transport
 from kvnode.transport.tasks import background_tasks
 from kvnode.transport.tcp import TcpTransport
 
+from . import holds as holding
 from .arguments import (
     Expect,
     Patterns,
@@ -41,6 +42,7 @@ from .children import Child, children
 from .errors import NotFound, refused, unavailable
 from .follow import FollowStream
 from .history import History
+from .holds import Hold
 from .inspection import Inspection
 from .items import ABSENT, Del, Put, Reading, Sibling, Written, reading_of, written_of
 from .mirror import LiveMirror
@@ -104,7 +106,7 @@ async def connect(
         try:
             if not patient:
                 await _first_connection(session, addresses, timeout)
-            yield Client(session)
+            yield Client(session, author)
         finally:
             session.close()
 
@@ -127,8 +129,9 @@ class _Turn:
 class Client:
     """A connection to a node. Any number of tasks in one event loop can share it."""
 
-    def __init__(self, session: Session) -> None:
+    def __init__(self, session: Session, author: str = "") -> None:
         self._session: Final = session
+        self._author: Final = author
 
     @property
     def node(self) -> str:
@@ -358,6 +361,41 @@ class Client:
         points = await load_points(self, [where])
         written = await self.set(command_path(where, points.sources.get(where)), value, ttl=ttl, author=author)
         return (await outcomes(self, points, {where: written.dot}, timeout))[where]
+
+    async def hold(
+        self,
+        path: Path | str,
+        value: Any,
+        seconds: float,
+        *,
+        timeout: float = WRITE_TIMEOUT_S,  # noqa: ASYNC109  # as in command
+        author: str | None = None,
+    ) -> Result:
+        """Like :meth:`command`, and keep rules and controllers from changing the value for `seconds`.
+
+        Another person's command, a change at the device and :meth:`release` end the hold; a safety rule overrules it.
+        """
+        return await holding.hold(self, path_of(path), value, seconds, timeout, author or self._author)
+
+    async def release(
+        self,
+        path: Path | str,
+        *,
+        safety: bool = False,
+        timeout: float = WRITE_TIMEOUT_S,  # noqa: ASYNC109  # as in command
+        author: str | None = None,
+    ) -> Result:
+        """Give a point back to the rules, after a hold or a plain command, or end a controller's manual mode.
+
+        With `safety`, delete its safety holds instead. A rule that still runs places its hold again.
+        """
+        if safety:
+            return await holding.lift(self, path_of(path))
+        return await holding.release(self, path_of(path), timeout, author or self._author)
+
+    async def holds(self, path: Path | str = ROOT) -> list[Hold]:
+        """List the safety holds, hand holds and manual modes at and below `path`."""
+        return await holding.holds(self, path_of(path))
 
     # -- history ---------------------------------------------------------------------------------------------
 

@@ -73,6 +73,13 @@ class FollowOptions(TypedDict, total=False):
     wait_s: float
 
 
+class HoldOptions(TypedDict, total=False):
+    """See :meth:`Client.hold`."""
+
+    timeout: float
+    author: str | None
+
+
 class CommandOptions(TypedDict, total=False):
     """See :meth:`Client.command`."""
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
-from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Final
 
 import anyio
@@ -13,8 +12,10 @@ import anyio
 from kvnode.core.path import Path, Pattern
 from kvnode.core.ticks import Dot
 from kvnode.data.about import ABOUT
+from kvnode.data.clock import SYSTEM
 from kvnode.data.errors import ERRORS
-from kvnode.data.outcomes import Outcome, Result, record_of
+from kvnode.data.holds import HOLDS, Decision
+from kvnode.data.outcomes import Outcome, Result, record_of, unmarked
 from kvnode.data.points import TYPES, Point, Points
 from kvnode.data.quality import Verdict
 from kvnode.data.sources import SOURCES, STATUS, Source
@@ -38,6 +39,10 @@ class PointState:
     verdict: Verdict
     command: Reading | None = None
     result: Result | None = None
+    decision: Decision | None = None
+    """Who decides, according to the device's agent."""
+    safety: Reading | None = None
+    """The entry of the safety hold that the agent enforces."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -101,14 +106,19 @@ async def read_point(client: Client, path: Path) -> PointState:
     points = await load_points(client, [path])
     await load_subtree(client, points, ABOUT / path, 0)
     await load_subtree(client, points, TYPES)
-    point, now = points.point(path), datetime.now(UTC)
+    point, now = points.point(path), SYSTEM.now()
     verdict = points.judge(path, reading, now)
     record = None if point.source is None else record_of(point.source)
     if record is None or point.command is None:
         return PointState(point, reading, verdict)
     command = await visible(client, point.command)
-    await load_subtree(client, points, record, 0)
-    return PointState(point, reading, verdict, command, None if command is None else points.result(path, command, now))
+    entry = await visible(client, record)
+    points.take(record, entry and entry.value)
+    decision = Decision.from_record(entry and entry.value)
+    holder = None if decision is None else decision.safety
+    safety = None if holder is None else await visible(client, HOLDS / point.command / (holder,))
+    result = None if command is None else points.result(path, command, now)
+    return PointState(point, reading, verdict, command, result, decision, safety)
 
 
 def command_path(path: Path, source: Source | None) -> Path:
@@ -166,7 +176,8 @@ class _Waiting:
             if last is not None and last.dot == str(self._dots[path]):
                 self._answered[path] = last.result
             elif last is not None and newest is not None and self._is_live and last.dot == str(newest.dot):
-                self._answered[path] = Result(Outcome.OVERRULED, f"a command by {newest.author} has replaced it")
+                replaced = Result(Outcome.OVERRULED, f"a command by {unmarked(newest.author)} has replaced it")
+                self._answered[path] = last.result if last.result.outcome is Outcome.OVERRULED else replaced
 
     def open(self) -> list[Path]:
         """The points from which an answer may still come."""
@@ -188,6 +199,6 @@ class _Waiting:
             return Result(Outcome.SENT, f"the reports of the agent {source.agent} cannot be read here")
         newest = self._newest.get(source.set)
         command = newest if newest is not None and newest.dot == self._dots[path] else _Sent(self._dots[path])
-        found = self._answered.get(path) or self._points.result(path, command, datetime.now(UTC))
+        found = self._answered.get(path) or self._points.result(path, command, SYSTEM.now())
         assert found is not None
         return found

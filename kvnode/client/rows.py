@@ -6,6 +6,7 @@ from typing import Any
 
 from kvnode.core.path import Path
 from kvnode.core.ticks import Dot, is_incarnation
+from kvnode.data.holds import SafetyHold
 from kvnode.data.times import rfc3339
 from kvnode.data.value_text import to_data
 
@@ -130,4 +131,21 @@ def point_row(state: PointState) -> dict[str, Any]:
         row |= {"value": to_data(state.reading.value), "time": rfc3339(state.reading.time)}
     if state.command is not None and state.result is not None:
         row["command"] = reading_row(state.command, conflict=False) | state.result.row()
+    if decision := decision_row(state):
+        row["decision"] = decision
     return row | state.verdict.row()
+
+
+def decision_row(state: PointState) -> dict[str, Any]:
+    """Build the row that says who decides a point; empty while rules and controllers do."""
+    decision, safety = state.decision, state.safety
+    if decision is None or (decision.safety is None and decision.choice is None):
+        return {}
+    if decision.safety is not None:
+        held = safety and SafetyHold.from_entry(safety.path, safety.value)
+        level, who, value, since, until = "safety", decision.safety, held and held.value, safety and safety.time, None
+    else:
+        level = "choice" if decision.hold is None else "hand"
+        who, value, since, until = decision.by or "", decision.goal, decision.since, decision.until
+    times = {key: rfc3339(time) for key, time in (("since", since), ("until", until)) if time}
+    return {"level": level, "who": who, "value": to_data(value), **times}

@@ -30,6 +30,7 @@ from .children import Child
 from .errors import Closed
 from .follow import FollowItem, FollowStream
 from .history import History
+from .holds import Hold
 from .host import Host
 from .items import Change, Del, EventItem, Put, Reading, Sibling, Unrecorded, Written
 from .keywords import (
@@ -39,6 +40,7 @@ from .keywords import (
     DeleteOptions,
     FollowOptions,
     HistoryOptions,
+    HoldOptions,
     SetOptions,
     WriteOptions,
 )
@@ -109,6 +111,18 @@ class SyncClient:
     def command(self, path: Path | str, value: Any, **options: Unpack[CommandOptions]) -> Result:
         """See :meth:`Client.command`."""
         return self._call(api.Client.command, path, value, **options)
+
+    def hold(self, path: Path | str, value: Any, seconds: float, **options: Unpack[HoldOptions]) -> Result:
+        """See :meth:`Client.hold`."""
+        return self._call(api.Client.hold, path, value, seconds, **options)
+
+    def release(self, path: Path | str, *, safety: bool = False, **options: Unpack[HoldOptions]) -> Result:
+        """See :meth:`Client.release`."""
+        return self._call(api.Client.release, path, safety=safety, **options)
+
+    def holds(self, path: Path | str = ROOT) -> list[Hold]:
+        """See :meth:`Client.holds`."""
+        return self._call(api.Client.holds, path)
 
     def send(self, path: Path | str, value: Any, *, author: str | None = None) -> None:
         """See :meth:`Client.send`."""

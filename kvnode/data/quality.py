@@ -168,7 +168,7 @@ def judge(
 
 
 def _of_source(source: Source, written: Version | None, status: AgentStatus | None, now: datetime) -> Verdict:
-    cause = status and (status.absence(source.agent, now) or covering(status.down or {}, source.config))
+    cause = None if status is None else status.absence(source.agent, now) or covering(status.down or {}, source.config)
     old = None if written is None else _of_lease(written) or _of_age(source, written, now)
     if old is not None and cause is not None and cause.quality is Quality.LOST:
         return replace(old, reason=f"{old.reason}: {cause.reason}")

@@ -5,8 +5,9 @@ does not cover the system tree below ``@``; one that names it, such as ``@.error
 apply to its metadata at ``@.sources.PATH`` and ``@.about.PATH``, and those on ``mqtt.TOPIC`` to
 ``@.mqtt.retained.TOPIC``.
 
-Two more entries can be read, so that users can judge their values and learn the outcomes of their commands: the status
-of every agent, with any right to read; and ``@.commands.KIND.NAME.PATH``, with any right on PATH.
+Three more entries can be read, so that users can judge their values and learn the outcomes of their commands: the
+status of every agent, with any right to read; and ``@.commands.KIND.NAME.PATH`` and ``@.holds.PATH.HOLDER``, with any
+right on PATH. Placing or lifting a safety hold takes a grant of its own.
 """
 
 from __future__ import annotations
@@ -26,6 +27,7 @@ _SYSTEM: Final = "@"
 _SAID_OF: Final = frozenset({"sources", "about"})
 _RETAINED: Final = (_SYSTEM, "mqtt", "retained")
 _COMMANDS: Final = (_SYSTEM, "commands")
+_HOLDS: Final = (_SYSTEM, "holds")
 _STATUS: Final = (_SYSTEM, "status", "agent")
 _SERVERS: Final = frozenset({"broker", "web"})
 """These report like agents, but provide no values."""
@@ -80,6 +82,8 @@ class Rights:
             return self.rule_for(("mqtt", *path[3:]), mode)
         if mode == READ and len(path) > 4 and path[:2] == _COMMANDS:
             return self.rule_for(path[4:], READ) or self.rule_for(path[4:], WRITE)
+        if mode == READ and len(path) > 3 and path[:2] == _HOLDS:
+            return self.rule_for(path[2:-1], READ) or self.rule_for(path[2:-1], WRITE)
         if mode == READ and len(path) == 5 and path[:3] == _STATUS and path[3] not in _SERVERS:
             return next((rule for rule in self.rules if rule.mode == READ), None)
         return None

@@ -395,6 +395,6 @@ class Link:
         """The turns that this agent gives at `path`, as the agent that reaches the device."""
         return self._services.outputs.turns(path)
 
-    def carried_out(self, src: Path, written: datetime) -> None:
-        """Record that the command written to `src` at the given time was executed."""
-        self._services.outputs.carried_out(src, written)
+    def carried_out(self, src: Path, written: datetime, dot: str = "") -> None:
+        """Record that the command written to `src` at the given time, as `dot`, was executed."""
+        self._services.outputs.carried_out(src, written, dot)

@@ -58,7 +58,7 @@ def _equal_ranks(rules: Mapping[Path, Rule]) -> Iterator[tuple[Path, str]]:
             writers.setdefault(write.path, {})[rule.path] = rule
     for path, found in writers.items():
         for first, second in combinations(found.values(), 2):
-            if first.rank == second.rank:
+            if first.priority == second.priority and not first.is_safety:
                 yield (
                     second.path,
                     f"{first.name} sets {path} too, with the same rank: give one of them a higher rank, such as 1",

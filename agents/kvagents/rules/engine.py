@@ -10,24 +10,26 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from datetime import datetime, timedelta
 from typing import Any, Final
 
 from kvagents.rules.facts import Fact, Facts, Undecided, Unknown
-from kvagents.rules.language import Aggregate, Rule
+from kvagents.rules.language import AUTHOR, Aggregate, Rule, Send, Write
 from kvagents.rules.outputs import Outputs
 from kvagents.rules.running import Running, Trigger
 from kvagents.rules.state import State
 from kvagents.rules.steps import Act as Act
 from kvagents.rules.steps import Steps
 from kvnode.core.path import Path
+from kvnode.data.holds import SafetyHold
 
 UNKNOWN_FOR: Final = timedelta(minutes=1)
 """The minimum time for which a rule stays active after its inputs become unknown."""
 MAX_CHAIN: Final = 8
 """A longer chain of rules that trigger one another counts as a loop."""
-MAX_RUNS_A_MINUTE: Final = 30
+MAX_RUNS_A_MINUTE: Final = 600
+"""More runs on the word of another agent's rules count as a loop, since that chain cannot be followed."""
 SUSPENSION: Final = timedelta(minutes=10)
 """How long a rule is suspended after a loop."""
 MINUTE: Final = timedelta(minutes=1)
@@ -44,7 +46,7 @@ class Engine:
         self._dependents: dict[Path | Aggregate, dict[Path, None]] = {}
         """The rules that depend on each input."""
         self._known: dict[Path, Any] = {}
-        self._outputs: Final = Outputs(self._rules)
+        self._outputs: Final = Outputs(self._rules, self.facts)
         self._steps: Final = Steps(self.facts, self._outputs)
         self._dirty: dict[Path, None] = {}
         """The rules to evaluate in the next step."""
@@ -52,6 +54,8 @@ class Engine:
         self._next_timer: datetime | None = None
         self._evaluated: set[Path] = set()
         """The rules evaluated since the last call of :meth:`changed`."""
+        self._contested: dict[Path, None] = {}
+        """The command paths at which a wish may have to be written again."""
 
     # -- rules -------------------------------------------------------------------------------------------------
 
@@ -68,16 +72,17 @@ class Engine:
         self._dirty[rule.path] = None
         self._outputs.begin(running, self.facts)
         if state is not None:
-            self._steps.interrupt(running, now)
+            self._steps.resume(running, now)
+            self._contested |= {write.command: None for write in rule.writes}
             self._outputs.repair(running, self.facts, now, self._steps.commands)
             self._outputs.redirect(running, self.facts, now, self._steps.commands)
 
     def remove(self, path: Path, now: datetime) -> list[Act]:
-        """Remove a rule. Return its final writes, which complete any interrupted steps."""
+        """Remove a rule. Return its final writes, which undo what a run in progress has begun."""
         running = self._rules.get(path)
         if running is None:
             return []
-        self._steps.interrupt(running, now)
+        self._steps.undo(running, now)
         acts = self._steps.take()
         del self._rules[path]
         for users in self._dependents.values():
@@ -104,6 +109,27 @@ class Engine:
         running = self._rules[path]
         if running.rule.is_state:
             self._outputs.repair(running, self.facts, now, self._steps.commands, only_own=True)
+
+    def holds(self, path: Path) -> list[SafetyHold]:
+        """Return the safety holds that a rule wants to have in the tree."""
+        return self._outputs.holds(self._rules[path])
+
+    def is_ignored(self, hold: SafetyHold, rule: Rule) -> bool:
+        """Return True if the hold is for a device, but no agent enforces it."""
+        is_device = any(write.command == hold.src != write.path for write in rule.writes)
+        return (is_device or hold.src in self._outputs.listeners) and not self._outputs.listeners.enforces(hold.src)
+
+    def shift(self, step: timedelta, now: datetime) -> None:
+        """Note that the clock has been stepped, to `now`. Delays keep their length."""
+        self._outputs.shift(step)
+        for path, running in self._rules.items():
+            running.shift(step, now)
+            self._dirty[path] = None
+
+    @property
+    def is_contested(self) -> bool:
+        """True if the next step may have to write a wish again."""
+        return bool(self._contested)
 
     def is_dirty(self, path: Path) -> bool:
         """Return whether an input of the rule has changed since its last evaluation."""
@@ -144,24 +170,36 @@ class Engine:
         self.facts.take(path, fact)
         if not fact.trouble:
             if not is_quiet and (is_event or self._known.get(path, fact.value) != fact.value):
-                self._trigger(path, Trigger(fact.value, self._known.get(path)), now)
+                age_s = 0.0 if fact.time is None else (now - fact.time).total_seconds()
+                self._trigger(path, Trigger(fact.value, self._known.get(path), age_s), now, fact.author)
             self._known[path] = fact.value
         elif fact.value is not None:
             self._known.setdefault(path, fact.value)
         self._outputs.heard(path, fact, before, self.facts, now)
+        if before.dot != fact.dot and path in self._outputs.listeners:
+            self._contested[path] = None
         if (before.value, before.trouble) != (fact.value, fact.trouble):
-            chain = self._outputs.chain_to(path, now)
+            chain = self._outputs.chain_to(path, now, fact.value)
             places: list[Path | Aggregate] = [path, *self.facts.aggregates(path)]
             for user in (user for place in places for user in self._dependents.get(place, ())):
-                self._rules[user].mark_dirty(chain)
+                self._rules[user].mark_dirty(chain if self._rules[user].rule.is_state else ())
                 self._dirty[user] = None
 
-    def hear_event(self, path: Path, value: Any, now: datetime) -> None:
+    def hear_event(self, path: Path, value: Any, now: datetime, author: str = "") -> None:
         """Trigger the rules that wait for events at `path`."""
-        self._trigger(path, Trigger(value, None), now)
+        self._trigger(path, Trigger(value, None), now, author)
 
-    def _trigger(self, path: Path, trigger: Trigger, now: datetime) -> None:
-        chain = self._outputs.chain_to(path, now)
+    def hear_record(self, path: Path, value: Any) -> bool:
+        """Note an entry below ``@.commands``. Returns True if a rule sets its output."""
+        command = self._outputs.listeners.take(path, value)
+        if not self._outputs.is_set(command):
+            return False
+        self._contested[command] = None
+        return True
+
+    def _trigger(self, path: Path, trigger: Trigger, now: datetime, author: str) -> None:
+        chain = self._outputs.chain_to(path, now, trigger.value)
+        trigger = trigger._replace(is_foreign=not chain and author.startswith(AUTHOR))
         for user in self._dependents.get(path, ()):
             running = self._rules[user]
             if running.rule.when == path:
@@ -173,7 +211,7 @@ class Engine:
 
     def due(self, now: datetime) -> datetime | None:
         """Return when :meth:`step` must be called next, unless an input changes first."""
-        times = (now if self._dirty else self._next_timer, self._outputs.due())
+        times = (now if self._dirty or self._contested else self._next_timer, self._outputs.due())
         return min((time for time in times if time is not None), default=None)
 
     def step(self, now: datetime) -> list[Act]:
@@ -191,7 +229,12 @@ class Engine:
             else:
                 self._set_timer(path, running.due(now))
         self._outputs.release(now, self._steps.commands)
-        return self._steps.take()
+        contested, self._contested = self._contested, {}
+        for command in contested:
+            self._outputs.resend(command, now, self._steps.commands)
+        acts = self._steps.take()
+        self._evaluated.update(act.rule.path for act in acts)
+        return acts
 
     def _set_timer(self, path: Path, time: datetime | None) -> None:
         before = self._timers.pop(path, None)
@@ -246,8 +289,8 @@ class Engine:
         rule, state = running.rule, running.state
         try:
             wanted, is_known = self._wanted(running, now), True
-            if running.trouble is not None and running.trouble[0] in ("input", "undecided"):
-                running.trouble = None
+            if running.trouble is None or running.trouble[0] in ("input", "undecided"):
+                running.trouble = self._dead_inputs(running)
         except Undecided as error:
             running.trouble, running.reason = ("undecided", str(error)), str(error)
             wanted, is_known = state.active, False
@@ -258,6 +301,8 @@ class Engine:
         running.delay_ends_at = None
         if rule.waits_for_change and is_known and state.since is None:
             state.active, state.since = wanted, now
+        if state.lapsed and is_known:
+            self._return(running, wanted, now)
         if wanted == state.active:
             state.waits = None
             return
@@ -269,8 +314,37 @@ class Engine:
         if now < state.waits + delay:
             running.delay_ends_at = state.waits + delay
             return
-        if self._may_run(running, now):
-            self._flip(running, wanted, running.cause if is_known else running.reason, now)
+        if not self._may_run(running, now):
+            return
+        state.lapsed = not is_known
+        if is_known:
+            self._flip(running, wanted, running.cause, now)
+        else:
+            self._flip(running, False, running.reason, now, lambda act: isinstance(act, Write))
+
+    def _dead_inputs(self, running: Running) -> tuple[str, str] | None:
+        """Report the inputs that a condition has had to do without."""
+        rule = running.rule
+        condition = rule.until if running.state.active and rule.until is not None else rule.condition
+        is_idle = condition is None or running.cause.startswith("during")
+        doubt = (
+            None
+            if condition is None or is_idle
+            else self.facts.doubt(rule, self.facts.of_names(rule, sorted(condition.used)))
+        )
+        return None if doubt is None or isinstance(doubt, Undecided) else ("input", str(doubt))
+
+    def _return(self, running: Running, wanted: bool, now: datetime) -> None:
+        """Go on after the inputs were lost. If the condition still holds, only what the lapse undid is done again."""
+        rule, state = running.rule, running.state
+        state.lapsed = False
+        if not wanted:
+            if any(isinstance(act, Send) for step in rule.otherwise for act in step.acts):
+                self._steps.start(running, "else", running.cause, now, {}, only=lambda act: isinstance(act, Send))
+            return
+        undone = {act.path for step in rule.otherwise for act in step.acts if isinstance(act, Write)}
+        undone |= {write.path for write in rule.writes if len(self._outputs.writers(write.path)) > 1}
+        self._flip(running, True, running.cause, now, lambda act: isinstance(act, Write) and act.path in undone)
 
     def _wanted(self, running: Running, now: datetime) -> bool:
         """Return whether the rule should be active. Raises Unknown."""
@@ -282,13 +356,14 @@ class Engine:
                 running.reason, running.cause = f"it is not {rule.during_text}", f"during {rule.during_text}"
                 return False
         running.watch_clock(now)
-        if state.active and rule.until is not None:
+        is_running = state.active or state.lapsed
+        if is_running and rule.until is not None:
             running.cause = f"until {rule.until.text}"
             is_over = bool(self.facts.evaluate(rule, rule.until, now, {}))
             running.reason = f"{rule.until.text} is {str(is_over).lower()}"
             return not is_over
         running.reason, running.cause = f"it is {rule.during_text}", f"during {rule.during_text}"
-        for key, expression in (("while", rule.condition), ("if", None if state.active else rule.only_if)):
+        for key, expression in (("while", rule.condition), ("if", None if is_running else rule.only_if)):
             if expression is not None:
                 running.cause = f"{key} {expression.text}" if key == "while" else running.cause
                 holds = bool(self.facts.evaluate(rule, expression, now, {}))
@@ -297,21 +372,47 @@ class Engine:
                     return False
         return True
 
-    def _flip(self, running: Running, is_active: bool, why: str, now: datetime) -> None:
+    def _flip(
+        self,
+        running: Running,
+        is_active: bool,
+        why: str,
+        now: datetime,
+        only: Callable[[Write | Send], bool] | None = None,
+    ) -> None:
         """Activate or deactivate a state rule, and start its ``do`` or ``else``."""
         state = running.state
         ended = None if is_active else self._outputs.end(running, now, self._steps.commands)
         state.active, state.since, state.waits = is_active, now, None
         running.is_dirty = True  # the opposite condition may already hold
-        self._steps.start(running, "do" if is_active else "else", why, now, {}, ended or frozenset())
+        self._steps.start(running, "do" if is_active else "else", why, now, {}, ended or frozenset(), only=only)
 
     # -- changes and times -------------------------------------------------------------------------------------
 
     def _evaluate_change(self, running: Running, trigger: Trigger, now: datetime) -> None:
         given = {"value": trigger.value, "old": trigger.old}
         running.cause = f"when {running.rule.when}"
-        if self._holds(running, given, now) and self._may_run(running, now):
+        if self._is_late(running, trigger, now) or not self._holds(running, given, now):
+            return
+        if self._may_run(running, now, is_counted=trigger.is_foreign):
             self._steps.start(running, "do", running.cause, now, given)
+
+    def _is_late(self, running: Running, trigger: Trigger, now: datetime) -> bool:
+        """A cut makes one change late. If the next is late too, a clock is probably wrong."""
+        if trigger.age_s <= max(running.rule.late_s, ON_TIME_S):
+            if running.trouble is not None and running.trouble[0] == "late":
+                running.trouble = None
+            running.late_changes = 0
+            return False
+        running.reason = f"the change of {running.rule.when} was {trigger.age_s:.0f} s old when it arrived"
+        running.skipped = running.record("skipped", running.reason, self.facts, now, {"value": trigger.value})
+        running.late_changes += 1
+        if running.late_changes > 1:
+            running.trouble = (
+                "late",
+                f"changes of {running.rule.when} arrive too late to act on: check links and clocks",
+            )
+        return True
 
     def _evaluate_time(self, running: Running, now: datetime) -> None:
         rule, state = running.rule, running.state
@@ -348,14 +449,18 @@ class Engine:
 
     # -- runs --------------------------------------------------------------------------------------------------
 
-    def _may_run(self, running: Running, now: datetime) -> bool:
+    def _may_run(self, running: Running, now: datetime, *, is_counted: bool = False) -> bool:
         """Count a run against the loop limits. If it exceeds one, suspend the rule and return False."""
+        if running.rule.is_safety:
+            running.chain = (running.rule.name,)
+            return True
         running.chain = (*running.chain, running.rule.name)
         recent = running.recent
         while recent and recent[0] <= now - MINUTE:
             recent.popleft()
         if len(running.chain) <= MAX_CHAIN and len(recent) < MAX_RUNS_A_MINUTE:
-            recent.append(now)
+            if is_counted:
+                recent.append(now)
             return True
         chain = " -> ".join(running.chain[-MAX_CHAIN:])
         is_chain = len(running.chain) > MAX_CHAIN

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Final
 
-from kvagents.framework.planning.expression import Expression, ExpressionError
+from kvagents.framework.planning.expression import Expression, ExpressionError, NoValue
 from kvagents.framework.planning.moments import DAYS
 from kvagents.rules.language import CONSTANTS, Aggregate, Rule
 from kvnode.core.path import Path
@@ -23,6 +23,8 @@ class Fact:
     author: str = ""
     trouble: str = ""
     reason: str = ""
+    dot: str = ""
+    """The ID of the write."""
 
     @property
     def complaint(self) -> str:
@@ -89,11 +91,8 @@ class Facts:
             for name, fact in facts.items():
                 if fact.trouble == MISSING.trouble and (path := rule.inputs[name]) in commands:
                     facts[name] = Fact(self[commands[path]].value)
-        bad = {name: fact for name, fact in facts.items() if fact.trouble}
-        if bad:
-            message = "; ".join(f"{rule.inputs[name]} is {fact.complaint}" for name, fact in bad.items())
-            is_undecided = all(fact.trouble == Quality.UNKNOWN for fact in bad.values())
-            raise Undecided(message) if is_undecided else Unknown(message)
+        if doubt := self.doubt(rule, facts):
+            facts = {name: fact for name, fact in facts.items() if not fact.trouble}
         values: dict[str, Any] = {**CONSTANTS, **given}
         if "hour" in expression.used:
             values["hour"] = rule.place.hour(now)
@@ -103,9 +102,19 @@ class Facts:
             values["sun"] = rule.place.height(now)
         values.update((name, fact.value) for name, fact in facts.items())
         try:
-            return expression.of({name: values[name] for name in expression.used} or {"value": None})
+            known = (name for name in expression.used if name in facts or name not in rule.inputs)
+            return expression.of({name: values[name] for name in known})
         except ExpressionError as error:
-            raise Unknown(str(error)) from None
+            raise (doubt if doubt and isinstance(error, NoValue) else Unknown(str(error))) from None
+
+    def doubt(self, rule: Rule, facts: Mapping[str, Fact]) -> Unknown | None:
+        """Name those of a rule's inputs that cannot be trusted, if there are any."""
+        bad = {name: fact for name, fact in facts.items() if fact.trouble}
+        if not bad:
+            return None
+        message = "; ".join(f"{rule.inputs[name]} is {fact.complaint}" for name, fact in bad.items())
+        is_undecided = all(fact.trouble == Quality.UNKNOWN for fact in bad.values())
+        return Undecided(message) if is_undecided else Unknown(message)
 
 
 def _combine(how: str, facts: list[Fact]) -> Fact:

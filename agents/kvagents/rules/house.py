@@ -6,6 +6,7 @@ import logging
 from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import AsyncExitStack
 from dataclasses import dataclass, field
+from datetime import datetime, timedelta
 from functools import partial
 from typing import Any, Final
 
@@ -22,10 +23,14 @@ from kvagents.framework.tree.reads import values_below
 from kvagents.framework.tree.writer import AWAY
 from kvagents.rules.engine import Act, Engine
 from kvagents.rules.facts import MISSING, Fact
-from kvagents.rules.language import Aggregate, Rule
+from kvagents.rules.language import AUTHOR, Aggregate, Rule
+from kvagents.rules.safety import Safety
 from kvagents.rules.state import STATES, State
-from kvnode.client import ABSENT, Change, EventItem, KvError
+from kvnode.client import ABSENT, Change, EventItem, KvError, Uptodate
 from kvnode.core.path import Element, Path
+from kvnode.data.clock import SYSTEM
+from kvnode.data.holds import HOLDS
+from kvnode.data.outcomes import COMMANDS
 from kvnode.data.sources import Quality
 
 log = logging.getLogger(__name__)
@@ -39,6 +44,8 @@ WRITES_AT_ONCE: Final = 32
 """Rules that react to the same change write concurrently, so that they share one sync of the disk."""
 EVENT_AGE_S: Final = 600.0
 """An event is dropped if no node was reachable for this long."""
+COMMAND_AGE_S: Final = 60.0
+"""So is a command of a rule with ``when`` or ``at``, which would otherwise be written with a new time."""
 FORGET_S: Final = 2.0
 """A rule's state is deleted this long after its entry."""
 MAX_MEMBERS: Final = 1000
@@ -58,6 +65,10 @@ class _Member:
     refusal: tuple[str, str] | None = None
     """Why the node refused its last commands or events."""
     wrote_at: float = 0.0
+    authors: dict[Path, tuple[str, float]] = field(default_factory=dict)
+    """The author of each pending command, and when it was given."""
+    holds: dict[Path, Any] = field(default_factory=dict)
+    """Pending writes below ``@.holds``."""
 
 
 def state_of(rule: Path) -> Path:
@@ -70,6 +81,11 @@ class House:
 
     def __init__(self) -> None:
         self._engine: Final = Engine()
+        self._safety: Final = Safety(self._engine)
+        self._reports: anyio.Event | None = None
+        """Set once the records of devices and the safety holds are known."""
+        self._subscriptions: Final = AsyncExitStack()
+        self._stepped = SYSTEM.stepped()
         self._members: Final[dict[Path, _Member]] = {}
         self._heard: Final[dict[Path, object]] = {}
         self._events: Final[dict[Path, EventItem]] = {}
@@ -94,6 +110,7 @@ class House:
         paths |= {place for write in rule.writes for place in (write.path, write.command)}
         try:
             async with AsyncExitStack() as stack:
+                reports = self._follow_reports(link)
                 names = {str(path): path for path in (*paths, state_path)}
                 inputs = await stack.enter_async_context(link.inputs(names))
                 if rule.when is not None:
@@ -101,6 +118,7 @@ class House:
                 for one in rule.inputs.values():
                     if isinstance(one, Aggregate):
                         await self._follow_pattern(one, inputs, link, stack)
+                await reports.wait()
                 self._take(inputs, inputs.now(), link)
                 stored = State.from_value(inputs.now()[str(state_path)].value)
                 self._join(rule, stored, link)
@@ -114,13 +132,44 @@ class House:
             self._starting -= is_starting
             self._wake.set()
 
+    def _follow_reports(self, link: Link) -> anyio.Event:
+        """Follow ``@.commands`` and ``@.holds``, once for all rules."""
+        if self._reports is not None:
+            return self._reports
+        known, waiting = anyio.Event(), {COMMANDS, HOLDS}
+
+        def hear(top: Path, item: WatchItem) -> None:
+            if isinstance(item, Change) and top == HOLDS:
+                self._safety.take(item.path, item.value)
+                self._wake.set()
+            elif isinstance(item, Change) and self._engine.hear_record(item.path, item.value):
+                self._wake.set()
+            elif isinstance(item, Uptodate):
+                waiting.discard(top)
+                if not waiting:
+                    known.set()
+
+        self._reports = known
+        for top in (COMMANDS, HOLDS):
+            self._subscriptions.callback(link.subscribe(top, partial(hear, top), below=True))
+        return known
+
+    def _now(self, link: Link) -> datetime:
+        """Return the time, after telling the engine of any step of the clock."""
+        step_s, now = SYSTEM.stepped() - self._stepped, link.wall()
+        if step_s:
+            self._stepped += step_s
+            self._engine.shift(timedelta(seconds=step_s), now)
+            self._wake.set()
+        return now
+
     def _join(self, rule: Rule, state: State | None, link: Link) -> None:
         self._members[rule.path] = _Member(rule, link)
-        self._engine.add(rule, state, link.wall())
+        self._engine.add(rule, state, self._now(link))
 
     async def _leave(self, rule: Rule, link: Link) -> None:
-        """Complete the rule's interrupted steps when it is edited or deleted, or the agent stops."""
-        now = link.wall()
+        """Undo what a run has begun when its rule is edited or deleted, or the agent stops. Safety holds stay."""
+        now = self._now(link)
         if rule.alone:
             self._engine.give_up(rule.path, now)
         state = self._engine.state(rule.path)
@@ -130,7 +179,7 @@ class House:
         for act in acts:
             member.writes |= act.writes
         if acts:
-            member.writes[state_of(rule.path)] = self._value_of(state)
+            member.writes[state_of(rule.path)] = self._value_of(rule, state)
         if await link.is_at_its_end():
             for path, value in member.writes.items():
                 link.leave(path, value)
@@ -153,8 +202,8 @@ class House:
             seen = found.change
             member = self._members[rule.path]
             if not member.writes and anyio.current_time() > member.wrote_at + CHECK_S:  # its own echo has arrived
-                self._engine.repair(rule.path, link.wall())
-            if self._engine.is_dirty(rule.path):
+                self._engine.repair(rule.path, self._now(link))
+            if self._engine.is_dirty(rule.path) or self._engine.is_contested:
                 self._wake.set()
 
     def _adopt(self, rule: Rule, value: Mapping[str, Any], link: Link) -> None:
@@ -162,12 +211,12 @@ class House:
         state = State.from_value(value)
         if state is not None and self._members[rule.path].rule is rule:
             log.info("continuing from the state of another instance", extra={"rule": rule.name})
-            self._engine.add(rule, state, link.wall())
+            self._engine.add(rule, state, self._now(link))
 
     async def _explain(self, path: Path, link: Link, question: Question) -> AsyncIterator[Any]:
         if not await question.permitted([state_of(path)]):
             raise Failed("denied", f"you may not read {state_of(path)}")
-        yield self._engine.explain(path, link.wall())
+        yield self._engine.explain(path, self._now(link))
 
     async def _forget(self, agent: tuple[Element, ...], link: Link) -> None:
         """Release the outputs and states of deleted rules, after a delay in which an edited rule restarts."""
@@ -184,9 +233,10 @@ class House:
             return
         for path, value in states.items():
             if path[2:] not in entries:
-                link.tell(path, ABSENT)
+                for gone in (*self._safety.left_by([AUTHOR + ".".join(map(str, path[2:]))]), path):
+                    link.tell(gone, ABSENT)
                 if (state := State.from_value(value)) is not None:
-                    self._engine.forget(state, link.wall())
+                    self._engine.forget(state, self._now(link))
                     self._wake.set()
 
     # -- inputs ------------------------------------------------------------------------------------------------
@@ -197,7 +247,7 @@ class House:
             if one.change is not None:
                 self._hear(inputs, one.change, one, link)
             elif self._heard.pop(as_path(name), None) is not None:
-                self._engine.hear(as_path(name), MISSING, link.wall())
+                self._engine.hear(as_path(name), MISSING, self._now(link))
 
     def _hear(self, inputs: Inputs, change: Change, known: Known, link: Link) -> None:
         is_new = self._heard.get(change.path) != change.dot
@@ -206,8 +256,8 @@ class House:
         is_event = is_new and point.is_event and known.change is not None
         is_alive = is_event and not self._starting and known.freshness is not Quality.STALE  # a press is a sign of life
         trouble = "" if known.is_fresh or is_alive else str(known.freshness)
-        fact = Fact(known.value, change.time, change.author, trouble, known.reason)
-        self._engine.hear(change.path, fact, link.wall(), is_event=is_event, is_quiet=point.is_release(known.value))
+        fact = Fact(known.value, change.time, change.author, trouble, known.reason, str(change.dot))
+        self._engine.hear(change.path, fact, self._now(link), is_event=is_event, is_quiet=point.is_release(known.value))
 
     def _listen(self, path: Path, inputs: Inputs, link: Link) -> Callable[[], None]:
         """Subscribe to every change and event at `path`, since polling `inputs` would merge quick changes."""
@@ -218,7 +268,7 @@ class House:
             elif isinstance(item, EventItem) and self._events.get(path) != item:
                 self._events[path] = item
                 if not inputs.point(str(path)).repeats_a_write(item.author):
-                    self._engine.hear_event(path, item.value, link.wall())
+                    self._engine.hear_event(path, item.value, self._now(link), item.author)
             self._wake.set()
 
         return link.subscribe(path, hear)
@@ -245,7 +295,7 @@ class House:
 
     async def work(self) -> None:
         """Step the engine whenever an input changes or a timer expires, until cancelled."""
-        async with anyio.create_task_group() as self._tasks:
+        async with self._subscriptions, anyio.create_task_group() as self._tasks:
             self._tasks.start_soon(self._write_all)
             with anyio.move_on_after(STARTUP_S):
                 while self._starting or not self._members:
@@ -264,25 +314,32 @@ class House:
         if not self._members:
             return None
         link = next(iter(self._members.values())).link
-        for act in self._engine.step(link.wall()):
+        for act in self._engine.step(self._now(link)):
             self._queue(act)
         for path in self._engine.changed():
-            self._members[path].writes[state_of(path)] = self._value_of(self._engine.state(path))
+            member = self._members[path]
+            member.writes[state_of(path)] = self._value_of(member.rule, self._engine.state(path))
             self._to_write.set()
         for path, trouble in self._engine.troubles().items():
             member = self._members[path]
-            self._report(member, member.refusal or trouble)
-        now = link.wall()
+            if holds := self._safety.writes(member.rule):
+                member.holds |= holds
+                self._to_write.set()
+            unheld = self._safety.trouble(member.rule) if member.rule.is_safety else None
+            self._report(member, member.refusal or unheld or trouble)
+        now = self._now(link)
         due = self._engine.due(now)
         return None if due is None else max((due - now).total_seconds(), 0.0)
 
-    def _value_of(self, state: State) -> dict[str, Any]:
-        return {**state.value(), "by": self._session}
+    def _value_of(self, rule: Rule, state: State) -> dict[str, Any]:
+        sets = list(dict.fromkeys(write.command for write in rule.writes))
+        return {**state.value(), "by": self._session, "sets": sets}
 
     def _queue(self, act: Act) -> None:
         member = self._members[act.rule.path]
         self._last_writer.update(dict.fromkeys(act.writes, act.rule.path))
         member.writes |= act.writes
+        member.authors |= {path: (author, anyio.current_time()) for path, author in act.authors.items()}
         member.events += [(anyio.current_time(), path, value) for path, value in act.events]
         self._to_write.set()
 
@@ -304,7 +361,7 @@ class House:
         """Send pending writes in one batch per rule, and retry while no node is reachable."""
         while True:
             self._to_write = anyio.Event()
-            waiting = [member for member in self._members.values() if member.writes or member.events]
+            waiting = [member for member in self._members.values() if member.writes or member.events or member.holds]
             for start in range(0, len(waiting), WRITES_AT_ONCE):
                 async with anyio.create_task_group() as tasks:
                     for member in waiting[start : start + WRITES_AT_ONCE]:
@@ -318,18 +375,19 @@ class House:
         return {path: value for path, value in writes.items() if self._last_writer.get(path, rule) == rule}
 
     async def _write(self, member: _Member, writes: dict[Path, Any]) -> None:
-        if member.events or writes.keys() - {state_of(member.rule.path)}:
+        if member.events or member.holds or writes.keys() - {state_of(member.rule.path)}:
             member.refusal = None
         member.wrote_at = anyio.current_time()
+        holds, member.holds = member.holds, {}
+        if holds and not await self._write_batch(member, holds, member.rule.author):  # apart: it takes another right
+            member.holds = holds | member.holds
         events, member.events = member.events, []
-        try:
-            if writes and await member.link.write(writes, author=member.rule.author) is None:
-                member.writes = {**writes, **member.writes}
-                member.events = events + member.events
-                self._is_node_away = True
-                return
-        except Failed as error:
-            self._refused(member, error.code, error.message)
+        for author, batch in _batches(member, writes).items():
+            if self._is_node_away or not await self._write_batch(member, batch, author):
+                member.writes = {**batch, **member.writes}
+        if self._is_node_away:
+            member.events = events + member.events
+            return
         for number, (time, path, value) in enumerate(events):
             if anyio.current_time() - time > EVENT_AGE_S:
                 continue
@@ -343,6 +401,31 @@ class House:
             except KvError as error:
                 self._refused(member, error.code, f"the node refuses the event at {path}: {error}")
 
+    async def _write_batch(self, member: _Member, batch: dict[Path, Any], author: str) -> bool:
+        """Return False if no node is reachable."""
+        try:
+            if await member.link.write(batch, author=author) is None:
+                self._is_node_away = True
+                return False
+        except Failed as error:
+            self._refused(member, error.code, error.message)
+        return True
+
     def _refused(self, member: _Member, code: str, message: str) -> None:
         member.refusal = (code, message)
         self._report(member, member.refusal)
+
+
+def _batches(member: _Member, writes: dict[Path, Any]) -> dict[str, dict[Path, Any]]:
+    """Group writes by their author, and leave out late commands that start something. The state comes last."""
+    rule, now = member.rule, anyio.current_time()
+    batches: dict[str, dict[Path, Any]] = {}
+    state = state_of(rule.path)
+    for path, value in writes.items():
+        author, given_at = member.authors.get(path, (rule.author, now))
+        is_late = not rule.is_state and author == rule.author and now - given_at > COMMAND_AGE_S
+        if path != state and not (is_late and value):
+            batches.setdefault(author, {})[path] = value
+    if state in writes:
+        batches.setdefault(next(reversed(batches), rule.author), {})[state] = writes[state]
+    return batches

@@ -5,7 +5,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
@@ -14,18 +13,20 @@ from typing import Any, Final
 from kvagents.framework.planning.attributes import as_path, attribute_path, read_path
 from kvagents.framework.planning.config import Config
 from kvagents.framework.planning.convert import AttributeProblem
-from kvagents.framework.planning.expression import FUNCTIONS, Expression, ExpressionError
+from kvagents.framework.planning.expression import Expression, ExpressionError, names_in
 from kvagents.framework.planning.moments import Moment, Place, Span
 from kvagents.framework.planning.time_attributes import read_place, read_seconds, read_span, read_times
 from kvnode.client import Refused
 from kvnode.client.points import command_path
 from kvnode.core.path import Path, PathError, Pattern
-from kvnode.data.sources import SOURCES, Source
+from kvnode.data.sources import ACTION, SOURCES, Source
 from kvnode.data.times import aware_time
 
 AUTHOR: Final = "rules/"
 """The prefix of the author of a rule's writes. The names of the agent and the rule follow it."""
 DEFAULT_LATE_S: Final = 600.0
+FRESH_S: Final = 60.0
+"""A change that is older than this when it arrives triggers nothing, unless the rule sets ``late``."""
 MAX_STEPS: Final = 50
 CONSTANTS: Final = {"true": True, "false": False, "null": None}
 """Literals that Python spells differently."""
@@ -36,8 +37,6 @@ INHERITED: Final = ("in", "zone", "place", "hands", "late", "stale", "alone", "e
 AGGREGATES: Final = ("any", "all", "count", "min", "max", "mean")
 
 NOWHERE: Final = Place()
-
-_WORD: Final = re.compile(r"[^\W\d]\w*")
 
 
 @dataclass(frozen=True, slots=True)
@@ -105,6 +104,13 @@ class Rule:
     """Whether a trigger restarts steps that are in progress, or is ignored."""
     paused_until: datetime | None = None
     place: Place = NOWHERE
+    is_safety: bool = False
+    """Whether ``do`` places safety holds."""
+
+    @property
+    def priority(self) -> tuple[bool, int]:
+        """Orders the rules that set one value."""
+        return self.is_safety, self.rank
 
     @property
     def author(self) -> str:
@@ -164,7 +170,10 @@ class _Reader:
     def read(self) -> Rule:
         own = self._own
         self._check_cause()
-        during = read_span(own, "during")
+        during, is_safety = read_span(own, "during"), own.get("level") == "safety"
+        late_s = (
+            read_seconds(own, "late", FRESH_S) if "when" in own else read_seconds(self._shared, "late", DEFAULT_LATE_S)
+        )
         rule = Rule(
             path=self._path,
             name=".".join(map(str, self._path[len(self._config.root) :])),
@@ -181,15 +190,18 @@ class _Reader:
             otherwise=self._steps("else"),
             rank=own.get("rank", 0),
             hands_s=read_seconds(self._shared, "hands"),
-            late_s=read_seconds(self._shared, "late", DEFAULT_LATE_S),
-            keeps_when_stale=self._shared.get("stale") == "keep",
+            late_s=late_s,
+            keeps_when_stale=(own.get("stale", "keep") if is_safety else self._shared.get("stale")) == "keep",
             alone=self._shared.get("alone", False),
             waits_for_change=own.get("initially") == "wait",
             restarts=own.get("again") != "ignore",
             paused_until=self._pause(),
             place=read_place(self._shared),
             inputs=self._inputs,
+            is_safety=is_safety,
         )
+        if is_safety:
+            self._check_safety(rule)
         self._check_place(rule)
         return rule
 
@@ -207,6 +219,18 @@ class _Reader:
             for key in ("until", "for", "linger", "else"):
                 if key in self._own:
                     raise AttributeProblem(key, f"allowed only with while or during, not with {found[0]}")
+
+    def _check_safety(self, rule: Rule) -> None:
+        if not rule.is_state:
+            raise AttributeProblem(
+                "level", "a safety rule holds a value for as long as it is active: use while or during"
+            )
+        if rule.alone:
+            raise AttributeProblem("alone", "a safety rule must not end when its host is cut off: set alone to false")
+        for write in (act for step in rule.do for act in step.acts if isinstance(act, Write)):
+            source = Source.from_value(self._config.tree.get(SOURCES / write.path))
+            if source is not None and source.accepts == ACTION:
+                raise AttributeProblem("do", f"{write.path} is an action, which cannot be held: set a state instead")
 
     def _check_place(self, rule: Rule) -> None:
         used = {name for one in rule.expressions for name in one.used if name not in rule.inputs}
@@ -233,7 +257,9 @@ class _Reader:
             raise AttributeProblem("use", f"{name}: {error}") from None
 
     def _find(self, key: str, name: str) -> Path | Aggregate:
-        """Resolve a name through ``use``, or else as a child of ``in``."""
+        """Resolve a name through ``use``, or else as a child of ``in``. One with a dot is a full path."""
+        if "." in name:
+            return attribute_path(key, name)
         if name in self._use:
             return self._use[name]
         if self._base is None:
@@ -246,6 +272,8 @@ class _Reader:
         path = attribute_path(key, name)
         if len(path) > 1:
             return path
+        if "." in text and self._base is not None:  # a single element with an escaped dot
+            return self._base / path
         found = self._find(key, text if text in self._use or not path else str(path[0]))
         if isinstance(found, Aggregate):
             raise AttributeProblem(key, f"{text} combines several values ({found}); expected a single path")
@@ -256,12 +284,10 @@ class _Reader:
 
     def _parse(self, key: str, given: Any) -> Expression:
         text = str(given).lower() if isinstance(given, bool) else str(given)
-        words = set(_WORD.findall(text)) - FUNCTIONS.keys()
         try:
-            found = Expression(text, sorted(words) or ("value",))
+            found = Expression(text, sorted(names_in(text)) or ("value",))
         except ExpressionError as error:
-            hint = "; give the path a name in `use`" if "Attribute" in str(error) else ""
-            raise AttributeProblem(key, f"{error}{hint}") from None
+            raise AttributeProblem(key, str(error)) from None
         for name in sorted(found.used):
             if name in self._use or name not in OWN_NAMES:
                 self._inputs[name] = self._find(key, name)

@@ -5,6 +5,8 @@
   state rule of higher rank.
 * A manual change lasts until the rule's next edge. With ``hands``, the rule leaves the value alone for that
   duration, and then applies its most recent action.
+* A device's agent that takes wishes has the last word. A wish is written again when something else has replaced it in
+  vain, and a safety rule's value is a hold that the agent enforces, so it holds back no rule here.
 """
 
 from __future__ import annotations
@@ -14,11 +16,15 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import Any, Final
 
+from kvagents.framework.driving.output_policy import NOTHING
 from kvagents.rules.facts import Fact, Facts
 from kvagents.rules.language import AUTHOR, Write
+from kvagents.rules.listeners import Listeners
 from kvagents.rules.running import Running
 from kvagents.rules.state import Want
 from kvnode.core.path import Path
+from kvnode.data.holds import Intent, Mark, SafetyHold
+from kvnode.data.outcomes import unmarked
 
 CAUSED_WITHIN: Final = timedelta(seconds=10)
 """A change within this time of a rule's write is attributed to that rule."""
@@ -40,9 +46,15 @@ class _Postponed:
 class Outputs:
     """Decides which writes go out. `rules` is the engine's live map of running rules."""
 
-    def __init__(self, rules: Mapping[Path, Running]) -> None:
+    def __init__(self, rules: Mapping[Path, Running], facts: Facts | None = None) -> None:
         self._rules: Final = rules
-        self._wrote: Final[dict[Path, tuple[tuple[str, ...], datetime]]] = {}
+        self._facts: Final = facts or Facts()
+        self.listeners: Final = Listeners()
+        self._wrote: Final[dict[Path, tuple[tuple[str, ...], datetime, Any]]] = {}
+        self._values: Final[dict[Path, dict[Path, None]]] = {}
+        """The values that rules set through each command path."""
+        self._replaced: Final[dict[Path, str]] = {}
+        """The ID of the write that the last command has replaced, by command path."""
         self._manual_at: Final[dict[Path, datetime]] = {}
         """The time of the last manual change, by command path."""
         self._writers: Final[dict[Path, dict[Path, None]]] = {}
@@ -67,6 +79,8 @@ class Outputs:
         paths = {write.path for write in running.rule.writes}  # the rule may have been edited
         for path in paths:
             self._writers.setdefault(path, {})[running.rule.path] = None
+        for write in running.rule.writes:
+            self._values.setdefault(write.command, {})[write.path] = None
         running.state.wants = {path: want for path, want in running.state.wants.items() if path in paths}
         for write in running.rule.writes if running.rule.hands_s else ():
             self._guarded[write.path] = self._guarded[write.command] = write.command
@@ -74,39 +88,102 @@ class Outputs:
             if fact.time is not None and not fact.author.startswith(AUTHOR):
                 self._manual_at.setdefault(write.command, fact.time)
 
+    def is_set(self, command: Path) -> bool:
+        """Return True if a rule writes to this command path."""
+        return command in self._values
+
     def writers(self, path: Path) -> list[Running]:
         """The rules that may set a value."""
         return [self._rules[rule] for rule in self._writers.get(path, ()) if rule in self._rules]
 
-    def caused(self, path: Path, chain: tuple[str, ...], now: datetime) -> None:
+    def caused(self, path: Path, chain: tuple[str, ...], now: datetime, value: Any = NOTHING) -> None:
         """Record the chain of rules that led to a write or event at `path`."""
-        self._wrote[path] = (chain, now)
+        self._wrote[path] = (chain, now, value)
 
-    def chain_to(self, path: Path, now: datetime) -> tuple[str, ...]:
-        """Return the chain of rules that caused the latest change of `path`, if it is recent."""
-        chain, time = self._wrote.get(path, ((), now))
-        return chain if now - time <= CAUSED_WITHIN else ()
+    def chain_to(self, path: Path, now: datetime, value: Any = NOTHING) -> tuple[str, ...]:
+        """Return the chain of rules that caused `path` to take `value`, if it is recent."""
+        chain, time, written = self._wrote.get(path, ((), now, NOTHING))
+        is_echo = NOTHING in (value, written) or value == written
+        return chain if is_echo and now - time <= CAUSED_WITHIN else ()
+
+    def shift(self, step: timedelta) -> None:
+        """Keep the durations across a step of the clock."""
+        self._wrote.clear()
+        for command, time in self._manual_at.items():
+            self._manual_at[command] = time + step
+        for command, one in self._postponed.items():
+            self._postponed[command] = replace(
+                one, want=replace(one.want, time=one.want.time + step), until=one.until + step
+            )
 
     # -- writes ------------------------------------------------------------------------------------------------
 
-    def set(self, running: Running, write: Write, value: Any, now: datetime, commands: Commands) -> None:
+    def set(
+        self, running: Running, write: Write, value: Any, now: datetime, commands: Commands, *, is_wish: bool = False
+    ) -> None:
         """Record the value that a rule wants, and write it unless an active rule has a higher rank."""
-        rank, above = running.rule.rank, False
+        rule, above = running.rule, False
+        is_active = rule.is_state and running.state.active
+        want = Want(value, now, is_wish=is_wish or rule.is_state, is_hold=rule.is_safety and is_active)
+        if want.is_hold and write.command in self.listeners:
+            running.state.wants[write.path] = want
+            return
         for other in self._active_rivals(write.path, running):
-            if other.rule.rank > rank:
+            if other.rule.priority > (want.is_hold, rule.rank) or (rule.is_safety and not is_active):  # else ranks last
                 above = True
-            elif running.rule.is_state and running.state.active:
+            elif is_active:
                 other.state.wants[write.path] = replace(other.state.wants[write.path], held=True)
-        want = running.state.wants[write.path] = Want(value, now, held=above)
+        want = running.state.wants[write.path] = replace(want, held=above)
         if not above:
             self._write(running, write, want, now, commands)
+
+    def resend(self, command: Path, now: datetime, commands: Commands) -> None:
+        """Write the newest wish again, if something else has replaced it at `command` and has had no lasting effect."""
+        present = self._facts[command]
+        wants = [
+            (want, running, path)
+            for path in self._values.get(command, ())
+            for running in self.writers(path)
+            if (want := running.state.wants.get(path)) is not None and not want.held and not want.is_hold
+        ]
+        if not wants or self._replaced.get(command) == present.dot:
+            return
+        want, running, path = max(wants, key=lambda found: found[0].time)
+        if want.after is None or not want.is_wish or running.suspended_until(now):
+            return
+        mark, author = Mark.of(present.author), unmarked(present.author)
+        if mark.intent is Intent.WISH:
+            is_same = present.value == want.value and {*want.after} <= {*mark.after}
+            if is_same or author.partition(".")[0] != running.rule.author.partition(".")[0]:
+                return
+        if self.listeners.awaits_wish(command, present, want.after):
+            self._write(running, _write_of(running, path), want, now, commands)
+
+    def author_of(self, running: Running, command: Path) -> str:
+        """Return the author of a rule's write to `command`, with the mark of a wish if it is one."""
+        wants = (running.state.wants.get(write.path) for write in running.rule.writes if write.command == command)
+        want = next(wants, None)
+        if want is None or not want.is_wish or command not in self.listeners:
+            return running.rule.author
+        return Mark(Intent.WISH, want.after or ()).on(running.rule.author)
+
+    def holds(self, running: Running) -> list[SafetyHold]:
+        """Return the safety holds that a rule wants to have in the tree."""
+        rule = running.rule
+        wants = running.state.wants.items() if rule.is_safety and running.state.active else ()
+        return [
+            SafetyHold(_write_of(running, path).command, rule.author, want.value, rule.rank) for path, want in wants
+        ]
 
     def end(self, running: Running, now: datetime, commands: Commands) -> frozenset[Path]:
         """Release the outputs of a rule that has ended. Return the paths that other rules took over."""
         wants, running.state.wants = running.state.wants, {}
         returned = set()
         for path, mine in wants.items():
-            if heir := self._heir(path, mine):
+            heir = self._heir(path, mine)
+            if heir is not None and mine.is_hold and not heir.state.wants[path].held:
+                returned.add(path)  # the device goes back by itself
+            elif heir is not None:
                 returned.add(path)
                 self._hand_over(heir, path, now, commands)
         return frozenset(returned)
@@ -132,14 +209,14 @@ class Outputs:
             return
         for path, want in running.state.wants.items():
             write = next((write for write in running.rule.writes if write.path == path), None)
-            if write is None or want.held:
+            if write is None or want.held or self._is_enforced(running, path):
                 continue
             fact = facts[write.command]
             if fact.trouble == "missing" or fact.time is None or fact.value == want.value:
                 continue
             is_older = fact.time < want.time and not only_own
             by_rule = fact.author.startswith(AUTHOR)
-            if fact.author == running.rule.author or (is_older and (by_rule or running.rule.hands_s)):
+            if unmarked(fact.author) == running.rule.author or (is_older and (by_rule or running.rule.hands_s)):
                 self._write(running, write, want, now, commands)
 
     def redirect(self, running: Running, facts: Facts, now: datetime, commands: Commands) -> None:
@@ -148,6 +225,9 @@ class Outputs:
             write = _write_of(running, path)
             if write.command != path and facts[write.command].trouble == "missing" and not want.held:
                 self._write(running, write, want, now, commands)
+
+    def _is_enforced(self, running: Running, path: Path) -> bool:
+        return running.state.wants[path].is_hold and _write_of(running, path).command in self.listeners
 
     def due(self) -> datetime | None:
         """Return when the next postponed write is due."""
@@ -164,27 +244,32 @@ class Outputs:
                     self._write(running, write, postponed.want, now, commands)
 
     def _write(self, running: Running, write: Write, want: Want, now: datetime, commands: Commands) -> None:
-        hand = self._manual_at.get(write.command)
+        if self._is_enforced(running, write.path):
+            return
+        hand = None if want.is_hold else self._manual_at.get(write.command)
         self._postponed.pop(write.command, None)
         if running.rule.hands_s and hand is not None:
             until = hand + timedelta(seconds=running.rule.hands_s)
             if until > now:
                 self._postponed[write.command] = _Postponed(running, write, want, until)
                 return
+        if want.is_wish and want.after is None:
+            running.state.wants[write.path] = replace(want, after=self.listeners.choices(write.command))
         commands(running)[write.command] = want.value
+        self._replaced[write.command] = self._facts[write.command].dot
         for path in (write.path, write.command):
-            self.caused(path, running.chain, now)
+            self.caused(path, running.chain, now, want.value)
 
     def _heir(self, path: Path, released: Want) -> Running | None:
         """Return the rule whose value replaces a released one."""
         if released.held:
             return None
         if active := self._active_rivals(path):
-            return max(active, key=lambda other: other.rule.rank)
+            return max(active, key=lambda other: other.rule.priority)
         return max(self._held_since(path, released.time), key=lambda other: other.state.wants[path].time, default=None)
 
     def _hand_over(self, heir: Running, path: Path, now: datetime, commands: Commands) -> None:
-        want = heir.state.wants[path] = replace(heir.state.wants[path], held=False)
+        want = heir.state.wants[path] = replace(heir.state.wants[path], time=now, held=False, after=None)
         self._write(heir, _write_of(heir, path), want, now, commands)
 
     def _active_rivals(self, path: Path, but: Running | None = None) -> list[Running]:
@@ -193,6 +278,7 @@ class Outputs:
             other
             for other in self.writers(path)
             if other is not but and other.rule.is_state and other.state.active and path in other.state.wants
+            if not self._is_enforced(other, path)
         ]
 
     def _held_since(self, path: Path, time: datetime) -> list[Running]:

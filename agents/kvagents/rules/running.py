@@ -4,14 +4,17 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
-from typing import Any, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from kvagents.rules.facts import Facts
 from kvagents.rules.language import Rule, Step
 from kvagents.rules.state import Run, State, input_of
 from kvnode.core.path import Path
+
+REPEATS_AFTER: Final = timedelta(hours=2)
+"""If the clock is set back by more than this, the times of ``at`` that come again are run again."""
 
 
 class Trigger(NamedTuple):
@@ -19,6 +22,9 @@ class Trigger(NamedTuple):
 
     value: Any
     old: Any
+    age_s: float = 0.0
+    is_foreign: bool = False
+    """True if a rule of another agent has caused it."""
 
 
 @dataclass(slots=True, eq=False)
@@ -45,6 +51,13 @@ class Running:
     step_at: datetime | None = None
     given: Mapping[str, Any] = field(default_factory=dict)
     returned: frozenset[Path] = frozenset()
+    before: dict[Path, Any] = field(default_factory=dict)
+    """The values that the run in progress has replaced; None where they were unknown."""
+    is_delayed: bool = False
+    """True once the run has waited for a step."""
+    did: str | None = None
+    """``do`` or ``else``, unless the run has only some of their actions."""
+    late_changes: int = 0
     recent: deque[datetime] = field(default_factory=deque)
     chain: tuple[str, ...] = ()
     """The chain of rules that triggered this one."""
@@ -83,8 +96,31 @@ class Running:
         state, place = self.state, self.rule.place
         schedule = {f"{text} {place.zone}": moment for text, moment in self.rule.at}
         added = (moment.last(now, place) for key, moment in schedule.items() if key not in state.schedule)
+        self.forget_future(now)
         state.done = max(filter(None, (state.done, *added)), default=None)
         state.schedule = list(schedule)
+
+    def forget_future(self, now: datetime) -> None:
+        """Disregard the marks that a clock has made which was ahead. A run that has just happened is not repeated."""
+        state = self.state
+        if state.done is not None and state.done > now:
+            ran = [run.time for run in state.runs if now < run.time <= now + REPEATS_AFTER]
+            state.done = max(ran, default=now)
+            if self.trouble is not None and self.trouble[0] == "missed":
+                self.trouble = None
+        state.waits = state.waits and min(state.waits, now)
+
+    def shift(self, step: timedelta, now: datetime) -> None:
+        """Keep the durations across a step of the clock."""
+        state = self.state
+        self.step_at, state.waits, state.stopped = (
+            time and time + step for time in (self.step_at, state.waits, state.stopped)
+        )
+        state.progress = state.progress and replace(state.progress, due=state.progress.due + step)
+        state.wants = {path: replace(want, time=want.time + step) for path, want in state.wants.items()}
+        self.recent.clear()
+        self.forget_future(now)
+        self.is_dirty = True
 
     def names(self) -> Sequence[str]:
         """Return the names that the rule's expressions use."""
@@ -115,4 +151,5 @@ class Running:
     def begin(self, steps: Sequence[Step], now: datetime, given: Mapping[str, Any], returned: frozenset[Path]) -> None:
         """Start a sequence of steps."""
         self.steps, self.given, self.returned = deque(steps), given, returned
+        self.before, self.is_delayed = {}, False
         self.step_at = now + timedelta(seconds=steps[0].wait_s) if steps else None

@@ -25,6 +25,48 @@ class Want:
     value: Any
     time: datetime
     held: bool = False
+    is_wish: bool = False
+    after: tuple[str, ...] | None = None
+    """The choices that were known when the wish was first written. It never names a later one."""
+    is_hold: bool = False
+    """True for the value of an active safety rule."""
+
+    def entry(self) -> dict[str, Any]:
+        """Return the form that is stored in the tree."""
+        flags = {"held": self.held, "wish": self.is_wish, "hold": self.is_hold}
+        after = {} if self.after is None else {"after": list(self.after)}
+        return {
+            "value": self.value,
+            "time": self.time,
+            **{key: True for key, is_set in flags.items() if is_set},
+            **after,
+        }
+
+    @classmethod
+    def from_entry(cls, entry: Any) -> Self:
+        """Read what :meth:`entry` wrote."""
+        after = tuple(map(str, entry["after"])) if "after" in entry else None
+        held, is_wish, is_hold = (bool(entry.get(key)) for key in ("held", "wish", "hold"))
+        return cls(entry["value"], _time(entry["time"]), held, is_wish, after, is_hold)
+
+
+@dataclass(frozen=True, slots=True)
+class Progress:
+    """The steps that a run has yet to take: the delay before each, and when the first is due."""
+
+    did: str
+    waits: tuple[float, ...]
+    due: datetime
+    given: Mapping[str, Any] = field(default_factory=dict)
+
+    def entry(self) -> dict[str, Any]:
+        """Return the form that is stored in the tree."""
+        return {"did": self.did, "waits": list(self.waits), "due": self.due, "given": dict(self.given)}
+
+    @classmethod
+    def from_entry(cls, entry: Any) -> Self:
+        """Read what :meth:`entry` wrote."""
+        return cls(str(entry["did"]), tuple(entry["waits"]), _time(entry["due"]), dict(entry["given"]))
 
 
 @dataclass(slots=True)
@@ -75,33 +117,31 @@ class State:
     """The end of a suspension after a loop."""
     wants: dict[Path, Want] = field(default_factory=dict)
     finish: dict[Path, Any] = field(default_factory=dict)
-    """The final values that the remaining steps would write, by command path."""
+    """The values that undo what the run in progress has begun, by command path."""
     runs: list[Run] = field(default_factory=list)
     """The newest first."""
+    progress: Progress | None = None
+    lapsed: bool = False
+    """True if the rule has ended only because its inputs were lost."""
 
     def value(self) -> dict[str, Any]:
         """Return the form that is stored in the tree."""
         times = {"since": self.since, "waits": self.waits, "done": self.done, "stopped": self.stopped}
-        wants = {
-            str(path): {"value": want.value, "time": want.time, **({"held": True} if want.held else {})}
-            for path, want in self.wants.items()
-        }
+        wants = {str(path): want.entry() for path, want in self.wants.items()}
         finish = {str(path): value for path, value in self.finish.items()}
         runs = [run.value() for run in self.runs]
         more = {"schedule": self.schedule, "wants": wants, "finish": finish, "runs": runs}
+        rest = {"progress": self.progress and self.progress.entry(), "lapsed": self.lapsed}
         return {
             "active": self.active,
-            **{key: value for key, value in (times | more).items() if value},
+            **{key: value for key, value in {**times, **more, **rest}.items() if value},
         }
 
     @classmethod
     def from_value(cls, value: Any) -> Self | None:
         """Read what :meth:`value` wrote; None for anything else, as if the rule were new."""
         try:
-            wants = {
-                path: Want(want["value"], _time(want["time"]), bool(want.get("held")))
-                for path, want in _paths(value.get("wants")).items()
-            }
+            wants = {path: Want.from_entry(want) for path, want in _paths(value.get("wants")).items()}
             times = {key: _time(value[key]) if key in value else None for key in _TIMES}
             return cls(
                 active=bool(value["active"]),
@@ -113,6 +153,8 @@ class State:
                 wants=wants,
                 finish=_paths(value.get("finish")),
                 runs=[Run.from_value(run) for run in value.get("runs", ())][:MAX_RUNS],
+                progress=Progress.from_entry(value["progress"]) if "progress" in value else None,
+                lapsed=bool(value.get("lapsed")),
             )
         except (KeyError, TypeError, ValueError, AttributeError, PathError):
             return None

@@ -1,8 +1,12 @@
-"""Carries out the steps of a run, and collects the resulting commands and events. Pure."""
+"""Carries out the steps of a run, and collects the resulting commands and events. Pure.
+
+A run that is interrupted undoes what it has begun, and starts nothing. If its agent was only restarted, the remaining
+steps keep their times.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Container, Mapping
+from collections.abc import Callable, Container, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
@@ -10,10 +14,10 @@ from typing import Any, Final
 
 from kvagents.framework.planning.expression import Expression
 from kvagents.rules.facts import Facts, Unknown
-from kvagents.rules.language import Rule, Send, Write
+from kvagents.rules.language import Rule, Send, Step, Write
 from kvagents.rules.outputs import Outputs
 from kvagents.rules.running import Running
-from kvagents.rules.state import MAX_RUNS
+from kvagents.rules.state import MAX_RUNS, Progress
 from kvnode.core.path import Path
 
 
@@ -24,6 +28,8 @@ class Act:
     rule: Rule
     writes: dict[Path, Any] = field(default_factory=dict)
     events: list[tuple[Path, Any]] = field(default_factory=list)
+    authors: dict[Path, str] = field(default_factory=dict)
+    """The author of each write, which marks the wishes."""
 
 
 class Steps:
@@ -32,11 +38,13 @@ class Steps:
     def __init__(self, facts: Facts, outputs: Outputs) -> None:
         self._facts: Final = facts
         self._outputs: Final = outputs
-        self._acts: dict[Path, Act] = {}
+        self._acts: dict[Running, Act] = {}
 
     def take(self) -> list[Act]:
         """Return the actions collected since the last call."""
         acts, self._acts = self._acts, {}
+        for running, act in acts.items():
+            act.authors = {command: self._outputs.author_of(running, command) for command in act.writes}
         return list(acts.values())
 
     def commands(self, running: Running) -> dict[Path, Any]:
@@ -51,44 +59,84 @@ class Steps:
         now: datetime,
         given: Mapping[str, Any],
         returned: frozenset[Path] = frozenset(),
+        *,
+        only: Callable[[Write | Send], bool] | None = None,
     ) -> None:
-        """Start ``do`` or ``else``. `returned` are paths that another rule has taken back."""
+        """Start ``do`` or ``else``, or `only` some of their actions. Other rules have the `returned` paths."""
         rule, state = running.rule, running.state
         steps = rule.do if did == "do" else rule.otherwise
+        if only is not None:
+            steps = tuple(Step(step.wait_s, tuple(filter(only, step.acts))) for step in steps)
         own = {act.command for step in steps for act in step.acts if isinstance(act, Write)}
+        before = {path: value for path, value in running.before.items() if running.steps}
+        undone = dict(state.wants)
         self.interrupt(running, now, except_for=own)
         if did == "do":
-            state.wants = {}
+            state.wants = {path: want for path, want in state.wants.items() if want is not undone.get(path)}
         state.runs = [running.record(did, why, self._facts, now, given), *state.runs][:MAX_RUNS]
         running.begin(steps, now, given, returned)
-        state.finish = self._final_values(running, now)
+        running.did = did if only is None else None
+        running.before = {
+            write.path: before[write.path] for write in rule.writes if write.command in own and write.path in before
+        }
+        self._note_progress(running, now)
         self.advance(running, now)
 
     def advance(self, running: Running, now: datetime) -> None:
         """Take the steps that are due."""
         while running.steps and running.step_at is not None and running.step_at <= now:
-            for act in running.steps.popleft().acts:
+            step = running.steps.popleft()
+            running.is_delayed |= step.wait_s > 0
+            for act in step.acts:
                 try:
                     self._carry_out(running, act, now)
                 except Unknown as error:
                     running.trouble = ("input", f"{act.path} is not set: {error}")
             running.step_at = running.step_at + timedelta(seconds=running.steps[0].wait_s) if running.steps else None
-            running.state.finish = self._final_values(running, now)
+            self._note_progress(running, now)
 
     def interrupt(self, running: Running, now: datetime, except_for: Container[Path] = ()) -> None:
-        """Drop the remaining steps, and set each value to what they would have left behind."""
+        """Drop the remaining steps, and undo what the run has begun."""
+        self.undo(running, now, except_for)
+        running.steps.clear()
+        running.step_at = running.state.progress = None
+
+    def undo(self, running: Running, now: datetime, except_for: Container[Path] = ()) -> None:
+        """Undo what the run has begun."""
         writes = {write.command: write for write in running.rule.writes}
         for command, value in running.state.finish.items():
             if command not in writes:  # the rule has been edited since
                 self.commands(running)[command] = value
             elif command not in except_for:
-                self._outputs.set(running, writes[command], value, now, self.commands)
-        running.state.finish = {}
-        running.steps.clear()
-        running.step_at = None
+                self._outputs.set(running, writes[command], value, now, self.commands, is_wish=True)
+        running.state.finish, running.before = {}, {}
+
+    def resume(self, running: Running, now: datetime) -> None:
+        """Take up the stored run of a rule, unless its delays have been edited or its next step is too late."""
+        rule, state, progress = running.rule, running.state, running.state.progress
+        if progress is None and state.runs:  # an earlier version stored the results of steps that had not begun, too
+            waiting = {write.command for write in rule.writes if write.path not in state.runs[0].wrote}
+            state.finish = {command: value for command, value in state.finish.items() if command not in waiting}
+        self.interrupt(running, now)
+        if progress is None or running.suspended_until(now):
+            return
+        steps = (rule.do if progress.did == "do" else rule.otherwise)[-len(progress.waits) :]
+        if tuple(step.wait_s for step in steps) != progress.waits or not state.runs:
+            return
+        wanted = {path: want.value for path, want in state.wants.items()}
+        if all(
+            isinstance(act, Write) and wanted.get(act.path, act) == act.value for step in steps for act in step.acts
+        ):
+            return  # undoing has had the same effect
+        if (now - progress.due).total_seconds() > rule.late_s:
+            running.trouble = ("missed", "the rest of a run was missed while the agent was down")
+            return
+        running.begin(steps, now, progress.given, frozenset())
+        running.did, running.step_at = progress.did, min(progress.due, now + timedelta(seconds=steps[0].wait_s))
+        self._note_progress(running, now)
 
     def _act(self, running: Running) -> Act:
-        return self._acts.setdefault(running.rule.path, Act(running.rule))
+        return self._acts.setdefault(running, Act(running.rule))
 
     def _carry_out(self, running: Running, act: Write | Send, now: datetime) -> None:
         value, run = self._value(running, act.value, now), running.state.runs[0]
@@ -98,18 +146,31 @@ class Steps:
             self._outputs.caused(act.path, running.chain, now)
         elif act.path not in running.returned:
             run.wrote[act.path] = value
-            self._outputs.set(running, act, value, now, self.commands)
+            running.before.setdefault(act.path, self._facts[act.path].value)
+            self._outputs.set(running, act, value, now, self.commands, is_wish=running.is_delayed)
 
-    def _final_values(self, running: Running, now: datetime) -> dict[Path, Any]:
-        found: dict[Path, Any] = {}
-        for step in running.steps:
-            for act in step.acts:
-                if isinstance(act, Write):
-                    with suppress(Unknown):
-                        found[act.command] = self._value(running, act.value, now)
-        return found
+    def _note_progress(self, running: Running, now: datetime) -> None:
+        state, did = running.state, running.did
+        state.finish, state.progress = {}, None
+        if running.step_at is None:
+            return
+        if did is not None:
+            state.progress = Progress(did, tuple(step.wait_s for step in running.steps), running.step_at, running.given)
+        for act in (act for step in running.steps for act in step.acts):
+            if isinstance(act, Write) and act.path in running.before:
+                with suppress(Unknown):
+                    state.finish[act.command] = _undoing(self._value(running, act.value, now), running.before[act.path])
 
     def _value(self, running: Running, value: Any, now: datetime) -> Any:
         if not isinstance(value, Expression):
             return value
         return self._facts.evaluate(running.rule, value, now, running.given, is_action=True)
+
+
+def _undoing(final: Any, before: Any) -> Any:
+    """Return the value for an output that a run has set, and would have left at `final`. It switches nothing on."""
+    if not final:
+        return final
+    if before is not None:
+        return before
+    return False if final is True else final

@@ -10,6 +10,8 @@ from kvnode.cli.entry_checks import KEYS, system_mistakes
 from kvnode.core.path import Path
 from kvnode.data.entry_points import AGENTS, installed
 from kvnode.data.errors import ERRORS, ErrorRecord, Severity
+from kvnode.data.holds import Decision, far_rules
+from kvnode.data.outcomes import COMMANDS
 from kvnode.data.plural import counted
 from kvnode.data.sources import STATUS, is_device_status, state_of
 from kvnode.data.spelling import did_you_mean
@@ -18,6 +20,8 @@ if TYPE_CHECKING:
     from kvnode.client import Client
 
 _CONFIGURATION: Final = Path(("agent",))
+_RULES: Final = Path(("@", "rules"))
+_CLAIMS: Final = Path(("@", "claims"))
 _SYSTEM: Final = Path(("@",))
 
 Finding = tuple[str, str, str, str]
@@ -25,8 +29,8 @@ Finding = tuple[str, str, str, str]
 
 
 async def agent_findings(client: Client) -> list[Finding]:
-    """Find agents with open errors, and configuration that nothing reads."""
-    return [found for find in (_open_errors, _unread, _ignored) async for found in find(client)]
+    """Find agents with open errors, configuration that nothing reads, and outputs that a cut leaves as they are."""
+    return [found for find in (_open_errors, _unread, _ignored, _far_rules) async for found in find(client)]
 
 
 async def _open_errors(client: Client) -> AsyncIterator[Finding]:
@@ -76,3 +80,21 @@ async def _ignored(client: Client) -> AsyncIterator[Finding]:
             continue
         for line in lines:
             yield "warning", "configuration", line, "correct or delete the entry"
+
+
+async def _far_rules(client: Client) -> AsyncIterator[Finding]:
+    setters: dict[Path, set[str]] = {}
+    async with client.tree(_RULES) as rows:
+        async for row in rows:
+            for command in row.value.get("sets", ()) if isinstance(row.value, dict) else ():
+                setters.setdefault(command, set()).add(f"rules/{row.path[len(_RULES)]}")
+    hosts: dict[str, set[str]] = {}
+    async with client.tree(_CLAIMS) as rows:
+        async for row in rows:  # the active instance renews the claim, and the others keep an entry below it
+            hosts.setdefault("/".join(map(str, row.path[len(_CLAIMS) :][:2])), set()).add(row.node)
+    async with client.tree(COMMANDS) as rows:
+        async for row in rows:
+            command, decision = Path(row.path[len(COMMANDS) + 2 :]), Decision.from_record(row.value)
+            for agent in sorted(setters.get(command, ())) if decision and decision.fail_safe else ():
+                if found := far_rules(command, [row.node], agent, hosts.get(agent, ())):
+                    yield "warning", "agents", *found

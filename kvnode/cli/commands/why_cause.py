@@ -8,8 +8,10 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Final
 
+from kvnode.cli.commands.hold import time_left
 from kvnode.cli.render import short_value
 from kvnode.core.path import Path, PathError, Pattern
+from kvnode.data.holds import DEVICE
 from kvnode.data.outcomes import unmarked
 from kvnode.data.times import age, rfc3339
 from kvnode.data.value_text import to_data
@@ -32,10 +34,12 @@ class Cause:
     result: Result | None = None
     agent: str | None = None
     reasons: Sequence[str] = ()
+    decision: Mapping[str, Any] = field(default_factory=dict)
+    """Who decides, unless rules and controllers do."""
 
     def row(self) -> dict[str, Any]:
         """Return the machine-readable form; empty if the cause is unknown."""
-        out: dict[str, Any] = {}
+        out: dict[str, Any] = {"decision": dict(self.decision)} if self.decision else {}
         if self.command is not None:
             about = {"time": rfc3339(self.command.time), "author": self.command.author}
             out["command"] = {"path": str(self.command.path), "value": to_data(self.command.value), **about}
@@ -51,6 +55,8 @@ class Cause:
         if self.verdict is not None:
             since = "" if self.verdict.since is None else f"  ({age(self.verdict.since, now)})"
             yield f"  quality   {self.verdict}{since}"
+        if self.decision:
+            yield f"  decides   {_decider(self.decision, now)}"
         if self.command is not None:
             by = f"by {unmarked(self.command.author) or 'an unnamed client'}, {age(self.command.time, now)}"
             yield f"  command   {self.command.path} = {short_value(self.command.value)}  ({by})"
@@ -70,6 +76,17 @@ class Cause:
                 yield f"    {name} = {short_value(found.get('value'))}  {_origin(found, now)}".rstrip()
 
 
+def _decider(decision: Mapping[str, Any], now: datetime) -> str:
+    who, value = decision["who"] or "an unnamed client", short_value(decision["value"])
+    since = f"  ({age(datetime.fromisoformat(decision['since']), now)})" if "since" in decision else ""
+    if decision["level"] == "safety":
+        return f"the safety rule {who} holds it at {value}{since}"
+    if "until" in decision:
+        left = time_left((datetime.fromisoformat(decision["until"]) - now).total_seconds())
+        return f"{who} holds it at {value} for another {left}{since}"
+    return f"{'someone at the device' if who == DEVICE else who} chose {value}{since}"
+
+
 def _origin(found: Mapping[str, Any], now: datetime) -> str:
     time = found.get("time")
     when = age(time, now) if isinstance(time, datetime) else None
@@ -80,17 +97,22 @@ def _origin(found: Mapping[str, Any], now: datetime) -> str:
 async def cause_of(client: Client, path: Path, author: str) -> Cause:
     """Trace the cause of the value at `path`, given its author. Parts of it may be hidden by rights or views."""
     from kvnode.client.points import read_point
+    from kvnode.client.rows import decision_row
 
     from .why_agents import reasons_of
 
     state = await read_point(client, path)
     is_declared = state.point.source is not None or (state.reading is not None and not state.verdict.is_fresh)
     command = None if state.point.command == path else state.command
-    cause = Cause(command, verdict=state.verdict if is_declared else None, result=state.result)
+    cause = Cause(
+        command, verdict=state.verdict if is_declared else None, result=state.result, decision=decision_row(state)
+    )
     if state.point.source is None and state.reading is not None:
         cause = replace(cause, result=await _result_at(client, state.reading))
     by = unmarked(author if command is None else command.author)
     places = {path} if command is None else {path, command.path}
+    if cause.decision.get("level") == "safety":
+        by = cause.decision["who"]
     if by.startswith(_AUTHOR):
         return await _with_rule(client, cause, by.removeprefix(_AUTHOR), places)
     reasons = await reasons_of(client, by, places)

@@ -10,7 +10,7 @@ from kvnode.core.view import SYSTEM_PATTERNS
 from kvnode.data.errors import ErrorBook
 
 _PER_AGENT: Final = ("@.status.agent", "@.errors", "@.acknowledged", "@.claims", "@.commands", "@.ask")
-_PER_VALUE: Final = ("@.sources", "@.about")
+_PER_VALUE: Final = ("@.sources", "@.about", "@.holds", "@.commands.+.+")
 
 
 def expand_view(name: str, texts: Sequence[str]) -> tuple[Pattern, ...] | None:

@@ -39,6 +39,9 @@ async def test_an_interrupted_valve_closes_and_stays_closed(crash: bool, first: 
     for _ in range(2):
         async with running(Rules(), tree):
             await anyio.sleep(20)
+    assert tree.written("home.valve") == [True, False] * len(first)
+    async with running(Rules(), tree):
+        await anyio.sleep(1200)
     assert tree.written("home.valve") == [True] * len(first) + [False]
 
 

@@ -8,6 +8,7 @@ from typing import Any
 
 from ruamel.yaml import YAML
 
+from kvnode.core.path import Path
 from tests.agents.rules.house import House, problems
 
 PAGE = FilePath(__file__).parents[3] / "docs/how-to/automate.md"
@@ -29,7 +30,7 @@ def house(*names: str, now: str = "00:00", **values: Any) -> House:
 
 
 def test_all_of_them_go_together():
-    assert len(RULES) == 12
+    assert len(RULES) == 17
     assert problems(RULES) == []
 
 
@@ -131,3 +132,23 @@ def test_the_door_bell():
         "15:10:00 home.door.opener = True",
         "15:10:03 home.door.opener = False",
     ]
+
+
+def test_storm_and_frost():
+    home = house("storm", "frost", terrace__wind=3, shed__temp=9)
+    for clock, path, value in (("01:00", "terrace.wind", 14), ("02:00", "shed.temp", 3), ("03:00", "shed.temp", 8)):
+        home.set(clock, f"home.{path}", value)
+    assert home.log() == [
+        "01:00:00 home.terrace.awning = 0",
+        "02:00:00 home.shed.heater = True",
+        "03:00:00 home.shed.heater = False",
+    ]
+
+
+def test_irrigation_stops_at_its_volume():
+    home = house("mark", "zones", "rain", lawn__meter=5000, lawn__raining=False)
+    home.set("06:25", "home.lawn.meter", 5801)
+    assert [home.value(Path.parse(f"home.lawn.{valve}")) for valve in ("master", "front", "back")] == [False] * 3
+    assert "06:20:00 home.lawn.back = True" in home.log()
+    home.until("12:00")
+    assert home.log() == []

@@ -55,7 +55,7 @@ def test_a_restart_alone_changes_nothing():
     assert home.log() == []
 
 
-def test_interrupted_steps_leave_what_they_would_have_left():
+def test_an_interrupted_run_undoes_what_it_began():
     garden = {"in": "home.garden", "at": "06:00", "do": [{"valve": True}, "20 min", {"valve": False}]}
     home = House({"garden": garden})
     home.until("06:05")
@@ -231,17 +231,12 @@ def test_a_lamp_that_switches_itself_off_is_no_circle():
     assert home.log() == ["11:00:00 home.hall.lamp = False"]
 
 
-def test_a_circle_through_the_house_is_stopped():
-    """The check cannot see that a fan moves a flag; the rules set off one another all the same."""
+def test_a_circle_through_another_agents_rules_is_stopped():
     up = {"in": "home.x", "when": "a", "do": {"b": {"expr": "value + 1"}}}
     home = House({"up": up}, x__a=0)
-    for _ in range(60):
-        before = len(home.done)
-        home.now += timedelta(seconds=1)
-        home.tell(Path.parse("home.x.a"), home.value(Path.parse("home.x.b")) or 1, author="device")
-        if len(home.done) == before:
-            break
-    assert len(home.done) <= 30
+    for number in range(1, 2 * MAX_RUNS_A_MINUTE):
+        home.tell(Path.parse("home.x.a"), number, author="rules/other.down")
+    assert len(home.done) == MAX_RUNS_A_MINUTE
     (trouble,) = home.engine.troubles().values()
     assert trouble is not None
     assert trouble[0] == "loop"
@@ -255,7 +250,7 @@ def test_a_circle_through_the_house_is_stopped():
 def test_a_suspended_rule_drops_the_rest_of_a_burst():
     home = House({"door": {"in": "home", "when": "bell", "do": [{"opener": True}, "3 s", {"opener": False}]}})
     for _ in range(MAX_RUNS_A_MINUTE + 2):
-        home.engine.hear_event(Path.parse("home.bell"), True, home.now)
+        home.engine.hear_event(Path.parse("home.bell"), True, home.now, "rules/other.ring")
     home.until("00:05")
     assert home.value(Path.parse("home.opener")) is False
 

@@ -213,3 +213,66 @@ def test_a_grant_on_the_house_is_enough_for_quality_and_outcomes(secured, chip):
         assert guest.point("home.door").verdict.quality is Quality.LOST
         with pytest.raises(Refused):
             guest.get("@.errors.gpio.house")
+
+
+def test_hold_release_and_a_safety_rule(house):
+    follow = {"in": "home", "while": "dark", "do": {"lamp": True}, "else": {"lamp": False}}
+    fire = {"in": "home", "while": "smoke", "level": "safety", "do": {"lamp": True}}
+    loop = {"input": "home.temp", "goal": 22, "output": "home.valve", "kp": 20, "interval": 0.2}
+    entries = {"agent.rules.house.follow": follow, "agent.rules.house.fire": fire, "agent.pid.house.bath": loop}
+    for path, value in (entries | {"home.dark": True, "home.smoke": False, "home.temp": 21}).items():
+        house.client.set(path, value)
+    for kind in ("gpio", "rules", "pid"):
+        house.start("agent", "run", kind, "house")
+    house.waits("home.door", True)
+    house.waits("home.valve", 20)
+
+    assert house.kv("hold", "home.lamp", "false", "--for", "2h").out == "home.lamp = false for 2 h  (done)\n"
+    assert "kv holds it at false for another 2 h" in house.kv("why", "home.lamp").out
+    house.kv("set", "pid.house.bath.manual", "80", "--ttl", "1h")
+    house.client.set("home.smoke", True)
+    house.waits("home.door", True)
+    listed = [line.split()[:3] for line in house.kv("holds").out.splitlines()[1:]]
+    lamp = [["home.lamp", "safety", "true"], ["home.lamp", "hand", "false"]]
+    assert listed == [*lamp, ["pid.house.bath.manual", "manual", "80"]]
+    for words, code in ((("set", "home.lamp", "false"), 4), (("hold", "home.lamp", "false", "--for", "1h"), 1)):
+        refused = house.kv(*words)
+        assert (refused.code, refused.err.count("\n"), "rules/house.fire" in refused.err) == (code, 1, True)
+    assert "the safety rule rules/house.fire holds it at true" in house.kv("why", "home.lamp").out
+
+    house.client.set("home.smoke", False)
+    house.waits("home.door", False)
+    house.waits("home.valve", 80)
+    for path in ("home.lamp", "pid.house.bath.manual"):
+        assert house.kv("release", path).code == 0
+    house.waits("home.door", True)
+    house.waits("home.valve", 20)
+    assert house.client.holds() == []
+    assert house.kv("hold", "home.door", "true", "--for", "1h").code == 4
+
+
+def test_the_doctor_warns_of_rules_that_run_far_from_a_fail_safe_output(house, tmp_path):
+    house.client.set("agent.gpio.house.lamp", LINES["lamp"] | {"fail_safe": False})
+    house.client.set("agent.rules.house.follow", {"in": "home", "while": "door", "do": {"lamp": True}})
+    house.start("agent", "run", "gpio", "house")
+
+    def warns():
+        return "run a second instance of rules/house on n" in " ".join(house.kv("doctor").out.split())
+
+    with NodeProcess("attic", tmp_path, peers=[house.node.address]) as attic, ExitStack() as stack:
+        words = ["agent", "run", "rules", "house", "--node", attic.address, "--data", str(tmp_path / "far")]
+        spawn(stack, sys.executable, "-m", "kvnode", *words, env=environment())
+        until(warns, True, "the warning")
+        house.start("agent", "run", "rules", "house")
+        until(warns, False, "the warning, with a second instance")
+
+
+def test_a_safety_hold_takes_a_grant_of_its_own(secured):
+    hold = "@.holds.home.lamp.set.rules/house:.fire"
+    secured.kv("set", hold, '{"value": true}')
+    for mode in ("read", "write"):
+        secured.kv("grant", "guest", mode, "home.#")
+    assert "rules/house.fire" in secured.kv("holds", user="guest").out
+    secured.kv("release", "home.lamp.set", "--safety", user="guest", code=4)
+    secured.kv("release", "home.lamp.set", "--safety")
+    assert secured.kv("holds").out == "nothing is held\n"

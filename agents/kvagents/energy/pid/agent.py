@@ -50,6 +50,7 @@ class Pid(AgentKind[Loop]):
         """Run one loop. Its last output outlives it by one lease, which bridges a restart."""
         async with link.inputs({**spec.inputs, **({"turn": spec.turn} if spec.turn else {})}) as inputs:
             link.up()
+            link.outputs.declare_manual(spec.inputs["manual"], spec.output)
             controller = Controller(
                 spec, inputs.image(units=_units(inputs)), self._edited.pop(spec.inputs["saved"], None)
             )

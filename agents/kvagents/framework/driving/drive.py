@@ -1,7 +1,8 @@
 """Applies commands from the tree to a device, and records what became of them.
 
 A *level* is retried until the device answers, unless the command becomes too old or the device is operated in the
-meantime. An *action* is tried once. Failures are recorded below the output's entry, apart from its readings.
+meantime. An *action* is recorded, and then tried once. ``decider`` says whose commands count. Failures are
+recorded below the output's entry, apart from its readings.
 """
 
 from __future__ import annotations
@@ -9,15 +10,18 @@ from __future__ import annotations
 import logging
 import math
 from collections.abc import Awaitable, Callable
+from functools import partial
 from typing import Any, Final, NamedTuple
 
 import anyio
 
 from kvagents.framework.driving.answers import DONE, SENT, compare, is_hopeless
+from kvagents.framework.driving.decider import Decider, Order, Traits
+from kvagents.framework.driving.insisting import Insisting
 from kvagents.framework.driving.output_control import Control
 from kvagents.framework.driving.output_policy import NOTHING, Apply, Command, Refuse
 from kvagents.framework.driving.turns import answers_a_turn
-from kvagents.framework.errors import Failed
+from kvagents.framework.errors import Failed, shown
 from kvagents.framework.link import Link
 from kvagents.framework.planning.attributes import Output
 from kvagents.framework.planning.declare import sources_of
@@ -27,6 +31,7 @@ from kvagents.framework.tree.kv import WatchItem
 from kvagents.framework.tree.reporter import COMMAND
 from kvnode.client import ABSENT, Change, Uptodate
 from kvnode.data.errors import Severity
+from kvnode.data.holds import HOLDS, SafetyHold
 from kvnode.data.outcomes import Last, Outcome, Result, holder_of
 
 log = logging.getLogger(__name__)
@@ -46,6 +51,7 @@ async def drive(
     answer_s: float = 0.0,
     resume: bool = False,
     cooldown_s: float = 0.0,
+    forgets: bool = False,
 ) -> None:
     """Apply commands from the tree to a device, until cancelled.
 
@@ -56,11 +62,14 @@ async def drive(
     unknown until the first command. `answer_s` is for devices that answer through their feed: the outcome waits that
     long for a reading. `resume` is for devices that forget their outputs: when the binding restarts, the value in force
     is applied again. `cooldown_s` is a pause after each attempt; of the commands that arrive during it, only the last
-    is applied.
+    is applied. `forgets` is for outputs that nobody operates by hand, and that lose their value with the agent: at the
+    start, a rule's wish or a hand hold is set again.
     """
     is_new = link.outputs.is_new(output)
-    driver = _Driver(link, output, apply, await link.control(output), answer_s)
+    control = await link.control(output)
     is_read = link.outputs.is_read(output.path)
+    traits = Traits(output.rules, output.turn is not None, forgets or resume, is_read)
+    driver = _Driver(link, output, apply, (control, traits), answer_s)
     if not is_read and output.path == link.path:
         link.up()  # no reading will say that the binding works
     if not is_read and not link.reporter.points.has_planned(link.path):
@@ -83,8 +92,15 @@ class _Driver:
     """The driver of one output. It wakes on a notification or at its control's deadline."""
 
     def __init__(
-        self, link: Link, output: Output, apply: Callable[[Any], Awaitable[Any]], control: Control, answer_s: float
+        self,
+        link: Link,
+        output: Output,
+        apply: Callable[[Any], Awaitable[Any]],
+        parts: tuple[Control, Traits],
+        answer_s: float,
     ) -> None:
+        control, traits = parts
+        now = anyio.current_time()
         self._link = link
         self._output = output
         self._apply = apply
@@ -100,14 +116,22 @@ class _Driver:
         """The last command, if it is a level that has failed. The device may yet get there."""
         self._errors = output.path / (COMMAND,)
         self._wake = anyio.Event()
+        self._decider = Decider(
+            traits,
+            (control, *link.outputs.memory(output, now)),
+            answer=self._answer,
+            last=partial(link.outputs.last, output.src),
+            wall=link.wall,
+            now=now,
+        )
+        self._ends: list[Callable[[], None]] = []
+        self._is_listening = self._is_defied = False
 
     async def find_state(self, read: Callable[[], Awaitable[Any]] | None, *, is_new: bool) -> None:
         """Replace the state that an earlier run left in the tree. The device may have lost power since."""
         state = self._output.state
-        if state is None:
-            return
         try:
-            raw = None if read is None else await read()
+            raw = None if read is None or state is None else await read()
             found = self._link.outputs.reading(self._output.path) if raw is None else self._to_tree(raw)
         except Lost:
             raise
@@ -116,15 +140,20 @@ class _Driver:
             found = NOTHING
         if found is not NOTHING:
             self._read_back = found
+            self._decider.reported(found, 0.0, anyio.current_time())
             self._tell_read_back()
-        elif is_new or read is not None:
+        elif state is not None and (is_new or read is not None):
             self._link.tell(state, ABSENT, config=self._output.path)
 
     def _to_tree(self, raw: Any) -> Any:
         return self._output.converter.to_tree(raw)
 
-    def reported(self, value: Any) -> None:
-        """Handle a reading. It may be the first news of the state, or the answer to a command."""
+    def reported(self, value: Any, delta: float) -> bool:
+        """Handle a reading. It may be the first news of the state, the answer to a command, or a person's choice."""
+        deadline = self._decider.deadline()
+        is_news = self._decider.reported(value, delta, anyio.current_time())
+        if is_news or deadline != self._decider.deadline():
+            self._wake.set()
         if self._read_back is NOTHING:
             self._read_back = value
             self._tell_read_back()
@@ -136,6 +165,17 @@ class _Driver:
             if late is self._control.command:
                 self._give_up(late)
             self._conclude(late, DONE)
+        return is_news and self._save()
+
+    def operated(self) -> None:
+        """Handle the news that someone has operated the device."""
+        self._decider.operated(anyio.current_time())
+        self._save()
+        self._wake.set()
+
+    def _save(self, now: float | None = None) -> bool:
+        """Until the holds are known, the record must go on naming the one that was in force."""
+        return self._is_listening and self._link.outputs.decide(self._output.src, self._decider.decision(now))
 
     def overtaken(self) -> None:
         """Do not repeat the present command, because that would undo what has happened at the device."""
@@ -145,23 +185,36 @@ class _Driver:
 
     async def run(self, cooldown_s: float, *, resume: bool) -> None:
         self._control.listen(resume=resume)
-        end = [
-            self._link.on_connection(self._on_connection),
-            self._link.on_lag(self._on_lag),
-            self._link.on_rights(self._on_rights),
-            self._link.subscribe(self._output.src, self._hear, config=self._output.path),
+        link, output = self._link, self._output
+        self._ends += [
+            link.on_connection(self._on_connection),
+            link.on_lag(self._on_lag),
+            link.on_rights(self._on_rights),
         ]
         if self._turns is not None:
-            end.append(self._turns.on_end(self._make_safe))
+            self._ends.append(self._turns.on_end(self._make_safe))
+        follow_holds = partial(link.subscribe, HOLDS, config=output.path, below=True)
+        self._ends.append(link.outputs.holds.listen(output.src, self._on_hold, follow_holds))
         try:
             while True:
                 await self._next(cooldown_s)
         except anyio.get_cancelled_exc_class():
-            await self._fail_safe_on_exit()
+            if await link.is_at_its_end():
+                await self._fail_safe_on_exit()
+                if self._save(anyio.current_time()):
+                    link.leave(*link.outputs.record(output.src))
             raise
         finally:
-            for call in end:
+            for call in self._ends:
                 call()
+
+    def _on_hold(self, hold: SafetyHold | None) -> None:
+        """Commands are heard only once the safety holds are known."""
+        self._decider.impose(hold, anyio.current_time())
+        if not self._is_listening:
+            self._is_listening = True
+            self._ends.append(self._link.subscribe(self._output.src, self._hear, config=self._output.path))
+        self._wake.set()
 
     def _on_connection(self, is_up: bool) -> None:
         self._control.connection(is_up)
@@ -187,12 +240,16 @@ class _Driver:
     def _hear(self, item: WatchItem) -> None:
         if self._turns is None:
             self._hear_command(item)
+        elif isinstance(item, Uptodate):
+            self._decider.started(anyio.current_time())
+            self._wake.set()
         elif isinstance(item, Change) and item.path == self._output.src:
             if item.deleted:  # a release needs no turn: falling back is always allowed
                 self._make_safe()
             elif self._turns.obeys(item.author):
                 self._heard = item
                 self._control.obey(item.value, anyio.current_time(), Command(item.value, item.time, dot=str(item.dot)))
+                self._decider.defer()
                 self._wake.set()
             elif not answers_a_turn(item.author) and item.lease is None:
                 why = f"the output obeys only a controller that answers the turns at {self._output.turn}"
@@ -205,7 +262,7 @@ class _Driver:
         """
         now = anyio.current_time()
         if isinstance(item, Uptodate):
-            self._control.found_all(now)
+            self._decider.found_all(now)
         elif isinstance(item, Change) and item.path == self._output.src:
             if not item.deleted:
                 self._heard = item
@@ -213,8 +270,7 @@ class _Driver:
                 return
             over = item.deleted or item.expired
             command, lease = Command(self._heard.value, self._heard.time, over, str(self._heard.dot)), self._heard.lease
-            ttl_s = math.inf if lease is None else lease.ttl_ms / 1000
-            self._control.hear(command, now, self._link.wall(), leased=lease is not None, ttl_s=ttl_s)
+            self._decider.hear(Order(command, self._heard.author, None if lease is None else lease.ttl_ms / 1000), now)
         self._wake.set()
 
     async def _next(self, cooldown_s: float) -> None:
@@ -222,17 +278,46 @@ class _Driver:
         self._wake = anyio.Event()
         if self._awaited is not None and anyio.current_time() >= self._awaited.until:
             self._end_waiting()
-        what = self._control.next(anyio.current_time())
+        now = anyio.current_time()
+        self._decider.advance(now)
+        insisting, must_insist = self._decider.insisting, self._decider.is_insisting(now)
+        self._report_defiance(insisting)
+        what = self._control.next(now) if insisting is None else None
         if isinstance(what, Refuse):
             self._refuse(what)
         elif what is not None:
             await self._carry_out(what)
+            self._save()
             if cooldown_s:
                 await anyio.sleep(cooldown_s)
+        elif insisting is not None and must_insist:
+            await self._insist(insisting)
         else:
-            deadline = min(self._control.deadline(), math.inf if self._awaited is None else self._awaited.until)
+            self._save()
+            deadline = min(self._decider.deadline(), math.inf if self._awaited is None else self._awaited.until)
             with anyio.CancelScope(deadline=deadline):
                 await self._wake.wait()
+
+    async def _insist(self, insisting: Insisting) -> None:
+        self._save()
+        try:
+            await self._set(Apply(insisting.hold.value), None)
+        except Lost:
+            raise
+        except Failed as error:
+            log.warning("not set to the value of its safety hold: %s", error, extra={"path": str(self._output.path)})
+            insisting.wrote(anyio.current_time(), has_worked=False)
+        else:
+            insisting.wrote(anyio.current_time(), has_worked=True)
+
+    def _report_defiance(self, insisting: Insisting | None) -> None:
+        was_defied, self._is_defied = self._is_defied, insisting is not None and insisting.is_defied
+        if insisting is not None and self._is_defied and not was_defied:
+            hold = insisting.hold
+            message = f"{self._output.src}: the device does not take {shown(hold.value)}, as {hold.holder} demands"
+            self._link.failed(self._errors, "safety", message)
+        elif was_defied and not self._is_defied:
+            self._link.works(self._errors)
 
     def _refuse(self, what: Refuse) -> None:
         """Report a command that is too old. One that was tried before keeps its failure, which says more."""
@@ -254,7 +339,9 @@ class _Driver:
                 self._record(command)  # first, because a device that restarts may take the binding with it
                 self._control.stands(what, anyio.current_time())
         try:
-            result = await self._set(what)
+            if command is not None and self._output.rules.is_action:
+                await self._store_record()
+            result = await self._set(what, command)
         except Failed as error:
             self._awaited = None
             self._failed(what, command, error)
@@ -272,6 +359,10 @@ class _Driver:
         elif not self._answer_s or self._awaited is not None:  # or else the feed has answered already
             self._awaited = None
             self._conclude(command, result)
+
+    async def _store_record(self) -> None:
+        if not await self._link.outputs.store(self._output.src):
+            raise Failed("unavailable", "the action was not sent, because no node could record it")
 
     def _failed(self, what: Apply, command: Command | None, error: Failed) -> None:
         self._control.failed(what, anyio.current_time())
@@ -321,19 +412,26 @@ class _Driver:
         rules, is_leased = self._output.rules, self._control.is_leased
         is_repeatable = rules.restore or rules.repeat_s is not None
         if self._turns is None and not (is_repeatable and is_leased and self._has_recorded_lease):
-            self._link.carried_out(self._output.src, command.written)
+            self._link.carried_out(self._output.src, command.written, command.dot)
         self._has_recorded_lease = is_leased
 
-    async def _set(self, what: Apply) -> Result:
+    async def _set(self, what: Apply, command: Command | None) -> Result:
         """Set the device. Raises :class:`Failed`, also if it does not take its fail-safe value."""
         raw = self._output.converter.to_device(what.value)
-        answer = await self._apply(raw)
+        self._decider.writing(what, command, anyio.current_time())
+        try:
+            answer = await self._apply(raw)
+        except Failed:
+            self._decider.failed(anyio.current_time())
+            raise
         if what.is_fail_safe:
             log.warning("set to its fail-safe value", extra={"path": str(self._output.path)})
         if self._output.rules.is_action:
             answer = None
         # A round trip through the converter may not yield exactly the same float.
         self._read_back = what.value if answer in (None, raw) else self._to_tree(answer)
+        self._decider.wrote(what, None if answer is None else self._read_back)
+        self._save()
         self._tell_read_back()
         result = SENT if answer is None else compare(what.value, self._read_back)
         if what.is_fail_safe and result not in (DONE, SENT):
@@ -341,13 +439,15 @@ class _Driver:
         return result
 
     async def _fail_safe_on_exit(self) -> None:
-        """Make the output safe if the agent is shutting down."""
-        what = self._control.lost() if await self._link.is_at_its_end() else None
+        """Make the output safe, unless a safety hold says what is safe."""
+        what = self._control.lost() if self._decider.insisting is None else None
         if what is None:
             return
         with anyio.move_on_after(LAST_ACT_S, shield=True):
             try:
+                self._decider.writing(what, None, anyio.current_time())
                 await self._apply(self._output.converter.to_device(what.value))
+                self._decider.wrote(what, what.value)
                 if self._output.state is not None:
                     self._link.leave(self._output.state, what.value)
             except Failed as error:

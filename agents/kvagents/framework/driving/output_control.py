@@ -39,10 +39,11 @@ class Control:
         *,
         random: Callable[[], float],
         policy: RetryPolicy = DEFAULT_POLICY,
+        dot: str = "",
     ) -> None:
         self._rules = rules
         self._executed = executed
-        self._commands = Commands(rules, executed)
+        self._commands = Commands(rules, executed, dot)
         self._random = random
         self._policy = policy
         self._connected = True
@@ -85,6 +86,19 @@ class Control:
     def has_failed(self) -> bool:
         """Whether that action has already failed."""
         return self._failures > 0
+
+    @property
+    def is_idle(self) -> bool:
+        """True if no value waits to be applied."""
+        return self._wanted is None
+
+    def has_taken(self, command: Command) -> bool:
+        """Return True if the command has been accepted before."""
+        return self._commands.has_taken(command)
+
+    def has_executed(self, command: Command) -> bool:
+        """Return True if an earlier run of the agent has carried out the command."""
+        return self._commands.was_carried_out_before(command)
 
     # -- inputs ------------------------------------------------------------------------------------------------
 
@@ -139,6 +153,37 @@ class Control:
     def obey(self, value: Any, now: float, command: Command | None = None) -> None:
         """Request a value regardless of its age, because it answers a valid turn."""
         self._want(Apply(value), now, command, math.inf)
+
+    def pass_over(self) -> None:
+        """Note that the tree has a command, but one that is not to be carried out."""
+        self._heard_any = self._heard_since_listen = True
+
+    def stand(self, command: Command, now: float, *, is_needed: bool) -> None:
+        """Take a wish or a hand hold, whatever its age. Unless it `is_needed`, the device has its value already."""
+        self.pass_over()
+        self._is_abandoned |= self._lease is not None
+        self._lease, self._may_hold_lease = None, False
+        if self._command is None or self._command.dot != command.dot:
+            what = self._commands.stand(command)
+            if is_needed or self._wanted is not None:
+                self._want(what, now, command if command.dot else None, math.inf)
+        self.keep_standing()
+
+    def keep_standing(self) -> None:
+        """Let the last command stand, without renewals."""
+        self._commands.stands = True
+        self._renew_by = self._restore_until = math.inf
+
+    def end_standing(self, now: float) -> None:
+        """Leave the output as it is, but no longer pursue the wish or hand hold."""
+        if not self._commands.stands:
+            return
+        self._commands.withdraw()
+        self._in_force = None
+        if self._wanted is not None and not self._wanted.is_fail_safe:
+            self.give_up(now)
+        if self._rules.renew_within_s is not None:
+            self._renew_by = now + self._rules.renew_within_s
 
     def give_up(self, now: float) -> None:
         """Stop trying to carry out the present command."""

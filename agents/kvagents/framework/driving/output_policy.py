@@ -7,6 +7,8 @@ when it can no longer be controlled. And neither situation may go unnoticed.
   out before the agent started (see ``outputs``) is neither repeated nor reported.
 * A command may be a lease (see docs/how-to/leases.md). Once it expires, it is not executed, even with
   ``restore``, and an output that it has set takes the value ``fail_safe``, if there is one.
+* A wish or a hand hold *stands*: it has no age, and is applied again when the fail-safe value is over.
+* An action that is dated more than ``command_age`` ahead is refused too, since its true age is unknown.
 * With ``restore`` the last command is applied again at the start and after a loss, whatever its age.
 * Without a node for ``fail_safe_after`` seconds, the output takes the value ``fail_safe``, if there is one.
 
@@ -77,9 +79,15 @@ class Refuse:
 
 
 class Commands:
-    """The command state of one output. `executed` is the time of the last command that an earlier run executed."""
+    """The command state of one output. `executed` is the time of the last command that an earlier run executed.
 
-    def __init__(self, rules: OutputRules, executed: datetime | None = None) -> None:
+    `dot` is its ID. Records of release 0.2 lack it, so that the times have to be compared.
+    """
+
+    def __init__(self, rules: OutputRules, executed: datetime | None = None, dot: str = "") -> None:
+        self._dot = dot
+        self.stands = False
+        """True if the last command is a wish or a hand hold."""
         self._rules = rules
         self._executed = executed
         self._last: Command | None = None
@@ -94,38 +102,55 @@ class Commands:
             return self._over(command)
         if command == self._carried_out:
             return None  # delivered again after the watch restarted
-        self._last = command
-        if self._was_carried_out_before(command):
-            return self._apply(command) if self._rules.restore else None
+        if self.was_carried_out_before(command) and not self._rules.restore:
+            self._last = self._last if self.stands else command
+            return None
+        if self.was_carried_out_before(command):
+            self._last, self.stands = command, False
+            return self._apply(command)
         age_s = (wall - command.written).total_seconds()
         if age_s > self._rules.command_age_s and not self._rules.restore:
             limit_s = self._rules.command_age_s
             return Refuse(f"a command {age_s:.0f} s old is not carried out, {limit_s:g} s is the limit: send it again")
+        if self._rules.is_action and -age_s > self._rules.command_age_s:
+            return Refuse(f"an action dated {-age_s:.0f} s ahead is not carried out: check the clocks")
+        self._last, self.stands = command, False
         return self._apply(command)
+
+    def stand(self, command: Command) -> Apply:
+        """Handle a wish or a hand hold."""
+        self._last, self.stands = command, True
+        return self._apply(command)
+
+    def has_taken(self, command: Command) -> bool:
+        """Return whether this run or an earlier one has accepted the command."""
+        return command == self._carried_out or self.was_carried_out_before(command)
 
     def _over(self, command: Command) -> Apply | Refuse | None:
         """Handle an expired command, which must not be restored either."""
-        self._last = None
+        self.withdraw()
         if command == self._over_already:
             return None
         self._over_already = command
-        if self._was_carried_out_before(command) or replace(command, over=False) == self._carried_out:
+        if self.was_carried_out_before(command) or replace(command, over=False) == self._carried_out:
             return None if self._is_safe else self.lost()
         return Refuse("a command whose lease has ended is not carried out")
 
     def withdraw(self) -> None:
         """Keep the last command from being restored."""
-        self._last = None
+        self._last, self.stands = None, False
 
-    def _was_carried_out_before(self, command: Command) -> bool:
+    def was_carried_out_before(self, command: Command) -> bool:
         """Return whether an earlier run of the agent executed the command."""
+        if self._dot and command.dot:
+            return command.dot == self._dot
         return self._executed is not None and command.written <= self._executed
 
     def link(self, connected: bool, now: float, *, may_restore: bool = True) -> Apply | None:
         """Update the connection state. Must be called at least at every :meth:`deadline`."""
         if connected:
             self._away_since = None
-            again = may_restore and self._is_safe and self._rules.restore
+            again = may_restore and self._is_safe and (self._rules.restore or self.stands)
             return self._apply(self._last) if again and self._last is not None else None
         if self._away_since is None:
             self._away_since = now

@@ -3,6 +3,9 @@
 simpleeval evaluates them, but its limits are not tight enough, so this module adds its own. An expression is parsed
 once, and may contain only the node types listed below, none of which loops. Arithmetic takes only numbers, and results
 must fit in 64 bits. Each node thus takes constant time, and there are at most :data:`MAX_NODES` of them.
+
+A name may contain dots. One without a value is *unknown*: ``true or unknown`` is true, ``false and unknown`` is false,
+and anything else that needs it has no result.
 """
 
 from __future__ import annotations
@@ -10,9 +13,10 @@ from __future__ import annotations
 import ast
 import math
 import operator
+import re
 import warnings
 from collections.abc import Callable, Collection, Mapping
-from functools import cached_property
+from functools import cached_property, partial
 from typing import Any, Final
 
 from simpleeval import NameNotDefined, SimpleEval
@@ -23,6 +27,10 @@ MAX_CHARS: Final = 1024
 MAX_NODES: Final = 100
 MAX_INT: Final = 2**63
 
+_WORD: Final = re.compile(r"""'(?:\\.|[^'\\])*'|"(?:\\.|[^"\\])*"|(?<![\w.])(?P<name>[^\W\d]\w*(?:\.\w+)*)""")
+"""A text in quotes, or a name."""
+_DOT: Final = "\N{MIDDLE DOT}"
+"""Stands for a dot while a name is parsed, because Python allows it in names."""
 _NODES: Final = (
     *(ast.Expr, ast.Constant, ast.Name, ast.Load, ast.BinOp, ast.UnaryOp, ast.BoolOp, ast.Compare, ast.IfExp, ast.Call),
     *(ast.Add, ast.Sub, ast.Mult, ast.Div, ast.FloorDiv, ast.Mod, ast.Pow, ast.USub, ast.UAdd, ast.Not),
@@ -32,6 +40,10 @@ _NODES: Final = (
 
 class ExpressionError(ValueError):
     """The text is not a valid expression, or it has no result for a value; the message is one line."""
+
+
+class NoValue(ExpressionError):
+    """The result depends on a name that has no value."""
 
 
 def _number(value: Any) -> int | float:
@@ -105,6 +117,22 @@ class Expression:
         self.names: Final = tuple(names)
         self._node: Final = _parse(text, self.names)
         self._evaluator: Final = SimpleEval(operators=_OPERATORS, functions=FUNCTIONS, names={})
+        self._evaluator.nodes[ast.BoolOp] = self._and_or
+
+    def _and_or(self, node: ast.BoolOp) -> Any:
+        """Evaluate ``and`` or ``or`` in three-valued logic."""
+        result, unknown = None, None
+        for operand in node.values:
+            try:
+                result = self._evaluator.eval(self.text, previously_parsed=operand)
+            except NameNotDefined as error:
+                unknown = error
+                continue
+            if bool(result) is isinstance(node.op, ast.Or):
+                return result
+        if unknown is not None:
+            raise unknown
+        return result
 
     @cached_property
     def used(self) -> frozenset[str]:
@@ -122,11 +150,11 @@ class Expression:
                 what = type(value).__name__
                 raise ExpressionError(f"{self.text!r} takes a number, a string or a boolean, not {what}")
         self._evaluator.names = dict(values)
-        given = values[self.names[0]] if self.names == ("value",) else dict(values)
+        given = values.get("value") if self.names == ("value",) else dict(values)
         try:
             result = self._evaluator.eval(self.text, previously_parsed=self._node)
         except NameNotDefined as error:
-            raise ExpressionError(f"{self.text!r}: there is no value for {error.name!r}") from None
+            raise NoValue(f"{self.text!r}: there is no value for {error.name!r}") from None
         except (ArithmeticError, TypeError, ValueError) as error:
             raise ExpressionError(f"{self.text!r} has no result for {shown(given)}: {error}") from None
         if isinstance(result, float) and not math.isfinite(result):
@@ -143,6 +171,15 @@ class Expression:
         return f"Expression({self.text!r})"
 
 
+def names_in(text: str) -> set[str]:
+    """Return the words of an expression that may be names."""
+    return {found["name"] for found in _WORD.finditer(text) if found["name"]} - FUNCTIONS.keys()
+
+
+def _joined(names: Collection[str], found: re.Match[str]) -> str:
+    return found["name"].replace(".", _DOT) if found["name"] in names else found[0]
+
+
 def _parse(text: str, names: Collection[str]) -> ast.AST:
     """Parse the expression, rejecting disallowed syntax."""
     if len(text) > MAX_CHARS:
@@ -150,7 +187,7 @@ def _parse(text: str, names: Collection[str]) -> ast.AST:
     try:
         with warnings.catch_warnings():
             warnings.simplefilter("error")  # reject what Python only warns about, such as 1if
-            node: ast.AST = ast.parse(text.strip(), mode="eval").body
+            node: ast.AST = ast.parse(_WORD.sub(partial(_joined, names), text.strip()), mode="eval").body
     except (SyntaxError, ValueError, RecursionError, MemoryError) as error:
         what = error.msg if isinstance(error, SyntaxError) else str(error)
         raise ExpressionError(f"{text!r} is not a valid expression: {what}") from None
@@ -158,6 +195,9 @@ def _parse(text: str, names: Collection[str]) -> ast.AST:
     if len(nodes) > MAX_NODES:
         raise ExpressionError(f"the expression has more than {MAX_NODES} parts")
     called = {id(part.func) for part in nodes if isinstance(part, ast.Call)}
+    for part in nodes:
+        if isinstance(part, ast.Name):
+            part.id = part.id.replace(_DOT, ".")
     for part in nodes:
         if id(part) not in called:
             _check(part, text, names)

@@ -41,7 +41,9 @@ class Feed:
         """
         try:
             value = self._input.converter.to_tree(raw)
-            if self._is_wanted(value) and await self._link.put(self._input.dest, value):
+            if self._is_news_for_output(value):
+                self._queue(value)
+            elif self._is_wanted(value) and await self._link.put(self._input.dest, value):
                 self._written = Written(value, anyio.current_time())
         except Failed as error:
             self._link.failed(self._input.path, error.code, error.message, error.severity)
@@ -55,10 +57,21 @@ class Feed:
         except Failed as error:
             self._link.failed(self._input.path, error.code, error.message, error.severity)
             return
+        self._is_news_for_output(value)
+        self._queue(value)
+        self._heard(value)
+
+    def _queue(self, value: Any) -> None:
         if self._is_wanted(value) or self._link.is_refused(self._input.path):
             self._written = Written(value, anyio.current_time())
             self._link.tell(self._input.dest, value, config=self._input.path)
-        self._heard(value)
+
+    def _is_news_for_output(self, value: Any) -> bool:
+        """Show a reading to the point's output. If that has queued a record, the reading must join its batch: a rule
+        that reacts to a wall switch has to know of the choice.
+        """
+        input = self._input
+        return input.set is not None and self._link.outputs.reported(input.path, value, input.filter.delta)
 
     def unavailable(self) -> None:
         """Report that the device answers with "not available". The quality is ``fault`` until the next reading."""
@@ -73,8 +86,6 @@ class Feed:
         self._link.works(input.path)
         if input.stale_after_s is not None:
             self._link.reporter.heard(input.dest, input.path)
-        if input.set is not None:
-            self._link.outputs.reported(input.path, value)
 
 
 def _filter_of(input: Input) -> Filter:

@@ -315,6 +315,7 @@ async def test_readings_are_converted_filtered_and_have_a_source():
 async def test_renewals_are_recorded_only_where_a_command_must_not_run_twice(more: dict[str, Any], records: int):
     kv, pump = tree({"agent.pump.t": PUMP | more}), Pump()
     async with running(kv, pump):
+        kv.writes.clear()
         for _ in range(5):
             kv.put("set", "on", Lease("n", 5000))
             await anyio.sleep(1)

@@ -1,0 +1,59 @@
+"""What the agents of devices report about the commands that they were given: the records below ``@.commands``. Pure."""
+
+from __future__ import annotations
+
+from typing import Any, Final, NamedTuple
+
+from kvagents.rules.facts import Fact
+from kvnode.core.path import Path
+from kvnode.data.holds import Decision, Intent, Mark, is_automatic
+from kvnode.data.outcomes import COMMANDS, Last
+
+
+class _Record(NamedTuple):
+    decision: Decision
+    last: Last | None
+
+
+class Listeners:
+    """The agents that take wishes and holds, by the command path that they listen to."""
+
+    def __init__(self) -> None:
+        self._records: Final[dict[Path, dict[Path, _Record]]] = {}
+
+    def take(self, path: Path, value: Any) -> Path:
+        """Note a record, or that it is gone. Returns its command path."""
+        agent, command = Path(path[len(COMMANDS) :][:2]), Path(path[len(COMMANDS) + 2 :])
+        if (decision := Decision.from_record(value)) is not None:
+            self._records.setdefault(command, {})[agent] = _Record(decision, Last.from_record(value))
+        elif command in self._records:
+            self._records[command].pop(agent, None)
+        return command
+
+    def __contains__(self, command: Path) -> bool:
+        return bool(self._records.get(command))
+
+    def choices(self, command: Path) -> tuple[str, ...]:
+        """Return the IDs of the choices that are in force."""
+        return tuple(sorted({one.decision.choice for one in self._of(command) if one.decision.choice}))
+
+    def enforces(self, command: Path) -> bool:
+        """Return True if an agent enforces some safety hold, be it one of a higher rank."""
+        return any(one.decision.safety is not None for one in self._of(command))
+
+    def awaits_wish(self, command: Path, present: Fact, after: tuple[str, ...]) -> bool:
+        """Return True if an agent would carry out a wish, and has finished with what `command` holds at `present`."""
+        return any(one.decision.admits(after) and _is_over(one, present) for one in self._of(command))
+
+    def _of(self, command: Path) -> list[_Record]:
+        return list(self._records.get(command, {}).values())
+
+
+def _is_over(record: _Record, present: Fact) -> bool:
+    if present.trouble == "missing":
+        return True
+    last = record.last
+    if last is None or last.dot != present.dot or record.decision.busy:
+        return False
+    is_command = is_automatic(present.author) and Mark.of(present.author).intent is not Intent.WISH
+    return not (is_command and (last.result.is_carried_out or last.holder is not None))

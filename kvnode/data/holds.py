@@ -1,0 +1,197 @@
+"""Who decides an output: the marks of commands, safety holds, and the decision of the device's agent. Pure.
+
+A mark follows a command's author, so programs that do not know it see an ordinary command::
+
+    rules/house.bath [wish after 5f0c21d9]     stands until a person makes a choice that it does not name
+    kv [hold 7200]                             a choice that also overrules rules and controllers for two hours
+    kv [release]                               back to the rules
+
+A safety hold is the entry ``@.holds.SRC.HOLDER``. docs/explanation/who-decides.md has the reasons.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterable
+from dataclasses import dataclass, fields
+from datetime import datetime
+from enum import Enum, auto
+from typing import Any, Final, Self
+
+from kvnode.core.path import Path
+
+HOLDS: Final = Path(("@", "holds"))
+AUTOMATIC: Final = ("rules/", "pid/", "ems/", "heat/", "battery/", "cal/", "alarm/")
+"""The authors whose commands are not a person's choice."""
+MAX_HOLD_S: Final = 366 * 86_400
+MANUAL: Final = "manual"
+"""The key of a record that announces the manual mode of a controller."""
+DEVICE: Final = "device"
+"""The author of a choice that was made at the device, as with a wall switch."""
+
+_MARK: Final = re.compile(r" \[(?:(?P<wish>wish)(?: after (?P<after>[\w,]+))?|hold (?P<hold>\d{1,9})|release)\]\Z")
+
+
+class Intent(Enum):
+    """What a write to a command path asks for."""
+
+    COMMAND = auto()
+    WISH = auto()
+    HOLD = auto()
+    RELEASE = auto()
+
+
+@dataclass(frozen=True, slots=True)
+class Mark:
+    """A write's intent. `after` has the choices that a wish knows of, and `hold_s` the length of a hand hold."""
+
+    intent: Intent = Intent.COMMAND
+    after: tuple[str, ...] = ()
+    hold_s: int = 0
+
+    def on(self, author: str) -> str:
+        """Return the author with this mark."""
+        if self.intent is Intent.WISH:
+            return f"{author} [wish after {','.join(self.after)}]" if self.after else f"{author} [wish]"
+        if self.intent is Intent.HOLD:
+            return f"{author} [hold {self.hold_s}]"
+        return f"{author} [release]" if self.intent is Intent.RELEASE else author
+
+    @classmethod
+    def of(cls, author: str) -> Self:
+        """Read the mark of an author."""
+        found = _MARK.search(author)
+        if found is None:
+            return cls()
+        if found["wish"]:
+            return cls(Intent.WISH, tuple(found["after"].split(",")) if found["after"] else ())
+        return cls(Intent.HOLD, hold_s=int(found["hold"])) if found["hold"] else cls(Intent.RELEASE)
+
+
+def is_automatic(author: str) -> bool:
+    """Return True for a rule, a controller, a calendar or an alarm."""
+    return author.startswith(AUTOMATIC)
+
+
+@dataclass(frozen=True, slots=True)
+class SafetyHold:
+    """A safety rule's demand that the output with the command path `src` be at `value`."""
+
+    src: Path
+    holder: str
+    value: Any
+    rank: int = 0
+
+    @property
+    def path(self) -> Path:
+        """The path of its entry."""
+        return HOLDS / self.src / (self.holder,)
+
+    @property
+    def refusal(self) -> str:
+        """The reason why a command against it is not carried out."""
+        return f"the safety rule {self.holder} holds it"
+
+    def entry(self) -> dict[str, Any]:
+        """Return the value of its entry."""
+        return {"value": self.value, "rank": self.rank}
+
+    @classmethod
+    def from_entry(cls, path: Path, value: Any) -> Self | None:
+        """Parse an entry below ``@.holds``. Return None for anything but a hold."""
+        if len(path) < len(HOLDS) + 2 or not isinstance(value, dict) or "value" not in value:
+            return None
+        rank = value.get("rank")
+        return cls(Path(path[len(HOLDS) : -1]), str(path[-1]), value["value"], rank if isinstance(rank, int) else 0)
+
+
+class SafetyHolds:
+    """An index of the entries below ``@.holds``."""
+
+    def __init__(self) -> None:
+        self._holds: Final[dict[Path, dict[str, SafetyHold]]] = {}
+
+    def take(self, path: Path, value: Any) -> Path:
+        """Note an entry; anything but a hold counts as deleted. Returns the command path that it is about."""
+        src = Path(path[len(HOLDS) : -1])
+        if (hold := SafetyHold.from_entry(path, value)) is not None:
+            self._holds.setdefault(src, {})[hold.holder] = hold
+        elif src in self._holds:
+            self._holds[src].pop(str(path[-1]), None)
+        return src
+
+    def all(self) -> list[SafetyHold]:
+        """Return all holds."""
+        return [hold for holds in self._holds.values() for hold in holds.values()]
+
+    def in_force(self, src: Path) -> SafetyHold | None:
+        """Return the hold that an output obeys: that of the highest rank, and then the first by name."""
+        return min(self._holds.get(src, {}).values(), key=lambda hold: (-hold.rank, hold.holder), default=None)
+
+
+@dataclass(frozen=True, slots=True)
+class Decision:
+    """The part of an output's record below ``@.commands`` that says who decides. Unknown values are None."""
+
+    choice: str | None = None
+    """The ID of the person's choice that is in force. None while the rules decide."""
+    by: str | None = None
+    since: datetime | None = None
+    hold: float | None = None
+    """The seconds that were left of a hand hold when the record was written."""
+    until: datetime | None = None
+    """The end of that hold by the agent's clock, for display only."""
+    safety: str | None = None
+    """The holder of the safety hold that is being enforced."""
+    goal: Any = None
+    """The value that the output returns to after a safety hold."""
+    sent: Any = None
+    found: Any = None
+    """The last value written to the device, and the last one that it reported."""
+    busy: bool = False
+    """True while a command that has failed is being retried."""
+    fail_safe: bool = False
+    """True if the output has a fail-safe value that no lapse of its commands triggers."""
+
+    def value(self) -> dict[str, Any]:
+        """Return the keys of the record. ``choice`` is always there: it says that the output takes wishes and holds."""
+        found = {field.name: getattr(self, field.name) for field in fields(self)}
+        flags = {"busy", "fail_safe"}
+        return {"choice": None} | {k: v for k, v in found.items() if v is not None and (v or k not in flags)}
+
+    @classmethod
+    def from_record(cls, record: Any) -> Self | None:
+        """Parse a record. Return None if it is that of an action, or of an agent that knows no holds."""
+        if not isinstance(record, dict) or "choice" not in record:
+            return None
+        known: dict[str, Any] = {key: one for key, one in record.items() if isinstance(one, _TYPES.get(key, ()))}
+        return cls(**known)
+
+    def admits(self, after: Collection[str]) -> bool:
+        """Return True if a wish that names these choices is to be carried out, safety holds aside."""
+        return self.hold is None and (self.choice is None or self.choice in after)
+
+
+_TYPES: Final[dict[str, type | tuple[type, ...]]] = {
+    **dict.fromkeys(("choice", "by", "safety"), str),
+    **dict.fromkeys(("since", "until"), datetime),
+    **dict.fromkeys(("goal", "sent", "found"), object),
+    **dict.fromkeys(("busy", "fail_safe"), bool),
+    "hold": (int, float),
+}
+
+
+def far_rules(
+    output: Path, device_hosts: Iterable[str], agent: str, rule_hosts: Iterable[str]
+) -> tuple[str, str] | None:
+    """Return a problem and its remedy if the rules of `agent`, which set an output with a fail-safe value, all run on
+    other hosts than the output's agent.
+    """
+    near, far = sorted(set(device_hosts)), sorted(set(rule_hosts))
+    if not near or not far or set(near) & set(far):
+        return None
+    return (
+        f"{output} on {near[0]} depends on {agent}, which runs only on {', '.join(far)}: "
+        "while that is cut off or dead, the output stays as it is, and does not take its fail_safe value",
+        f"run a second instance of {agent} on {near[0]}, or give the output a renew_within",
+    )

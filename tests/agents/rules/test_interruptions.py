@@ -1,0 +1,168 @@
+"""Late changes, cancelled runs, lost inputs and clocks that jump. On the pure engine."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+
+import pytest
+
+from kvagents.rules.facts import Fact
+from kvagents.rules.state import State
+from kvnode.core.path import Path
+from tests.agents.rules.house import House, at, problems
+
+P = Path.parse
+ALARM = {"in": "home", "while": "open", "do": [{"beep": True}, "10 min", {"siren": True}], "else": {"beep": False}}
+
+
+def trouble(home: House) -> str | None:
+    (found,) = home.engine.troubles().values()
+    return found and found[0]
+
+
+def step_clock(home: House, **by: float) -> None:
+    home.now += timedelta(**by)
+    home.engine.shift(timedelta(**by), home.now)
+    home.advance(home.now)
+
+
+@pytest.mark.parametrize(("more", "runs"), [({}, 0), ({"late": "2 min"}, 2)])
+def test_a_change_that_arrives_late_triggers_nothing(more, runs):
+    home = House({"door": {"in": "home", "when": "button", "do": {"opener": True}, **more}}, button=0)
+    for press, complaint in ((1, None), (2, None if runs else "late")):
+        home.engine.hear(P("home.button"), Fact(press, home.now - timedelta(seconds=73)), home.now)
+        home.advance(home.now)
+        assert trouble(home) == complaint
+    assert len(home.log()) == runs
+    home.set("00:01", "home.button", 3)
+    assert (len(home.log()), trouble(home)) == (1, None)
+
+
+@pytest.mark.parametrize(
+    ("steps", "before", "undone"),
+    [
+        ([{"x": True}, "1 h", {"x": False}], True, [False]),
+        ([{"x": False}, "1 h", {"x": True}], False, [False]),
+        ([{"x": False}, "1 h", {"x": True}], True, [True]),
+        ([{"x": 25}, "1 h", {"x": 30}], 19, [19]),
+        (["1 h", {"x": True}], False, []),
+        (["1 h", {"x": False}], True, []),
+    ],
+)
+def test_a_cancelled_run_undoes_what_it_began_and_starts_nothing(steps, before, undone):
+    home = House({"one": {"in": "home", "while": "go", "do": steps}}, x=before, go=True)
+    home.log()
+    home.set("00:05", "home.go", False)
+    home.until("03:00")
+    assert [done.value for done in home.done] == undone
+
+
+def test_steps_that_have_not_begun_keep_their_time_across_a_restart():
+    home = House({"alarm": ALARM}, open=True)
+    home.restart(at("00:02"))
+    home.until("01:00")
+    assert home.log() == ["00:00:00 home.beep = True", "00:10:00 home.siren = True"]
+
+
+def test_a_step_that_is_too_late_after_a_restart_is_reported():
+    home = House({"alarm": ALARM}, open=True)
+    home.restart(at("05:00"))
+    assert (home.log(), trouble(home)) == (["00:00:00 home.beep = True"], "missed")
+
+
+def test_the_state_of_an_earlier_version_starts_nothing():
+    home = House({"alarm": ALARM}, open=True)
+    path = P("agent.rules.house.alarm")
+    stored = {key: value for key, value in home.engine.state(path).value().items() if key != "progress"}
+    home.engine.add(home._rules[path], State.from_value(stored | {"finish": {"home.siren": True}}), home.now)
+    home.until("01:00")
+    assert home.value(P("home.siren")) is None
+
+
+@pytest.mark.parametrize("hours", [3, -3])
+def test_a_delay_keeps_its_length_when_the_clock_is_stepped(hours):
+    home = House({"alarm": ALARM | {"for": "1 min"}}, "12:00", open=True)
+    for wait_s, done in ((59, 0), (1, 1), (599, 1), (1, 2)):
+        step_clock(home, hours=hours)
+        home.advance(home.now + timedelta(seconds=wait_s))
+        assert len(home.done) == done
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+def test_a_moment_in_a_wrong_month_does_not_silence_a_time(restarts):
+    home = House({"blinds": {"in": "home", "at": "07:00", "do": {"blind": 0}}}, "06:00")
+    step_clock(home, days=30)
+    home.restart(at("06:01")) if restarts else step_clock(home, days=-30)
+    home.until("08:00")
+    assert (home.log(), trouble(home)) == (["07:00:00 home.blind = 0"], None)
+
+
+def test_a_small_step_back_does_not_repeat_a_time():
+    home = House({"blinds": {"in": "home", "at": "07:00", "do": {"blind": 0}}}, "06:00")
+    home.until("07:01")
+    step_clock(home, minutes=-5)
+    home.until("08:00")
+    assert len(home.log()) == 1
+
+
+@pytest.mark.parametrize(
+    ("condition", "sink", "is_active"),
+    [
+        ("sink or washer", True, True),
+        ("washer or sink", True, True),
+        ("not (washer and sink)", False, True),
+        ("sink or washer", False, False),
+        ("not washer", True, False),
+    ],
+)
+def test_three_valued_logic(condition, sink, is_active):
+    home = House({"leak": {"in": "home", "while": condition, "do": {"closed": True}}}, sink=sink)
+    assert (bool(home.log()), trouble(home)) == (is_active, "input")
+
+
+def test_full_paths_in_expressions():
+    rule = {
+        "while": "home.meter.1.power > 1200.5 and home.in.mode != 'a.b'",
+        "do": {"home.shed": {"expr": "home.in.mode"}},
+    }
+    home = House({"shed": rule}, meter__1__power=1300, in__mode="x")
+    assert home.log() == ["00:00:00 home.shed = x"]
+
+
+def test_a_meter_is_no_loop():
+    shed = {"in": "home", "when": "power", "do": {"heater": {"expr": "value < 9000"}}}
+    log = {"in": "home", "when": "heater", "do": {"seen": True}}
+    home = House({"shed": shed, "log": log}, power=0)
+    for second in range(1, 300):
+        home.now += timedelta(seconds=0.5)
+        home.tell(P("home.power"), 12000 * (second % 2), author="modbus/house")
+    assert (home.value(P("home.heater")), set(home.engine.troubles().values())) == (False, {None})
+
+
+@pytest.mark.parametrize("more", [{}, {"initially": "wait"}])
+def test_a_sensor_that_returns_with_its_old_value_triggers_nothing(more):
+    alert = {"do": {"lamp": True, "event": {"home.notify": "open"}}, "else": {"event": {"home.notify": "shut"}}}
+    home = House({"fridge": {"in": "home", "while": "fridge", "for": "3 min", **alert, **more}}, fridge=False)
+    home.set("00:01", "home.fridge", True)
+    home.set("00:10", "home.fridge", True, trouble="lost")
+    assert len(home.log()) == 2
+    home.set("00:20", "home.fridge", True)
+    home.set("00:30", "home.fridge", True, trouble="lost")
+    home.set("00:40", "home.fridge", False)
+    assert home.log() == ["00:40:00 home.notify ! shut"]
+
+
+def test_a_heater_that_went_off_with_its_sensor_comes_back():
+    rule = {"in": "home", "while": "temp < 20", "until": "temp > 22", "do": {"heater": True}, "else": {"heater": False}}
+    home = House({"bath": rule}, temp=19)
+    home.set("00:10", "home.temp", 21, trouble="lost")
+    home.set("00:20", "home.temp", 21)
+    assert [done.value for done in home.done] == [True, False, True]
+
+
+@pytest.mark.parametrize(
+    ("more", "said"), [({"when": "windy"}, "use while or during"), ({"while": "windy", "alone": True}, "cut off")]
+)
+def test_what_a_safety_rule_cannot_be(more, said):
+    (problem,) = problems({"storm": {"in": "home", "level": "safety", "do": {"blind": 0}, **more}})
+    assert said in problem
