@@ -14,7 +14,7 @@ ROUNDS ?= 200
 CHECK ?= bash .ci/run
 
 .DEFAULT_GOAL := help
-.PHONY: help demo test proofs sim torture damage soak bench bench-quick lint types contracts reference picture screenshot vendor docs build dist release clean install dev
+.PHONY: help demo test proofs sim houses torture damage soak bench bench-quick lint types contracts reference picture screenshot vendor docs build dist release clean install dev
 
 help: ## this list
 	@awk -F ':.*## ' '/^[a-z%-]+:.*## / { sub("%", "PART", $$1); printf "  make %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -61,6 +61,9 @@ proof-%: $(DEV) ## run the long tests of one kind of agent or part, such as proo
 
 sim: $(DEV) ## simulate random clusters, SEEDS=1..100, and check all laws
 	@$(BIN)/python -m kvnode.testing.sim --seeds $(SEEDS)
+
+houses: $(DEV) ## simulate random houses with agents and devices, SEEDS=1..100, and check all laws
+	@$(BIN)/python -m kvnode.testing.house --seeds $(SEEDS)
 
 torture: $(DEV) ## real nodes under load, killed and cut off for MINUTES=5; with namespaces if run as root
 	@$(BIN)/python -m kvnode.testing.torture --minutes $(MINUTES)
