@@ -440,10 +440,19 @@ class Client:
         await self._done(lambda id: p.SendEvent(id, where, data, author), WRITE_TIMEOUT_S)
 
     def events(
-        self, path: Path | str = ROOT, pattern: Pattern | str | None = None, depth: int | None = None
+        self,
+        path: Path | str = ROOT,
+        pattern: Pattern | str | None = None,
+        depth: int | None = None,
+        *,
+        back: float = 0,
     ) -> EventStream:
-        """Stream an :class:`EventItem` for each event at and below `path`, from now on."""
-        return EventStream(self._session, scope_of(path, pattern, depth))
+        """Stream an :class:`EventItem` for each event at and below `path`, from now on.
+
+        A node remembers its last 1000 events until it stops. Those of the last `back` seconds come first, and again
+        after each reconnect; `node`, `session` and `seq` identify an event.
+        """
+        return EventStream(self._session, scope_of(path, pattern, depth), round(back * 1000))
 
     # -- the node --------------------------------------------------------------------------------------------
 

@@ -166,7 +166,7 @@ class Gap(msgspec.Struct, frozen=True):
 
 
 class EventItem(msgspec.Struct, frozen=True):
-    """An event. `seq` counts the events since the sending node started."""
+    """An event. `seq` counts the events since the sending node started, and `age` the seconds that it waited."""
 
     path: Path
     value: Any
@@ -175,6 +175,7 @@ class EventItem(msgspec.Struct, frozen=True):
     seq: int
     session: int = 0
     principal: str | None = None
+    age: float = 0.0
 
 
 class EventsLost(msgspec.Struct, frozen=True):
@@ -299,4 +300,4 @@ def written_of(answer: Wrote) -> list[Written]:
 def event_of(row: EventRow) -> EventItem:
     """Decode an event from the wire."""
     path, value = _new_path(Path, row.path), value_of(row.value)
-    return EventItem(path, value, row.author, row.node, row.seq, row.session, row.principal)
+    return EventItem(path, value, row.author, row.node, row.seq, row.session, row.principal, row.age_ms / 1000)

@@ -237,9 +237,10 @@ class EventStream(Stream[EventItem]):
     which any number of events may have been missed.
     """
 
-    def __init__(self, session: Session, scope: Scope) -> None:
+    def __init__(self, session: Session, scope: Scope, back_ms: int = 0) -> None:
         super().__init__(session)
         self._scope: Final = scope
+        self._back_ms: Final = back_ms
         self.lost = 0
         self.interruptions = 0
         self._is_open = False
@@ -248,7 +249,7 @@ class EventStream(Stream[EventItem]):
         """Ask for events from now on."""
         self._is_open = True
         scope = self._scope
-        return p.Events(self._id, scope.path, scope.pattern, scope.depth, self.credits)
+        return p.Events(self._id, scope.path, scope.pattern, scope.depth, self.credits, self._back_ms)
 
     def broken(self) -> None:
         """Count the interruption. Failed attempts to reconnect belong to the same one."""

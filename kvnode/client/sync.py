@@ -194,10 +194,15 @@ class SyncClient:
         return SyncFollow(self._host, lambda client: client.follow(patterns, **options))
 
     def events(
-        self, path: Path | str = ROOT, pattern: Pattern | str | None = None, depth: int | None = None
+        self,
+        path: Path | str = ROOT,
+        pattern: Pattern | str | None = None,
+        depth: int | None = None,
+        *,
+        back: float = 0,
     ) -> Generator[EventItem, None, None]:
         """See :meth:`Client.events`."""
-        return self._iterate(lambda client: client.events(path, pattern, depth))
+        return self._iterate(lambda client: client.events(path, pattern, depth, back=back))
 
     def _call(self, method: Callable[..., Awaitable[T]], *args: Any, **options: Any) -> T:
         return self._host.call(lambda client: method(client, *args, **options))

@@ -169,13 +169,14 @@ class SendEvent(Message, frozen=True, array_like=True, tag=70):
 
 
 class Events(Message, frozen=True, array_like=True, tag=71):
-    """Listen to events. Answer: EventRows, until cancelled."""
+    """Listen to events. Answer: EventRows, until cancelled. Those of the last `back_ms` come first, if still held."""
 
     id: int
     path: Elements
     pattern: str | None
     depth: int | None
     credits: int
+    back_ms: int = 0
 
 
 class Status(Message, frozen=True, array_like=True, tag=72):
@@ -370,6 +371,7 @@ class EventRow(msgspec.Struct, frozen=True, array_like=True, gc=False):
     session: int
     seq: int
     principal: str | None = None
+    age_ms: int = 0
 
 
 class EventRows(Message, frozen=True, array_like=True, tag=101):

@@ -165,6 +165,9 @@ class OpenStreams:
 
     def _events(self, request: p.Events) -> None:
         stream = EventStream(request.id, request.credits, checked_scope(request, self._gate.view))
+        if request.back_ms > 0:
+            for event, row in self._shared.recent.within(request.back_ms, self._driver.now().mono):
+                stream.deliver(event, row)
         self._open(stream)
         self._shared.events[stream] = None
 

@@ -20,6 +20,7 @@ from kvnode.transport.frame_reader import Frames
 from .admin import Inspector
 from .follow import Followers
 from .limits import ClientLimits
+from .recent_events import RecentEvents
 from .rows import RowEncoder
 from .session import ClientSession
 from .shared import Shared
@@ -48,6 +49,7 @@ class ClientServer:
         self.watches: Final = WatchIndex()
         self.followers: Final = Followers()
         self.events: Final[dict[EventStream, None]] = {}
+        self._recent: Final = RecentEvents()
         self._senders: Final[dict[int, object]] = {}
         """The local senders of undelivered events, by sequence number."""
         self.inspector: Final = inspector or Inspector(driver)
@@ -89,6 +91,7 @@ class ClientServer:
             self.inspector,
             self._membership,
             self._types,
+            self._recent,
         )
         async with anyio.create_task_group() as tasks:
             session = ClientSession(shared, connection, frames, hello, tasks, caller)
@@ -138,6 +141,7 @@ class ClientServer:
 
     def _deliver(self, event: Event) -> None:
         sender = self._senders.pop(event.seq, None) if event.session == self.driver.replica.session else None
+        self._recent.add(event, self.driver.now().mono)
         if not self.events and not len(self.followers):
             return
         row = event_row(event)

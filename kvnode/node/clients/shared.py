@@ -11,6 +11,7 @@ from kvnode.node.membership import Membership
 from .admin import Inspector
 from .follow import Followers
 from .limits import ClientLimits
+from .recent_events import RecentEvents
 from .rows import RowEncoder
 from .streams import EventStream
 from .type_guard import TypeGuard
@@ -33,3 +34,4 @@ class Shared(NamedTuple):
     inspector: Inspector
     membership: Membership
     types: TypeGuard
+    recent: RecentEvents
