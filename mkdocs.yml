@@ -69,6 +69,7 @@ nav:
           - Use the Python client: how-to/python.md
           - Follow a part of the tree: how-to/follow.md
           - Write an agent: how-to/write-an-agent.md
+          - Test a whole house: how-to/test-a-house.md
           - Add a page: how-to/add-a-page.md
   - Reference:
       - Commands: reference/cli.md

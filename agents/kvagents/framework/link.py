@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+import math
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping
 from contextlib import AbstractAsyncContextManager, AbstractContextManager
 from dataclasses import dataclass
@@ -261,10 +262,10 @@ class Link:
         """
         self.reporter.feeds(dest, config, stale_after_s, kind=kind, unit=unit, set=set)
 
-    def tell(self, path: Path, value: Any, *, config: Path | None = None) -> None:
+    def tell(self, path: Path, value: Any, *, config: Path | None = None, good_s: float = math.inf) -> None:
         """Queue a value to be written as soon as a node is reachable; ABSENT deletes. Only the newest value
         for a path is written. A refusal by the node is reported as an error of `config`, which stays open until the
-        node accepts a value for that path.
+        node accepts a value for that path. One that has waited for `good_s` seconds is dropped.
         """
         entry = config or self.path
 
@@ -277,7 +278,7 @@ class Link:
             self._refused.setdefault(entry, set()).add(path)
             self.failed(entry, error.code, f"the node refuses to write {path}: {error}")
 
-        self._services.writer.tell(path, value, refused, stored)
+        self._services.writer.tell(path, value, refused, stored, good_s=good_s)
 
     def leave(self, path: Path, value: Any) -> None:
         """Queue a value to be written at shutdown, when a cancelled binding can no longer write."""

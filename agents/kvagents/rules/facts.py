@@ -92,6 +92,8 @@ class Facts:
                 if fact.trouble == MISSING.trouble and (path := rule.inputs[name]) in commands:
                     facts[name] = Fact(self[commands[path]].value)
         if doubt := self.doubt(rule, facts):
+            if expression.is_tolerant and any(fact.trouble == Quality.UNKNOWN for fact in facts.values()):
+                raise Undecided(str(doubt))  # an agent that is starting has not lost its devices
             facts = {name: fact for name, fact in facts.items() if not fact.trouble}
         values: dict[str, Any] = {**CONSTANTS, **given}
         if "hour" in expression.used:

@@ -5,7 +5,8 @@ once, and may contain only the node types listed below, none of which loops. Ari
 must fit in 64 bits. Each node thus takes constant time, and there are at most :data:`MAX_NODES` of them.
 
 A name may contain dots. One without a value is *unknown*: ``true or unknown`` is true, ``false and unknown`` is false,
-and anything else that needs it has no result.
+and anything else that needs it has no result. ``known(x)`` is true if ``x`` has a result, and ``holds(x)`` if that
+result is true; both are false for an unknown.
 """
 
 from __future__ import annotations
@@ -105,8 +106,11 @@ FUNCTIONS: Final = {
     **{f.__name__: _arithmetic(f) for f in (math.sin, math.sqrt, math.tan)},
     "clamp": _arithmetic(_clamp),
     "round": _arithmetic(_round),
+    "holds": bool,
+    "known": lambda value: True,
 }
-"""The functions that an expression may call; ``clamp(value, low, high)`` is the only one that Python lacks."""
+"""The functions that an expression may call; ``clamp(value, low, high)`` limits a number."""
+_TOLERANT: Final = ("holds", "known")
 
 
 class Expression:
@@ -118,6 +122,21 @@ class Expression:
         self._node: Final = _parse(text, self.names)
         self._evaluator: Final = SimpleEval(operators=_OPERATORS, functions=FUNCTIONS, names={})
         self._evaluator.nodes[ast.BoolOp] = self._and_or
+        self._plain_call: Final = self._evaluator.nodes[ast.Call]
+        self._evaluator.nodes[ast.Call] = self._call
+
+    def _call(self, node: ast.Call) -> Any:
+        try:
+            return self._plain_call(node)
+        except NameNotDefined:
+            if isinstance(node.func, ast.Name) and node.func.id in _TOLERANT:
+                return False
+            raise
+
+    @cached_property
+    def is_tolerant(self) -> bool:
+        """True if the expression asks whether something is known."""
+        return any(isinstance(part, ast.Name) and part.id in _TOLERANT for part in ast.walk(self._node))
 
     def _and_or(self, node: ast.BoolOp) -> Any:
         """Evaluate ``and`` or ``or`` in three-valued logic."""
@@ -172,8 +191,9 @@ class Expression:
 
 
 def names_in(text: str) -> set[str]:
-    """Return the words of an expression that may be names."""
-    return {found["name"] for found in _WORD.finditer(text) if found["name"]} - FUNCTIONS.keys()
+    """Return the words of an expression that may be names, rather than functions."""
+    words = (found for found in _WORD.finditer(text) if found["name"])
+    return {found["name"] for found in words if not text[found.end() :].lstrip().startswith("(")}
 
 
 def _joined(names: Collection[str], found: re.Match[str]) -> str:

@@ -8,12 +8,13 @@ from typing import Any, Final
 
 import anyio
 
-from kvagents.framework.driving.output_policy import NOTHING
+from kvagents.framework.driving.output_policy import DEFAULT_COMMAND_AGE_S, NOTHING
 from kvagents.framework.errors import Failed
 from kvagents.framework.link import Link
 from kvagents.framework.planning.attributes import STALE_HEARTBEATS, Input
 from kvagents.framework.planning.declare import sources_of
 from kvagents.framework.readings.deadband import Filter, Written
+from kvnode.data.clock import SYSTEM
 from kvnode.data.sources import LEVEL
 
 
@@ -28,6 +29,7 @@ class Feed:
         self._input: Final = input
         self._filter: Final = _filter_of(input)
         self._written: Written | None = None
+        self._stepped = SYSTEM.stepped()
         for dest, source in sources_of(link.reporter.book.subsystem, [input]).items():
             link.reporter.discover(dest, replace(source, set=input.set, accepts=LEVEL if input.set else None))
         if input.stale_after_s is not None:
@@ -64,7 +66,9 @@ class Feed:
     def _queue(self, value: Any) -> None:
         if self._is_wanted(value) or self._link.is_refused(self._input.path):
             self._written = Written(value, anyio.current_time())
-            self._link.tell(self._input.dest, value, config=self._input.path)
+            is_press = self._input.is_event or (self._input.kind == "button" and value is not False)
+            good_s = DEFAULT_COMMAND_AGE_S if is_press else math.inf  # a late write would date it wrongly
+            self._link.tell(self._input.dest, value, config=self._input.path, good_s=good_s)
 
     def _is_news_for_output(self, value: Any) -> bool:
         """Show a reading to the point's output. If that has queued a record, the reading must join its batch: a rule
@@ -79,6 +83,10 @@ class Feed:
         self._link.reporter.unavailable(self._input.path)
 
     def _is_wanted(self, value: Any) -> bool:
+        """After a step of the clock, the value in the tree has a wrong age, so its heartbeat is due."""
+        before, self._stepped = self._stepped, SYSTEM.stepped()
+        if before != self._stepped and self._filter.heartbeat_s < math.inf:
+            self._written = None
         return self._filter.wants(value, anyio.current_time(), self._written)
 
     def _heard(self, value: Any) -> None:

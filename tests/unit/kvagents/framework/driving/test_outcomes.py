@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from datetime import timedelta
 from typing import Any
 
 import anyio
@@ -230,3 +231,34 @@ async def test_a_polled_button_is_written_only_when_it_changes():
             pump.feed.tell(level)
             await anyio.sleep(5)
     assert [value for path, value in kv.writes if str(path) == "pump"] == [True, False]
+
+
+async def test_an_action_is_recorded_before_it_is_sent():
+    kv, pump, recorded = agents_tree(POINT | {"action": True}), Planned(), []
+
+    async def apply(raw: Any) -> None:
+        recorded.append(kv.at("@.commands.pump.t.pump.set")["dot"])
+
+    pump.set = apply
+    async with running(kv, pump):
+        await command(kv, 1)
+        assert recorded == [str((await kv.get("pump.set")).dot)]
+
+
+async def test_an_action_from_the_future_has_expired():
+    kv, pump = agents_tree(POINT | {"action": True}), Planned()
+    async with running(kv, pump):
+        kv.wall = lambda: wall() + timedelta(hours=1)
+        assert ((await command(kv, 1))["outcome"], pump.done) == ("expired", [])
+
+
+@pytest.mark.parametrize(("away_s", "written"), [(5, True), (100, None)])
+async def test_a_press_does_not_wait_long_for_a_node(away_s, written):
+    kv, pump = agents_tree({"dest": "pump", "kind": "button"}), Planned()
+    async with running(kv, pump):
+        kv.away = True
+        pump.feed.tell(True)
+        await anyio.sleep(away_s)
+        kv.away = False
+        await anyio.sleep(10)
+        assert kv.at("pump") is written
