@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from kvnode.client import Outcome, Quality, sync
+from kvnode.client import Outcome, Quality, Refused, sync
 from kvnode.testing.processes import NodeProcess, environment
 from tests.integration.points.lamps import spawn, until
 from tests.support.releases import environment_of
@@ -67,6 +67,24 @@ def test_a_rule_and_a_lamp_of_different_versions(old, old_kind, tmp_path):
         assert outcome is (Outcome.SENT if old_kind == "knx" else Outcome.DONE)
         until(lambda: (kv.send("home.wish", True), value("home.is_lit"))[1], True, "rule, lamp and rule")
         assert kv.get("home.lamp").author == "knx/house"
+
+        if old_kind == "knx":
+            with pytest.raises(Refused, match="too old for holds"):
+                kv.hold("home.lamp", False, 60)
+            kv.set(
+                "agent.rules.house.dark",
+                {"in": "home", "while": "lamp", "until": "false", "level": "safety", "do": {"lamp": False}},
+            )
+            until(lambda: value("home.lamp"), False, "a safety rule's plain command")
+            until(lambda: (value("@.errors.rules.house.dark") or {}).get("code"), "not_held", "its error")
+        else:
+            assert kv.hold("home.lamp", False, 60).outcome is Outcome.DONE
+            until(
+                lambda: (kv.send("home.wish", True), kv.point("home.lamp").result.outcome)[1],
+                "overruled",
+                "the old rule",
+            )
+            assert value("home.lamp") is False
 
         bus.kill()
         until(lambda: kv.point("home.lamp").verdict.quality, Quality.LOST, "today's reader")
