@@ -13,6 +13,7 @@ import anyio
 import asyncclick as click
 
 from kvagents.framework.cli.console import AgentGroup, Console, PathParam, Unreachable, ValueParam, command, console_of
+from kvagents.framework.cli.into import INTO, write_into
 from kvagents.framework.tree.reads import values_below
 from kvnode.client import Put
 from kvnode.core.path import Path
@@ -169,12 +170,23 @@ async def _scan(ctx: click.Context) -> None:
 
 
 async def _import(
-    ctx: click.Context, file: str, agent: str, src: Path | None, dry_run: bool, password_file: str | None
+    ctx: click.Context,
+    file: str,
+    agent: str,
+    src: Path | None,
+    dry_run: bool,
+    password_file: str | None,
+    dest: Path | None,
+    into: FilePath | None,
 ) -> None:
+    from kvagents.framework.planning.config import Config
     from kvagents.knx.ets import EtsError, read_file
-    from kvagents.knx.ets_entries import addresses, as_before, changes, entries, lamps
+    from kvagents.knx.ets_entries import addresses, as_before, changes, entries, labels, lamps
 
     console, root = console_of(ctx), Path(("agent", "knx", agent))
+
+    if dest is not None and into is None:
+        raise click.UsageError(f"--dest applies only with --into; otherwise the dest at {root} is used")
 
     def read() -> list[Group]:
         password = None if password_file is None else decode_export(FilePath(password_file).read_bytes()).rstrip("\r\n")
@@ -184,7 +196,7 @@ async def _import(
         groups = await anyio.to_thread.run_sync(read)
     except (EtsError, OSError) as error:
         raise click.UsageError(str(error)) from None
-    there = await _entries(console, root)
+    there = {} if into is not None else await _entries(console, root)
     groups = as_before(groups, there)
     wanted = entries(groups, root, src)
     found = changes(wanted, there)
@@ -192,10 +204,15 @@ async def _import(
     for path, entry in found.items():
         if path not in there and entry.get("address") in lights:
             entry["kind"] = "light"  # only once, because the user may know better
+    if into is not None and not dry_run:
+        named = {} if dest is None else labels(groups, Config(root, {root: {"dest": dest}} | found), {})
+        write_into(console, into, f"knx-{agent}", found | dict(named.values()))
+        _tell_doubts(console, groups, found)
+        return
     after = there | found
     if not dry_run:
         await _write_all(console, found)
-    labelled = await _label(console, groups, root, after, dry_run=dry_run)
+    labelled = {} if into else await _label(console, groups, root, after, dry_run=dry_run)
     guesses = _guesses(groups)
     rows: list[tuple[tuple[str, ...], dict[str, Any]]] = []
     for path in found | labelled:
@@ -208,16 +225,28 @@ async def _import(
     console.show(("ENTRY", "ADDRESS", "DPT", "ROOM"), rows, empty="nothing has changed")
     if console.format == "human":
         verb = "would be written" if dry_run else "written"
-        for line in (guess for _, row in rows for guess in row.get("guessed", ())):
-            click.echo(f"guessed: {line}", err=True)
+        _tell_doubts(console, groups, found)
         untyped = [group for group in groups if group.dpt is None]
-        for group in untyped:
-            click.echo(f"left out: {_named(group)}", err=True)
         rest = f"; {len(untyped)} addresses have no data point type and are left out" if untyped else ""
         names = f" and {len(labelled)} names" if labelled else ""
         click.echo(f"{len(found)} of {len(wanted)} entries{names} {verb}{rest}", err=True)
         if not any(isinstance(entry, dict) and "dest" in entry for entry in after.values()):
             click.echo(f"{root} has no dest yet: add one, then import again to get names and rooms", err=True)
+
+
+def _tell_doubts(console: Console, groups: list[Group], found: dict[Path, Any]) -> None:
+    """List what was guessed for these entries, and the addresses that were left out."""
+    from kvagents.knx.ets_entries import addresses
+
+    if console.format != "human":
+        return
+    guesses = _guesses(groups)
+    for address in (address for entry in found.values() for address in addresses(entry)):
+        for line in guesses.get(address, ()):
+            click.echo(f"guessed: {line}", err=True)
+    for group in groups:
+        if group.dpt is None:
+            click.echo(f"left out: {_named(group)}", err=True)
 
 
 def _named(group: Group) -> str:
@@ -313,6 +342,8 @@ knx: Final = AgentGroup(
                 click.Option(["--src"], type=PathParam(), help="Read commands below this path."),
                 click.Option(["--dry-run"], is_flag=True, help="Only show what would be written."),
                 click.Option(["--password-file"], type=click.Path(exists=True), help="File with the project password."),
+                click.Option(["--dest"], type=PathParam(), help="With --into: the agent's dest, for names and rooms."),
+                INTO,
             ),
         ),
     },

@@ -138,3 +138,13 @@ def test_guesses_and_omissions_are_listed(tmp_path: FilePath, kv, fake):
     assert "guessed: 1/0/1 Lamp: its status is 1/0/2, by name" in told
     assert "left out: 1/0/3 Spare" in told
     assert '"light"' in kv("get", "agent.knx.house.lamp").out
+
+
+def test_an_import_into_the_folder_of_a_house(tmp_path: FilePath, kv, fake):
+    file = tmp_path / "house.csv"
+    file.write_text("Lamp;1/0/1;DPST-1-1\n")
+    assert kv("knx", "import", str(file), "house", "--into", str(tmp_path), "--dest", "home").code == 0
+    written = (tmp_path / "knx-house.yaml").read_text()
+    assert '"agent.knx.house.lamp": {"address": "1/0/1"' in written
+    assert '"@.about.home.lamp": {"name": "Lamp"}' in written
+    assert not fake.entries
