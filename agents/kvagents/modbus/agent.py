@@ -2,17 +2,13 @@
 
 from __future__ import annotations
 
-import random
 from collections.abc import AsyncGenerator, Iterable
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
-from functools import cached_property, partial
+from functools import cached_property
 from typing import Any, ClassVar, Final
-
-import anyio
 
 from kvagents.framework.claims.buses import local_bus, network_bus
 from kvagents.framework.claims.claim import Terms
-from kvagents.framework.driving.drive import drive
 from kvagents.framework.errors import Failed
 from kvagents.framework.kind import path_text
 from kvagents.framework.link import Link
@@ -28,13 +24,14 @@ from kvagents.modbus.config import DEFAULT_PORT, Line, Point
 from kvagents.modbus.flash import FlashBudget
 from kvagents.modbus.group_config import Group
 from kvagents.modbus.groups import GroupDriver
-from kvagents.modbus.plan import read_plan
+from kvagents.modbus.plan import Spec, read_plan
+from kvagents.modbus.point import run_point
 from kvagents.modbus.poll import Poller
 from kvagents.modbus.serve import Port, listening
 from kvagents.modbus.served import LISTEN, serve_unit
 from kvagents.modbus.served_config import Served
 from kvagents.modbus.shared import SharedLines
-from kvagents.modbus.writes import read_back
+from kvagents.modbus.upkeep import Upkeep, keep_up
 from kvnode.core.path import Path
 from kvnode.data.host_port import split_host
 
@@ -50,7 +47,7 @@ def _read_listen(text: str) -> tuple[str, int]:
     return split_host(text, LISTEN_PORT)
 
 
-class Modbus(AgentKind[Point | Served | Group]):
+class Modbus(AgentKind[Spec]):
     """Agent kind ``modbus``.
 
     A binding is a point or a served unit. Points on one line share its connection; served units share their port.
@@ -75,53 +72,50 @@ class Modbus(AgentKind[Point | Served | Group]):
         return {}
 
     @cached_property
-    def _rtu_lines(self) -> SharedLines:
+    def _lines(self) -> SharedLines:
         return SharedLines()
 
-    def plan(self, config: Config) -> Plan[Point | Served | Group]:
+    def plan(self, config: Config) -> Plan[Spec]:
         """Turn the configuration entries into bindings."""
         return read_plan(config, checker_for("agent-modbus"))
 
-    def flows(self, spec: Point | Served | Group) -> Iterable[Input | Output | None]:
+    def flows(self, spec: Spec) -> Iterable[Input | Output | None]:
         """The values of a point or a group. A served unit shows values of the tree, and provides none."""
         if isinstance(spec, Group):
             return [spec.contested, *(input for input, _ in spec.values)]
         return (spec.input, spec.output) if isinstance(spec, Point) else ()
 
-    def bus(self, spec: Point | Served | Group) -> Path | None:
+    def bus(self, spec: Spec) -> Path | None:
         """Return the line to claim. A served unit needs no claim, because its port is local."""
         if isinstance(spec, Served):
             return None
         line = spec.line
         return local_bus(line.serial) if line.serial is not None else network_bus(line.host or "", line.tcp_port)
 
-    def connection(self, spec: Point | Served | Group) -> Connection:
+    def connection(self, spec: Spec) -> Connection:
         """The line, or the port for other masters, which is opened once."""
         return Connection(spec.root, LISTEN) if isinstance(spec, Served) else Connection(spec.line_path, spec.line)
 
     def open_with(self, connection: Connection, machine: Machine) -> AbstractAsyncContextManager[Any]:
         """Open a line and start polling it, or listen for other masters."""
         if isinstance(line := connection.spec, Line):
-            return self._rtu_lines.use(line) if line.framing == "rtu" else _open(line, machine)
+            tls = tls_context(machine.secret(line.host or "")) if line.framing == "tls" else None
+            return self._lines.use(line, lambda line: open_master(line, tls))
         return _listen(machine)
 
-    async def run(self, path: Path, spec: Point | Served | Group, link: Link) -> None:
+    async def run(self, path: Path, spec: Spec, link: Link) -> None:
         """Poll and write the point, or serve the unit."""
         if isinstance(spec, Served):
             await serve_unit(spec, link)
             return
         poller: Poller = link.shared
         if isinstance(spec, Group):
-            await GroupDriver(spec, poller.master, link).run()
-            return
-        budget = self._flash_budgets.setdefault(path, FlashBudget()) if spec.is_flash else None
-        with poller.reading(spec, link):
-            if spec.output is None:
-                await anyio.sleep_forever()
-            else:
-                is_readable = spec.input is None and not spec.output.rules.is_action
-                read = partial(read_back, poller.master, spec) if is_readable else None
-                await drive(link, spec.output, partial(poller.set, spec, budget=budget), read=read)
+            await GroupDriver(spec, poller.master, link, poller.layouts).run()
+        elif isinstance(spec, Upkeep):
+            await keep_up(spec, poller.master, link)
+        else:
+            budget = self._flash_budgets.setdefault(path, FlashBudget()) if spec.is_flash else None
+            await run_point(spec, poller, link, budget)
 
 
 @asynccontextmanager
@@ -131,13 +125,3 @@ async def _listen(machine: Machine) -> AsyncGenerator[Port]:
     host, port = machine.options[LISTEN]
     async with listening(host, port) as units:
         yield units
-
-
-@asynccontextmanager
-async def _open(line: Line, machine: Machine) -> AsyncGenerator[Poller]:
-    tls = tls_context(machine.secret(line.host or "")) if line.framing == "tls" else None
-    async with open_master(line, tls) as master, anyio.create_task_group() as tasks:
-        poller = Poller(master, random=random.random)
-        tasks.start_soon(poller.run)
-        yield poller
-        tasks.cancel_scope.cancel()

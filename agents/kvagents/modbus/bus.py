@@ -11,6 +11,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import ssl
+from collections import Counter
 from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
 from functools import partial
@@ -47,6 +48,8 @@ QUIET_S: Final = 0.05
 """After a time-out nothing is sent until a line has been silent for this long."""
 MAX_PIECES: Final = 20
 """The maximum number of quiet periods to wait while stray data keeps arriving."""
+DEAF_S: Final = 20.0
+"""Some devices ignore a new connection for several seconds, so reconnecting sooner would never get an answer."""
 ADDRESSES: Final = 0x10000
 _READS: Final[Mapping[Table, Callable[..., ModbusPDU]]] = {
     Table.COIL: ReadCoilsRequest,
@@ -116,7 +119,12 @@ class Master:
         self._late: Final = Late() if line.framing == "rtu" else None
         self._unsupported: Final[set[tuple[int, int]]] = set()
         """The unit and function code of each request type known to be unsupported."""
-        self._asked_at = self._heard_at = 0.0
+        self._ignored: Final[set[tuple[int, int]]] = set()
+        """The same for write functions whose last request got no answer. Some devices ignore what they lack."""
+        self._missed: Final = Counter[int]()
+        self._returns: Final = Counter[int]()
+        self._connections = 0
+        self._asked_at = self._heard_at = self._connected_at = 0.0
         self._is_lost = False
         self._asking = anyio.CancelScope()
         self.requests = 0
@@ -125,6 +133,16 @@ class Master:
         """How often bytes have arrived, valid or not."""
 
     # -- the connection ----------------------------------------------------------------------------------------
+
+    @property
+    def may_be_waking(self) -> bool:
+        """True while a new connection has brought no reply, and the device may still be getting ready."""
+        ready_at = self._connected_at + self._line.connect_delay_s
+        return self._heard_at <= self._connected_at and anyio.current_time() < ready_at + DEAF_S
+
+    def returns(self, unit: int) -> int:
+        """Count the signs that a unit may have restarted: new connections, and replies after a silence."""
+        return self._connections + self._returns[unit]
 
     async def renew(self) -> None:
         """Close the connection, if there is one, and open it. Raises :class:`Lost`."""
@@ -148,6 +166,8 @@ class Master:
             self.close()
             raise
         end_when_unheard(client)
+        self._connected_at = anyio.current_time()
+        self._connections += 1
 
     def close(self) -> None:
         """Close the connection."""
@@ -173,15 +193,13 @@ class Master:
 
     async def write(self, unit: int, table: Table, address: int, values: Sequence[int]) -> None:
         """Set registers or bits."""
-        if table is Table.COIL:
-            bits = [bool(value) for value in values]
-            one: ModbusPDU = WriteSingleCoilRequest(address=address, bits=bits, dev_id=unit)
-            many: ModbusPDU = WriteMultipleCoilsRequest(address=address, bits=bits, dev_id=unit)
-        else:
-            one = WriteSingleRegisterRequest(address=address, registers=list(values), dev_id=unit)
-            many = WriteMultipleRegistersRequest(address=address, registers=list(values), dev_id=unit)
         async with self._lock:
-            await self._ask_either([one, many] if len(values) == 1 else [many])
+            await self._ask_either(_writes(unit, table, address, values))
+
+    async def write_multiple(self, unit: int, table: Table, address: int, values: Sequence[int]) -> None:
+        """Set registers or bits by function 16 or 15, even a single one."""
+        async with self._lock:
+            await self._ask(_writes(unit, table, address, values)[-1])
 
     async def set_bits(self, unit: int, address: int, keep: int, set: int) -> None:
         """Change bits of a holding register. Those in `keep` are preserved, and the others are taken from `set`.
@@ -197,12 +215,7 @@ class Master:
                     raise
                 (word,) = await self._read(unit, Table.HOLDING, address, 1)
                 words = [word & keep | set & ~keep & 0xFFFF]
-                await self._ask_either(
-                    [
-                        WriteSingleRegisterRequest(address=address, registers=words, dev_id=unit),
-                        WriteMultipleRegistersRequest(address=address, registers=words, dev_id=unit),
-                    ]
-                )
+                await self._ask_either(_writes(unit, Table.HOLDING, address, words))
 
     async def ask(self, request: ModbusPDU) -> ModbusPDU:
         """Send any other request and return its reply."""
@@ -238,22 +251,33 @@ class Master:
         return found[:count]
 
     async def _ask_either(self, requests: Sequence[ModbusPDU]) -> None:
-        """Send the first of these requests that the unit supports."""
-        for request in requests:
+        """Send the first of these requests that the unit supports.
+
+        After no answer the next call prefers another function. This one gives up, as the unit may have obeyed.
+        """
+        usable = [one for one in requests if (one.dev_id, one.function_code) not in self._unsupported] or requests[-1:]
+        usable = sorted(usable, key=lambda one: (one.dev_id, one.function_code) in self._ignored)
+        for request in usable:
             known = request.dev_id, request.function_code
-            if known in self._unsupported and request is not requests[-1]:
-                continue
             try:
                 await self._ask(request)
                 return
+            except NoAnswer:
+                self._ignored.difference_update((one.dev_id, one.function_code) for one in requests)
+                if len(requests) > 1:
+                    self._ignored.add(known)
+                raise
             except Refused as error:
-                if not error.is_unknown_function or request is requests[-1]:
+                self._ignored.difference_update((one.dev_id, one.function_code) for one in requests)
+                if not error.is_unknown_function or request is usable[-1]:
                     raise
                 self._unsupported.add(known)
 
     async def _ask(self, request: ModbusPDU) -> ModbusPDU:
         answer: ModbusPDU | None = None
         self.requests += 1
+        if self._line.connect_delay_s:
+            await anyio.sleep_until(self._connected_at + self._line.connect_delay_s)
         if self._line.silence_s:
             await anyio.sleep_until(self._heard_at + self._line.silence_s)
         self._asked_at = anyio.current_time()
@@ -264,10 +288,16 @@ class Master:
         if self._is_lost or self._client is None:
             raise Lost("connection", f"{self._line}: the connection is lost")
         if answer is None or answer.function_code & 0x7F != request.function_code:
+            self._missed[request.dev_id] += 1
             await self._drain()
             raise NoAnswer(_name(request))
-        if isinstance(answer, ExceptionResponse):
-            raise Refused(_name(request), answer.exception_code)
+        refusal = Refused(_name(request), answer.exception_code) if isinstance(answer, ExceptionResponse) else None
+        if refusal is not None and refusal.is_from_gateway:
+            self._missed[request.dev_id] += 1
+        elif self._missed.pop(request.dev_id, 0) > 1:
+            self._returns[request.dev_id] += 1
+        if refusal is not None:
+            raise refusal
         return answer
 
     async def _drain(self) -> None:
@@ -280,6 +310,18 @@ class Master:
             await anyio.sleep_until(self._asked_at + self._line.timeout_s)
             for _ in range(MAX_PIECES):
                 await anyio.sleep_until(self._heard_at + QUIET_S)
+
+
+def _writes(unit: int, table: Table, address: int, values: Sequence[int]) -> list[ModbusPDU]:
+    """Return the requests that would each write these values. The one for several values comes last."""
+    if table is Table.COIL:
+        bits = [bool(value) for value in values]
+        one: ModbusPDU = WriteSingleCoilRequest(address=address, bits=bits, dev_id=unit)
+        many: ModbusPDU = WriteMultipleCoilsRequest(address=address, bits=bits, dev_id=unit)
+    else:
+        one = WriteSingleRegisterRequest(address=address, registers=list(values), dev_id=unit)
+        many = WriteMultipleRegistersRequest(address=address, registers=list(values), dev_id=unit)
+    return [one, many] if len(values) == 1 else [many]
 
 
 def _name(request: ModbusPDU) -> str:

@@ -6,6 +6,7 @@ from typing import Final
 
 from kvagents.framework.cli.console import AgentGroup
 from kvagents.modbus.commands.descriptions import bind, devices
+from kvagents.modbus.commands.importing import import_
 from kvagents.modbus.commands.looking import identify, scan
 from kvagents.modbus.commands.values import dump, read, write
 
@@ -24,6 +25,7 @@ modbus: Final = AgentGroup(
         "read": read,
         "write": write,
         "dump": dump,
+        "import": import_,
         "bind": bind,
     },
 )

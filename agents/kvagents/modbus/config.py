@@ -12,8 +12,11 @@ from typing import Any, Final
 from kvagents.framework.planning.attributes import Input, Output, read_input, read_output
 from kvagents.framework.planning.config import Config
 from kvagents.framework.planning.convert import AttributeProblem
+from kvagents.framework.planning.expression import Expression, ExpressionError
+from kvagents.modbus.cells import Cell
 from kvagents.modbus.reads import DEFAULT_GAP, MAX_REGISTERS, Limits
 from kvagents.modbus.registers import LAST_ADDRESS, Register, Table
+from kvagents.modbus.sunspec import BASES, Name, parse_names
 from kvnode.core.path import Path
 from kvnode.data.host_port import join_host, split_host
 
@@ -42,6 +45,7 @@ class Line:
     stop_bits: int = 1
     timeout_s: float = DEFAULT_TIMEOUT_S
     pause_s: float = 0.0
+    connect_delay_s: float = 0.0
 
     @property
     def silence_s(self) -> float:
@@ -53,12 +57,23 @@ class Line:
 
 
 @dataclass(frozen=True, slots=True)
+class Expect:
+    """A register that must hold one of these values, or else the device is not the one described."""
+
+    register: Register
+    values: tuple[Any, ...]
+
+
+@dataclass(frozen=True, slots=True)
 class Point:
     """One value of a device: its location, polling interval and mapping to the tree.
 
     `line_path` and `unit_path` are the entries that configure the connection and the unit. The register `factor` holds
     a power of ten by which the value is multiplied. Raw values in `missing` mean "not available". Commands outside
     `range`, which is in the tree's units, are refused.
+
+    With `sunspec`, the address is known only once the device has been asked; see :mod:`.layout`. If `writes` are given,
+    they replace the write to `register`. `device_path` is the entry of its description.
     """
 
     path: Path
@@ -74,12 +89,22 @@ class Point:
     output: Output | None
     range: tuple[float | None, float | None] = (None, None)
     is_flash: bool = False
+    sunspec: tuple[Name, ...] = ()
+    expect: Expect | None = None
+    is_optional: bool = False
+    writes: tuple[tuple[Register, Expression], ...] = ()
+    device_path: Path | None = None
+
+    @property
+    def cell(self) -> Cell:
+        """The registers of its value."""
+        return Cell(self.register, self.factor, self.missing)
 
 
 def read_point(config: Config, path: Path) -> Point | None:
     """Parse the effective attributes at `path` as a point, or return None if they do not describe one."""
     attributes = config.inherited(path)
-    if "register" not in attributes:
+    if "register" not in attributes and "sunspec" not in attributes:
         return None
     has_line = not config.own(path).keys().isdisjoint(("host", "port"))
     line_path, line = config.read_once(read_line, path if has_line else config.parent(path))
@@ -93,7 +118,6 @@ def read_point(config: Config, path: Path) -> Point | None:
         input, output = input and replace(input, details=details), replace(output, details=details)
     givers = [giver for key in ("unit_id", "device") if (giver := config.above(path, key)) is not None]
     factor = attributes.get("scale_register")
-    missing = attributes.get("missing", ())
     return Point(
         path=path,
         line=line,
@@ -101,14 +125,49 @@ def read_point(config: Config, path: Path) -> Point | None:
         unit_path=max([line_path, *givers], key=len),
         register=register,
         factor=None if factor is None else Register(register.unit, register.table, factor, "s16"),
-        missing=tuple(missing) if isinstance(missing, (list, tuple)) else (missing,),
+        missing=read_missing(attributes),
         interval_s=float(attributes.get("interval", DEFAULT_INTERVAL_S)),
         limits=Limits(attributes.get("max_registers", MAX_REGISTERS), attributes.get("gap", DEFAULT_GAP)),
         input=input,
         output=output,
         range=(low, high),
         is_flash=attributes.get("flash", False),
+        sunspec=read_sunspec(attributes),
+        expect=_read_expect(attributes["expect"], register) if "expect" in attributes else None,
+        is_optional=attributes.get("optional", False),
+        writes=_read_writes(attributes) if "writes" in attributes else (),
     )
+
+
+def read_missing(attributes: Mapping[str, Any]) -> tuple[Any, ...]:
+    """Parse the raw values that mean "not available"."""
+    missing = attributes.get("missing", ())
+    return tuple(missing) if isinstance(missing, (list, tuple)) else (missing,)
+
+
+def read_sunspec(attributes: Mapping[str, Any]) -> tuple[Name, ...]:
+    """Parse the SunSpec names of a value. Raises :class:`AttributeProblem`."""
+    if "sunspec" not in attributes:
+        return ()
+    if "register" in attributes:
+        raise AttributeProblem("sunspec", "finds the register by itself, and cannot be combined with register")
+    try:
+        return parse_names(attributes["sunspec"])
+    except ValueError as error:
+        raise AttributeProblem("sunspec", str(error)) from None
+
+
+def _read_expect(given: Mapping[str, Any], of: Register) -> Expect:
+    register = read_register({"unit_id": of.unit, "register_type": of.table.value, **given})
+    return Expect(register, tuple(given["values"]))
+
+
+def _read_writes(attributes: Mapping[str, Any]) -> tuple[tuple[Register, Expression], ...]:
+    shared = {key: attributes[key] for key in ("unit_id", "write_function") if key in attributes}
+    try:
+        return tuple((read_register(shared | one), Expression(str(one["expr"]))) for one in attributes["writes"])
+    except ExpressionError as error:
+        raise AttributeProblem("writes", str(error)) from None
 
 
 def read_register(attributes: Mapping[str, Any]) -> Register:
@@ -125,11 +184,12 @@ def read_register(attributes: Mapping[str, Any]) -> Register:
     found = Register(
         unit=attributes.get("unit_id", 1),
         table=table,
-        address=attributes["register"],
+        address=attributes.get("register", BASES[0]),
         type=type,
         order=attributes.get("order", "abcd").lower(),
         bit=bit,
         length=attributes.get("length", 1),
+        needs_multiple=attributes.get("write_function") == 16,
     )
     if found.end > LAST_ADDRESS + 1:
         raise AttributeProblem("register", f"its {found.size} registers extend past the last address, {LAST_ADDRESS}")
@@ -146,6 +206,7 @@ def read_line(config: Config, path: Path) -> tuple[Path, Line]:
         raise AttributeProblem("port", "names a serial line and cannot be combined with host; try HOST:PORT")
     attributes = config.inherited(giver)  # points share the connection, so they cannot override its settings
     timeout_s, pause_s = float(attributes.get("timeout", DEFAULT_TIMEOUT_S)), float(attributes.get("pause", 0.0))
+    delay_s = float(attributes.get("connect_delay", 0.0))
     if key == "port":
         baud = attributes.get("baud", DEFAULT_BAUD)
         if "timeout" not in attributes:
@@ -158,10 +219,13 @@ def read_line(config: Config, path: Path) -> tuple[Path, Line]:
             stop_bits=attributes.get("stop_bits", 1),
             timeout_s=timeout_s,
             pause_s=pause_s,
+            connect_delay_s=delay_s,
         )
     framing = attributes.get("framing", "tcp")
     try:
         host, port = split_host(attributes["host"], DEFAULT_TLS_PORT if framing == "tls" else DEFAULT_PORT)
     except ValueError as error:
         raise AttributeProblem("host", str(error)) from None
-    return giver, Line(host=host, tcp_port=port, framing=framing, timeout_s=timeout_s, pause_s=pause_s)
+    return giver, Line(
+        host=host, tcp_port=port, framing=framing, timeout_s=timeout_s, pause_s=pause_s, connect_delay_s=delay_s
+    )

@@ -17,15 +17,19 @@ from kvnode.core.path import Path, PathError
 from kvnode.data.schemas import read_schema
 
 FOLDER: Final = FilePath(__file__).parent / "devices"
-LINE: Final = frozenset({"baud", "parity", "stop_bits", "unit_id", "timeout", "pause"})
+LINE: Final = frozenset({"baud", "parity", "stop_bits", "unit_id", "timeout", "pause", "connect_delay"})
 """The connection settings that a description may contain."""
 PACE: Final = frozenset(
-    {"interval", "delta", "heartbeat", "stale_after", "max_registers", "gap", "repeat", "command_age"}
+    {"interval", "delta", "heartbeat", "stale_after", "max_registers", "gap", "repeat", "command_age", "write_function"}
 )
 """The attributes that all points inherit from the entry of their device."""
 VALUE: Final = frozenset(
     {
         "register",
+        "sunspec",
+        "expect",
+        "optional",
+        "writes",
         "register_type",
         "type",
         "order",
@@ -49,8 +53,11 @@ VALUE: Final = frozenset(
     }
 )
 """The attributes of a single point, which a device's points must not inherit."""
-GROUP_REGISTER: Final = frozenset({"register", "register_type", "type", "order"})
+GROUP_REGISTER: Final = frozenset(
+    {"register", "register_type", "type", "order", "sunspec", "missing", "optional", "unit_id"}
+)
 GROUP_VALUE: Final = frozenset({"expr", "digits", "kind", "unit"})
+CHORE: Final = frozenset({"value", "every", "always"})
 WRITE: Final = "write"
 ONLY: Final = "only"
 """The value of `write` for write-only points."""
@@ -77,6 +84,8 @@ class Description:
     unreadable: frozenset[Path] = frozenset()
     """The write-only points, a subset of `writable`."""
     groups: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
+    chores: tuple[Mapping[str, Any], ...] = ()
+    """The writes of ``on_connect`` and ``keep_alive``."""
 
 
 def known() -> list[str]:
@@ -130,9 +139,9 @@ def describe(data: Any, name: str, *, above: tuple[str, ...] = ()) -> Descriptio
     own = {key: value for key, value in defaults.items() if key in VALUE}
     for text, given in _points(data, name):
         path = _path(text, name)
-        _check(name, text, given, PACE | VALUE | {WRITE})
+        _check(name, text, given, PACE | VALUE | {WRITE, "unit_id"})
         attributes = {**own, **given}
-        if "register" not in attributes:
+        if "register" not in attributes and "sunspec" not in attributes:
             raise DescriptionError(f"{name}: {text}: register is missing")
         write = attributes.pop(WRITE, defaults.get(WRITE, False))
         if write:
@@ -153,7 +162,15 @@ def describe(data: Any, name: str, *, above: tuple[str, ...] = ()) -> Descriptio
         writable=frozenset(writable),
         unreadable=frozenset(unreadable),
         groups=_groups(data, name),
+        chores=_chores(data, name),
     )
+
+
+def _chores(data: Mapping[str, Any], name: str) -> tuple[Mapping[str, Any], ...]:
+    own = (*data.get("on_connect", ()), *data.get("keep_alive", ()))
+    for chore in own:
+        _check(name, "a write", {k: v for k, v in chore.items() if k not in CHORE}, GROUP_REGISTER)
+    return (*(chore for other in data.get("include", ()) for chore in named(other).chores), *own)
 
 
 def _groups(data: Mapping[str, Any], name: str) -> dict[str, Mapping[str, Any]]:
@@ -166,6 +183,8 @@ def _groups(data: Mapping[str, Any], name: str) -> dict[str, Mapping[str, Any]]:
             raise DescriptionError(f"{name}: {key}: commands need write and device_timeout (null if it has none)")
         for register in (*group.get("read", {}).values(), *group.get("write", ())):
             _check(name, key, {k: v for k, v in register.items() if k != "expr"}, GROUP_REGISTER)
+            if "register" not in register and "sunspec" not in register:
+                raise DescriptionError(f"{name}: {key}: register is missing")
         for text, value in group.get("values", {}).items():
             _check(name, text, value, GROUP_VALUE)
         groups[key] = group

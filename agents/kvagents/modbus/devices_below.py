@@ -12,6 +12,7 @@ from typing import Any, Final
 from kvagents.framework.planning.attributes import read_path
 from kvagents.framework.planning.config import Config, Problem
 from kvagents.framework.planning.convert import AttributeProblem
+from kvagents.modbus.config import DEFAULT_INTERVAL_S
 from kvagents.modbus.descriptions import VALUE, Description, DescriptionError, describe, named
 from kvnode.core.path import Path, PathError, Pattern
 
@@ -20,6 +21,8 @@ COMMANDS: Final = frozenset({"src", "state", "repeat", "fail_safe", "restore", "
 """The attributes that apply only to writable points."""
 READINGS: Final = frozenset({"dest"})
 """The attributes that apply only to writable points of a served device, where directions are reversed."""
+CONTROL_PACE: Final = {"heartbeat": 4, "stale_after": 15}
+"""Controllers must be able to tell a steady power from a silent meter."""
 
 
 def find_devices(config: Config) -> tuple[dict[Path, Description], list[Problem]]:
@@ -56,8 +59,13 @@ def device_parts(config: Config, top: Path, device: Description, *, is_served: b
     """
     patterns = _patterns(config, top)
     parts: dict[tuple[frozenset[str], int], list[Path]] = {}
-    for path in device.points:
+    places: set[tuple[Any, ...]] = set()
+    for path, given in device.points.items():
         if any(pattern.matches(path) for pattern in patterns):
+            place = given.get("register_type"), given.get("register"), given.get("bit")
+            if is_served and place in places:
+                continue  # a second name for the same register
+            places.add(place)
             points_above = sum(Path(path[:size]) in device.points for size in range(1, len(path)))
             dropped = VALUE if path in device.writable else VALUE | (READINGS if is_served else COMMANDS)
             if path in device.unreadable and not is_served:
@@ -75,8 +83,20 @@ def device_parts(config: Config, top: Path, device: Description, *, is_served: b
         for path in paths:
             pace = unless_given(device.pace, config, top / path)
             state = _state(config, top / path) if path in device.unreadable and not is_served else {}
+            if not is_served and _feeds_control(device, path, {**pace, **config.inherited(top / path)}):
+                pace |= CONTROL_PACE
             entries[top / path] = {**pace, **state, **device.points[path], **config.own(top / path)}
         yield Config(config.root, entries)
+
+
+def _feeds_control(device: Description, path: Path, attributes: Mapping[str, Any]) -> bool:
+    """Return True for a power or current that is read often, unless the user has chosen when it goes stale."""
+    if device.kind not in ("meter", "wallbox", "battery", "inverter") or path in device.writable:
+        return False
+    is_chosen = "heartbeat" in attributes or "stale_after" in attributes
+    interval = attributes.get("interval", DEFAULT_INTERVAL_S)
+    is_often = isinstance(interval, (int, float)) and interval <= DEFAULT_INTERVAL_S
+    return device.points[path].get("kind") in ("power", "current") and is_often and not is_chosen
 
 
 def _state(config: Config, path: Path) -> dict[str, Path]:

@@ -7,21 +7,23 @@ limit in W becomes a percentage of a third, and mode, limits and time-out are on
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
 from kvagents.framework.planning.attributes import Input, Output, read_input, read_output
 from kvagents.framework.planning.config import Config
 from kvagents.framework.planning.convert import AttributeProblem
 from kvagents.framework.planning.expression import Expression, ExpressionError
-from kvagents.modbus.config import Line, read_line, read_register
+from kvagents.modbus.config import Line, read_line, read_missing, read_register, read_sunspec
 from kvagents.modbus.reads import DEFAULT_GAP, MAX_REGISTERS, Limits
 from kvagents.modbus.registers import Register
+from kvagents.modbus.sunspec import Name
 from kvnode.core.path import Path, PathError
 
 INHERITED: Final = frozenset(
     {"dest", "src", "turn", "renew_within", "command_age", "fail_safe_after", "heartbeat", "stale_after", "delta"}
 )
+HABITS: Final = frozenset({"max_registers", "gap", "write_function"})
 DEFAULT_PACE: Final = {"interval": 2, "heartbeat": 5, "stale_after": 15}
 """Defaults that are fast enough for a control loop."""
 
@@ -40,12 +42,22 @@ class Group:
     contested: Input | None
     commands: Mapping[str, Output]
     write: tuple[tuple[Register, Expression], ...]
+    missing: Mapping[str, tuple[Any, ...]] = field(default_factory=dict)
+    sunspec: Mapping[str | int, tuple[Name, ...]] = field(default_factory=dict)
+    """The SunSpec names that stand in for registers, by name in `read` or by index in `write`."""
+    optional: frozenset[str] = frozenset()
 
 
-def read_group(config: Config, path: Path, given: Mapping[str, Any]) -> Group:
-    """The group at `path`, just below the entry of its device. Raises :class:`AttributeProblem`."""
+def read_group(
+    config: Config, path: Path, given: Mapping[str, Any], defaults: Mapping[str, Any] | None = None
+) -> Group:
+    """The group at `path`, just below the entry of its device. Raises :class:`AttributeProblem`.
+
+    Of the description's `defaults` it takes those that say what the device can do.
+    """
     top = Path(path[:-1])
-    attributes = {**DEFAULT_PACE, **config.inherited(path)}
+    habits = {key: value for key, value in (defaults or {}).items() if key in HABITS}
+    attributes = {**DEFAULT_PACE, **habits, **config.inherited(path)}
     unit = config.own(path).get("unit_id", given.get("unit_id", attributes.get("unit_id", 1)))
     above = {place: {k: v for k, v in config.own(place).items() if k in INHERITED} for place in config.chain(top)}
     pace = {key: attributes[key] for key in DEFAULT_PACE}
@@ -65,7 +77,9 @@ def read_group(config: Config, path: Path, given: Mapping[str, Any]) -> Group:
         found = read_output(*entry(text, {"fail_safe": None, **repeat}, "dest"))
         return found and replace(found, path=path / name)
 
-    read = {name: read_register({**one, "unit_id": unit}) for name, one in given.get("read", {}).items()}
+    shared = {"unit_id": unit, "write_function": attributes.get("write_function")}
+    reads, writes = given.get("read", {}), given.get("write", ())
+    read = {name: read_register({**shared, **one}) for name, one in reads.items()}
     names: Collection[str] = (*read, *given.get("commands", {}))
     try:
         values = [(value(text, one), Expression(one["expr"], read)) for text, one in given.get("values", {}).items()]
@@ -79,10 +93,10 @@ def read_group(config: Config, path: Path, given: Mapping[str, Any]) -> Group:
             values=tuple((input, expression) for input, expression in values if input),
             contested=value(given["contested"], {"kind": "problem"}) if "contested" in given else None,
             commands={name: output for name, output in commands.items() if output},
-            write=tuple(
-                (read_register({**one, "unit_id": unit}), Expression(str(one["expr"]), names))
-                for one in given.get("write", ())
-            ),
+            write=tuple((read_register({**shared, **one}), Expression(str(one["expr"]), names)) for one in writes),
+            missing={name: read_missing(one) for name, one in reads.items()},
+            sunspec={key: read_sunspec(one) for key, one in (*reads.items(), *enumerate(writes)) if "sunspec" in one},
+            optional=frozenset(name for name, one in reads.items() if one.get("optional")),
         )
     except (ExpressionError, PathError) as error:
         raise AttributeProblem("device", f"{path[-1]}: {error}") from None

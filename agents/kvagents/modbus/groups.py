@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
 from functools import partial
 from typing import Any, Final
 
@@ -13,25 +14,57 @@ from kvagents.framework.control import finite
 from kvagents.framework.driving.drive import drive
 from kvagents.framework.errors import Failed, shown
 from kvagents.framework.link import Link
-from kvagents.framework.planning.expression import Expression, ExpressionError
+from kvagents.framework.planning.expression import Expression
 from kvagents.framework.readings.feed import Feed
 from kvagents.framework.running.connection import Lost
 from kvagents.modbus.bus import Master
+from kvagents.modbus.cells import Cell
 from kvagents.modbus.group_config import Group
+from kvagents.modbus.layout import Layouts, WrongDevice
+from kvagents.modbus.once import read_cells, words_of
 from kvagents.modbus.poll import GATHER_S, TRIES
 from kvagents.modbus.reads import Limits, Reads
 from kvagents.modbus.registers import Register, ValueProblem
+from kvagents.modbus.writes import evaluate, write_words
 
 SETTLE_S: Final = 1.0
 """A device may take this long to show what was written."""
 CONTESTED_FOR_S: Final = 40.0
 
 
-def _evaluate(expression: Expression, values: Mapping[str, Any]) -> Any:
+async def _cell(group: Group, key: str | int, register: Register, layouts: Layouts) -> Cell:
+    found = await layouts.find(group.sunspec[key], register) if key in group.sunspec else Cell(register)
+    return replace(found, missing=found.missing + group.missing.get(str(key), ()))
+
+
+async def read_values(group: Group, master: Master, layouts: Layouts) -> dict[str, Any]:
+    """Read and check the registers of a group, by name. Raises :class:`Failed`."""
+    cells = {}
+    for name, register in group.read.items():
+        try:
+            cells[name] = await _cell(group, name, register, layouts)
+        except WrongDevice:
+            if name not in group.optional:
+                raise
+    answers = await read_cells(master, list(cells.values()), group.limits)
+    values = dict.fromkeys(group.read) | {name: cell.value(words_of(cell, answers)) for name, cell in cells.items()}
+    if group.check and not evaluate(group.check, values):
+        found = ", ".join(f"{name} = {values[name]}" for name in sorted(group.check.used))
+        raise WrongDevice(f"{found}, expected {group.check.text}")
+    return values
+
+
+def computed(expression: Expression, values: Mapping[str, Any]) -> Any:
+    """Compute a reading. It is None if all its registers are "not available", or one that it cannot do without."""
+    absent = [values[name] is None for name in expression.used]
+    if absent and all(absent):
+        return None
     try:
-        return expression.of(values)
-    except ExpressionError as error:
-        raise ValueProblem(str(error)) from None
+        return evaluate(expression, values)
+    except ValueProblem:
+        if any(absent):
+            return None
+        raise
 
 
 def requests_for(words: Mapping[Register, Sequence[int]]) -> list[tuple[Register, list[int]]]:
@@ -39,18 +72,19 @@ def requests_for(words: Mapping[Register, Sequence[int]]) -> list[tuple[Register
     requests: list[tuple[Register, list[int]]] = []
     end = None
     for register, held in words.items():
-        if (register.table, register.address) != end:
+        if (register.table, register.address) != end or register.bit is not None:
             requests.append((register, []))
         requests[-1][1].extend(held)
-        end = register.table, register.end
+        end = (register.table, register.end) if register.bit is None else None
     return requests
 
 
 class GroupDriver:
     """Runs one group. A command that is released counts as None."""
 
-    def __init__(self, group: Group, master: Master, link: Link) -> None:
+    def __init__(self, group: Group, master: Master, link: Link, layouts: Layouts | None = None) -> None:
         self._group: Final = group
+        self._layouts: Final = layouts or Layouts(master)
         self._master: Final = master
         self._link: Final = link
         self._lock: Final = anyio.Lock()
@@ -75,7 +109,7 @@ class GroupDriver:
             try:
                 values = await self._values()
                 for feed, expression in feeds:
-                    if (value := _evaluate(expression, values)) is not None:
+                    if (value := computed(expression, values)) is not None:
                         feed.tell(value)
                     else:
                         feed.unavailable()
@@ -100,15 +134,16 @@ class GroupDriver:
         return words
 
     async def _values(self) -> dict[str, Any]:
-        group = self._group
-        words = await self._read(group.read.values(), group.limits)
-        values = {name: register.decode(words[register]) for name, register in group.read.items()}
-        if group.check and not _evaluate(group.check, values):
-            found = ", ".join(f"{name} = {values[name]}" for name in sorted(group.check.used))
-            raise Failed(
-                "wrong_device", f"the device does not match its description: {found}, expected {group.check.text}"
-            )
-        return values
+        return await read_values(self._group, self._master, self._layouts)
+
+    async def _words(self, values: Mapping[str, Any]) -> dict[Register, Sequence[int]]:
+        """Work out what to write."""
+        words: dict[Register, Sequence[int]] = {}
+        for index, (register, expression) in enumerate(self._group.write):
+            cell = await _cell(self._group, index, register, self._layouts)
+            factor = await self._read(cell.parts[1:], self._group.limits)
+            words[cell.register] = cell.encode(evaluate(expression, values), factor)
+        return words
 
     async def _command(self, name: str, value: Any) -> None:
         if value is not None and finite(value) is None:
@@ -121,8 +156,7 @@ class GroupDriver:
             has_settled = anyio.current_time() >= self._written_at + SETTLE_S
             if commands == self._applied and (is_released or not has_settled):
                 return  # a released device is left to whatever else controls it
-            values = await self._values() | commands
-            words = {register: register.encode(_evaluate(one, values)) for register, one in self._group.write}
+            words = await self._words(await self._values() | commands)
             if (
                 self._group.contested
                 and has_settled
@@ -131,7 +165,7 @@ class GroupDriver:
                 self._overwritten_at = anyio.current_time()
             self._applied, self._written = None, {}
             for first, held in requests_for(words):
-                await self._master.write(first.unit, first.table, first.address, held)
+                await write_words(self._master, first, held)
             self._applied, self._written, self._written_at = (
                 commands,
                 {} if is_released else words,

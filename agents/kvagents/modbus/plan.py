@@ -19,15 +19,18 @@ from kvagents.modbus.descriptions import Description
 from kvagents.modbus.devices_below import device_parts, find_devices, unless_given
 from kvagents.modbus.group_config import Group, read_group
 from kvagents.modbus.served_config import Served, read_served, served_units
+from kvagents.modbus.upkeep import UPKEEP, Upkeep, read_upkeep
 from kvnode.core.path import Path, Pattern
 from kvnode.data.sources import PartOf
+
+Spec = Point | Served | Group | Upkeep
 
 HINT: Final = '{"host": "meter.lan", "register": 0, "dest": "home.meter.voltage"}'
 DEVICE_TYPES: Final = {"meter": "meter", "wallbox": "charger"}
 """The type of device for each kind of description that has one."""
 
 
-def read_plan(config: Config, checker: Checker) -> Plan[Point | Served | Group]:
+def read_plan(config: Config, checker: Checker) -> Plan[Spec]:
     """Build the plan for a configuration."""
     devices, problems = find_devices(config)
     served = served_units(config)
@@ -39,15 +42,19 @@ def read_plan(config: Config, checker: Checker) -> Plan[Point | Served | Group]:
             entries[path] = {**unless_given(device.line, config, path), **config.own(path)}
     own = Config(config.root, entries) if served or devices else config
     found: Plan[Point] = plan_bindings(own, checker, read_point, HINT) if entries or not served else Plan({})
-    bindings: dict[Path, Point | Served | Group] = dict(found.bindings)
+    bindings: dict[Path, Spec] = dict(found.bindings)
     problems += found.problems
+    commanded: set[Path] = set()
     for path, device in devices.items():
         for part in device_parts(own, path, device) if path in entries else ():
             found = plan_bindings(part, checker, read_point)
             bindings |= {place: _as_part(point, path, device) for place, point in found.bindings.items()}
             problems += found.problems
-    groups = _groups(own, devices, problems)
-    bindings |= groups
+            if any(point.output is not None for point in found.bindings.values()):
+                commanded.add(path)
+    extras = _extras(own, devices, commanded, problems)
+    groups = {path: spec for path, spec in extras.items() if isinstance(spec, Group)}
+    bindings |= extras
     bindings |= _share_lines(bindings)
     for path in served:
         unit, wrong = read_served(config, path, devices.get(path), checker)
@@ -60,6 +67,7 @@ def read_plan(config: Config, checker: Checker) -> Plan[Point | Served | Group]:
 
 def _as_part(point: Point, top: Path, device: Description) -> Point:
     """Name the device that a point of the description at `top` belongs to, unless its value was sent elsewhere."""
+    point = replace(point, device_path=top)
     flow = point.input or point.output
     path = flow.state if isinstance(flow, Output) else None if flow is None else flow.dest
     name = point.path[len(top) :]
@@ -72,33 +80,48 @@ def _as_part(point: Point, top: Path, device: Description) -> Point:
     return replace(point, output=point.output and replace(point.output, details=details))
 
 
-def _share_lines(bindings: Mapping[Path, Point | Served | Group]) -> dict[Path, Point | Group]:
-    """Give entries on one RTU line their longest timeout and pause, so that they can share it (:mod:`.shared`)."""
-    users: dict[Line, dict[Path, Point | Group]] = {}
-    for path, spec in bindings.items():
-        if not isinstance(spec, Served) and spec.line.framing == "rtu":
-            users.setdefault(replace(spec.line, timeout_s=0, pause_s=0), {})[path] = spec
-    shared: dict[Path, Point | Group] = {}
-    for settings, specs in users.items():
-        line = replace(
+def _share_lines(bindings: Mapping[Path, Spec]) -> dict[Path, Spec]:
+    """Give entries on one line their longest waiting times, so that they can share it (:mod:`.shared`)."""
+    users = {path: spec for path, spec in bindings.items() if not isinstance(spec, Served)}
+    alike: dict[Line, set[Line]] = {}
+    for line in {id(spec.line): spec.line for spec in users.values()}.values():
+        host = line.host and line.host.lower()
+        alike.setdefault(replace(line, host=host, timeout_s=0, pause_s=0, connect_delay_s=0), set()).add(line)
+    shared = {
+        line: replace(
             settings,
-            timeout_s=max(spec.line.timeout_s for spec in specs.values()),
-            pause_s=max(spec.line.pause_s for spec in specs.values()),
+            timeout_s=max(line.timeout_s for line in lines),
+            pause_s=max(line.pause_s for line in lines),
+            connect_delay_s=max(line.connect_delay_s for line in lines),
         )
-        shared |= {path: replace(spec, line=line) for path, spec in specs.items()}
-    return shared
+        for settings, lines in alike.items()
+        if len(lines) > 1
+        for line in lines
+    }
+    if not shared:
+        return {}
+    return {path: replace(spec, line=shared[spec.line]) for path, spec in users.items() if spec.line in shared}
 
 
-def _groups(config: Config, devices: Mapping[Path, Description], problems: list[Problem]) -> dict[Path, Group]:
-    """The groups of all devices whose entries are sound. Adds to `problems`."""
-    groups, bad = {}, {problem.path for problem in problems}
+def _extras(
+    config: Config, devices: Mapping[Path, Description], commanded: set[Path], problems: list[Problem]
+) -> dict[Path, Group | Upkeep]:
+    """The groups and the upkeep of all devices whose entries are sound. Adds to `problems`."""
+    extras: dict[Path, Group | Upkeep] = {}
+    bad = {problem.path for problem in problems}
     for top, device in devices.items():
         if top not in config or any(top.is_below(path) or path.is_below(top) for path in bad):
             continue
-        for name, given in device.groups.items():
-            try:
-                if config.inherited(top / name).get("enabled", True):
-                    groups[top / name] = read_group(config, top / name, given)
-            except AttributeProblem as error:
-                problems.append(Problem(top, str(error), error.key))
-    return groups
+        try:
+            groups = {
+                top / name: read_group(config, top / name, given, device.pace)
+                for name, given in device.groups.items()
+                if config.inherited(top / name).get("enabled", True)
+            }
+            extras |= groups
+            is_commanded = top in commanded or any(group.commands for group in groups.values())
+            if upkeep := read_upkeep(config, top, device, is_commanded=is_commanded):
+                extras[top / UPKEEP] = upkeep
+        except AttributeProblem as error:
+            problems.append(Problem(top, str(error), error.key))
+    return extras

@@ -12,22 +12,26 @@ import anyio
 
 from kvagents.framework.errors import Failed
 from kvagents.framework.link import Link
+from kvagents.framework.planning.attributes import Input
 from kvagents.framework.readings.feed import Feed
 from kvagents.framework.readings.polling import Schedule
 from kvagents.framework.running.retry import DEFAULT_POLICY, RetryPolicy
 from kvagents.modbus.bus import Master, NoAnswer, Refused
 from kvagents.modbus.config import Point
 from kvagents.modbus.flash import FlashBudget
+from kvagents.modbus.layout import Layouts
 from kvagents.modbus.reads import Limits, Reads, Request
 from kvagents.modbus.registers import Register
 from kvagents.modbus.silence import Unit
 from kvagents.modbus.writes import overlap, write_point
+from kvnode.client import ABSENT
 from kvnode.core.path import Path
 
 GATHER_S: Final = 0.02
 """How long to wait for more new points, as at startup, so that they are read together."""
 RENEW_AFTER: Final = 3
 """Reconnect after this many unanswered requests in a row. Some devices keep a connection open but stop serving it."""
+DEVICE_FAILURE: Final = 4
 TRIES: Final = 3
 """An unanswered register is retried immediately, and reported as an error after this many attempts."""
 
@@ -42,34 +46,64 @@ class Reader:
     words: dict[Register, Sequence[int]] = field(default_factory=dict)
     failures: int = 0
     """The number of consecutive failures."""
+    is_apart: bool = False
+    """True if the device refuses the block from the value to its scale factor."""
+    has_device_failure: bool = False
+    _exponent: int | None = None
+    _is_unknown: bool = False
+
+    @property
+    def needed(self) -> list[Register]:
+        """The registers of one round."""
+        if self.point.factor is None:
+            return [self.point.register]
+        return self.point.cell.parts if self.is_apart else self.point.cell.needs(self.point.limits.registers)
 
     @property
     def wanted(self) -> list[Register]:
         """The registers still to be read."""
-        needed = (self.point.register, self.point.factor)
-        return [register for register in needed if register is not None and register not in self.words]
+        return [register for register in self.needed if register not in self.words]
+
+    def is_consistent(self) -> bool:
+        """Check a completed read. A scale factor from another reply must equal the one before it.
+
+        Otherwise the round starts again, so that the value is read between two equal factors.
+        """
+        if len(self.words) == 1:
+            return True
+        before, self._exponent = self._exponent, self.point.cell.exponent(self.words)
+        if before != self._exponent:
+            self.words = {}
+            self.failures += 1
+        return before == self._exponent
 
     def take(self) -> None:
         """Process a completed read."""
         words, self.words, self.failures = self.words, {}, 0
         value = value_of(self.point, words)
-        if value is not None:
-            self.feed.tell(value)
-        else:
+        if value is None:
             self.feed.unavailable()
+            return
+        input = self.point.input
+        if input is not None and input.converter.pairs:
+            self._drop_if_unknown(input, value)
+        self.feed.tell(value)
+
+    def _drop_if_unknown(self, input: Input, value: Any) -> None:
+        """Remove the old state when the table lacks the new code. The feed reports the error."""
+        was_unknown, self._is_unknown = self._is_unknown, False
+        try:
+            input.converter.to_tree(value)
+        except Failed:
+            self._is_unknown = True
+            if not was_unknown:
+                self.feed.unavailable()
+                self.link.tell(input.dest, ABSENT, config=input.path)
 
 
 def value_of(point: Point, words: dict[Register, Sequence[int]]) -> Any:
     """Decode these registers. Return None if the device has no such value."""
-    value = point.register.decode(words[point.register])
-    if value is None or value in point.missing:
-        return None
-    if point.factor is None:
-        return value
-    exponent = point.factor.decode(words[point.factor])
-    if not -10 <= exponent <= 10:
-        return None  # 0x8000: not implemented
-    return value * 10**exponent if exponent >= 0 else value / 10**-exponent
+    return point.cell.value(words)
 
 
 class Poller:
@@ -81,8 +115,10 @@ class Poller:
         self._reads: Final = Reads()
         self._readers: Final[dict[Path, Reader]] = {}
         self._units: Final[dict[int, Unit]] = {}
-        self._reported: Final[dict[int, Path]] = {}
-        """The path of the error record of each silent unit."""
+        self._reported: Final[dict[int, set[Path]]] = {}
+        """The paths of the error records of each silent unit. Several entries may name the same one."""
+        self.layouts: Final = Layouts(master)
+        self._renewing: Final = anyio.Lock()
         self._unanswered = 0
         self._changed = anyio.Event()
 
@@ -118,6 +154,16 @@ class Poller:
                 await self._changed.wait()
                 await anyio.sleep(GATHER_S)
 
+    async def locate(self, point: Point) -> Point:
+        """Find a point in its device. Nothing may be polled yet, so this too replaces a dead connection."""
+        try:
+            return await self.layouts.locate(point)
+        except NoAnswer:
+            async with self._renewing:
+                if not self._readers and not self._master.may_be_waking:
+                    await self._master.renew()
+            raise
+
     async def set(self, point: Point, raw: Any, budget: FlashBudget | None = None) -> Any:
         """Write a point and return the value read back. Raises :class:`Failed`."""
         try:
@@ -136,7 +182,7 @@ class Poller:
         readers = [reader for reader in due if reader.point.register.unit == number]
         unit = self._units.setdefault(number, Unit())
         request = self._choose(unit, readers)
-        if self._unanswered >= RENEW_AFTER:
+        if self._unanswered >= RENEW_AFTER and not self._master.may_be_waking:
             await self._master.renew()
         began = anyio.current_time()
         try:
@@ -149,7 +195,7 @@ class Poller:
                 return
             self._answered(unit, request, began)
             if not error.is_about_address or self._reads.split(request) is None:
-                self._failed(_served(readers, request), error, began)
+                self._refused(_served(readers, request), error, began)
         else:
             self._answered(unit, request, began)
             self._take(_served(self._of_unit(number), request), request, words, began)
@@ -157,7 +203,7 @@ class Poller:
     def _choose(self, unit: Unit, readers: list[Reader]) -> Request:
         if unit.unanswered:
             return Request(
-                (unit.choose([reader.point.register for reader in self._of_unit(readers[0].point.register.unit)]),)
+                (unit.choose([reader.needed[0] for reader in self._of_unit(readers[0].point.register.unit)]),)
             )
         limits = Limits(
             min(reader.point.limits.registers for reader in readers), min(reader.point.limits.gap for reader in readers)
@@ -176,19 +222,37 @@ class Poller:
         """Record that the unit is alive."""
         self._unanswered = 0
         unit.answered(request, anyio.current_time() - began)
-        path = self._reported.pop(request.unit, None)
-        if path is not None and self._readers:
-            next(iter(self._readers.values())).link.works(path)
+        for path in self._reported.pop(request.unit, ()):
+            if self._readers:
+                next(iter(self._readers.values())).link.works(path)
 
     def _take(self, readers: list[Reader], request: Request, words: Sequence[int], began: float) -> None:
         for reader in readers:
             for register in reader.wanted:
                 if register in request.registers:
                     reader.words[register] = request.words_of(register, words)
-        complete = [reader for reader in readers if not reader.wanted]
+        read = [reader for reader in readers if not reader.wanted]
+        complete = [reader for reader in read if reader.is_consistent()]
         self._schedule.worked([reader.point.path for reader in complete], began, anyio.current_time())
         for reader in complete:
             reader.take()
+            if reader.has_device_failure:
+                reader.has_device_failure = False
+                self._reads.forget(request.unit)
+        unsteady = [reader for reader in read if reader.failures > TRIES]
+        self._failed(unsteady, Failed("bad_value", "its scale factor changes with every reply"), began)
+
+    def _refused(self, readers: list[Reader], error: Refused, began: float) -> None:
+        """Handle the refusal of a request that cannot be split, unless its blocks are taken apart."""
+        blocks = [reader for reader in readers if reader.point.factor is not None and len(reader.needed) == 1]
+        if blocks and error.is_about_address and error.exception != DEVICE_FAILURE:
+            for reader in blocks:
+                reader.is_apart, reader.words = True, {}
+            return
+        for reader in readers:
+            reader.has_device_failure = error.exception == DEVICE_FAILURE
+            reader.is_apart = False  # the part is refused too, so the block was not at fault
+        self._failed(readers, error, began)
 
     def _of_unit(self, number: int) -> list[Reader]:
         """Return all points of a unit."""
@@ -196,6 +260,8 @@ class Poller:
 
     def _failed(self, readers: list[Reader], error: Failed, began: float) -> None:
         """Record a failure of these points alone. Unanswered ones stay due for up to :data:`TRIES` attempts."""
+        if not readers:
+            return
         for reader in readers:
             reader.words = {}
             reader.failures += 1
@@ -215,13 +281,10 @@ class Poller:
         self._schedule.failed([reader.point.path for reader in readers], began, anyio.current_time())
         for reader in readers:
             reader.words = {}
-        if readers:
-            point = readers[0].point
-            self._reported.setdefault(request.unit, point.unit_path)
-            message = error.message if isinstance(error, Refused) else "does not answer"
-            readers[0].link.failed(
-                self._reported[request.unit], error.code, f"unit {request.unit} at {point.line}: {message}"
-            )
+        message = error.message if isinstance(error, Refused) else "does not answer"
+        for path, reader in {reader.point.unit_path: reader for reader in readers}.items():
+            self._reported.setdefault(request.unit, set()).add(path)
+            reader.link.failed(path, error.code, f"unit {request.unit} at {reader.point.line}: {message}")
 
 
 def _served(readers: list[Reader], request: Request) -> list[Reader]:

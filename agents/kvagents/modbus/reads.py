@@ -83,6 +83,11 @@ class Reads:
             requests += _joined(list(group), borders, *limits.of(table))
         return requests
 
+    def forget(self, unit: int) -> None:
+        """Drop the borders of a unit, whose failures were not caused by single registers after all."""
+        for table in Table:
+            self._borders.pop((unit, table), None)
+
     def split(self, request: Request) -> int | None:
         """Split a request from now on, after a failure that one of its registers may have caused.
 

@@ -74,6 +74,7 @@ class Register:
     """The location and encoding of a value.
 
     `length` is the number of registers of a string. `bit` selects one bit of a register; 0 is the lowest.
+    `needs_multiple` means that the device takes only the functions that write several values, 15 and 16.
     """
 
     unit: int
@@ -83,6 +84,7 @@ class Register:
     order: str = "abcd"
     bit: int | None = None
     length: int = 1
+    needs_multiple: bool = False
 
     @property
     def size(self) -> int:

@@ -72,6 +72,8 @@ def read_served(
 
 def _read_point(config: Config, path: Path) -> ServedPoint | None:
     attributes: dict[str, Any] = config.inherited(path)
+    if "sunspec" in attributes:
+        raise AttributeProblem("sunspec", "is not supported for served registers")
     if "register" not in attributes:
         return None
     if "scale_register" in attributes:

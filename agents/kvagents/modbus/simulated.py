@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import math
 import sys
-import time
 from collections.abc import Callable, Mapping, Sequence
 from typing import Final
 
@@ -12,6 +11,7 @@ from kvagents.framework.cli.simulator import announce, run_simulator, simulator_
 from kvagents.framework.running.process import until_signal
 from kvagents.modbus.registers import Register, Table
 from kvagents.modbus.serve import NoSuchAddress, listening
+from kvnode.data.clock import SYSTEM
 
 VOLTAGE: Final = Register(1, Table.INPUT, 0, "f32")
 POWER: Final = Register(1, Table.INPUT, 2, "s32")
@@ -23,7 +23,7 @@ RELAY: Final = Register(1, Table.COIL, 0, "bit")
 class Meter:
     """The state of the simulated meter. It draws power while its relay is on."""
 
-    def __init__(self, wall: Callable[[], float] = time.time) -> None:
+    def __init__(self, wall: Callable[[], float] = SYSTEM.wall) -> None:
         self._wall: Final = wall
         self.held: Final[dict[tuple[Table, int], int]] = {(Table.HOLDING, 0): 16, (Table.COIL, 0): 0}
         """The writable values: a current limit in amperes, and the relay."""

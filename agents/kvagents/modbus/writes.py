@@ -2,17 +2,23 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 import anyio
 
 from kvagents.framework.driving.output_policy import NOTHING
 from kvagents.framework.errors import Failed, shown
+from kvagents.framework.planning.expression import Expression, ExpressionError
 from kvagents.modbus.bus import Master
+from kvagents.modbus.cells import Cell, Words
 from kvagents.modbus.config import Point
 from kvagents.modbus.flash import FlashBudget
+from kvagents.modbus.once import read_cells, words_of
+from kvagents.modbus.reads import Limits
 from kvagents.modbus.registers import Register, Table, ValueProblem
 
+NO_LIMITS: Final = Limits()
 TOLERANCE: Final = 1e-9
 """The slack in range checks, because scaling a value and back is not exact."""
 
@@ -33,39 +39,61 @@ async def write_point(master: Master, point: Point, raw: Any, budget: FlashBudge
     if needs_number and register.type != "text" and not isinstance(raw, (int, float)):
         raise ValueProblem(f"{register}: expected a number, not {shown(raw)}")
     _check_range(point, raw)
-    words = register.encode(await _unscaled(master, point, raw))
-    expected = bool(words[0]) if register.type == "bit" else register.decode(words)
+    cell = point.cell
+    held = {} if point.factor is None else await _read(master, Cell(point.factor))
+    words = cell.encode(raw, held)
+    expected = cell.value({**held, register: words})
+    writes = _several(point, raw) if point.writes else [(register, words)]
     if budget is not None:
-        if await _read(master, point) == expected:
+        if await read_back(master, point) == expected:
             return raw
         budget.spend(anyio.current_time(), is_fail_safe=_is_fail_safe(point, raw))
-    if register.type == "bit" and register.table is Table.HOLDING:
-        mask = 1 << (register.bit or 0)
-        await master.set_bits(register.unit, register.address, 0xFFFF & ~mask, mask * words[0])
-    else:
-        await master.write(register.unit, register.table, register.address, words)
+    for target, content in writes:
+        await write_words(master, target, content)
     if point.output is not None and point.output.rules.is_action:
         return None
     try:
-        found = await _read(master, point)
-        if found == expected:
-            return raw  # rounding does not count as a mismatch
-        return found if point.factor is None else await _scaled(master, point, found)
+        found = await read_back(master, point)
     except Failed:
         return None  # a write-only register, or a device that restarts: either way, it has taken the command
+    return raw if found == expected else found  # rounding does not count as a mismatch
+
+
+def _several(point: Point, raw: Any) -> list[tuple[Register, list[int]]]:
+    """Work out all writes of a command before the first is sent. An expression that yields None skips its register."""
+    values = [(register, evaluate(expression, {"value": raw})) for register, expression in point.writes]
+    return [(register, register.encode(value)) for register, value in values if value is not None]
+
+
+def evaluate(expression: Expression, values: Mapping[str, Any]) -> Any:
+    """Evaluate an expression of a description. Raises :class:`ValueProblem`."""
+    try:
+        return expression.of(values)
+    except ExpressionError as error:
+        raise ValueProblem(str(error)) from None
+
+
+async def write_words(master: Master, register: Register, words: Sequence[int]) -> None:
+    """Write from this register on, in the way that the device needs. Raises :class:`Failed`."""
+    if register.type == "bit" and register.table is Table.HOLDING:
+        mask = 1 << (register.bit or 0)
+        if not register.needs_multiple:
+            await master.set_bits(register.unit, register.address, 0xFFFF & ~mask, mask * words[0])
+            return
+        (word,) = await master.read(register.unit, register.table, register.address, 1)
+        words = [word & ~mask | mask * words[0]]
+    write = master.write_multiple if register.needs_multiple else master.write
+    await write(register.unit, register.table, register.address, words)
 
 
 async def read_back(master: Master, point: Point) -> Any:
-    """Read the present value of a point that is not polled. Raises :class:`Failed`."""
-    found = await _read(master, point)
-    if found is None or found in point.missing:
-        return None
-    return found if point.factor is None else await _scaled(master, point, found)
+    """Read the present value of a point. Raises :class:`Failed`."""
+    return point.cell.value(await _read(master, point.cell, point.limits))
 
 
-async def _read(master: Master, point: Point) -> Any:
-    register = point.register
-    return register.decode(await master.read(register.unit, register.table, register.address, register.size))
+async def _read(master: Master, cell: Cell, limits: Limits = NO_LIMITS) -> Words:
+    answers = await read_cells(master, [cell], limits)
+    return words_of(cell, answers)
 
 
 def _is_fail_safe(point: Point, raw: Any) -> bool:
@@ -85,21 +113,3 @@ def _check_range(point: Point, raw: Any) -> None:
     if (low is not None and value < low - TOLERANCE) or (high is not None and value > high + TOLERANCE):
         limits = f"{'' if low is None else f'{low:g}'} to {'' if high is None else f'{high:g}'}".strip()
         raise Failed("out_of_range", f"{point.output.src}: {value:g} is refused; the range is {limits}")
-
-
-async def _exponent(master: Master, point: Point) -> int:
-    factor = point.factor
-    if factor is None:
-        return 0
-    exponent = factor.decode(await master.read(factor.unit, factor.table, factor.address, 1))
-    if not -10 <= exponent <= 10:
-        raise ValueProblem(f"{factor}: {exponent} cannot be a power of ten to scale by")
-    return int(exponent)
-
-
-async def _unscaled(master: Master, point: Point, raw: Any) -> Any:
-    return raw if point.factor is None else raw / 10.0 ** await _exponent(master, point)
-
-
-async def _scaled(master: Master, point: Point, found: Any) -> Any:
-    return found * 10.0 ** await _exponent(master, point)

@@ -33,6 +33,7 @@ class Unit:
     mute: set[int] = field(default_factory=set)
     slow: dict[int, float] = field(default_factory=dict)
     functions_refused: set[int] = field(default_factory=set)
+    functions_ignored: set[int] = field(default_factory=set)
     delay_s: float = 0.0
     requests: list[tuple[int, int, int]] = field(default_factory=list)
     """Function, address and count of each."""
@@ -58,7 +59,7 @@ class Unit:
         touched = set(range(address, address + (1 if is_bits else count)))
         if touched & self.refused:
             return ExcCodes.ILLEGAL_ADDRESS
-        if touched & self.mute:
+        if touched & self.mute or function in self.functions_ignored:
             raise NoSuchIdException  # which the server does not answer
         await asyncio.sleep(max([self.delay_s, *(self.slow.get(place, 0) for place in touched)]))
         if values is not None:

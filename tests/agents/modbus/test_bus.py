@@ -146,3 +146,28 @@ async def test_it_asks_over_tls(authority: Authority):
         with pytest.raises(Lost, match="unable to get local issuer certificate"):
             async with open_master(settings):
                 pass
+
+
+async def test_a_write_that_is_ignored_takes_function_16_the_next_time():
+    unit = Unit(functions_ignored={6})
+    with Server(unit) as server:
+        async with open_master(tcp(server, timeout_s=0.5)) as master:
+            with pytest.raises(NoAnswer):
+                await master.write(1, Table.HOLDING, 5, [1])
+            assert 5 not in unit.holding, "an action must not be sent twice"
+            for value in (2, 3):
+                await master.write(1, Table.HOLDING, 5, [value])
+    assert unit.holding[5] == 3
+
+
+async def test_a_new_connection_is_given_time_until_it_has_answered():
+    with Server(counting()) as server:
+        began = anyio.current_time()
+        async with open_master(tcp(server, connect_delay_s=0.1)) as master:
+            assert master.may_be_waking
+            await master.read(1, Table.HOLDING, 0, 1)
+            assert anyio.current_time() >= began + 0.1
+            assert not master.may_be_waking
+            before = master.returns(1)
+            await master.renew()
+            assert (master.may_be_waking, master.returns(1)) == (True, before + 1)

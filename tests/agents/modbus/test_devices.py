@@ -16,6 +16,7 @@ from kvagents.modbus.plan import read_plan
 from kvagents.modbus.poll import value_of
 from kvagents.modbus.registers import Table
 from kvnode.core.path import Path
+from tests.agents.modbus.test_with_ems import BATTERIES, METERS, WALLBOXES
 
 HERE = Path.parse("agent.modbus.house")
 CHECKER = Checker("agent-modbus")
@@ -177,6 +178,13 @@ VECTORS = [
         {"battery.soc": 62.0},
     ),
     Vector(
+        "stiebel-eltron-wpm",
+        "no trace: the addresses and factors of pystiebeleltron",
+        {506: "ffe7", 519: "00a0", 521: "8000"},
+        {"outside.temperature": -2.5, "pressure": 1.6, "water.temperature": None},
+        Table.INPUT,
+    ),
+    Vector(
         "wago-750",
         "the drivers of MX, which read an output 0x200 behind the address where they set it",
         {0x200 + 4: "0001 0000"},
@@ -208,8 +216,9 @@ def test_it_reads_what_a_device_has_sent(vector: Vector):
         assert (None if raw is None else point.input.converter.to_tree(raw)) == wanted, name
 
 
-def test_each_has_a_vector():
-    assert {vector.device for vector in VECTORS} == set(known())
+def test_each_has_a_vector_or_is_driven_by_the_energy_manager():
+    chained = {"sunspec-inverter"}  # test_habits lays out its models
+    assert {vector.device for vector in VECTORS} | {*WALLBOXES, *METERS, *BATTERIES} | chained == set(known())
 
 
 @pytest.mark.parametrize("name", known())

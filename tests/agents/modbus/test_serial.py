@@ -38,15 +38,17 @@ def connections(one: dict[str, Any], other: dict[str, Any]) -> set[Any]:
     return {kind.connection(spec).spec for spec in plan.bindings.values()}
 
 
-@pytest.mark.parametrize("line", [{"port": PORT}, {"host": "converter.invalid", "framing": "rtu"}])
+@pytest.mark.parametrize(
+    "line", [{"port": PORT}, {"host": "converter.invalid", "framing": "rtu"}, {"host": "a.invalid"}]
+)
 def test_entries_share_a_line_at_the_pace_of_the_slowest(line: dict[str, Any]):
     (shared,) = connections({**line, "pause": 0.1}, {**line, "timeout": 3})
     assert (shared.pause_s, shared.timeout_s) == (0.1, 3)
 
 
-def test_other_settings_and_modbus_tcp_are_not_shared():
+def test_other_settings_are_not_shared():
     assert len(connections({"port": PORT}, {"port": PORT, "baud": 9600})) == 2
-    assert len(connections({"host": "gateway.invalid"}, {"host": "gateway.invalid", "timeout": 3})) == 2
+    assert len(connections({"host": "gateway.invalid"}, {"host": "gateway.invalid:503"})) == 2
 
 
 @pytest.mark.parametrize("baud", [1200, 2400, 4800, 9600, 115200])

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from pathlib import Path as FilePath
 from typing import TYPE_CHECKING, Any, Final
 
 import asyncclick as click
 
 from kvagents.framework.cli.console import PathParam, command, console_of
+from kvagents.framework.cli.into import INTO, write_into
 from kvagents.modbus.commands.lines import ADDRESS, LINE, address_of, attributes_of, device_of, points_of
 from kvnode.core.path import Path
 
@@ -60,13 +62,25 @@ def _row(name: str, found: Description) -> tuple[tuple[str, ...], dict[str, Any]
 
 def _point(device: Description, path: Path) -> tuple[tuple[str, ...], dict[str, Any]]:
     point, sets = device.points[path], path in device.writable
-    place = f"{point.get('register_type', 'holding')} {point['register']}"
-    cells = (str(path), place, point.get("type", "u16"), point.get("kind", "-"), "yes" if sets else "")
+    if "sunspec" in point:
+        names = point["sunspec"]
+        place, type = f"SunSpec {names if isinstance(names, str) else names[0]}", "-"
+    else:
+        place, type = f"{point.get('register_type', 'holding')} {point['register']}", point.get("type", "u16")
+    cells = (str(path), place, type, point.get("kind", "-"), "yes" if sets else "")
     return cells, {"point": str(path), **point, "write": sets}
 
 
 async def _bind(
-    ctx: click.Context, agent: str, name: Path, address: str, device: str, dest: Path, src: Path | None, **given: Any
+    ctx: click.Context,
+    agent: str,
+    name: Path,
+    address: str,
+    device: str,
+    dest: Path,
+    src: Path | None,
+    into: FilePath | None,
+    **given: Any,
 ) -> None:
     points_of(address, (), {**given, "device": device})  # validates the options
     entry: dict[str, Any] = {**address_of(address), "device": device_of(device), "dest": str(dest)}
@@ -75,6 +89,9 @@ async def _bind(
         entry["src"] = str(src)
     path = Path(("agent", "modbus", agent)) / name
     console = console_of(ctx)
+    if into is not None:
+        write_into(console, into, f"modbus-{agent}-{name}", {path: entry})
+        return
     async with console.session() as session:
         with session.limit():
             await session.client.set(path, entry, timeout=console.timeout_s)
@@ -105,6 +122,7 @@ bind: Final = command(
         click.Option(["--device"], metavar="NAME|FILE", required=True, help="The device model."),
         click.Option(["--dest"], type=PathParam(), required=True, help="Write values below this path."),
         click.Option(["--src"], type=PathParam(), help="Read commands below this path."),
+        INTO,
         *LINE,
     ),
 )

@@ -15,6 +15,7 @@ from kvnode.core.path import Path
 if TYPE_CHECKING:
     from kvagents.modbus.bus import Master
     from kvagents.modbus.config import Line, Point
+    from kvagents.modbus.plan import Spec
 
 HERE: Final = Path(("agent", "modbus", "kv"))
 """The root of the in-memory configuration that commands build from their options."""
@@ -74,14 +75,21 @@ def device_of(text: str) -> Any:
 
 def points_of(address: str, registers: tuple[str, ...], given: Mapping[str, Any]) -> dict[str, Point]:
     """Return the points that the arguments select, by register or name. Raises UsageError."""
+    from kvagents.modbus.config import Point
+
+    found = {name: spec for name, spec in specs_of(address, registers, given).items() if isinstance(spec, Point)}
+    if not found and registers:
+        raise click.UsageError(f"the device has no point {' or '.join(registers)}")
+    return found
+
+
+def specs_of(address: str, registers: tuple[str, ...], given: Mapping[str, Any]) -> dict[str, Spec]:
+    """Like :func:`points_of`, with the groups of the device."""
     from kvagents.modbus.registers import LAST_ADDRESS
 
     entry = {**attributes_of(given), **address_of(address)}
     if "device" in entry:
-        found = _planned({HERE: {**entry, "device": device_of(entry["device"]), "points": list(registers or ("#",))}})
-        if not found:
-            raise click.UsageError(f"the device has no point {' or '.join(registers)}")
-        return found
+        return _planned({HERE: {**entry, "device": device_of(entry["device"]), "points": list(registers or ("#",))}})
     entries: dict[Path, Any] = {HERE: entry}
     for text in registers:
         first, _, last = text.partition("-")
@@ -96,17 +104,16 @@ def points_of(address: str, registers: tuple[str, ...], given: Mapping[str, Any]
     return _planned(entries)
 
 
-def _planned(entries: dict[Path, Any]) -> dict[str, Point]:
+def _planned(entries: dict[Path, Any]) -> dict[str, Spec]:
     from kvagents.framework.planning.config import Config
     from kvagents.framework.planning.schema_check import checker_for
-    from kvagents.modbus.config import Point
     from kvagents.modbus.plan import read_plan
 
     entries[HERE] = {**entries[HERE], "dest": "value", "src": "set"}
     plan = read_plan(Config(HERE, entries), checker_for("agent-modbus"))
     for problem in plan.problems:
         raise click.UsageError(f"{problem.key}: {problem.message}" if problem.key else problem.message)
-    return {str(Path(path[len(HERE) :])): point for path, point in plan.bindings.items() if isinstance(point, Point)}
+    return {str(Path(path[len(HERE) :])): spec for path, spec in plan.bindings.items()}
 
 
 def line_of(address: str, given: Mapping[str, Any]) -> Line:

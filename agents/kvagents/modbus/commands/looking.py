@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final
 
 import asyncclick as click
 
 from kvagents.framework.cli.console import command, console_of
+from kvagents.modbus import sunspec
 from kvagents.modbus.commands.lines import ADDRESS, LINE, connected, line_of
 
 if TYPE_CHECKING:
@@ -14,10 +16,10 @@ if TYPE_CHECKING:
 
 OBJECTS: Final = {0: "vendor", 1: "product", 2: "revision", 3: "url", 4: "name", 5: "model", 6: "application"}
 """The object names of Modbus device identification."""
-SUNS: Final = [0x5375, 0x6E53]
-SUNSPEC_BASES: Final = (40000, 0, 50000)
+SUNS: Final = sunspec.MARKER
+SUNSPEC_BASES: Final = sunspec.BASES
 SCAN_WAIT_S: Final = 0.3
-MAX_MODELS: Final = 50
+MAX_MODELS: Final = sunspec.MAX_MODELS
 COMMON: Final = (("vendor", 2, 16), ("model", 18, 16), ("options", 34, 8), ("revision", 42, 8), ("serial", 50, 16))
 """The strings in SunSpec model 1: name, offset and length in registers."""
 
@@ -103,33 +105,23 @@ def _text(value: bytes) -> str:
 
 
 async def _sunspec(master: Master, unit: int) -> list[dict[str, Any]]:
-    """Walk the model chain of a SunSpec device."""
+    """List the models of a SunSpec device, with the texts of its common ones."""
     from kvagents.modbus.bus import NoAnswer, Refused
+    from kvagents.modbus.layout import read_chain
     from kvagents.modbus.registers import Register, Table
 
     found: list[dict[str, Any]] = []
-    for base in SUNSPEC_BASES:
-        try:
-            if await master.read(unit, Table.HOLDING, base, 2) != SUNS:
-                continue
-            place = base + 2
-            while len(found) < MAX_MODELS:
-                model, length = await master.read(unit, Table.HOLDING, place, 2)
-                if model in (0, 0xFFFF) or place + 2 + length > 0xFFFF:
-                    break
-                found.append({"model": model, "register": place, "length": length})
-                if model == 1:
-                    words = await master.read(unit, Table.HOLDING, place, min(length + 2, 66))
-                    texts = {
-                        key: Register(unit, Table.HOLDING, 0, "text", length=size).decode(words[start : start + size])
-                        for key, start, size in COMMON
-                    }
-                    found[-1]["about"] = {key: text for key, text in texts.items() if text}
-                place += 2 + length
-        except (NoAnswer, Refused):
-            pass
-        if found:
-            break
+    with suppress(NoAnswer, Refused):
+        chain = await read_chain(master, unit, SUNSPEC_BASES)
+        found = [{"model": number, "register": place, "length": length} for number, place, length in chain]
+        for model in found:
+            if model["model"] == 1:
+                words = await master.read(unit, Table.HOLDING, model["register"], min(model["length"] + 2, 66))
+                texts = {
+                    key: Register(unit, Table.HOLDING, 0, "text", length=size).decode(words[start : start + size])
+                    for key, start, size in COMMON
+                }
+                model["about"] = {key: text for key, text in texts.items() if text}
     return found
 
 

@@ -8,56 +8,115 @@ from typing import TYPE_CHECKING, Any, Final
 import asyncclick as click
 
 from kvagents.framework.cli.console import ValueParam, command, console_of
-from kvagents.modbus.commands.lines import ADDRESS, LINE, VALUE, connected, line_of, points_of
+from kvagents.modbus.commands.lines import ADDRESS, LINE, VALUE, connected, line_of, points_of, specs_of
+from kvnode.core.path import Path, Pattern
 
 if TYPE_CHECKING:
+    from kvagents.framework.errors import Failed
+    from kvagents.framework.planning.attributes import Input
+    from kvagents.framework.planning.expression import Expression
+    from kvagents.modbus.bus import Master
     from kvagents.modbus.config import Point
-    from kvagents.modbus.once import Answers
+    from kvagents.modbus.group_config import Group
+    from kvagents.modbus.layout import Layouts
+
+Row = tuple[tuple[str, str, str], dict[str, Any]]
 
 CHUNK: Final = 100
 """Registers that a dump reads at a time."""
 
 
 async def _read(ctx: click.Context, address: str, register: tuple[str, ...], **given: Any) -> int:
-    from kvagents.modbus.once import read_once
+    from kvagents.modbus.config import Point
+    from kvagents.modbus.group_config import Group
+    from kvagents.modbus.layout import Layouts
 
-    points = {name: point for name, point in points_of(address, register, given).items() if point.input is not None}
-    if not points:
-        raise click.UsageError(f"{' and '.join(register)} can only be set")
-    first = next(iter(points.values()))
-    wanted = [found for point in points.values() for found in (point.register, point.factor) if found is not None]
-    async with connected(first.line) as master:
-        answers = await read_once(master, wanted, first.limits)
-    rows = [_row(name, point, answers) for name, point in sorted(points.items(), key=lambda item: _place(item[1]))]
+    specs = specs_of(address, register, given)
+    points = {name: spec for name, spec in specs.items() if isinstance(spec, Point) and spec.input is not None}
+    groups = [spec for spec in specs.values() if isinstance(spec, Group) and _chosen(spec, register)]
+    if not points and not groups:
+        points_of(address, register, given)  # names a point that does not exist
+        raise click.UsageError(f"{' and '.join(register) or 'its points'} can only be set")
+    async with connected((next(iter(points.values())) if points else groups[0]).line) as master:
+        layouts = Layouts(master)
+        rows = await _point_rows(points, master, layouts)
+        for group in groups:
+            rows += await _group_rows(group, register, master, layouts)
     console_of(ctx).show(("POINT" if given["device"] else "REGISTER", "VALUE", "UNIT"), rows)
     return 1 if all("error" in value for _, value in rows) else 0
+
+
+async def _point_rows(points: dict[str, Point], master: Master, layouts: Layouts) -> list[Row]:
+    """Read the points. Raises :class:`WrongDevice` unless the device merely lacks optional ones."""
+    from kvagents.framework.errors import Failed
+    from kvagents.modbus.layout import WrongDevice
+    from kvagents.modbus.once import read_cells, words_of
+
+    located = {}
+    absent: WrongDevice | None = None
+    for name, point in points.items():
+        try:
+            located[name] = await layouts.locate(point)
+        except WrongDevice as error:
+            if not point.is_optional:
+                raise
+            absent = error
+    if not located:
+        if absent is not None:
+            raise absent
+        return []
+    answers = await read_cells(master, [point.cell for point in located.values()], next(iter(points.values())).limits)
+    rows = []
+    for name, point in sorted(located.items(), key=lambda item: _place(item[1])):
+        about = {"point": name, "register": point.register.address, "register_type": point.register.table.value}
+        try:
+            rows.append(_row(about, point.input, point.cell.value(words_of(point.cell, answers))))
+        except Failed as error:
+            rows.append(_failed_row(about, error))
+    return rows
+
+
+async def _group_rows(group: Group, patterns: tuple[str, ...], master: Master, layouts: Layouts) -> list[Row]:
+    from kvagents.framework.errors import Failed
+    from kvagents.modbus.groups import computed, read_values
+
+    chosen = _chosen(group, patterns)
+    try:
+        values = await read_values(group, master, layouts)
+        return [_row({"point": name}, input, computed(expression, values)) for name, input, expression in chosen]
+    except Failed as error:
+        return [_failed_row({"point": name}, error) for name, _, _ in chosen]
+
+
+def _chosen(group: Group, patterns: tuple[str, ...]) -> list[tuple[str, Input, Expression]]:
+    """Return the values of a group that the arguments select, with their names."""
+    named = [(Path(input.dest[1:]), input, expression) for input, expression in group.values]
+    return [
+        (str(name), input, expression)
+        for name, input, expression in named
+        if any(Pattern(text).matches(name) for text in patterns or ("#",))
+    ]
 
 
 def _place(point: Point) -> tuple[str, int, int]:
     return point.register.table.value, point.register.address, point.register.bit or 0
 
 
-def _row(name: str, point: Point, answers: Answers) -> tuple[tuple[str, str, str], dict[str, Any]]:
-    """Return a point's table cells and its machine-readable row."""
-    from kvagents.framework.errors import Failed
-    from kvagents.modbus.poll import value_of
-
-    about = {"point": name, "register": point.register.address, "register_type": point.register.table.value}
-    unit = (point.input.unit if point.input is not None else None) or ""
-    needed = {found: answers[found] for found in (point.register, point.factor) if found is not None}
-    try:
-        for found in needed.values():
-            if isinstance(found, Failed):
-                raise found
-        raw = value_of(point, needed)  # type: ignore[arg-type]  # no failure is left
-        value = None if raw is None or point.input is None else point.input.converter.to_tree(raw)
-    except Failed as error:
-        return (name, f"({error.message.partition(': ')[2] or error.message})", ""), {**about, "error": error.code}
+def _row(about: dict[str, Any], input: Input | None, raw: Any) -> Row:
+    """Return a value's table cells and its machine-readable row. Raises :class:`Failed`."""
+    value = None if raw is None or input is None else input.converter.to_tree(raw)
+    unit = None if input is None else input.unit
     shown = "-" if value is None else value if isinstance(value, str) else json.dumps(value)
-    return (name, shown, unit), {**about, "value": value, "unit": unit or None}
+    return (about["point"], shown, unit or ""), {**about, "value": value, "unit": unit or None}
+
+
+def _failed_row(about: dict[str, Any], error: Failed) -> Row:
+    reason = error.message.partition(": ")[2] or error.message
+    return (about["point"], f"({reason})", ""), {**about, "error": error.code}
 
 
 async def _write(ctx: click.Context, address: str, register: str, value: Any, **given: Any) -> None:
+    from kvagents.modbus.layout import Layouts
     from kvagents.modbus.writes import write_point
 
     points = points_of(address, (register,), given)
@@ -68,7 +127,7 @@ async def _write(ctx: click.Context, address: str, register: str, value: Any, **
         raise click.UsageError(f"{register} can only be read")
     async with connected(point.line) as master:
         converter = point.output.converter
-        answer = await write_point(master, point, converter.to_device(value))
+        answer = await write_point(master, await Layouts(master).locate(point), converter.to_device(value))
     found = None if answer is None else converter.to_tree(answer)
     text = "written; it cannot be read back" if found is None else f"{register} is {json.dumps(found)} now"
     console_of(ctx).answer({"point": register, "value": found}, text)

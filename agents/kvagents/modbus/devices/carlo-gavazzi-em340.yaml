@@ -21,3 +21,5 @@ points:
   frequency: {register: 0x33, type: s16, scale: 0.1, kind: frequency}
   energy.import: {register: 0x34, scale: 0.1, kind: energy}
   energy.export: {register: 0x4E, scale: 0.1, kind: energy}
+  energy: {register: 0x34, scale: 0.1, kind: energy}
+  exported: {register: 0x4E, scale: 0.1, kind: energy}

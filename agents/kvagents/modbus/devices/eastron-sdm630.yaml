@@ -21,3 +21,5 @@ points:
   frequency: {register: 70, kind: frequency, digits: 2}
   energy.import: {register: 72, kind: energy}
   energy.export: {register: 74, kind: energy}
+  energy: {register: 72, kind: energy}
+  exported: {register: 74, kind: energy}

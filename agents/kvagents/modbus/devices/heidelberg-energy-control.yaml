@@ -4,9 +4,11 @@ manual: EC ModBus register table
 revision: "2021-02-22"
 notes: >
   The DIP switches give the box its address, and make it a follower. Without requests for 15 s it falls back on
-  failsafe_current. A limit below 6 A stops charging.
+  failsafe_current. A limit below 6 A stops charging. With commands, the agent turns off the standby in which the box would not answer.
 line: {baud: 19200, parity: E}
 defaults: {register_type: input, gap: 0}
+on_connect:
+  - {register: 258, value: 4}  # no standby
 points:
   state:
     register: 5
@@ -22,6 +24,7 @@ points:
       9: error E
       10: error F
       11: error
+  connected: {register: 5, expr: 4 <= value <= 8, missing: [9, 10, 11], kind: presence}
   current.l1: {register: 6, scale: 0.1, kind: current}
   current.l2: {register: 7, scale: 0.1, kind: current}
   current.l3: {register: 8, scale: 0.1, kind: current}

@@ -4,7 +4,7 @@ manual: KeContact P30 Modbus TCP Programmers Guide
 revision: V1.02
 notes: >
   DIP switch DSW1.3 enables Modbus TCP on a c-series, the web interface on an x-series. The box answers for one value at a time.
-  It reports voltages only while charging.
+  It reports voltages only while charging. A limit below 6 A disables the box, and any other enables it.
 line: {unit_id: 255}
 defaults: {type: u32, max_registers: 2, gap: 0}
 points:
@@ -16,6 +16,7 @@ points:
     register: 1004
     kind: choice
     table: {0: none, 1: at the box, 3: locked at the box, 5: at the vehicle, 7: locked at the vehicle}
+  connected: {register: 1004, expr: value >= 5, kind: presence}
   error: {register: 1006, kind: count}
   current.l1: {register: 1008, scale: 0.001, kind: current}
   current.l2: {register: 1010, scale: 0.001, kind: current}
@@ -26,5 +27,15 @@ points:
   voltage.l2: {register: 1042, kind: voltage}
   voltage.l3: {register: 1044, kind: voltage}
   current.allowed: {register: 1100, scale: 0.001, kind: current}
-  limit: {register: 5004, type: u16, scale: 0.001, kind: current, min: 6, max: 63, write: only}
+  limit:
+    register: 5004
+    type: u16
+    scale: 0.001
+    kind: current
+    min: 0
+    max: 63
+    write: only
+    writes:
+      - {register: 5004, expr: value if value >= 6000 else None}
+      - {register: 5014, expr: 1 if value >= 6000 else 0}
   enabled: {register: 5014, type: u16, table: {0: false, 1: true}, kind: switch, write: only}

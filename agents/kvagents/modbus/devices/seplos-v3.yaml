@@ -4,7 +4,7 @@ manual: BMS3.0 Modbus-RTU Protocol
 revision: as described by marcelrv/seplosBMSv3
 notes: >
   The first battery of a stack has unit_id 0. With several, the first one is the master of their line and leaves no room for
-  another. Current is positive while charging.
+  another. Current is positive while charging, and power while discharging.
 line: {baud: 19200, unit_id: 0}
 defaults: {register_type: input, max_registers: 26, gap: 10}
 points:
@@ -13,6 +13,7 @@ points:
   capacity.left: {register: 0x1002, scale: 0.01, unit: Ah}
   capacity: {register: 0x1003, scale: 0.01, unit: Ah}
   charge: {register: 0x1005, scale: 0.1, kind: battery}
+  soc: {register: 0x1005, scale: 0.1, kind: battery, heartbeat: 100, stale_after: 300}
   health: {register: 0x1006, scale: 0.1, kind: percent}
   cycles: {register: 0x1007, kind: count}
   cell.highest: {register: 0x100A, scale: 0.001, kind: voltage}
@@ -26,3 +27,14 @@ repeat:
     step: 1
     points:
       temperature.{n}: {register: 0x1110, scale: 0.1, offset: -273.15, digits: 1, kind: temperature}
+groups:
+  pack:
+    read:
+      centivolts: {register: 0x1000, register_type: input}
+      centiamps: {register: 0x1001, register_type: input, type: s16}
+      discharge: {register: 0x100F, register_type: input}
+      charge: {register: 0x1010, register_type: input}
+    values:
+      power: {expr: -centivolts * centiamps / 10000, digits: 0, kind: power}
+      limit.charge: {expr: centivolts * charge / 100, digits: 0, kind: power}
+      limit.discharge: {expr: centivolts * discharge / 100, digits: 0, kind: power}

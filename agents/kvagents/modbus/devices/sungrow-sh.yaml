@@ -21,6 +21,7 @@ points:
   battery.current: {register: 13020, type: s16, scale: 0.1, kind: current}
   battery.power: {register: 13021, type: s16, kind: power}
   battery.charge: {register: 13022, type: u16, scale: 0.1, kind: battery}
+  battery.soc: {register: 13022, type: u16, scale: 0.1, kind: battery, heartbeat: 100, stale_after: 300}
   battery.energy.discharged: {register: 13026, scale: 0.1, kind: energy}
   battery.energy.charged: {register: 13040, scale: 0.1, kind: energy}
   grid.energy.import: {register: 13036, scale: 0.1, kind: energy}

@@ -3,10 +3,17 @@ kind: inverter
 manual: SunSpec information models 124, 160 and 201 to 204
 revision: as published with pysunspec2 1.3.7
 notes: >
-  Enable Modbus TCP with the model type "int + SF", and allow control and charging from the grid. Other makes have the same
-  models at other addresses; each group checks its model's number before it reads or writes. The meter is unit 200.
+  Enable Modbus TCP with the model type "int + SF", and allow control and charging from the grid. The meter is unit 200.
+  Other layouts are refused; use sunspec-inverter, sunspec-meter and sunspec-battery for them.
 points:
-  battery.soc: {register: 40351, scale_register: 40365, missing: 65535, kind: battery, heartbeat: 100, stale_after: 300}
+  battery.soc:
+    register: 40351
+    scale_register: 40365
+    missing: 65535
+    expect: {register: 40343, values: [124]}
+    kind: battery
+    heartbeat: 100
+    stale_after: 300
 groups:
   meter:
     unit_id: 200

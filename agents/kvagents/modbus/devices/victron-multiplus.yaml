@@ -23,6 +23,7 @@ points:
   battery.voltage: {register: 26, type: u16, scale: 0.01, kind: voltage}
   battery.current: {register: 27, scale: 0.1, kind: current}
   battery.charge: {register: 30, type: u16, scale: 0.1, kind: battery}
+  battery.soc: {register: 30, type: u16, scale: 0.1, kind: battery, heartbeat: 100, stale_after: 300}
   state:
     register: 31
     type: u16

@@ -1,0 +1,72 @@
+"""``kv modbus import``: convert a description of evcc or Home Assistant."""
+
+from __future__ import annotations
+
+from pathlib import Path as FilePath
+from typing import Final
+
+import anyio
+import asyncclick as click
+
+from kvagents.framework.cli.console import command, console_of
+from kvnode.data.encodings import decode_export
+
+MAX_BYTES: Final = 1024 * 1024
+
+
+def _read(file: FilePath) -> str:
+    with file.open("rb") as stream:
+        data = stream.read(MAX_BYTES + 1)
+    if len(data) > MAX_BYTES:
+        raise click.UsageError(f"{file} is larger than {MAX_BYTES >> 20} MiB")
+    return decode_export(data)
+
+
+def _create(file: FilePath, text: str) -> None:
+    with file.open("x", encoding="utf-8") as stream:
+        stream.write(text)
+
+
+async def _import(ctx: click.Context, file: str, output: str | None, choices: tuple[str, ...]) -> None:
+    from kvagents.modbus.descriptions import DescriptionError
+    from kvagents.modbus.importing.convert import convert
+
+    if not all("=" in choice for choice in choices):
+        raise click.UsageError("--set: expected NAME=VALUE, such as usage=grid")
+    try:
+        text = await anyio.to_thread.run_sync(_read, FilePath(file))
+        draft = convert(text, FilePath(file).name, dict(choice.split("=", 1) for choice in choices))
+        if output is not None:
+            await anyio.to_thread.run_sync(_create, FilePath(output), draft.text())
+    except OSError as error:
+        raise click.UsageError(f"{error.filename}: {error.strerror}") from None
+    except DescriptionError as error:
+        raise click.UsageError(str(error)) from None
+    console = console_of(ctx)
+    shown = draft.text().rstrip() if output is None else f"{output} is written; try it with kv modbus read --device"
+    console.answer({"description": draft.description(), "left_out": draft.left_out}, shown)
+    if console.format == "human":
+        for line in draft.left_out:
+            click.echo(f"left out: {line}", err=True)
+
+
+import_: Final = command(
+    "import",
+    _import,
+    help="Convert an evcc meter template, or Home Assistant's modbus: section, into a device description. "
+    "Everything that cannot be converted is listed.",
+    examples=(
+        "kv modbus import deye-hybrid-3p.yaml --output deye.yaml",
+        "kv modbus import configuration.yaml --set hub=pump --output pump.yaml",
+    ),
+    params=(
+        click.Argument(["file"], type=click.Path(dir_okay=False)),
+        click.Option(["--output", "-o"], metavar="FILE", help="Create this file, instead of printing the description."),
+        click.Option(
+            ["--set", "choices"],
+            metavar="NAME=VALUE",
+            multiple=True,
+            help="A parameter of the template, such as usage=grid, or the hub to convert.",
+        ),
+    ),
+)

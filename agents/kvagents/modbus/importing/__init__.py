@@ -1,0 +1,1 @@
+"""Converts the Modbus descriptions of other programs into ours. Pure."""
