@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import argparse
 import math
-import time
 from collections import defaultdict
 from collections.abc import Callable
 from contextlib import suppress
@@ -13,6 +12,7 @@ from typing import Any, Final
 
 from kvagents.framework.cli.simulator import announce
 from kvagents.framework.testing.http_server import LocalServer, Request, Response
+from kvnode.data.clock import SYSTEM
 
 HOUR, DAY = 3600, 86_400
 TOKEN: Final = "simulated-token"
@@ -36,7 +36,7 @@ def _iso(at: float, zone: timezone = UTC, timespec: str = "seconds") -> str:
 class Services:
     """Answers for all services. With `empty` set, each answers as it does when it has no data."""
 
-    def __init__(self, clock: Callable[[], float] = time.time) -> None:
+    def __init__(self, clock: Callable[[], float] = SYSTEM.wall) -> None:
         self.empty = False
         self._clock = clock
         self._calls: dict[str, list[float]] = defaultdict(list)

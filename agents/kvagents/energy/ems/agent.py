@@ -50,6 +50,7 @@ class Ems(AgentKind[Site]):
         outputs, max_ages, units = _Outputs(spec, link), spec.max_ages(), spec.units()
         async with link.inputs(spec.inputs()) as inputs, anyio.create_task_group() as tasks:
             link.up()
+            link.outputs.declare_manual(spec.dest / "mode")
             controller = Controller(spec, inputs.image(max_ages, units), link.wall().timestamp())
             tasks.start_soon(Ledger(spec, controller.accounts, link).run)
             with link.explaining(outputs.reasons.get), ExitStack() as stack:

@@ -16,7 +16,7 @@ from kvagents.energy.ems.vehicle import CHARGING_W, MAX_POWER_W, Vehicle
 from kvagents.energy.ems.wishes import Goal, Wishes, read_wishes
 from kvagents.energy.site import Car
 from kvagents.energy.times import HOUR_S, moment
-from kvagents.framework.control import Image
+from kvagents.framework.control import Image, finite
 
 STOP_AFTER_S: Final = 180.0
 RESTART_AFTER_S: Final = 60.0
@@ -69,9 +69,11 @@ class CarControl:
         """The charging power. Standby power and an unknown one count as 0."""
         return image.number(self.part.key("power"), CHARGING_W, MAX_POWER_W) or 0.0
 
-    def is_on_battery(self, now: Situation) -> bool:
-        """True if the house battery may supply this car."""
-        return self.part.from_battery or (self._on_surplus and now.battery_keeps_car and not self.is_late)
+    def not_from_battery(self, now: Situation) -> float:
+        """The power that the house battery must not supply. If the reading is lost, that is all that is on offer."""
+        if self.part.from_battery or (self._on_surplus and now.battery_keeps_car and not self.is_late):
+            return 0.0
+        return self._current * self.watts_per_amp if self._lost_reading(now) else self.power(now.image)
 
     def observe(self, now: Situation) -> None:
         """Take the readings and settings of this cycle."""
@@ -80,6 +82,8 @@ class CarControl:
         if (connected := image.last(part.key("connected"))) in (0, 1):
             self.is_connected = bool(connected)
         self.vehicle.observe(now, self._current, self._phases)
+        if not self._has_started and self.vehicle.soc is None:  # a restart must not lift max_soc
+            self.vehicle.soc = finite(image.last(part.key("soc")))
         self._has_meter |= part.key("power") in image
         self._has_drawn |= self.vehicle.is_charging
         self._resume(now)
@@ -163,7 +167,7 @@ class CarControl:
         """The present goal, and what is missing. An unmet goal stays in force after its deadline."""
         car, need = self._wishes.car, self.need
         goal = self._wishes.next_goal(now.wall, self._zone)
-        if need is not None and need.by <= now.wall and not now.has_jumped:
+        if need is not None and need.by <= now.wall and not now.jump_s:
             missed = self._wishes.next_goal(need.by - 1, self._zone)
             if need.energy and missed.by == need.by and not self.vehicle.is_idle:
                 goal = missed

@@ -79,6 +79,8 @@ class Controller:
     def step(self, image: Image, now: float, wall: float) -> Decision:
         """Run one cycle. `now` is monotonic time and `wall` Unix time, both in seconds."""
         situation = self._situation(image, now, wall)
+        for load in self._loads if situation.jump_s else ():
+            load.follow_jump(situation)
         for car in self._cars:
             car.observe(situation)
         orders = list(self._drive_batteries(situation))
@@ -106,7 +108,8 @@ class Controller:
         site, meter = self._site, self._site.grid
         before, wall_before = self._clocks or (now - site.cycle_s, wall - site.cycle_s)
         self._clocks = now, wall
-        has_jumped = abs((wall - wall_before) - (now - before)) > CLOCK_JUMP_S
+        jump_s = (wall - wall_before) - (now - before)
+        has_jumped = abs(jump_s) > CLOCK_JUMP_S
         self._read_plan(image, has_jumped=has_jumped)
         pv = sum(self._pv(array, image) or 0 for array in self._arrays)
         self._supply = Span.total(one.span(image, now) for one in self._batteries)
@@ -153,7 +156,7 @@ class Controller:
             buy=self._price(image, "buy", priced.buy if priced else None),
             sell=self._price(image, "sell", priced.sell if priced else None),
             is_dimmed=self._is_dimmed,
-            has_jumped=has_jumped,
+            jump_s=jump_s if has_jumped else 0.0,
             battery_keeps_car=not blind and any(soc >= part.buffer_soc for part, soc in levels),
             battery_starts_car=not blind and any(soc >= part.start_soc for part, soc in levels),
         )
@@ -240,7 +243,7 @@ class Controller:
         """Split the power by each battery's headroom in the needed direction, so that none charges another."""
         direction = clamp(now.demand or 0, now.advice.low, now.advice.high)
         weights = [max(one.headroom(now.image, direction), 1) for one in self._batteries]
-        spared = sum(car.power(now.image) for car in self._cars if not car.is_on_battery(now))
+        spared = sum(car.not_from_battery(now) for car in self._cars)
         for battery, weight in zip(self._batteries, weights, strict=True):
             yield battery.decide(now, weight / sum(weights), spared)
 

@@ -52,6 +52,12 @@ class LoadControl:
         self._zone: Final = zone
         self._surplus_timer: Final = Timer()
 
+    def follow_jump(self, now: Situation) -> None:
+        """After a jump of the clock, a run keeps its length, and a deadline is not taken to have passed."""
+        if self.need is not None:
+            started = None if self.need.started is None else self.need.started + now.jump_s
+            self.need = Need(next_time(self.part.by, now.wall, self._zone), started=started)
+
     def running_s(self, now: Situation) -> float | None:
         """The time since its start, or None if it is not running."""
         if self.need is None or self.need.started is None:

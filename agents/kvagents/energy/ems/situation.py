@@ -42,7 +42,8 @@ class Situation:
     buy: float | None = None
     sell: float | None = None
     is_dimmed: bool = False
-    has_jumped: bool = False
+    jump_s: float = 0.0
+    """How far the wall clock has jumped since the last cycle."""
     battery_keeps_car: bool = False
     battery_starts_car: bool = False
 

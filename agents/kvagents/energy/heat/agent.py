@@ -67,6 +67,7 @@ class Heat(AgentKind[Plant]):
 
         async with link.inputs(wiring.paths) as inputs:
             link.up()
+            link.outputs.declare_manual(spec.dest / "mode")
             cycle = _Cycle(spec, wiring, link, inputs.image().last("saved"))
             with ExitStack() as stack:
                 stack.callback(cycle.release)

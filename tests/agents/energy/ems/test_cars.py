@@ -122,6 +122,14 @@ def test_an_idle_wallbox_does_not_throttle_the_battery():
     assert loop.plant.setpoints["battery.set.discharge"] == 5000
 
 
+def test_a_lost_wallbox_reading_does_not_drain_the_battery_into_the_car():
+    loop = Loop({"car": SimulatedCar()}, battery={}, car=car(mode="fast"))
+    loop.run(60)
+    loop.sensors.faults.append(Fault("car.power", "frozen"))
+    loop.run(90)
+    assert loop.plant.battery < 600
+
+
 def test_nested_circuits_limit_the_worst_phase():
     circuits = {
         "yard": {"type": "circuit", "at": "home.yard", "max_current": 25},

@@ -1,5 +1,7 @@
 """``kv ems``."""
 
+import subprocess
+import sys
 import time
 
 import pytest
@@ -51,6 +53,21 @@ def test_mode(ems):
     for word in ("auto", "Charge", "auto"):
         assert ems(f"mode home {word} --for 2h").code == 0
         assert ems("mode home").out == f"{word.lower()}\n"
+
+
+def test_a_mode_is_listed_and_released_like_a_hold(ems, node, kv_here, tmp_path):
+    command = [sys.executable, "-m", "kvnode", "agent", "run", "ems", "home", "--node", node.address]
+    with subprocess.Popen([*command, "--data", str(tmp_path)], stderr=subprocess.DEVNULL) as agent:
+        try:
+            ems("mode home hold --for 1h")
+            deadline = time.monotonic() + 60
+            while "home.energy.mode" not in kv_here("holds", "--node", node.address).out:
+                assert time.monotonic() < deadline
+                time.sleep(0.2)
+            assert kv_here("release", "home.energy.mode", "--node", node.address).code == 0
+            assert ems("mode home").out == "auto\n"
+        finally:
+            agent.terminate()
 
 
 def test_report(ems, node):

@@ -182,6 +182,19 @@ def test_a_load_runs_once_and_is_never_interrupted(cause, after_s):
     assert not rig.run({"grid/power": -5000}, 120)["washer.set.on"]
 
 
+@pytest.mark.parametrize("jump_s", [86_400, -86_400, 3e8, -NOW])
+def test_a_jump_of_the_clock_neither_starts_a_load_nor_changes_its_run(jump_s):
+    def state(elapsed_s, offset_s):
+        return rig.controller.step(rig.image(), rig.now + elapsed_s, rig.now + elapsed_s + offset_s).orders[1].state
+
+    rig = Rig(washer=WASHER)
+    rig.run({"washer/request": True})
+    assert state(0, jump_s) == "waiting"
+    rig.run({}, 10)
+    rig.run({"plan": plan(rig.now, loads={"washer": 2000})})
+    assert [state(elapsed_s, jump_s) for elapsed_s in (0, 1700, 1900)] == ["running", "running", "idle"]
+
+
 def test_quarter_hours_keep_flexible_consumers_apart():
     rig = Rig(car=CAR)
     rig.run({"grid/power": 3000, "car/power": 2000, "plan": plan()}, 905)
