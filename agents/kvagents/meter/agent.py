@@ -1,0 +1,108 @@
+"""The agent kind ``meter``."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import ClassVar, Final
+
+from kvagents.framework.claims.buses import local_bus, network_bus
+from kvagents.framework.kind import AgentKind, Option, path_text
+from kvagents.framework.link import Link
+from kvagents.framework.planning.attributes import Details, Input, plan_bindings, read_meaning, read_path
+from kvagents.framework.planning.config import Config, Plan
+from kvagents.framework.planning.convert import IDENTITY, AttributeProblem
+from kvagents.framework.planning.schema_check import checker_for
+from kvagents.framework.readings.deadband import Filter
+from kvagents.framework.readings.feed import Feed
+from kvagents.meter.line import TIMEOUT_S, Line, listen
+from kvagents.meter.telegram import Telegram, kind_of
+from kvnode.core.path import Path, Pattern
+from kvnode.data.sources import PartOf
+
+HINT: Final = '{"port": "/dev/ttyUSB0", "dest": "home.grid"}'
+LIVE: Final = ("power", "current", "voltage", "frequency")
+"""The kinds that change with every telegram. They are kept off the disk."""
+LIVE_FILTER: Final = Filter(heartbeat_s=3)
+TOTAL_FILTER: Final = Filter(delta=0.01, heartbeat_s=60)
+TOTAL_STALE_S: Final = 600.0
+
+
+@dataclass(frozen=True, slots=True)
+class Spec:
+    """One meter."""
+
+    path: Path
+    line: Line
+    dest: Path
+    is_grid: bool
+
+    def input(self, part: str) -> Input:
+        """The flow of one reading, such as ``power.l1``."""
+        kind, unit = read_meaning({"kind": kind_of(part)})
+        filter, stale_s = (LIVE_FILTER, self.line.timeout_s) if kind in LIVE else (TOTAL_FILTER, TOTAL_STALE_S)
+        below, details = tuple(part.split(".")), Details(device=PartOf(self.dest, "meter"))
+        return Input(self.path / below, self.dest / below, IDENTITY, filter, stale_s, kind, unit, details=details)
+
+
+class Meter(AgentKind[Spec]):
+    """Each entry with a ``port`` is a meter."""
+
+    kind: ClassVar[str] = "meter"
+    summary: ClassVar[str] = "Household electricity meters with a P1 port (DSMR) or an optical interface (SML)"
+    schema: ClassVar[str] = "agent-meter"
+    devices: ClassVar[tuple[str, ...]] = ("serial",)
+    options: ClassVar[tuple[Option, ...]] = (
+        Option("port", "DEVICE|HOST:PORT", "the serial port, or a network adapter", lambda text: str(Line.parse(text))),
+        Option("dest", "PATH", "write values below this path", path_text),
+    )
+
+    def plan(self, config: Config) -> Plan[Spec]:
+        """One binding for each meter."""
+        plan = plan_bindings(config, checker_for(self.schema), _read_meter, HINT)
+        volatile = (f"{Pattern.exact(spec.dest / kind).text}.#" for spec in plan.bindings.values() for kind in LIVE)
+        return Plan(plan.bindings, plan.problems, tuple(volatile))
+
+    def flows(self, spec: Spec) -> tuple[Input]:
+        """Its power. The other readings are declared when the meter sends them."""
+        return (spec.input("power"),)
+
+    def bus(self, spec: Spec) -> Path:
+        """The line, which only one agent can read."""
+        address = spec.line.address
+        return local_bus(spec.line.device) if address is None else network_bus(address.host, address.port)
+
+    async def run(self, path: Path, spec: Spec, link: Link) -> None:
+        """Read the meter until cancelled."""
+        feeds: dict[str, Feed] = {}
+        refusal = ""
+
+        def take(telegram: Telegram) -> bool:
+            nonlocal refusal
+            if not feeds:
+                link.up()
+            readings = telegram.readings(is_grid=spec.is_grid)
+            for part, value in readings.items():
+                if part not in feeds:
+                    feeds[part] = Feed(link, spec.input(part))
+                feeds[part].tell(value)
+            before, refusal = refusal, "" if "power" in readings or not spec.is_grid else telegram.why_no_power()
+            if refusal and refusal != before:
+                link.failed(path / "power", "no_power", refusal)
+            return True
+
+        await listen(spec.line, take)
+
+
+def _read_meter(config: Config, path: Path) -> Spec | None:
+    if "port" not in config.own(path):
+        if config.has_below(path):
+            return None
+        raise AttributeProblem("port", "missing: give a serial port, or HOST:PORT")
+    given, dest = config.inherited(path), read_path(config, path, "dest")
+    if dest is None:
+        raise AttributeProblem("dest", "missing: give the path to write the values below")
+    try:
+        line = Line.parse(given["port"], given.get("baud"), given.get("timeout", TIMEOUT_S))
+    except ValueError as error:
+        raise AttributeProblem("port", str(error)) from None
+    return Spec(path, line, dest, given.get("grid", True))

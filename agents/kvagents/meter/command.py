@@ -1,0 +1,62 @@
+"""``kv meter``."""
+
+from __future__ import annotations
+
+from typing import Final
+
+import asyncclick as click
+
+from kvagents.framework.cli.console import AgentGroup, Unreachable, command, console_of, load_kind
+
+
+async def _scan(ctx: click.Context, port: str, baud: int | None) -> int:
+    load_kind("meter")
+    from kvagents.framework.errors import Failed
+    from kvagents.framework.planning.attributes import read_meaning
+    from kvagents.meter.line import Line, listen
+    from kvagents.meter.telegram import Telegram, kind_of
+
+    console, found = console_of(ctx), list[Telegram]()
+
+    def take_one(telegram: Telegram) -> bool:
+        found.append(telegram)
+        return False
+
+    try:
+        line = Line.parse(port, baud)
+    except ValueError as error:
+        raise click.UsageError(str(error)) from None
+    try:
+        with console.progress() as progress:
+            progress.show(f"waiting for a telegram from {line}")
+            await listen(line, take_one)
+    except Failed as error:
+        raise Unreachable(error.message) from None
+    telegram, readings = found[0], found[0].readings()
+    refusal = None if "power" in readings else telegram.why_no_power()
+    lines = [f"{part:<12}{value} {read_meaning({'kind': kind_of(part)})[1]}" for part, value in readings.items()]
+    verdict = f"{telegram.dialect}: {refusal or 'usable as a grid meter'}"
+    console.answer(
+        {"dialect": telegram.dialect, "readings": readings, "refusal": refusal}, "\n".join([verdict, *lines])
+    )
+    return 1 if refusal else 0
+
+
+meter: Final = AgentGroup(
+    "meter",
+    help="Try out a household electricity meter.",
+    examples=("kv meter scan /dev/ttyUSB0",),
+    commands=(
+        command(
+            "scan",
+            _scan,
+            help="Read one telegram from a serial port or from HOST:PORT. Needs no node. "
+            "Exits with 1 if the meter cannot be a grid meter.",
+            examples=("kv meter scan /dev/ttyUSB0", "kv meter scan p1.lan:8088"),
+            params=(
+                click.Argument(["port"]),
+                click.Option(["--baud"], type=click.IntRange(300), help="Default: try 115200 and 9600."),
+            ),
+        ),
+    ),
+)
