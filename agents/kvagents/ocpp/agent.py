@@ -1,0 +1,154 @@
+"""The agent kind ``ocpp``."""
+
+from __future__ import annotations
+
+from contextlib import AbstractAsyncContextManager
+from typing import Any, ClassVar, Final
+
+import anyio
+
+from kvagents.framework.claims.buses import network_bus
+from kvagents.framework.control import finite
+from kvagents.framework.driving.drive import drive
+from kvagents.framework.errors import Failed, shown
+from kvagents.framework.kind import AgentKind, Option, path_text
+from kvagents.framework.link import Link
+from kvagents.framework.planning.attributes import Input, Output, plan_bindings
+from kvagents.framework.planning.config import Config, Plan
+from kvagents.framework.planning.schema_check import checker_for
+from kvagents.framework.readings.feed import Feed
+from kvagents.framework.running.connection import Connection
+from kvagents.ocpp.box import Box
+from kvagents.ocpp.bus import Server, serve
+from kvagents.ocpp.config import LIVE, MAX_CURRENT, MIN_CURRENT, PORT, Charger, listen_address, read_charger
+from kvnode.client import Address
+from kvnode.core.path import Path, Pattern
+from kvnode.data.errors import Severity
+
+HINT: Final = f'{{"listen": "0.0.0.0:{PORT}"}}, and below it {{"id": "garage", "dest": "home.car"}}'
+BOOT_S: Final = 2.0
+"""The wait for a BootNotification. A box that has only lost its connection sends none."""
+IDLE_EVERY_S: Final = 5.0
+
+
+class Ocpp(AgentKind[Charger]):
+    """Each entry with an ``id`` is a wallbox. They share the server."""
+
+    kind: ClassVar[str] = "ocpp"
+    summary: ClassVar[str] = "Wallboxes that speak OCPP 1.6J"
+    schema: ClassVar[str] = "agent-ocpp"
+    options: ClassVar[tuple[Option, ...]] = (
+        Option("listen", "HOST:PORT", "the address that wallboxes dial", lambda text: str(listen_address(text))),
+        Option("dest", "PATH", "write values below this path", path_text),
+    )
+
+    def plan(self, config: Config) -> Plan[Charger]:
+        """One binding for each wallbox."""
+        plan = plan_bindings(config, checker_for(self.schema), read_charger, HINT)
+        volatile = (f"{Pattern.exact(spec.dest / kind).text}.#" for spec in plan.bindings.values() for kind in LIVE)
+        return Plan(plan.bindings, plan.problems, tuple(volatile))
+
+    def flows(self, spec: Charger) -> tuple[Input | Output, ...]:
+        """The parts that every wallbox has. Others are declared when it sends them."""
+        return (*map(spec.input, ("state", "connected", "power")), spec.output)
+
+    def bus(self, spec: Charger) -> Path:
+        """The listening port."""
+        host = spec.listen.host
+        return network_bus("localhost" if host in ("0.0.0.0", "::") else host, spec.listen.port)  # noqa: S104
+
+    def connection(self, spec: Charger) -> Connection:
+        """The server."""
+        return Connection(spec.server / "listen", spec.listen)
+
+    def open(self, connection: Connection) -> AbstractAsyncContextManager[Server]:
+        """Start the server."""
+        assert isinstance(connection.spec, Address)
+        return serve(connection.spec)
+
+    async def run(self, path: Path, spec: Charger, link: Link) -> None:
+        """Serve one wallbox until it hangs up."""
+        password = link.machine.secret(spec.id).get("password")
+        if not isinstance(password, str) or not password:
+            raise Failed("secrets", f'the secrets file needs a line such as {spec.id}: {{password: "..."}}')
+        server: Server = link.shared
+        box = await server.box(spec, password, link)
+        async with anyio.create_task_group() as tasks:
+            attendant = _Attendant(spec, box, link)
+            tasks.start_soon(attendant.report)
+            tasks.start_soon(attendant.control)
+            await box.closed.wait()
+            raise Failed("unreachable", f"{spec.id} has lost its connection")
+
+
+class _Attendant:
+    """Passes readings from a connected wallbox to the tree, and limits from the tree to it."""
+
+    def __init__(self, charger: Charger, box: Box, link: Link) -> None:
+        self._charger: Final = charger
+        self._box: Final = box
+        self._link: Final = link
+        self._feeds: Final = {part: Feed(link, charger.input(part)) for part in ("state", "connected", "power")}
+        self._current: float | None = None
+        self._setting: Final = anyio.Lock()
+
+    async def report(self) -> None:
+        """Write readings as they come. A box sends none while it does not charge, so zeros are written then."""
+        box, link, state = self._box, self._link, ""
+        while True:
+            news, box.news, box.changed = box.news, {}, anyio.Event()
+            if box.state not in ("", "Charging"):
+                news = {part: 0 for part in self._feeds if part.startswith(("power", "current"))} | news
+            for part, value in news.items():
+                if part not in self._feeds:
+                    self._feeds[part] = Feed(link, self._charger.input(part))
+                self._feeds[part].tell(value)
+            if box.state != state:
+                state = box.state
+                self._condition("fault", box.fault and f"{box.id} reports the fault {box.fault}", Severity.ERROR)
+                if state == "Preparing" and self._charger.remote_start:
+                    await box.start_charging()
+            with anyio.move_on_after(IDLE_EVERY_S):
+                await box.changed.wait()
+
+    async def control(self) -> None:
+        """Apply commands, and renew the profile well before the box ends it."""
+        with anyio.move_on_after(BOOT_S):
+            await self._box.booted.wait()
+        await self._box.set_up()
+        self._link.up()
+        self._link.works(self._charger.path)
+        async with anyio.create_task_group() as tasks:
+            tasks.start_soon(lambda: drive(self._link, self._charger.output, self._apply, resume=True))
+            await anyio.sleep(BOOT_S)
+            while True:
+                await self._renew()
+                await anyio.sleep(self._charger.timeout_s / 3)
+
+    async def _apply(self, value: Any) -> float:
+        current = finite(value)
+        if current is None or not 0 <= current <= MAX_CURRENT:
+            raise Failed("bad_value", f"expected a current from 0 to {MAX_CURRENT} A, not {shown(value)}")
+        current = round(current, 1) if current >= MIN_CURRENT else 0
+        async with self._setting:
+            await self._set(current)
+        return current
+
+    async def _renew(self) -> None:
+        async with self._setting:
+            try:
+                await self._set(self._charger.safe_current if self._current is None else self._current)
+            except Failed as error:
+                self._condition("safe_current", error.message, Severity.ERROR)
+
+    async def _set(self, current: float) -> None:
+        await self._box.set_limit(current)
+        self._current = current
+        warning = f"{self._box.id} takes no timed profile, so it keeps its last limit if the agent is gone"
+        self._condition("safe_current", "" if self._box.has_time_out else warning, Severity.WARNING)
+
+    def _condition(self, name: str, message: str, severity: Severity) -> None:
+        if message:
+            self._link.failed(self._charger.path / name, "wallbox", message, severity)
+        else:
+            self._link.works(self._charger.path / name)

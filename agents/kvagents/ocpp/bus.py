@@ -1,0 +1,121 @@
+"""The WebSocket server that wallboxes dial. Each must be configured, and must give its own password."""
+
+from __future__ import annotations
+
+import hmac
+from base64 import b64decode
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, suppress
+from typing import Final
+
+import anyio
+from aiohttp import web
+
+from kvagents.framework.errors import Failed
+from kvagents.framework.link import Link
+from kvagents.ocpp.box import Box, Socket
+from kvagents.ocpp.config import Charger
+from kvagents.ocpp.messages import SUBPROTOCOL
+from kvnode.client import Address
+
+MAX_MESSAGE_BYTES: Final = 1 << 16
+PING_S: Final = 30.0
+CLOSE_S: Final = 0.5
+
+
+class Berth:
+    """The place of one configured wallbox. It outlasts the connections, and the retries of the binding."""
+
+    def __init__(self, charger: Charger, password: str, link: Link) -> None:
+        self.charger: Final = charger
+        self.password: Final = password
+        self.link: Final = link
+        self.box: Box | None = None
+        self.arrived = anyio.Event()
+
+
+class Server:
+    """Admits wallboxes by the last part of the URL's path."""
+
+    def __init__(self) -> None:
+        self._berths: Final[dict[str, Berth]] = {}
+        self._connections: Final[dict[str, anyio.CancelScope]] = {}
+
+    async def box(self, charger: Charger, password: str, link: Link) -> Box:
+        """Admit a wallbox, and wait until it is connected."""
+        before = self._berths.get(charger.id)
+        berth = self._berths[charger.id] = Berth(charger, password, link)
+        if before is not None and before.password == password:
+            berth.box = before.box
+        else:
+            self.hang_up(charger.id)
+        if berth.box is None:
+            link.failed(charger.path, "unreachable", f"{charger.id} has not connected to {charger.listen}")
+        while berth.box is None:
+            berth.arrived = anyio.Event()
+            await berth.arrived.wait()
+        berth.box.charger = charger
+        return berth.box
+
+    def hang_up(self, id: str | None = None) -> None:
+        """End the connection of one wallbox, or of all."""
+        for name, scope in self._connections.items():
+            if id in (None, name):
+                scope.cancel()
+
+    async def handle(self, request: web.BaseRequest) -> web.StreamResponse:
+        """Serve one connection."""
+        id = request.path.rstrip("/").rpartition("/")[2]
+        berth = self._berths.get(id)
+        if berth is None or not berth.link.is_configured or not _is_authorised(request, id, berth.password):
+            if berth is not None and berth.box is None and berth.link.is_configured:
+                berth.link.failed(berth.charger.path, "unreachable", f"{id} dials with a wrong or missing password")
+            return web.Response(status=401, headers={"WWW-Authenticate": 'Basic realm="ocpp"'})
+        socket = web.WebSocketResponse(
+            protocols=(SUBPROTOCOL,), heartbeat=PING_S, max_msg_size=MAX_MESSAGE_BYTES, timeout=CLOSE_S
+        )
+        if socket.can_prepare(request).protocol != SUBPROTOCOL:
+            return web.Response(status=400, text=f"expected a WebSocket with the subprotocol {SUBPROTOCOL}\n")
+        await socket.prepare(request)
+        await self._talk(Box(berth.charger, Socket(socket)))
+        await socket.close()
+        return socket
+
+    async def _talk(self, box: Box) -> None:
+        self.hang_up(box.id)  # a box that dials again has lost its earlier connection
+        self._berths[box.id].box = box
+        self._berths[box.id].arrived.set()
+        try:
+            with anyio.CancelScope() as self._connections[box.id], suppress(ConnectionError):
+                await box.start()
+        finally:
+            box.closed.set()
+            if self._berths[box.id].box is box:
+                self._berths[box.id].box = None
+
+
+def _is_authorised(request: web.BaseRequest, id: str, password: str) -> bool:
+    scheme, _, encoded = request.headers.get("Authorization", "").partition(" ")
+    try:
+        given = b64decode(encoded)
+    except ValueError:
+        return False
+    return scheme.lower() == "basic" and hmac.compare_digest(given, f"{id}:{password}".encode())
+
+
+@asynccontextmanager
+async def serve(address: Address) -> AsyncIterator[Server]:
+    """Listen until the block ends. Raises :class:`Failed`."""
+    server = Server()
+    runner = web.ServerRunner(web.Server(server.handle, access_log=None), shutdown_timeout=CLOSE_S)
+    await runner.setup()
+    try:
+        try:
+            await web.TCPSite(runner, address.host, address.port).start()
+        except OSError as error:
+            raise Failed("unreachable", f"cannot listen on {address}: {error.strerror}") from None
+        yield server
+    finally:
+        server.hang_up()
+        with anyio.CancelScope(shield=True):
+            await runner.cleanup()

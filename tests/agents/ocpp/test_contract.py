@@ -1,0 +1,55 @@
+"""The contract of agents, on a simulated wallbox."""
+
+from pathlib import Path as FilePath
+from tempfile import TemporaryDirectory
+from unittest.mock import patch
+
+from anyio.from_thread import start_blocking_portal
+
+from kvagents.framework.testing.contract import CONTRACT, OUTPUT_CONTRACT
+from kvagents.ocpp.agent import Ocpp
+from kvagents.ocpp.simulated import Wallbox
+from kvnode.cli.ports import free_port
+from kvnode.core.path import Path
+from kvnode.data.clock import SYSTEM
+from tests.support.agents import AgentBench, AgentContract
+
+
+class OcppBench(AgentBench):
+    bad_key = "listen"
+    commands = (10, 8)
+
+    def open(self, stack):
+        folder = stack.enter_context(TemporaryDirectory())
+        secrets = FilePath(folder, "secrets.yaml")
+        secrets.write_text("garage: {password: sesame}")
+        secrets.chmod(0o600)
+        self.environ = {"STATE_DIRECTORY": folder}
+        stack.enter_context(patch.dict("os.environ", self.environ))
+        self._portal = stack.enter_context(start_blocking_portal())
+        self._box, self._port = Wallbox("garage", "sesame", 0.2), free_port()
+        self.restore_bus()
+        stack.callback(self.lose_bus)
+        self.kind, self.reading = Ocpp(), Path(("home", self.name, "soc"))
+        self.good = {"listen": f"127.0.0.1:{self._port}", "id": "garage", "dest": f"home.{self.name}"}
+        self.bad = {**self.good, "listen": "no such host"}
+        self.output = {"src": f"set.{self.name}"}
+
+    def change(self):
+        self._box.soc += 1
+        return self._box.soc
+
+    def obeyed(self):
+        return self._box.limit(SYSTEM.now())
+
+    def lose_bus(self):
+        self._task.cancel()
+
+    def restore_bus(self):
+        self._task = self._portal.start_task_soon(self._box.run, "127.0.0.1", self._port)
+
+
+class TestContract(AgentContract):
+    bench_type = OcppBench
+    backend = ("asyncio", {})
+    checks = (*CONTRACT, *OUTPUT_CONTRACT)
