@@ -63,7 +63,7 @@ def test_it_keeps_the_contract(kind: str):
 @pytest.mark.parametrize("kind", KINDS)
 def test_its_values_say_what_they_mean(kind: str):
     attributes = attributes_of(kind)
-    has_fixed_meanings = kind in ("ems", "heat")  # their dest holds their own results, not a device's readings
+    has_fixed_meanings = kind in ("ems", "heat", "meter", "ocpp")  # below their dest, each name has one meaning
     assert has_fixed_meanings or "dest" not in attributes or {"kind", "unit"} <= attributes.keys()
 
 

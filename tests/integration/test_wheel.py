@@ -32,7 +32,7 @@ print(json.dumps({
 """
 
 
-FOR_OTHERS = {"kvnode/testing/__init__.py", "kvnode/testing/processes.py"}
+FOR_OTHERS = {"kvnode/testing/__init__.py", "kvnode/testing/console.py", "kvnode/testing/processes.py"}
 """What tests of other packages may use; simulator, torture and the like stay here."""
 
 
@@ -71,7 +71,7 @@ def test_it_holds_the_sources_and_nothing_else(wheel: Path) -> None:
     expected = {
         name.removeprefix("agents/").removeprefix("firmware/").replace("schema/", "kvnode/schema/") for name in tracked
     }
-    own = {name for name in expected if name.startswith("kvnode/testing/")} - FOR_OTHERS
+    own = {name for name in expected if name.startswith("kvnode/testing/") and "/house/" not in name} - FOR_OTHERS
     assert expected - inside == own
     assert not [name for name in inside if "__pycache__" in name or name.endswith(".pyc")]
     assert {"kvnode/py.typed", "kvagents/py.typed", "kvnode/schema/node.schema.json"} <= inside
