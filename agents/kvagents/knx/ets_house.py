@@ -32,7 +32,13 @@ BY_NAME: Final = "by name"
 
 def with_states(groups: Iterable[Group]) -> list[Group]:
     """Pair states with their commands, form devices, and disambiguate duplicate names."""
-    return _with_unique_paths(_with_devices(_paired([with_purpose(group) for group in groups])))
+    given = list(groups)
+    blank = {group.address for group in given if not (group.dpt or group.function or group.objects)}
+    found = [
+        replace(group, dpt=None, guesses=()) if group.is_status and group.address in blank else group
+        for group in _paired([with_purpose(group) for group in given])
+    ]  # only a command can vouch for the type of a blank status, which may be a mere placeholder
+    return _with_unique_paths(_with_devices(found))
 
 
 def _function(group: Group) -> Hashable:
@@ -53,7 +59,7 @@ def _channel(group: Group) -> Hashable:
 def _own_words(group: Group) -> tuple[str, ...]:
     """The words that must agree. If the purpose is unknown, those that may describe it count too."""
     if group.part is not None:
-        return subject(group.names[-1])
+        return subject(group.names[-1], below=" ".join(group.names[-2:-1]))
     return tuple(word for word in words(group.names[-1]) if word != STATUS)
 
 
@@ -124,7 +130,7 @@ def _by_key(groups: Iterable[Group], key: Key, also: Key) -> dict[Hashable, list
 
 def _device_type(group: Group) -> str | None:
     """The type of map that an address fits into."""
-    if group.part not in _DEVICES or (main_type(group) != "1" and group.dpt != TYPES[group.part]):
+    if group.dpt is None or group.part not in _DEVICES or (main_type(group) != "1" and group.dpt != TYPES[group.part]):
         return None
     if group.part == "switch" and trade_of(group) not in (None, "light"):
         return None

@@ -184,6 +184,8 @@ def _named_part(group: Group) -> str | None:
         if said & {"brightness", "value"}:
             return "brightness"
         return next((part for part in ("dim", "switch") if part in said), None)
+    if trade == "other":
+        return "switch" if "switch" in said else None
     if trade == "cover":
         if {"tilt", "position"} <= said:
             return "tilt"

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable
+from difflib import get_close_matches
 from functools import lru_cache
 from typing import Final
 
 STATUS: Final = "status"
+SHORT_WORD: Final = 6
 _SPELLING: Final = str.maketrans({"ä": "ae", "ö": "oe", "ü": "ue", "ß": "ss"})
 _LONG: Final = "(?:status(?:meldung|objekt)?|rueckmeld(?:ung(?:en)?|e)|zustand)"
 _STATUS: Final = re.compile(f"{_LONG}|states?|stat|rm|rueckm|feedbacks?|fb|info")
@@ -78,15 +80,19 @@ def purposes(name: str) -> set[str]:
     return {purpose for word in words(name) if (purpose := _purpose(word))}
 
 
-def subject(name: str) -> tuple[str, ...]:
-    """Return the words that name the thing itself: "Hall light" for "Hall light switch status"."""
-    return tuple(word for word in words(name) if word != STATUS and _purpose(word) is None)
+def subject(name: str, below: str = "") -> tuple[str, ...]:
+    """Return the words that name the thing itself: "Hall light" for "Hall light switch status".
+
+    Names often repeat the purpose of the group that they are `below`, and a typing error in it gets copied.
+    """
+    repeated = [word for word in words(below) if _purpose(word) and len(word) > SHORT_WORD]
+    own = (word for word in words(name) if word != STATUS and _purpose(word) is None)
+    return tuple(word for word in own if not get_close_matches(word, repeated, cutoff=0.9))
 
 
 def title(name: str) -> str:
     """Like :func:`subject`, in the spelling of the name."""
-    pieces = [piece for piece in re.split(r"[\s_]+", name) if subject(piece)]
-    return " ".join(pieces)
+    return re.sub(r"[\s_-]*([^\s_-]+)", lambda piece: piece[0] if subject(piece[1]) else "", name).strip(" _-")
 
 
 def trade(names: Iterable[str]) -> str | None:

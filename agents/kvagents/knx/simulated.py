@@ -41,6 +41,8 @@ from kvagents.knx.datapoints import Datapoint, Payload, address_number
 
 MAX_TUNNELS: Final = 16
 DEVICE: Final = IndividualAddress("1.1.1")
+TUNNEL_S: Final = 120.0
+"""A tunnel without a heartbeat for this long is free for another client."""
 LAMPS: Final = 10
 
 
@@ -49,6 +51,7 @@ class _Tunnel:
     where: tuple[str, int]
     address: IndividualAddress
     sequence: int = 0
+    heard_at: float = field(default_factory=anyio.current_time)
 
 
 @dataclass
@@ -103,6 +106,8 @@ class Gateway:
             if self.loses_every and self.heartbeats % self.loses_every == 0:
                 return
             known = body.communication_channel_id in self._tunnels
+            if known:
+                self._tunnels[body.communication_channel_id].heard_at = anyio.current_time()
             status = ErrorCode.E_NO_ERROR if known else ErrorCode.E_CONNECTION_ID
             await self._send(ConnectionStateResponse(body.communication_channel_id, status), where)
         elif isinstance(body, DisconnectRequest):
@@ -113,9 +118,13 @@ class Gateway:
             await self._pass_on(self._tunnels[body.communication_channel_id], body)
 
     async def _open(self, request: ConnectRequest, where: tuple[str, int], own: HPAI) -> None:
+        for number, old in list(self._tunnels.items()):
+            if old.heard_at + TUNNEL_S < anyio.current_time():
+                del self._tunnels[number]
         free = next((number for number in range(1, MAX_TUNNELS + 1) if number not in self._tunnels), None)
         if free is None:
-            await self._send(ConnectResponse(status_code=ErrorCode.E_NO_MORE_CONNECTIONS), where)
+            unused = ConnectResponseData(individual_address=DEVICE)  # xknx cannot encode a response without it
+            await self._send(ConnectResponse(status_code=ErrorCode.E_NO_MORE_CONNECTIONS, crd=unused), where)
             return
         endpoint = request.data_endpoint
         data = where if endpoint.route_back else (endpoint.ip_addr, endpoint.port)

@@ -40,6 +40,8 @@ def pairs(groups: list[Group]) -> dict[int, int]:
         ("Licht|Schalten|Küche|1.001", "Licht|Rückmeldung Schalten|Kueche|1.001"),
         ("Licht|Schalten|Küche|1.001", "Licht|Status|Küche|"),
         ("Licht|Wert|Küche|5.001", "Licht|RM Wert|Küche|5"),
+        ("Licht|Dimmwert|EG-Flur-Dimmwert|5.001", "Licht|Status Dimmwert|EG-Flur-Status-Dimmwerrt|5.001"),
+        ("A|B|Steckdose Schalten|", "A|B|Steckdose Schalten Status|"),
         ("Licht|EG|Küche|1.001", "Licht|Status|Küche|1.001"),
         ("Licht|EG|Küche|1.001", "Status|Licht EG|Küche|1.001"),
         ("Blinds|Hall|HallBlindPosition|5.001", "Blinds|Hall|HallBlindPositionFeedback|5.001"),
@@ -93,6 +95,10 @@ def test_names_form_devices_in_which_only_commands_take_commands():
     assert {point.address for point in plan.bindings.values() if point.output} == {1, 3, 4, 5, 6, 9}
     assert {point.state_address for point in plan.bindings.values() if point.read_s} == {2, 3, 7, 8, 9}
     assert not changes(written, written)
+
+
+def test_a_placeholder_without_a_type_is_left_out():
+    assert not imported(named("Licht|Status Schalten|--- Reserve ---|"))
 
 
 def test_addresses_of_an_earlier_import_keep_their_entries():

@@ -92,3 +92,18 @@ async def test_a_lost_heartbeat_does_not_close_the_tunnel(monkeypatch: pytest.Mo
         async with bus.connected(Bus("127.0.0.1", port), {}):
             await eventually(lambda: gateway.heartbeats >= 5)
         tasks.cancel_scope.cancel()
+
+
+@pytest.mark.anyio
+async def test_a_full_gateway_refuses_until_a_tunnel_has_expired(monkeypatch: pytest.MonkeyPatch):
+    monkeypatch.setattr("kvagents.knx.simulated.MAX_TUNNELS", 1)
+    async with anyio.create_task_group() as tasks:
+        there = Bus("127.0.0.1", await tasks.start(Gateway(lamps()).run, "127.0.0.1", 0))
+        async with bus.connected(there, {}):
+            with pytest.raises(Failed, match="KNX"):
+                async with bus.connected(there, {}):
+                    pass
+            monkeypatch.setattr("kvagents.knx.simulated.TUNNEL_S", 0)
+            async with bus.connected(there, {}) as second:
+                assert not second.lost.is_set()
+        tasks.cancel_scope.cancel()
