@@ -127,3 +127,12 @@ def test_a_hub_of_home_assistant_reads_a_device(kv_here, tmp_path, encoding):
 def test_other_files_are_refused_with_the_cause(text, message):
     with pytest.raises(DescriptionError, match=message):
         convert(text, "file", {})
+
+
+def test_a_unit_that_is_a_secret_is_left_to_the_user():
+    units = ("!secret inverter", "!secret inverter", "!secret other", "200")
+    sensors = "".join(f"  - {{name: s{n}, address: {n}, slave: {unit} }}\n" for n, unit in enumerate(units))
+    draft = convert(f"- delay: 2\n  timeout: !secret wait\n  sensors:\n{sensors}", "file", {})
+    assert {path: point.get("unit_id") for path, point in draft.points.items()} == {"s0": None, "s1": None, "s3": 200}
+    assert draft.line == {"connect_delay": 2}
+    assert [line.split(":")[0] for line in draft.left_out] == ["the connection", "the unit ID", "s2"]

@@ -24,6 +24,7 @@ class Tagged:
     """A value such as ``!secret host``, which only its own program can resolve."""
 
     tag: str
+    name: str = ""
 
     def __str__(self) -> str:
         return self.tag
@@ -33,7 +34,9 @@ class _Constructor(SafeConstructor):
     pass
 
 
-_Constructor.add_multi_constructor("!", lambda _constructor, name, _node: Tagged(f"!{name}"))
+_Constructor.add_multi_constructor(
+    "!", lambda _, tag, node: Tagged(f"!{tag}", node.value if isinstance(node.value, str) else "")
+)
 
 
 def load(text: str, name: str) -> Any:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any, Final
 
@@ -24,8 +25,14 @@ _TYPES: Final = {
 _STRUCTURES: Final = {"h": "s16", "H": "u16", "i": "s32", "l": "s32", "I": "u32", "L": "u32", "f": "f32", "d": "f64"}
 _ORDERS: Final = {"byte": "badc", "word": "cdab", "word_byte": "dcba"}
 _TABLES: Final = {"holdings": "holding", "coils": "coil", "discrete_input": "discrete"}
-_CONNECTION: Final = frozenset({"name", "type", "host", "port", "method", "bytesize", "baudrate", "parity", "stopbits"})
-_TIMES: Final = frozenset({"timeout", "delay", "message_wait_milliseconds"})
+_CONNECTION: Final = frozenset({"name", "type", "host", "port", "method", "bytesize", "parity"})
+_LINE: Final = {
+    "baudrate": "baud",
+    "stopbits": "stop_bits",
+    "timeout": "timeout",
+    "delay": "connect_delay",
+    "message_wait_milliseconds": "pause",
+}
 _COMMON: Final = {"name", "address", "slave", "device_address", "scan_interval", "unique_id", "device_class"}
 _NUMBER: Final = {"input_type", "data_type", "structure", "count", "swap", "scale", "offset", "precision", "nan_value"}
 _COPIES: Final = {"slave_count", "virtual_count"}
@@ -41,10 +48,7 @@ def from_home_assistant(data: Any, name: str, choices: Mapping[str, str]) -> Dra
     """Convert the only hub, or the one that `choices` names. Raises :class:`DescriptionError`."""
     hub = _hub(data.get("modbus", data) if isinstance(data, dict) else data, name, choices)
     draft = Draft(str(hub.get("name", name)), f"Home Assistant's configuration {name}")
-    try:
-        draft.line = _line(hub)
-    except Unconvertible as error:
-        draft.left_out.append(f"the settings of the connection: {error}")
+    _add_line(draft, hub)
     if hub.get("type") == "udp" or hub.get("method") == "ascii":
         draft.left_out.append("the connection: Modbus over UDP and Modbus ASCII are not supported")
     for platform, entities in hub.items():
@@ -53,8 +57,9 @@ def from_home_assistant(data: Any, name: str, choices: Mapping[str, str]) -> Dra
                 _add(draft, platform, entity)
         elif isinstance(entities, Tagged) and platform in _PLATFORMS:
             draft.left_out.append(f"{platform}: put the content of the {entities} in its place")
-        elif platform not in _CONNECTION | _TIMES:
+        elif platform not in _CONNECTION | _LINE.keys():
             draft.left_out.append(f"{platform}: not supported")
+    _settle_units(draft)
     return draft
 
 
@@ -71,14 +76,32 @@ def _hub(section: Any, name: str, choices: Mapping[str, str]) -> Entity:
     return chosen[0]
 
 
-def _line(hub: Entity) -> dict[str, Any]:
-    names = {"baudrate": "baud", "stopbits": "stop_bits", "timeout": "timeout", "delay": "connect_delay"}
-    line = {ours: number(hub, theirs) for theirs, ours in names.items() if theirs in hub}
-    if "parity" in hub:
-        line["parity"] = str(hub["parity"])
-    if "message_wait_milliseconds" in hub:
-        line["pause"] = number(hub, "message_wait_milliseconds") / 1000
-    return line
+def _add_line(draft: Draft, hub: Entity) -> None:
+    for theirs, ours in _LINE.items():
+        try:
+            if theirs in hub:
+                given = number(hub, theirs)
+                draft.line[ours] = given / 1000 if theirs.endswith("milliseconds") else given
+        except Unconvertible as error:
+            draft.left_out.append(f"the connection: {error}")
+    if isinstance(hub.get("parity"), str):
+        draft.line["parity"] = hub["parity"]
+
+
+def _settle_units(draft: Draft) -> None:
+    """Make the most common unit that of the whole device, which the user can then override."""
+    units = Counter(point["unit_id"] for point in draft.points.values())
+    usual = max(units, key=units.__getitem__, default=1)
+    if isinstance(usual, Tagged):
+        draft.left_out.append(f"the unit ID: it is a {usual}, so give it with --unit-id")
+    else:
+        draft.line["unit_id"] = usual
+    for path, point in list(draft.points.items()):
+        if point["unit_id"] == usual:
+            del point["unit_id"]
+        elif isinstance(point["unit_id"], Tagged):
+            del draft.points[path]
+            draft.left_out.append(f"{path}: its unit ID is another {point['unit_id']}")
 
 
 def _add(draft: Draft, platform: str, entity: Any) -> None:
@@ -90,11 +113,12 @@ def _add(draft: Draft, platform: str, entity: Any) -> None:
     convert, known = _PLATFORMS[platform]
     try:
         shared = {"interval": number(entity, "scan_interval", DEFAULT_INTERVAL_S) or 86400}
-        if entity.keys() & {"slave", "device_address"}:
-            shared["unit_id"] = number(entity, "slave" if "slave" in entity else "device_address")
+        key = "slave" if "slave" in entity else "device_address"
+        unit = entity[key] if isinstance(entity.get(key), Tagged) else number(entity, key, 1)
         for suffix, point in list(convert(entity)):
-            is_taken = path + suffix in draft.points
-            draft.add(f"{path}_{len(draft.points)}{suffix}" if is_taken else path + suffix, point | shared)
+            free = f"{path}_{len(draft.points)}{suffix}" if path + suffix in draft.points else path + suffix
+            draft.add(free, point | shared)
+            draft.points[free]["unit_id"] = unit
     except Unconvertible as error:
         draft.left_out.append(f"{title}: {error}")
         return
