@@ -28,7 +28,7 @@ async def write(line: Line, pin: Pin, link: Link) -> None:
             await line.set(as_level(value))
             return await line.get()
 
-    await drive(link, pin.output, apply, read=line.get, resume=pin.output.rules.restore)
+    await drive(link, pin.output, apply, read=line.get, resume=pin.output.rules.restore, forgets=True)
 
 
 def as_level(value: Any) -> bool:

@@ -52,7 +52,8 @@ class Switch:
         try:
             async with anyio.create_task_group() as tasks:
                 tasks.start_soon(self._watch)
-                await drive(self._link, job.output, self._apply, read=self._read, resume=resume)
+                forgets = job.mode == "write"
+                await drive(self._link, job.output, self._apply, read=self._read, resume=resume, forgets=forgets)
         finally:
             if job.mode == "pulse" and not self._link.is_configured:  # or it would pulse forever
                 with anyio.move_on_after(LAST_ACT_S, shield=True), suppress(Failed):
