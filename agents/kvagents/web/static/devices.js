@@ -1,7 +1,8 @@
 // Groups points into devices, and devices into rooms, from what agents declare and from `@.about`.
 
-import { live } from "./live.js";
-import { parent, split } from "./paths.js";
+import { ask } from "./api.js";
+import { changed, live } from "./live.js";
+import { parent, pattern, split } from "./paths.js";
 import { deviceOf, deviceTypes, kinds, plain, sourceOf, title, words } from "./values.js";
 import { locale, t } from "./words.js";
 
@@ -14,6 +15,7 @@ import { locale, t } from "./words.js";
  */
 
 const [SOURCES, ABOUT] = ["@.sources.", "@.about."];
+const [FIRST_SOURCES, FIRST_DEVICES] = [150, 30];
 /** The kinds that people look for first. */
 const WANTED = ["light", "switch", "lock", "fan", "cover", "setpoint", "climate", "smoke", "leak", "open", "motion", "presence", "temperature", "power", "humidity", "co2"];
 const rankOf = (/** @type {Part} */ part) => (part.isEveryday ? WANTED.indexOf(part.kind) + 1 || WANTED.length + 1 : WANTED.length + 2);
@@ -159,7 +161,14 @@ export function labelOf({ path, kind }) {
 
 /** The devices of the whole house, kept up to date. */
 export class House {
-  #watches = [live.watch({ path: "@.about" }), live.watch({ path: "@.sources" })];
+  #about = live.watch({ path: "@.about" });
+  /** @type {import("./live.js").Watch | null} */
+  #sources = null;
+  /** The sources for the first screen of a large house. @type {import("./live.js").Watch | null} */
+  #preview = null;
+  /** @type {string[] | null} */
+  #firstSources = null;
+  #isClosed = false;
   #version = "";
   #nextAt = 0;
   /** @type {Device[]} */
@@ -167,28 +176,54 @@ export class House {
   /** Values that have no description, but belong on the page. @type {string[]} */
   others = [];
 
+  /** With `hasPreview`, a large house loads only its first rooms until {@link loadAll} is called. */
+  constructor({ hasPreview = false } = {}) {
+    if (!hasPreview) this.loadAll();
+    else {
+      const take = (/** @type {any} */ { rows, next }) => (next ? (this.#firstSources = rows.map((/** @type {any} */ row) => row.path)) : this.loadAll());
+      void ask("entries", { query: { path: "@.sources", keys: true, limit: FIRST_SOURCES } }).then(take, () => this.loadAll()).then(changed);
+    }
+  }
+
+  loadAll() {
+    if (!this.#isClosed) this.#sources ??= live.watch({ path: "@.sources" });
+  }
+
   get isComplete() {
-    return this.#watches.every((watch) => watch.isComplete);
+    return this.#about.isComplete && !!this.#sources?.isComplete;
+  }
+
+  get isPreviewed() {
+    return !!(this.#preview?.isComplete || this.#preview?.problem);
   }
 
   get problem() {
-    return this.#watches.find((watch) => watch.problem)?.problem;
+    return this.#about.problem ?? this.#sources?.problem;
   }
 
   /** The list is the same object for as long as nothing changes. */
   get devices() {
-    const version = [...this.#watches.map((watch) => watch.version), Object.keys(kinds).length, this.others.length].join();
-    const start = performance.now();
-    if (version === this.#version || !this.#watches[0].isComplete || (!this.isComplete && start < this.#nextAt)) return this.#devices;
-    this.#version = version;
+    if (!this.#about.isComplete) return this.#devices;
+    if (this.#firstSources) this.#preview ??= live.watch({ patterns: [...this.#firstSources.map(pattern), ...this.#firstRooms()] });
     // While the sources arrive, a description without one would look like a value of its own.
-    const watches = this.isComplete ? this.#watches : this.#watches.slice(1);
-    this.#devices = devicesOf(partsOf(watches.flatMap((watch) => [...watch.rows.keys()]), this.others));
+    const watches = this.isComplete ? [this.#about, this.#sources] : [this.#preview, this.#sources];
+    const version = [...watches.map((watch) => watch?.version), this.isComplete, Object.keys(kinds).length, this.others.length].join();
+    const start = performance.now();
+    if (version === this.#version || (this.#sources && !this.isComplete && start < this.#nextAt)) return this.#devices;
+    this.#version = version;
+    this.#devices = devicesOf(partsOf(watches.flatMap((watch) => [...(watch?.rows.keys() ?? [])]), this.others));
     this.#nextAt = start + 5 * (performance.now() - start); // leave most of the time for loading
     return this.#devices;
   }
 
+  /** Patterns for the sources of the devices whose `area` comes first. */
+  #firstRooms() {
+    const placed = [...this.#about.rows.values()].filter((row) => words(row.value?.area)).sort((a, b) => byName(a.value.area, b.value.area));
+    return placed.slice(0, FIRST_DEVICES).map((row) => `${pattern(SOURCES + row.path.slice(ABOUT.length))}.#`);
+  }
+
   close() {
-    this.#watches.forEach((watch) => live.drop(watch));
+    this.#isClosed = true;
+    for (const watch of [this.#about, this.#sources, this.#preview]) if (watch) live.drop(watch);
   }
 }

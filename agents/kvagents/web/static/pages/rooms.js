@@ -121,10 +121,11 @@ export default function rooms(kv) {
   }
 
   function cards() {
-    house ??= new House();
+    house ??= new House({ hasPreview: true });
     arrange(house.devices);
     if (house.isComplete) stop ??= kv.poll(look, LOOK_MS);
     follow();
+    if (house.isPreviewed && watches.every((watch) => watch.isComplete || watch.problem)) house.loadAll();
     const problem = house.problem ?? watches[0]?.problem;
     if (problem) return html`<p class="notice offline" role="alert">${problem.detail}</p>`;
     if (layout.count || !house.isComplete || !hasLooked) return html`<div class="rooms">${repeat(layout.blocks, (/** @type {Block} */ block) => block.key, drawBlock)}</div>`;
