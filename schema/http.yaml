@@ -130,6 +130,51 @@ paths:
           description: Pending, or written but not confirmed by the node.
           content: {application/json: {schema: {type: object}}}
         default: {$ref: "#/components/responses/Problem"}
+  /holds:
+    get:
+      operationId: listHolds
+      summary: List the points that people or safety rules hold
+      parameters:
+        - $ref: "#/components/parameters/below"
+      responses:
+        "200":
+          description: As kv holds.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Holds"}}}
+        default: {$ref: "#/components/responses/Problem"}
+  /holds/{path}:
+    put:
+      operationId: hold
+      summary: Keep a point at a value for some time
+      parameters:
+        - $ref: "#/components/parameters/path"
+        - $ref: "#/components/parameters/author"
+        - {name: for, in: query, required: true, description: "The length, such as 2h.", schema: {type: string}}
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: "#/components/schemas/Value"}}}
+      responses:
+        "200":
+          description: Carried out. Other outcomes are the problem not_carried_out.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Result"}}}
+        "202":
+          description: Pending, or written but not confirmed by the node.
+          content: {application/json: {schema: {type: object}}}
+        default: {$ref: "#/components/responses/Problem"}
+    delete:
+      operationId: release
+      summary: Give a point back to the rules
+      parameters:
+        - $ref: "#/components/parameters/path"
+        - $ref: "#/components/parameters/author"
+        - {name: safety, in: query, description: "Delete its safety holds instead.", schema: {type: boolean}}
+      responses:
+        "200":
+          description: Carried out. Other outcomes are the problem not_carried_out.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Result"}}}
+        "202":
+          description: Pending, or written but not confirmed by the node.
+          content: {application/json: {schema: {type: object}}}
+        default: {$ref: "#/components/responses/Problem"}
   /why/{path}:
     get:
       operationId: getCause
@@ -476,6 +521,7 @@ components:
         options: {type: array, items: {type: string}}
         agent: {type: string}
         accepts: {enum: [level, action]}
+        decision: {type: object, description: "Absent while the rules decide: level (safety, hand or choice), who, since, until and value."}
         command:
           description: The last command, as an entry, and its outcome.
           type: object
@@ -492,6 +538,21 @@ components:
             outcome: {enum: [pending, done, sent, adjusted, failed, expired, overruled]}
             message: {type: string}
             took: {$ref: "#/components/schemas/Value"}
+    Holds:
+      type: object
+      required: [rows]
+      properties:
+        rows:
+          type: array
+          items:
+            type: object
+            required: [path, level, value, who, until]
+            properties:
+              path: {$ref: "#/components/schemas/Path"}
+              level: {enum: [safety, hand, manual]}
+              value: {$ref: "#/components/schemas/Value"}
+              who: {type: string}
+              until: {type: [string, "null"]}
     Paths:
       type: object
       required: [paths]

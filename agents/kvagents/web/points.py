@@ -1,4 +1,4 @@
-"""The part of the API that reads points and commands them."""
+"""The part of the API that reads, commands and holds points."""
 
 from __future__ import annotations
 
@@ -7,13 +7,14 @@ from typing import Any, Final
 
 from aiohttp import web
 
-from kvagents.web.arguments import duration_of, place_of, value_in
+from kvagents.web.arguments import duration_of, flag_of, path_of, place_of, value_in
 from kvagents.web.problem import Problem, answer
 from kvagents.web.visitors import Visitor
 from kvnode.cli.commands.why_cause import cause_of
-from kvnode.client import Outcome
+from kvnode.client import Outcome, Result
 from kvnode.client.api import WRITE_TIMEOUT_S
 from kvnode.client.rows import point_row
+from kvnode.core.path import Path
 
 MAX_WAIT_S: Final = 60.0
 
@@ -40,6 +41,32 @@ async def command(request: web.Request, visitor: Visitor) -> web.Response:
     result = await visitor.kv.command(
         path, value, timeout=wait_s or WRITE_TIMEOUT_S, ttl=ttl, author=request.query.get("author")
     )
+    return _outcome(path, result)
+
+
+async def holds(request: web.Request, visitor: Visitor) -> web.Response:
+    """``GET holds``."""
+    return answer({"rows": [one.row() for one in await visitor.kv.holds(path_of(request.query.get("path", ":")))]})
+
+
+async def hold(request: web.Request, visitor: Visitor) -> web.Response:
+    """``PUT holds/PATH``: keep a point at a value for some time, whatever the rules want."""
+    path, seconds = place_of(request), duration_of(request, "for")
+    if seconds is None:
+        raise Problem("bad_request", "a hold needs its length, such as ?for=2h")
+    value = await value_in(request)
+    visitor.count_write()
+    return _outcome(path, await visitor.kv.hold(path, value, seconds, author=request.query.get("author")))
+
+
+async def release(request: web.Request, visitor: Visitor) -> web.Response:
+    """``DELETE holds/PATH``: give a point back to the rules."""
+    path, safety = place_of(request), flag_of(request, "safety")
+    visitor.count_write()
+    return _outcome(path, await visitor.kv.release(path, safety=safety, author=request.query.get("author")))
+
+
+def _outcome(path: Path, result: Result) -> web.Response:
     row: dict[str, Any] = {"path": str(path)} | result.row()
     if result.is_carried_out or result.outcome is Outcome.PENDING:
         return answer(row, HTTPStatus.OK if result.is_carried_out else HTTPStatus.ACCEPTED)

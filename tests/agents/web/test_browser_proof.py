@@ -16,6 +16,7 @@ from kvnode.security.statements import LOGIN
 from kvnode.testing.processes import NodeProcess, run_kv
 from tests.agents.web.adopted import ADOPTED, STATUS, sensor
 from tests.agents.web.house import HOUSE, button, fill
+from tests.agents.web.openapi import validate
 from tests.agents.web.server import WebProcess, demo_house
 from tests.agents.web.users import Admin, at_node
 from tests.support.browser import expect, new_tab
@@ -43,6 +44,19 @@ def test_the_demo_house_works_on_every_page(chromium):
         page = tab.open()
         expect(page.locator(".tile", has_text="Blind")).to_contain_text("40")
         tab.check("demo-rooms")
+        hero = tab.open("#/value/home.kitchen.light").locator(".hero")
+        button(hero, "Keep for 2 hours").click()
+        expect(hero).to_contain_text("Held by someone on this page until")
+        holds, point = (
+            page.request.get(f"{url}api/v1/{call}").json() for call in ("holds", "points/home.kitchen.light")
+        )
+        validate(holds, "#/components/schemas/Holds")
+        validate(point, "#/components/schemas/Point")
+        assert [(row["path"], row["value"]) for row in holds["rows"]] == [("home.kitchen.light", True)]
+        tab.check("demo-hold")
+        button(hero, "Back to automatic").click()
+        expect(hero).not_to_contain_text("Held by")
+        expect(page.get_by_text("Returned to automatic by").first).to_be_visible()
         tab.open("#//favourites")
         expect(page.locator(".spark")).to_have_count(6)
         porch = page.locator(".tile", has_text="Porch")

@@ -40,6 +40,9 @@ ATTEMPTS = {
     ("GET", "/device-types"): (None, 200),
     ("GET", "/points/{path:.*}"): (None, 403),
     ("POST", "/commands/{path:.*}"): (1, 403),
+    ("GET", "/holds"): (None, 200),
+    ("PUT", "/holds/{path:.*}"): (1, 409),
+    ("DELETE", "/holds/{path:.*}"): (None, 409),
     ("GET", "/why/{path:.*}"): (None, 403),
     ("GET", "/totals/{path:.*}"): (None, 403),
     ("GET", "/drift"): (None, 200),
@@ -69,7 +72,7 @@ def family(admin):
 
 @pytest.mark.parametrize(("method", "route"), API)
 def test_every_route_needs_a_login_and_keeps_to_its_rights(node, web, family, method, route):
-    call = route[1:].replace("{path:.*}", HIDDEN)
+    call = route[1:].replace("{path:.*}", HIDDEN) + ("?for=2h" if "holds/" in route else "")
     assert web.ask(method, call).status == 401
     if (method, route) not in STREAMS:
         body, status = ATTEMPTS[method, route]

@@ -2,10 +2,10 @@
 
 import { ask, place } from "./api.js";
 import { changed, live } from "./live.js";
-import { href } from "./parts.js";
+import { attempt, awaited, href, icon } from "./parts.js";
 import { isBelow, matches, parent, shown, split } from "./paths.js";
 import { may } from "./session.js";
-import { about, ago, plain, text, when, withUnit } from "./values.js";
+import { about, ago, commandPaths, plain, text, when, withUnit } from "./values.js";
 import { html, nothing } from "./vendor/lit.js";
 import { t } from "./words.js";
 
@@ -15,15 +15,36 @@ import { t } from "./words.js";
 /** The configuration of the agents that use other agents' values. */
 export const USERS = ["rules", "ems", "heat", "pid", "battery", "schedule", "cal", "notify", "job"].map((kind) => `agent.${kind}.#`);
 const MOST_LINES = 12;
+const isRelease = (/** @type {{author?: string}} */ command) => !!command.author?.endsWith(" [release]");
 
 /**
  * The author of a write, in everyday words.
  * @param {string | undefined} author
  */
-export function who(author = "") {
-  const name = author.split(" [")[0];
+export function who(author) {
+  const name = (author ?? "").split(" [")[0];
   if (name.startsWith("rules/")) return t("the rule {name}", { name: shown(split(name.slice("rules/".length)).at(-1) ?? "") });
   return name === "web" ? t("someone on this page") : name === "kv" ? t("someone at the command line") : name || t("someone");
+}
+
+/**
+ * Who decides an output now, and the buttons that hold and release it.
+ * @param {string} path
+ * @param {About} what
+ */
+export function holder(path, what) {
+  const record = live.get(commandPaths(what.source)[1] ?? "")?.value;
+  if (what.source?.accepts !== "level" || (record && !("choice" in record))) return nothing;
+  if (record?.safety) return html`<p class="holder notice">${icon("lock")}${t("Held for safety by {who}.", { who: who(record.safety) })}</p>`;
+  const present = awaited(path) ?? live.get(path);
+  const hold = () => attempt(() => ask(`holds/${place(path)}`, { method: "PUT", body: present?.value, query: { for: "2h" } }));
+  const release = () => attempt(() => ask(`holds/${place(path)}`, { method: "DELETE" }));
+  const isHeld = typeof record?.hold === "number";
+  return html`<div class="holder actions">
+    ${isHeld ? html`<span class="tag warn">${t("Held by {who} until {time}", { who: who(record.by), time: when(plain(record.until)) })}</span>` : nothing}
+    ${what.writes && present ? html`<button @click=${hold}>${t("Keep for 2 hours")}</button>` : nothing}
+    ${what.writes && (isHeld || record?.choice) ? html`<button @click=${release}>${icon("undo")}${t("Back to automatic")}</button>` : nothing}
+  </div>`;
 }
 
 /** The cause and the past of one point. */
@@ -66,7 +87,7 @@ export class Story {
     const row = live.get(path);
     if (!row || (what.source && !command)) return nothing;
     const cause = command ?? row;
-    const value = withUnit(cause, what);
+    const gaps = { value: withUnit(cause, what), who: who(cause.author), ago: ago(cause.time) };
     const input = (/** @type {any} */ one) => html`<li class="quiet"><a href=${href(one.of)}>${one.of}</a> ${t("was {value}", { value: one.trouble ?? text(one) })}</li>`;
     return html`<section class="card">
       <h2>${t("Why")}</h2>
@@ -74,7 +95,7 @@ export class Story {
         ${command && what.source?.accepts !== "action" && plain(command.value) !== plain(row.value)
           ? html`<li>${t("The device reports {value}, which is not what was last asked of it.", { value: withUnit(row, what) })}</li>`
           : nothing}
-        <li>${t("Set to {value} by {who}, {ago}.", { value, who: who(cause.author), ago: ago(cause.time) })}</li>
+        <li>${isRelease(cause) ? t("Returned to automatic by {who}, {ago}.", gaps) : t("Set to {value} by {who}, {ago}.", gaps)}</li>
         ${rule?.run?.why ? html`<li>${t("The rule's reason: {reason}", { reason: rule.run.why })}</li>${Object.values(rule.run.inputs ?? {}).map(input)}` : nothing}
         ${agent?.reasons.map((/** @type {string} */ reason) => html`<li>${reason}</li>`)}
       </ul>
@@ -86,6 +107,7 @@ export class Story {
     if (this.#lines.length < 2) return nothing;
     const line = (/** @type {Happening} */ one) => {
       const value = one.deleted ? t("deleted") : withUnit({ path: "", value: one.value }, what);
+      if (one.isCommand && isRelease(one)) return t("returned to automatic by {who}", { who: who(one.author) });
       if (one.isCommand) return t("{value} requested by {who}", { value, who: who(one.author) });
       return what.source || !one.author ? t("changed to {value}", { value }) : t("set to {value} by {who}", { value, who: who(one.author) });
     };

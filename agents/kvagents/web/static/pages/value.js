@@ -2,7 +2,7 @@
 
 import { blindButtons, shownParts } from "../cards.js";
 import { devicesOf, labelOf, partsOf } from "../devices.js";
-import { Story, USERS, usersOf } from "../story.js";
+import { Story, USERS, holder, usersOf } from "../story.js";
 
 /** @typedef {import("../devices.js").Device} Device */
 /** @typedef {{dot: string, value?: any, deleted?: boolean, time: string, node: string, author: string, after: Record<string, number>, replaced_by: string | null}} Version */
@@ -238,7 +238,7 @@ export default function value(kv) {
         ${last ? html`<p class="quiet small outcome">${t("Last command")}: ${t(last.outcome)}${last.message ? `: ${last.message}` : ""}</p>` : nothing}
       </div>
       ${what.writes === null ? html`<p class="quiet small">${what.source && !what.source.set ? nothing : t("You may not change this value")}</p>` : html`<div class="control">${parts.control(path, what, { isWide: true })}</div>`}
-      ${device?.type === "cover" ? blindButtons(device) : nothing}
+      ${device?.type === "cover" ? blindButtons(device) : nothing} ${holder(path, what)}
     </section>`;
   }
 
