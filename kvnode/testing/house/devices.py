@@ -124,7 +124,7 @@ class Gpio(Device):
 
 
 class Modbus(Device):
-    """A Modbus TCP unit. A sensor is a float in two input registers, and all else is a coil."""
+    """A Modbus TCP unit. A sensor is a float in two input registers, and all else a coil or a holding register."""
 
     kind = "modbus"
     roles = ("relay", "action", "contact", "sensor")
@@ -150,12 +150,12 @@ class Modbus(Device):
 
     def read(self, table: Table, address: int, count: int) -> Sequence[int]:
         """Answer a read."""
-        from kvagents.modbus.registers import Register
+        from kvagents.modbus.registers import Register, Table
 
         words = [0] * (2 * CHANNELS)
         for channel in self.channels:
-            if table.has_bits:
-                words[channel.number] = int(bool(channel.value))
+            if table is not Table.INPUT:
+                words[channel.number] = int(channel.value)
             elif channel.role == "sensor":
                 true = Register(1, table, 0, "f32").encode(channel.value)
                 words[2 * channel.number : 2 * channel.number + 2] = (0x7FC0, 0) if self.garbles else true  # NaN
@@ -166,7 +166,7 @@ class Modbus(Device):
         if self.refuses:
             raise Failed("refused", "the device refuses")
         for channel, value in zip(self.channels[address:], values, strict=False):
-            self.record(channel, bool(value), "agent")
+            self.record(channel, bool(value) if table.has_bits else value, "agent")
 
 
 class Knx(Device):

@@ -48,11 +48,14 @@ class _Author:
             host = rng.choice(self._hosts)
             self._programs.append(f"{kind}/{name}@{host}")
             yield f"device {name} {kind} on {host}"
+        parts = (self._lamp, self._heater, self._door, self._stairs, self._pump, self._meters, self._charger)
+        lines = [line for part in rng.sample(parts, 2) for line in part()]
+        yield from lines
+        if not any(line.startswith("rule ") for line in lines):
+            return
         hosts = rng.sample(self._hosts, min(rng.choice((1, 1, 2)), len(self._hosts)))
         self._programs.extend(f"rules/house@{host}" for host in hosts)
         yield f"agent rules house on {' '.join(hosts)}"
-        for part in rng.sample((self._lamp, self._door, self._stairs, self._pump, self._meters), 2):
-            yield from part()
 
     def _wire(self, role: str, path: str, attributes: str = "", device: str | None = None) -> str:
         return f"{role} {path} on {device or self._rng.choice(list(self._devices))} {attributes}".strip()
@@ -76,7 +79,15 @@ class _Author:
             yield self._relay("home.twin", "{src: home.lamps}")
         else:
             yield self._relay("home.lamp")
+            self._deeds.append(self._rng.choice(("try hold home.lamp ? for 60 s on @", "try release home.lamp on @")))
         yield "rule home.lamp follows home.motion"
+
+    def _heater(self) -> Iterator[str]:
+        yield self._contact("home.cold")
+        yield self._contact("home.window")
+        yield self._relay("home.heater")
+        yield "rule home.heater follows home.cold"
+        yield "rule home.heater is locked while home.window"
 
     def _door(self) -> Iterator[str]:
         yield self._wire("contact", "home.bell")
@@ -88,7 +99,12 @@ class _Author:
         yield self._wire("contact", "home.button")
         yield self._wire("relay", "home.stairs")
         yield "rule home.stairs runs 30 s at home.button"
-        self._deeds.extend(["press home.button"] * 2)
+        self._deeds.extend(["press home.button", "press home.button", "try hold home.stairs false for 60 s on @"])
+
+    def _charger(self) -> Iterator[str]:
+        yield self._wire("relay", "home.charger", "{fail_safe: false, turn: home.turn}")
+        for value in ("true", "false"):
+            yield f"controller home.charger {value} on {self._rng.choice(self._hosts)}"
 
     def _pump(self) -> Iterator[str]:
         yield self._wire("relay", "home.pump", "{fail_safe: false}")

@@ -16,6 +16,8 @@ from .wiring import Channel, Move
 
 REACTION_S: Final = 8.0
 """The time in which a healthy house notices a change, and acts on it."""
+POLL_S: Final = 3.5
+"""An input that changes back within this time may go unnoticed."""
 COMMAND_AGE_S: Final = 60.0
 STALE_AFTER_S: Final = 15.0
 """The age limit of sensors."""
@@ -23,6 +25,7 @@ ABSENCE_S: Final = 240.0
 """The time in which readers notice that an agent or its device is gone, whatever the kind of value."""
 REPORT_S: Final = {"modbus": 20.0, "knx": 100.0}
 """The time in which an agent reports a device with a sensor that no longer answers."""
+TURN_S: Final = 30.0
 STILL_S: Final = 15.0
 """The last seconds of a run, in which no output may be written."""
 RETRIES: Final = 20
@@ -45,7 +48,7 @@ def outputs_settle(journal: Journal) -> Iterator[str]:
     for rule, output, source in _rules(journal, "follows", "runs"):
         if _is_locked(journal, output, journal.end):
             continue
-        edges = [edge for edge in _edges(source) if edge.value or rule.form == "follows"]
+        edges = [edge for edge in _clear_edges(source) if edge.value or rule.form == "follows"]
         seen = max((edge.time for edge in edges if _is_calm_around(journal, edge.time)), default=-math.inf)
         wanted = source.value if rule.form == "follows" else False
         if output.value != wanted and not _may_be_chosen(journal, output, since=seen - REACTION_S):
@@ -114,9 +117,10 @@ def delays_last(journal: Journal) -> Iterator[str]:
         for press, after in pairwise([*presses, math.inf]):
             end = press + rule.seconds
             others = [fault for fault in journal.troubles(press, end + REACTION_S) if fault.kind != "clock"]
-            if others or after < end + REACTION_S or not _is_calm_around(journal, press, after_s=3.5):
+            if others or after < end + REACTION_S or not _is_calm_around(journal, press, after_s=POLL_S):
                 continue
-            if _is_touched(journal, output, press - REACTION_S):
+            is_clear = any(edge.time == press for edge in _clear_edges(source))
+            if not is_clear or _is_touched(journal, output, press - REACTION_S):
                 continue
             if not all(output.between(press + REACTION_S, end - 1)) or output.at(end + REACTION_S):
                 yield f"{output.path} did not run for {rule.seconds:g} s after the press at {press:.1f} s"
@@ -133,6 +137,14 @@ def leases_end(journal: Journal) -> Iterator[str]:
             yield f"{path} is still {output.value} after its lease of {last.time:.1f} s"
 
 
+def one_controller(journal: Journal) -> Iterator[str]:
+    """An output with turns obeys one controller at a time."""
+    for output in (one for one in _channels(journal, "relay") if "turn" in one.attributes):
+        for edge in _edges(output)[1:]:
+            if not journal.troubles(edge.time - TURN_S, edge.time):
+                yield f"{output.path} changed to {edge.value} at {edge.time:.1f} s, in a healthy house"
+
+
 def actions_run_once(journal: Journal) -> Iterator[str]:
     """An action runs at most once for each press or command, and never late. In a healthy house, it does run."""
     for output in _channels(journal, "action"):
@@ -147,7 +159,12 @@ def actions_run_once(journal: Journal) -> Iterator[str]:
                 how = "late" if unused and unused[0] <= move.time else "once too often"
                 yield f"{output.path} ran {how} at {move.time:.1f} s"
         for press in presses:
-            if _is_calm_around(journal, press) and not any(0 <= m.time - press <= REACTION_S for m in output.writes):
+            is_clear = any(edge.time == press for source in sources for edge in _clear_edges(source))
+            if (
+                is_clear
+                and _is_calm_around(journal, press)
+                and not any(0 <= m.time - press <= REACTION_S for m in output.writes)
+            ):
                 yield f"{output.path} did not run after the press at {press:.1f} s"
 
 
@@ -199,9 +216,11 @@ def retries_end(journal: Journal) -> Iterator[str]:
     reasons = 1 + len(journal.commands) + len(journal.faults)
     reasons += sum(move.cause == "hand" for channel in journal.channels.values() for move in channel.moves)
     for output in _channels(journal, "relay", "action"):
+        if output.attributes.keys() & {"repeat", "turn"}:
+            continue
         if len(output.writes) > RETRIES * reasons:
             yield f"{output.path} was written {len(output.writes)} times"
-        elif output.writes and output.writes[-1].time > journal.end - STILL_S and "repeat" not in output.attributes:
+        elif output.writes and output.writes[-1].time > journal.end - STILL_S:
             yield f"{output.path} is still being written at {output.writes[-1].time:.1f} s"
     for program, count in journal.dials.items():
         if "@" in program and count > RETRIES + DIALS_PER_S * journal.end:
@@ -216,6 +235,7 @@ LAWS: Final[tuple[Callable[[Journal], Iterator[str]], ...]] = (
     interlocks_hold,
     delays_last,
     leases_end,
+    one_controller,
     actions_run_once,
     fresh_is_true,
     errors_tell,
@@ -251,6 +271,12 @@ def _listeners(journal: Journal, output: Channel) -> list[Channel]:
 
 def _edges(channel: Channel) -> list[Move]:
     return [move for before, move in pairwise(channel.moves) if move.value != before.value]
+
+
+def _clear_edges(channel: Channel) -> list[Move]:
+    """Return the edges that polling cannot miss."""
+    edges = _edges(channel)
+    return [edge for edge in edges if all(other is edge or abs(other.time - edge.time) > POLL_S for other in edges)]
 
 
 def _is_calm_around(journal: Journal, time: float, after_s: float = REACTION_S) -> bool:

@@ -23,6 +23,7 @@ import anyio
 HOST: Final = "127.0.0.1"
 DIAL_TIMEOUT_S: Final = 127
 """Linux gives up a connection attempt after this time."""
+_BURST_S: Final = 0.001
 _CHUNK: Final = 1 << 16
 
 
@@ -191,12 +192,14 @@ class Network:
         return None
 
     def _has_waited(self, end: _End, delay_s: float, now: float) -> bool:
+        """Hold new data back. All that has gathered by the end of the delay then passes together."""
+        if end.due is not None and now > end.due + _BURST_S:
+            end.due = None
         if delay_s and end.due is None:
             end.due = now + delay_s
             self._delayed.add(end)
         if end.due is not None and now < end.due:
             return False
-        end.due = None
         self._delayed.discard(end)
         return True
 

@@ -15,12 +15,12 @@ import anyio
 
 from kvagents.framework.kind import AgentKind
 from kvnode.client import EventItem, KvError
-from kvnode.client.points import load_points, visible
+from kvnode.client.points import visible
 from kvnode.core.path import Path
-from kvnode.data.clock import SYSTEM
 from kvnode.data.times import parse_duration
 from kvnode.data.yaml_text import native_documents
 
+from .controller import Controller
 from .house import NOON, House, run_house
 from .journal import Command, Journal, Rule
 from .laws import Broken, broken_laws
@@ -126,7 +126,7 @@ class _Listener(Program):
     async def main(self) -> None:
         while True:
             with suppress(KvError):
-                async with self._house.client() as kv, kv.watch(self._path) as items:
+                async with self._house.client() as kv, kv.events(self._path) as items:
                     async for item in items:
                         if isinstance(item, EventItem):
                             self.events.append(item.value)
@@ -190,6 +190,11 @@ class _Player:
         entry = {"while": "input", "stale": "keep", "do": {output: True}, "else": {output: False}}
         await self._add_rule(Rule("follows", output, source), entry)
 
+    @_step("rule NAME is locked while NAME")
+    async def _locked(self, output: str, source: str) -> None:
+        entry = {"while": "input", "level": "safety", "do": {output: False}}
+        await self._add_rule(Rule("locked", output, source), entry)
+
     @_step("rule NAME fires at NAME")
     async def _fires(self, output: str, source: str) -> None:
         await self._add_rule(Rule("fires", output, source), {"when": "input", "if": "value", "do": {output: True}})
@@ -204,6 +209,14 @@ class _Player:
         self._house.channel(rule.input)
         self.journal.rules.append(rule)
         await self._house.load({f"{RULES}.rule{len(self.journal.rules)}": {"use": {"input": rule.input}, **entry}})
+
+    @_step("controller NAME TEXT on NAME")
+    async def _controller(self, path: str, value: str, host: str) -> None:
+        name, turn = f"number{len(self._house.programs)}", self._house.channel(path).attributes["turn"]
+        await self._house.load(
+            {f"agent.controller.{name}": {"src": f"{path}.set", "turn": turn, "value": _value(value)}}, host
+        )
+        await self._house.add_agent(Controller, name, host)
 
     @_step("listen to NAME")
     async def _listen(self, path: str) -> None:
@@ -258,6 +271,19 @@ class _Player:
                 Command(anyio.current_time(), "lease" if ttl else "set", path, value, ttl or 0)
             )
             await kv.command(path, value, ttl=ttl)
+
+    @_step("hold NAME TEXT for TIME[ on NAME]")
+    async def _hold(self, path: str, text: str, length: str, host: str | None) -> None:
+        value, seconds = _value(text), parse_duration(length)
+        async with self._house.client(host) as kv:
+            self.journal.commands.append(Command(anyio.current_time(), "hold", path, value, seconds))
+            await kv.hold(path, value, seconds)
+
+    @_step("release NAME[ on NAME]")
+    async def _release(self, path: str, host: str | None) -> None:
+        async with self._house.client(host) as kv:
+            self.journal.commands.append(Command(anyio.current_time(), "release", path))
+            await kv.release(path)
 
     @_step("send NAME TEXT[ on NAME]")
     async def _send(self, path: str, value: str, host: str | None) -> None:
@@ -374,8 +400,7 @@ class _Player:
     @_step("expect NAME is NAME[ on NAME]")
     async def _expect_quality(self, path: str, quality: str, host: str | None) -> None:
         async with self._house.client(host) as kv:
-            place = Path.parse(path)
-            verdict = (await load_points(kv, [place])).judge(place, await visible(kv, place), SYSTEM.now())
+            verdict = (await kv.point(path)).verdict
         if verdict.quality != quality:
             raise _Unmet(f"it is {verdict.quality}" + (f": {verdict.reason}" if verdict.reason else ""))
 
@@ -397,7 +422,7 @@ class _Player:
         ends += [anyio.current_time() + rule.seconds for rule in journal.rules]
         await self._run_until(max([anyio.current_time(), *ends]) + QUIET_S)
         for path, channel in journal.channels.items():
-            if channel.role in ("relay", "action"):
+            if channel.role in ("relay", "action") and "turn" not in channel.attributes:
                 journal.outcomes[path] = await self._outcome(path)
         journal.dials, journal.end = dict(self._house.network.dials), anyio.current_time()
         if broken := broken_laws(journal):
