@@ -5,6 +5,7 @@ It speaks MQTT only to other brokers. It sees this cluster's messages as entries
 
 from __future__ import annotations
 
+from collections import deque
 from dataclasses import replace
 from functools import partial
 from typing import Any, ClassVar, Final
@@ -20,10 +21,22 @@ from kvagents.framework.planning.schema_check import checker_for
 from kvagents.framework.readings.feed import Feed
 from kvagents.framework.running.agent import AgentKind
 from kvagents.framework.tree.kv import WatchItem
-from kvagents.mqtt.config import Bridge, Command, Reading, Spec, read_spec, through_bridges
+from kvagents.mqtt.adopted import MOST_WAITING, Shared, publish, require_reachable, serve_adopted
+from kvagents.mqtt.config import (
+    Adopted,
+    Bridge,
+    Command,
+    Discovery,
+    Reading,
+    Spec,
+    read_spec,
+    through_bridges,
+    with_discovery,
+)
 from kvagents.mqtt.fields import NOTHING, command_payload, is_available, message_of, value_in
 from kvagents.mqtt.own_events import OwnEvents
-from kvnode.client import Change, EventItem, KvError, Quality, Uptodate
+from kvagents.mqtt.tree.payloads import payload_of
+from kvnode.client import Change, EventItem, Uptodate
 from kvnode.core.path import Path
 
 _HINT = '{"topic": "zigbee2mqtt/attic", "field": "temperature", "kind": "temperature", "dest": "home.attic.temp"}'
@@ -38,35 +51,44 @@ class Mqtt(AgentKind[Spec]):
 
     def __init__(self) -> None:
         self._events = OwnEvents()
+        self._shared = Shared(self._events)
 
     def plan(self, config: Config) -> Plan[Spec]:
         """Turn the configuration entries into bindings."""
         plan = plan_bindings(config, checker_for(self.schema), read_spec, _HINT)
-        return replace(plan, bindings=through_bridges(plan.bindings))
+        return replace(plan, bindings=with_discovery(config, through_bridges(plan.bindings)))
 
     async def run(self, path: Path, spec: Spec, link: Link) -> None:
-        """Serve one value, or one bridge."""
+        """Serve one value, one bridge, or the search for devices."""
         if isinstance(spec, Bridge):
             from kvagents.mqtt.io.bridge import run_bridge
 
             await run_bridge(path, spec, link, self._events)
-        else:
-            await _serve(path, spec, link, self._events)
+        elif isinstance(spec, Discovery):
+            from kvagents.mqtt.adoption.discoverer import discover
+
+            await discover(spec, link, self._events)
+        elif isinstance(spec, Adopted):
+            await serve_adopted(spec, link, self._shared)
+        elif isinstance(spec, Reading):
+            with self._shared.renderer.in_use():
+                await _serve(path, spec, link, self._shared)
 
 
-async def _serve(path: Path, spec: Reading, link: Link, events: OwnEvents) -> None:
+async def _serve(path: Path, spec: Reading, link: Link, shared: Shared) -> None:
     link.up()
     listener, ends = _Listener(path, spec, link), []
     if spec.input is not None and spec.path is not None:
-        ends.append(events.subscribe(link, spec.path, listener.hear))
+        ends.append(shared.events.subscribe(link, spec.path, listener.hear))
     if spec.available is not None:
-        ends.append(events.subscribe(link, spec.available, listener.hear_available))
+        ends.append(shared.events.subscribe(link, spec.available, listener.hear_available))
     try:
-        if spec.output is not None and spec.command is not None:
-            answers = spec.input is not None and spec.input.kind != "cover"  # a blind reports when it has arrived
-            apply = partial(_command, link, events, spec.command)
-            await drive(link, spec.output, apply, answer_s=ANSWER_S if answers else 0.0)
-        await anyio.sleep_forever()
+        async with anyio.create_task_group() as tasks:
+            tasks.start_soon(listener.render, shared)
+            if spec.output is not None and spec.command is not None:
+                answers = spec.input is not None and spec.input.kind != "cover"  # a blind reports when it has arrived
+                apply = partial(_command, link, shared, spec.command)
+                await drive(link, spec.output, apply, answer_s=ANSWER_S if answers else 0.0)
     finally:
         for end in ends:
             end()
@@ -83,6 +105,8 @@ class _Listener:
         self._is_event: Final = spec.input is not None and spec.input.is_event
         self._is_live = False
         self._is_offline = False
+        self._unrendered: Final[deque[Any]] = deque(maxlen=MOST_WAITING)
+        self._wake = anyio.Event()
         link.reporter.routed(path, spec.bridge)
 
     def hear(self, item: WatchItem) -> None:
@@ -94,6 +118,29 @@ class _Listener:
         if isinstance(item, (Change, EventItem)):  # the topic may also be published here
             is_bridged = item.author.startswith("bridge/")
             self._link.reporter.routed(self._path, self._spec.bridge if is_bridged else None)
+        if self._spec.template is None:
+            self._take(payload)
+        else:
+            self._unrendered.append(payload)
+            self._wake.set()
+
+    async def render(self, shared: Shared) -> None:
+        """Pass messages through the template, until cancelled."""
+        while True:
+            await self._wake.wait()
+            self._wake = anyio.Event()
+            while self._unrendered:
+                payload = payload_of(self._unrendered.popleft()).decode(errors="replace")
+                try:
+                    text = await shared.run(partial(shared.renderer.render, self._spec.template or "", {}, payload))
+                except Failed as error:
+                    self._link.failed(self._path, error.code, error.message)
+                    continue
+                if text:
+                    self._take(text)
+
+    def _take(self, payload: Any) -> None:
+        assert self._feed is not None
         try:
             raw = value_in(payload, self._spec.field, self._spec.type)
         except Failed as error:
@@ -126,21 +173,10 @@ def _payload(item: WatchItem) -> Any:
     return item.value if isinstance(item, Change) and not item.deleted else None
 
 
-async def _command(link: Link, events: OwnEvents, command: Command, value: Any) -> None:
+async def _command(link: Link, shared: Shared, command: Command, value: Any) -> None:
     """Publish a command. It fails if the device is known to be out of reach, unless it is retained for later."""
-    await _publish(link, events, command, value)
-    cause = None if command.retain else link.reporter.cause_at(link.path)
-    if cause is not None and cause.quality is Quality.LOST:
-        raise Failed("offline", cause.reason)
-
-
-async def _publish(link: Link, events: OwnEvents, command: Command, value: Any) -> None:
-    payload = command_payload(value, command.field)
-    if command.retain:
-        if await link.write({command.path: payload}) is None:
-            raise Failed("no_node", "cannot publish the command: no node is reachable")
-        return
-    try:
-        await events.send(link, command.path, payload)
-    except KvError as error:
-        raise Failed(error.code, f"cannot publish the command: {error}") from None
+    if command.template is not None:
+        value = await shared.run(partial(shared.renderer.render, command.template, {"value": value}))
+    await publish(link, shared.events, command.path, command_payload(value, command.field), retain=command.retain)
+    if not command.retain:
+        require_reachable(link)

@@ -6,7 +6,7 @@ from typing import Final
 
 from kvagents.framework.cli.console import AgentGroup
 from kvagents.mqtt.commands.admin import clients, kick, sessions
-from kvagents.mqtt.commands.adopt import adopt
+from kvagents.mqtt.commands.adopt import adopt, discovered
 from kvagents.mqtt.commands.client import pub, sub
 from kvagents.mqtt.commands.import_ import import_
 from kvagents.mqtt.commands.install import install, uninstall
@@ -27,6 +27,7 @@ mqtt: Final = AgentGroup(
         "clients": clients,
         "sessions": sessions,
         "kick": kick,
+        "discovered": discovered,
         "adopt": adopt,
         "import": import_,
     },

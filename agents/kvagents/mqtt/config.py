@@ -1,21 +1,25 @@
-"""Parses entries below ``agent.mqtt``: values in messages, and bridges to other brokers. Pure."""
+"""Parses entries below ``agent.mqtt``: values in messages, adopted devices, and bridges to other brokers. Pure."""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import Any, Final, Literal
 
-from kvagents.framework.planning.attributes import Input, Output, read_input, read_output
+from kvagents.framework.planning.attributes import Input, Output, attribute_path, read_input, read_output, read_path
 from kvagents.framework.planning.config import Config
 from kvagents.framework.planning.convert import AttributeProblem
+from kvagents.mqtt.platforms import DEVICE_TYPES, STATE, NotUnderstood, Part, parts_of
+from kvagents.mqtt.platforms.availability import availability_readers
+from kvagents.mqtt.platforms.parts import Reader, Settings
 from kvagents.mqtt.ports import PORT, TLS_PORT
 from kvagents.mqtt.session.topics import FilterError, fits, parse_filter
-from kvagents.mqtt.tree.paths import TYPED, TopicError, path_of, topic_of
+from kvagents.mqtt.tree.paths import EXACT, TYPED, TopicError, path_of, topic_of
 from kvnode.client import Address, AddressError, parse_address
-from kvnode.core.path import Path
+from kvnode.core.path import Path, Pattern
 from kvnode.data.kinds import kinds
+from kvnode.data.sources import PartOf
 
 _NOTHING: Final = '""'
 """The notation for an empty prefix in mosquitto.conf."""
@@ -30,6 +34,7 @@ class Command:
     path: Path
     field: str | None
     retain: bool
+    template: str | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,6 +51,47 @@ class Reading:
     command: Command | None
     bridge: Path | None = None
     """The entry of a bridge that imports the topic."""
+    template: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Adopted:
+    """One part of an entity that a device has announced. The fields that are not compared follow from `entity`."""
+
+    entity: Mapping[str, Any]
+    part_name: str
+    input: Input | None
+    output: Output | None
+    part: Part = field(compare=False)
+    availability: tuple[Reader, ...] = field(compare=False)
+    availability_mode: str
+    refresh: tuple[tuple[str, str], ...]
+    """The messages that make the device report its state."""
+    retain: bool
+    off_delay_s: float
+    reads: tuple[Pattern, ...]
+    writes: tuple[Pattern, ...]
+    """With `reads`, the messages for which the agent needs rights."""
+    bridge: Path | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Request:
+    """Asks to adopt one `device` at `dest`, or all whose topics match `levels` below it."""
+
+    device: str | None
+    levels: tuple[str, ...]
+    dest: Path
+
+
+@dataclass(frozen=True, slots=True)
+class Discovery:
+    """The search for announced devices, on behalf of the agent at `root`."""
+
+    root: Path
+    prefix: str
+    requests: tuple[Request, ...]
+    reads: tuple[Pattern, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -94,7 +140,7 @@ class Bridge:
     """The key of the user and password in the secrets file."""
 
 
-Spec = Reading | Bridge
+Spec = Reading | Bridge | Adopted | Request | Discovery
 _OWN: Final = frozenset({"topic", "field", "command_topic", "bridge"})
 """An entry with none of these attributes only provides defaults for the entries below it."""
 
@@ -102,6 +148,10 @@ _OWN: Final = frozenset({"topic", "field", "command_topic", "bridge"})
 def read_spec(config: Config, path: Path) -> Spec | None:
     """Parse an entry's effective attributes. Raises :class:`AttributeProblem`."""
     own, attributes = config.own(path), config.inherited(path)
+    if "entity" in own:
+        return _adopted(config, path, own)
+    if "adopt" in own or "adopt_device" in own:
+        return _request(config, path, own)
     if not own.keys() & _OWN:
         return None
     return _bridge(path, attributes) if "bridge" in own else _reading(config, path, attributes)
@@ -120,14 +170,117 @@ def _reading(config: Config, path: Path, attributes: dict[str, Any]) -> Reading 
         if "command_topic" not in attributes:
             raise AttributeProblem("src", "a command_topic is required to publish commands to")
         where, retain = _path(attributes, "command_topic"), bool(attributes.get("command_retain", False))
-        command = Command(where, attributes.get("command_field"), retain)
+        command = Command(where, attributes.get("command_field"), retain, attributes.get("command_template"))
     kind = kinds().get(str(attributes.get("kind")))
     type_ = None if kind is None else kind.type
     if "table" in attributes:
         type_ = "text" if isinstance(attributes["table"], dict) else None
     topic = _path(attributes, "topic") if "topic" in attributes and input is not None else None
     available = _path(attributes, "available") if "available" in attributes else None
-    return Reading(topic, _field(attributes.get("field")), type_, available, input, output, command)
+    selected, template = _field(attributes.get("field")), attributes.get("template")
+    return Reading(topic, selected, type_, available, input, output, command, template=template)
+
+
+def _adopted(config: Config, path: Path, own: Mapping[str, Any]) -> Adopted:
+    entity, name, settings = own["entity"], own.get("part", STATE), Settings(own["entity"])
+    try:
+        parts, availability = parts_of(entity), availability_readers(entity)
+        off_delay_s = settings.number("off_delay", 0) if settings.text("platform") == "binary_sensor" else 0
+        asks = [Settings(one) for one in entity.get("refresh") or () if isinstance(one, dict)]
+        refresh = tuple((send.topic, one.text("payload")) for one in asks if (send := one.sender("topic")))
+    except (NotUnderstood, TypeError) as error:
+        raise AttributeProblem("entity", str(error)) from None
+    if name not in parts:
+        raise AttributeProblem("part", f"the entity has only these parts: {', '.join(parts)}")
+    part = parts[name]
+    input, output = _flows(config, path, part, _device(own, read_path(config, path, "dest"), name))
+    commanded = [key for key in entity if key.endswith("command_topic") or key == "set_position_topic"]
+    sent = [topic for topic, _ in refresh] + [topic for key in commanded if output for topic in settings.texts(key)]
+    heard = [reader.filter for reader in (*availability, *part.notes, *part.readers)]
+    return Adopted(
+        entity,
+        name,
+        input,
+        output,
+        part,
+        availability,
+        availability_mode=settings.text("availability_mode", "latest"),
+        refresh=refresh,
+        retain=settings.flag("retain"),
+        off_delay_s=off_delay_s,
+        reads=tuple(_pattern(topic) for topic in heard),
+        writes=tuple(_pattern(topic) for topic in sent),
+    )
+
+
+def _pattern(topic: str) -> Pattern:
+    """Return the paths that a subscription to a filter follows."""
+    levels = topic.split("/")
+    fixed = levels[: next((at for at, level in enumerate(levels) if level in ("+", "#")), len(levels))]
+    try:
+        exact = Pattern.exact(Path((EXACT, *fixed)))
+    except ValueError as error:
+        raise AttributeProblem("entity", f"{topic}: {error}") from None
+    return exact if fixed == levels else Pattern(f"{exact.text}.#")
+
+
+def _flows(config: Config, path: Path, part: Part, device: PartOf | None) -> tuple[Input | None, Output | None]:
+    """Return a part's input and output. One that the device does not report shows its last command."""
+    input, output = read_input(config, path, speaks=True), read_output(config, path, is_action=part.is_action)
+    if input is None:
+        raise AttributeProblem("entity", "a dest is required")
+    if output is not None and part.write is None:
+        raise AttributeProblem("src", "this part takes no commands")
+    details = replace(input.details, min=part.min, max=part.max, device=device)
+    converter = input.converter
+    if part.options and not converter.pairs:
+        converter = replace(converter, pairs=tuple((option, option) for option in part.options))
+    if part.readers:
+        return replace(input, converter=converter, is_event=part.is_event, details=details), output
+    return None, output and replace(output, state=input.dest, converter=converter, details=details)
+
+
+def _device(own: Mapping[str, Any], dest: Path | None, part: str) -> PartOf | None:
+    """Return a point's device. A light, cover, thermostat or fan is a device of its own, around its parts."""
+    given, type_ = own.get("device", {}), DEVICE_TYPES.get(own["entity"].get("platform"))
+    if dest is None:
+        return None
+    if type_ is not None and (part == STATE or (len(dest) > 1 and dest[-1] == part)):
+        path, name = dest if part == STATE else dest.parent, given.get("name")
+        if name and str(path[-1]) != own["entity"]["platform"]:
+            name = f"{name} {str(path[-1]).replace('_', ' ')}"
+        return PartOf(path, type_, name, given.get("maker"), given.get("model"))
+    if "path" not in given or not dest.is_below(path := attribute_path("device", given["path"])):
+        return None
+    return PartOf(path, None, given.get("name"), given.get("maker"), given.get("model"))
+
+
+def _request(config: Config, path: Path, own: Mapping[str, Any]) -> Request:
+    key = "adopt" if "adopt" in own else "adopt_device"
+    if "dest" not in own:
+        raise AttributeProblem(key, "a dest is required to put the values below")
+    try:
+        levels = parse_filter(own["adopt"]).levels if "adopt" in own else ()
+    except FilterError as error:
+        raise AttributeProblem(key, str(error)) from None
+    return Request(own.get("adopt_device"), levels, attribute_path("dest", own["dest"]))
+
+
+def with_discovery(config: Config, bindings: Mapping[Path, Spec]) -> dict[Path, Spec]:
+    """Replace the requests by the binding that serves them. An agent with only hand-written entries has none."""
+    requests = tuple(spec for spec in bindings.values() if isinstance(spec, Request))
+    found: dict[Path, Spec] = {path: spec for path, spec in bindings.items() if not isinstance(spec, Request)}
+    is_manual = any(config.own(path).keys() & _OWN for path in config)
+    is_usual = not is_manual or any(isinstance(spec, Adopted) for spec in found.values())
+    if requests or config.own(config.root).get("discovery", is_usual) is True:
+        given = (config.own(path).get("discovery_prefix") for path in config)
+        prefix = next((one for one in given if isinstance(one, str)), "homeassistant")
+        try:
+            reads = tuple(_pattern(f"{topic}/#") for topic in (prefix, "tasmota/discovery"))
+        except AttributeProblem:
+            return found
+        found[config.root / "discovering devices"] = Discovery(config.root, prefix, requests, reads)
+    return found
 
 
 def through_bridges(bindings: Mapping[Path, Spec]) -> dict[Path, Spec]:
@@ -135,10 +288,16 @@ def through_bridges(bindings: Mapping[Path, Spec]) -> dict[Path, Spec]:
     bridges = {path: spec for path, spec in bindings.items() if isinstance(spec, Bridge)}
     found = dict(bindings)
     for path, spec in bindings.items() if bridges else ():
-        if isinstance(spec, Reading) and spec.path is not None and (topic := topic_of(spec.path)):
+        if isinstance(spec, (Reading, Adopted)) and (topic := _topic_read(spec)):
             bringing = (at for at, bridge in bridges.items() if any(one.imports(topic) for one in bridge.exchanges))
             found[path] = replace(spec, bridge=next(bringing, None))
     return found
+
+
+def _topic_read(spec: Reading | Adopted) -> str | None:
+    if isinstance(spec, Adopted):
+        return next((reader.filter for reader in spec.part.readers), None)
+    return None if spec.path is None else topic_of(spec.path)
 
 
 def _path(attributes: dict[str, Any], key: str) -> Path:

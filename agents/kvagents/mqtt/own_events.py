@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from typing import Any, Final
 
 from kvagents.framework.link import Link
@@ -18,6 +19,16 @@ class OwnEvents:
 
     def __init__(self) -> None:
         self._subscribers: Final[dict[Path, list[tuple[Link, Hear, bool]]]] = {}
+        self._taps: Final[list[Hear]] = []
+
+    @contextmanager
+    def tapped(self, hear: Hear) -> Iterator[None]:
+        """Pass all that the agent sends to `hear`, for a binding that has a stream of its own."""
+        self._taps.append(hear)
+        try:
+            yield
+        finally:
+            self._taps.remove(hear)
 
     def subscribe(self, link: Link, path: Path, hear: Hear, *, below: bool = False) -> Callable[[], None]:
         """Subscribe, and return a function to unsubscribe."""
@@ -36,6 +47,8 @@ class OwnEvents:
     async def send(self, link: Link, path: Path, value: Any, author: str | None = None) -> None:
         """Send an event to the node and to the agent's other bindings. Raises KvError."""
         await link.kv.send(path, value, author=author)
+        for tap in self._taps:
+            tap(EventItem(path, value, author or "", "", 0))
         for size in range(1, len(path) + 1):
             for other, hear, below in self._subscribers.get(Path(path[:size]), ()):
                 if other is not link and other.kv is link.kv and (below or size == len(path)):

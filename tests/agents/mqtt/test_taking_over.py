@@ -43,56 +43,24 @@ def adopted(topic: str, said: dict[str, Any]) -> dict[str, dict[str, Any]]:
 
 def test_a_sensor_of_zigbee2mqtt() -> None:
     said = {**Z2M, "device_class": "temperature", "unit_of_measurement": "°C"}
-    assert adopted("homeassistant/sensor/0x01/temperature/config", said) == {
-        "attic.temperature": {
-            "topic": "zigbee2mqtt/Attic",
-            "field": "temperature",
-            "dest": "home.attic.temperature",
-            "kind": "temperature",
-            "available": "zigbee2mqtt/Attic/availability",
-        }
-    }
+    entry = adopted("homeassistant/sensor/0x01/temperature/config", said)["attic.temperature"]
+    assert (entry["kind"], entry["entity_id"]) == ("temperature", "sensor.attic_temperature")
 
 
-def test_short_words_a_base_topic_and_a_switch() -> None:
-    said = {
-        "~": "shellies/plug/",
-        "dev": {"name": "Plug"},
-        "name": "Relay",
-        "stat_t": "~relay/0",
-        "cmd_t": "~relay/0/command",
-        "avty": [{"t": "~online"}],
-        "pl_on": "on",
-        "pl_off": "off",
-    }
-    (entry,) = adopted("homeassistant/switch/plug/relay/config", said).values()
-    assert entry["topic"] == "shellies/plug/relay/0"
-    assert entry["available"] == "shellies/plug/online"
-    assert entry["command_topic"] == "shellies/plug/relay/0/command"
-    assert (entry["src"], entry["kind"], entry["table"]) == (
-        "home.plug.set.relay",
-        "switch",
-        {"on": True, "off": False},
-    )
-
-
-def test_a_device_with_several_values() -> None:
-    energy = {"p": "sensor", "dev_cla": "energy", "unit_of_meas": "Wh", "stat_t": "m"}
-    energy["val_tpl"] = "{{value_json['e'][0]|float|round(1)}}"
-    window = {"p": "binary_sensor", "dev_cla": "window", "stat_t": "m/door", "pl_on": True, "pl_off": False}
-    said = {"dev": {"name": "Meter"}, "cmps": {"e": energy, "d": window, "gone": {"p": "sensor"}}}
-    found = adopted("homeassistant/device/meter/config", said)
-    expected = {"topic": "m", "field": ["e", 0], "kind": "energy", "scale": 0.001, "dest": "home.meter.energy"}
-    assert found["meter.energy"] == expected
-    assert found["meter.window"]["table"] == {"true": True, "false": False}
+def test_a_device_with_several_values_and_a_base_topic() -> None:
+    window = {"p": "binary_sensor", "dev_cla": "window", "stat_t": "~door", "avty": [{"t": "~online"}], "pl_on": "~"}
+    said = {"~": "m/", "dev": {"name": "Meter"}, "cmps": {"t": window, "gone": {"p": "sensor"}}}
+    (entry,) = adopted("homeassistant/device/meter/config", said).values()
+    found = [entry["entity"][key] for key in ("state_topic", "availability", "payload_on")]
+    assert found == ["m/door", [{"topic": "m/online"}], "~"]
 
 
 @pytest.mark.parametrize(
     ("topic", "said", "why"),
     [
-        ("homeassistant/sensor/a/b/config", {"stat_t": "a", "val_tpl": "{{ value_json.a * 2 }}"}, "template"),
-        ("homeassistant/sensor/a/b/config", {"stat_t": "a", "val_tpl": "{% if value %}1{% endif %}"}, "template"),
         ("homeassistant/sensor/a/b/config", {}, "state"),
+        ("homeassistant/switch/a/b/config", {"cmd_t": "a/#"}, "wildcard"),
+        ("homeassistant/number/a/b/config", {"cmd_t": "a", "max": "many"}, "max"),
         ("homeassistant/camera/a/b/config", {"t": "a"}, "camera"),
     ],
 )
@@ -100,34 +68,6 @@ def test_what_is_not_understood_is_said(topic: str, said: dict[str, Any], why: s
     (entity,) = entities(topic, json.dumps(said))
     with pytest.raises(NotUnderstood, match=why):
         binding_of(entity, Path(("a",)), Path(("b",)))
-
-
-COVER = {"pos_t": "a", "set_pos_t": "a/set", "pos_tpl": "{{ value_json.position }}"}
-
-
-@pytest.mark.parametrize(
-    ("component", "said", "expected"),
-    [
-        (
-            "cover",
-            {**COVER, "set_pos_tpl": '{ "position": {{ position }} }', "val_tpl": "{{ value_json.state }}"},
-            {"field": "position", "command_field": "position", "expr": None},
-        ),
-        ("cover", {**COVER, "pos_open": 0, "pos_clsd": 255}, {"inverse": "round(255 + value * -255 / 100)"}),
-        ("fan", {"stat_val_tpl": "{{ value_json.fan_state }}"}, {"field": "fan_state"}),
-        (
-            "lock",
-            {"stat_locked": "LOCK", "stat_unlocked": "UNLOCK"},
-            {"table": {"LOCK": True, "UNLOCK": False}, "command_topic": "a/set"},
-        ),
-        ("lock", {}, {"table": {"LOCKED": True, "UNLOCKED": False}, "command_topic": None}),
-        ("select", {"cmd_tpl": '{"mode": "{{ value }}"}'}, {"command_field": "mode"}),
-        ("number", {"cmd_tpl": "{{ value * 10 }}"}, {"command_topic": None}),
-    ],
-)
-def test_templates_and_words_of_controls(component: str, said: dict[str, Any], expected: dict[str, Any]) -> None:
-    (entry,) = adopted(f"homeassistant/{component}/a/config", {"stat_t": "a", "cmd_t": "a/set", **said}).values()
-    assert {key: entry.get(key) for key in expected} == expected
 
 
 def test_devices_of_one_name_do_not_replace_each_other() -> None:

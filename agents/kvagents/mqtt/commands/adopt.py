@@ -1,98 +1,221 @@
-"""``kv mqtt adopt``: bindings for devices that announce themselves to Home Assistant."""
+"""``kv mqtt discovered`` and ``kv mqtt adopt``: the devices that announce themselves, and their bindings."""
 
 from __future__ import annotations
 
-from collections import Counter
-from typing import Any, Final
+from collections.abc import Mapping
+from pathlib import Path as FilePath
+from typing import TYPE_CHECKING, Any, Final
 
+import anyio
 import asyncclick as click
 
 from kvagents.framework.cli.console import PathParam, command, console_of
+from kvagents.framework.cli.into import INTO, write_into
 from kvagents.framework.tree.reads import values_below
 from kvnode.core.path import Path
 
+if TYPE_CHECKING:
+    from kvagents.mqtt.adoption.entries import Row
+    from kvnode.client import Client
+
 DISCOVERY: Final = "homeassistant"
 READ_ONLY: Final = "read-only: its commands are not understood"
+ANSWER_S: Final = 2.0
+"""The time that Shelly devices get to describe themselves."""
+_AGENTS: Final = Path(("agent", "mqtt"))
 
 
-async def _adopt(ctx: click.Context, agent: str, filter: str, dest: Path, prefix: str, dry_run: bool) -> None:
-    from kvagents.mqtt.session.topics import FilterError, parse_filter
+async def _announced(kv: Client, prefix: str, *, dry_run: bool) -> tuple[list[tuple[Path, Any]], list[str]]:
+    """Return the discovery messages, and the prefixes of Shelly devices that do not answer."""
+    from kvagents.mqtt.adoption.devices import places
+
+    try:
+        found = {path: value for place in places(prefix) for path, value in (await values_below(kv, place)).items()}
+    except ValueError as error:
+        raise click.UsageError(f"--prefix: {error}") from None
+    described, silent = await _interview(kv, found)
+    for path, value in described.items() if not dry_run else ():
+        await kv.set(path, value, if_changed=True)
+    return list((found | described).items()), silent
+
+
+async def _interview(kv: Client, known: Mapping[Path, Any]) -> tuple[dict[Path, str], list[str]]:
+    from kvagents.mqtt.adoption.shelly import PATTERNS, Interviews, description_topic
+    from kvagents.mqtt.fields import message_of
+    from kvagents.mqtt.tree.paths import path_of, topic_of
+    from kvnode.client import Change, EventItem, Uptodate
+
+    interviews, described, is_complete = Interviews(), {}, False
+    async with kv.follow(PATTERNS) as stream:
+        with anyio.CancelScope() as scope:
+            while not is_complete or interviews.unanswered:
+                for item in await stream.take():
+                    if isinstance(item, Uptodate):
+                        is_complete, scope.deadline = True, anyio.current_time() + ANSWER_S
+                    elif isinstance(item, (Change, EventItem)):
+                        for topic, payload, retain in interviews.hear(
+                            topic_of(item.path) or "", str(message_of(item.value))
+                        ):
+                            if retain:
+                                described[path_of(topic)] = payload
+                            else:
+                                await kv.send(path_of(topic), payload)
+    named = (prefix for prefix in interviews.unanswered if "shell" in prefix.lower())
+    return described, [prefix for prefix in named if path_of(description_topic(prefix)) not in {**known, **described}]
+
+
+def _messages(announced: list[tuple[Path, Any]]) -> dict[str, str]:
+    return {"/".join(map(str, path[1:])): str(payload) for path, payload in announced}
+
+
+def _planned(
+    announced: list[tuple[Path, Any]],
+    root: Path,
+    dest: Path,
+    levels: tuple[str, ...],
+    prefix: str,
+    known: Mapping[Path, Any] | None = None,
+    names: tuple[str, ...] = (),
+) -> list[Row]:
+    """Return the entries to write, and what was not understood. `names` restricts this to some devices."""
+    from kvagents.mqtt.adoption.devices import devices_in
+    from kvagents.mqtt.adoption.entries import Adoption, Row, area_of
+    from kvagents.mqtt.discovery import is_meant
+    from kvagents.mqtt.tree.paths import EXACT
+
+    devices, problems = devices_in(_messages(announced), prefix)
+    for name in names:
+        if not any(name in (device.id, device.name) for device in devices):
+            raise click.UsageError(f"no device is called {name}; see kv mqtt discovered")
+    adoption = Adoption(root, known or {})
+    rows = [Row(Path((EXACT, *topic.split("/"))), None, why) for topic, why in problems.items() if not names]
+    for device in devices:
+        wanted = [entity for entity in device.entities if is_meant(entity, levels)]
+        if wanted and (not names or device.id in names or device.name in names):
+            place = adoption.dest(device, dest)
+            rows += adoption.rows(device, wanted, place)
+            if device.id not in adoption.adopted:
+                rows += [Row(path, value) for path, value in area_of(device, place).items()]
+    return rows
+
+
+async def _adopt(
+    ctx: click.Context,
+    agent: str,
+    filter: str,
+    dest: Path,
+    prefix: str,
+    dry_run: bool,
+    device: tuple[str, ...] = (),
+    auto: bool = False,
+    into: FilePath | None = None,
+) -> None:
+    from kvagents.mqtt.adoption.entries import Row
+    from kvagents.mqtt.session.topics import FilterError, fits, parse_filter
+    from kvnode.data.about import ABOUT
 
     try:
         levels = parse_filter(filter).levels
     except FilterError as error:
         raise click.UsageError(f"{filter}: {error}") from None
-    console, root = console_of(ctx), Path(("agent", "mqtt", agent))
-    rows: list[tuple[tuple[str, ...], dict[str, Any]]] = []
+    if auto and device:
+        raise click.UsageError("--auto adopts all devices that match FILTER, so it cannot be combined with --device")
+    console, root = console_of(ctx), _AGENTS / agent
+    async with console.session() as session:
+        kv = session.client
+        with session.limit():
+            known, annotated = await values_below(kv, root), await values_below(kv, ABOUT / dest)
+        announced, silent = await _announced(kv, prefix, dry_run=dry_run)
+        rows = [
+            row for row in _planned(announced, root, dest, levels, prefix, known, device) if row.path not in annotated
+        ]
+        why = "it does not answer: enable RPC over MQTT. Shellies of the first generation need entries of your own"
+        rows += [Row(Path(("mqtt", *one.split("/"))), None, why) for one in silent if fits(levels, f"{one}/online")]
+        if auto:
+            request = {
+                "adopt": filter,
+                "dest": str(dest),
+                **({} if prefix == DISCOVERY else {"discovery_prefix": prefix}),
+            }
+            rows.append(Row(root / ("adopt", filter), request, "new devices are adopted here"))
+        if not dry_run and into is None:
+            rows = [await _stored(kv, row, console.timeout_s) for row in rows]
+    shown = [_shown(row) for row in rows if row.path[0] != "@" or row.entry is None]
+    console.show(("ENTRY", "VALUE AT"), shown, empty="nothing new was announced at these topics")
+    if into is not None and not dry_run and (entries := {row.path: row.entry for row in rows if row.entry}):
+        write_into(console, into, f"mqtt-{agent}", entries)
+
+
+async def _stored(kv: Client, row: Row, timeout_s: float) -> Row:
+    """Write a row's entry. One that the node refuses does not keep the others from being adopted."""
+    from kvnode.client import Refused
+
+    try:
+        if row.entry is not None:
+            await kv.set(row.path, row.entry, timeout=timeout_s)
+    except (Refused, ValueError) as error:
+        if getattr(error, "code", "") == "denied" and row.path[0] != "@":
+            raise
+        return row._replace(entry=None, note=str(error))
+    return row
+
+
+def _shown(row: Row) -> tuple[tuple[str, ...], dict[str, Any]]:
+    text = f"{row.entry['dest']}  {row.note}".rstrip() if row.entry else f"not understood: {row.note}"
+    return (str(row.path), text), {"path": str(row.path), "entry": row.entry, "problem": row.note or None}
+
+
+async def _discovered(ctx: click.Context, prefix: str, all: bool) -> None:
+    from kvagents.mqtt.adoption.devices import devices_in
+    from kvagents.mqtt.adoption.entries import Adoption
+
+    console = console_of(ctx)
     async with console.session() as session:
         with session.limit():
-            known = await values_below(session.client, root)
-            async with session.client.tree(Path(("mqtt", *prefix.split("/")))) as messages:
-                announced = [(row.path, row.value) async for row in messages]
-            for path, entry, why in _planned(announced, root, dest, levels, prefix):
-                if path in known or (entry and _is_read(entry, known)):
-                    continue
-                if entry and not dry_run:
-                    await session.client.set(path, entry, timeout=console.timeout_s)
-                text = f"{entry['dest']}  {why}".rstrip() if entry else f"not understood: {why}"
-                rows.append(((str(path), text), {"path": str(path), "entry": entry, "problem": why or None}))
-    console.show(("ENTRY", "VALUE AT"), rows, empty="nothing new was announced at these topics")
-
-
-def _is_read(entry: dict[str, Any], known: dict[Path, Any]) -> bool:
-    """Return True if another entry already reads the same value."""
-    return any(
-        isinstance(value, dict) and (value.get("topic"), value.get("field")) == (entry["topic"], entry.get("field"))
-        for value in known.values()
+            adopted = Adoption(_AGENTS, await values_below(session.client, _AGENTS)).adopted
+        announced, _ = await _announced(session.client, prefix, dry_run=True)
+    rows = []
+    for device in devices_in(_messages(announced), prefix)[0]:
+        if all or device.id not in adopted:
+            row = {**device.row(), "adopted": device.id in adopted}
+            texts = (row["name"], row["maker"] or "", row["model"] or "", str(len(device.entities)), device.id)
+            rows.append(((*texts, "yes" if row["adopted"] else "no"), row))
+    console.show(
+        ("DEVICE", "MAKER", "MODEL", "ENTITIES", "ID", "ADOPTED"), rows, empty="no new device has announced itself"
     )
 
 
-def _planned(
-    announced: list[tuple[Path, Any]], root: Path, dest: Path, levels: tuple[str, ...], prefix: str
-) -> list[tuple[Path, dict[str, Any] | None, str]]:
-    """Return the path of each announced value's binding, its entry if any, and what was not understood."""
-    from kvagents.mqtt.discovery import NotUnderstood, binding_of, entities, is_control, is_meant, place_of
-
-    found: list[tuple[Path, dict[str, Any] | None, str]] = []
-    places: Counter[tuple[str, str]] = Counter()
-    for path, payload in announced:
-        topic = "/".join(map(str, path[1:]))
-        try:
-            for entity in entities(topic, str(payload), len(prefix.split("/"))):
-                if is_meant(entity, levels):
-                    device, name = place_of(entity)
-                    places[device, name] += 1
-                    if (count := places[device, name]) > 1:
-                        name = f"{name}_{count}"
-                    try:
-                        binding = binding_of(entity, dest / (device, name), dest / (device, name, "set"))
-                        note = READ_ONLY if is_control(entity) and "src" not in binding else ""
-                        found.append((root / (device, name), binding, note))
-                    except NotUnderstood as error:
-                        found.append((root / (device, name), None, str(error)))
-        except NotUnderstood as error:
-            found.append((path, None, str(error)))
-    return found
-
+_PREFIX: Final = click.Option(
+    ["--prefix"], metavar="TOPIC", default=DISCOVERY, show_default=True, help="The discovery prefix."
+)
 
 adopt: Final = command(
     "adopt",
     _adopt,
     help="Create bindings in AGENT for the devices whose topics match FILTER. Their values and commands go below "
-    "DEST.\n\nDevices are found through their retained Home Assistant discovery messages. Existing bindings are "
-    "kept. Unsupported values are listed, so that you can configure them by hand.",
-    examples=("kv mqtt adopt house 'zigbee2mqtt/#' home", "kv mqtt adopt house 'shellies/#' home --dry-run"),
+    "DEST.\n\nDevices are found through the discovery messages of Home Assistant and Tasmota, and by asking Shelly "
+    "devices. Your names and edits are kept. Unsupported values are listed, so that you can configure them by hand.",
+    examples=(
+        "kv mqtt adopt house 'zigbee2mqtt/#' home --auto",
+        "kv mqtt adopt house '#' home --device 'Hall lamp'",
+        "kv mqtt adopt house 'shellies/#' home --dry-run",
+    ),
     params=(
         click.Argument(["agent"]),
         click.Argument(["filter"]),
         click.Argument(["dest"], type=PathParam()),
-        click.Option(
-            ["--prefix"],
-            metavar="TOPIC",
-            default=DISCOVERY,
-            show_default=True,
-            help="The discovery prefix.",
-        ),
+        click.Option(["--device"], metavar="NAME", multiple=True, help="Adopt only this device, by name or id."),
+        click.Option(["--auto"], is_flag=True, help="Also have the agent adopt matching devices that come later."),
+        _PREFIX,
+        INTO,
         click.Option(["--dry-run"], is_flag=True, help="Only show what would be written."),
     ),
+)
+
+discovered: Final = command(
+    "discovered",
+    _discovered,
+    help="List the devices that have announced themselves and are not adopted yet.",
+    examples=("kv mqtt discovered",),
+    params=(click.Option(["--all"], is_flag=True, help="Include adopted devices."), _PREFIX),
 )

@@ -1,0 +1,222 @@
+"""Serves one point of an adopted entity: reads its messages, follows its availability, and publishes its commands."""
+
+from __future__ import annotations
+
+import math
+from collections import deque
+from collections.abc import Callable
+from contextlib import ExitStack, suppress
+from functools import partial
+from typing import Any, Final, NamedTuple, TypeVar
+
+import anyio
+from anyio import to_thread
+
+from kvagents.framework.driving.drive import ANSWER_S, drive
+from kvagents.framework.errors import Failed
+from kvagents.framework.link import Link
+from kvagents.framework.readings.feed import Feed
+from kvagents.framework.tree.kv import WatchItem
+from kvagents.mqtt.config import Adopted
+from kvagents.mqtt.fields import NOTHING, message_of
+from kvagents.mqtt.own_events import OwnEvents
+from kvagents.mqtt.platforms import Context
+from kvagents.mqtt.platforms.availability import Availability
+from kvagents.mqtt.platforms.parts import Reader
+from kvagents.mqtt.session.topics import fits
+from kvagents.mqtt.templates import Renderer, TemplateFailed
+from kvagents.mqtt.tree.large import is_head
+from kvagents.mqtt.tree.paths import EXACT, path_of, topic_of
+from kvagents.mqtt.tree.payloads import payload_of
+from kvnode.client import Change, EventItem, KvError, Quality, Uptodate
+from kvnode.core.path import Path
+from kvnode.data.clock import SYSTEM
+
+T = TypeVar("T")
+
+MOST_WAITING: Final = 100
+"""Maximum number of unread messages for a point. The oldest are dropped first."""
+REFRESH_AFTER_S: Final = 1.0
+"""The delay before a device is asked for its state, so that one question serves all its points."""
+
+
+class Shared:
+    """The means that all adopted points of an agent share."""
+
+    def __init__(self, events: OwnEvents) -> None:
+        self.events: Final = events
+        self.renderer: Final = Renderer()
+        self.asked: Final[dict[tuple[str, str], float]] = {}
+        """The time at which each refresh message was last published."""
+        self._limiter: anyio.CapacityLimiter | None = None
+
+    async def run(self, call: Callable[[], T]) -> T:
+        """Make a call that may wait for a template."""
+        self._limiter = self._limiter or anyio.CapacityLimiter(1)
+        return await to_thread.run_sync(call, limiter=self._limiter)
+
+
+class _Heard(NamedTuple):
+    reader: Reader
+    payload: str
+    time: float
+    is_live: bool
+
+
+async def serve_adopted(spec: Adopted, link: Link, shared: Shared) -> None:
+    """Run until cancelled."""
+    link.up()
+    point = _Point(spec, link, shared)
+    with shared.renderer.in_use(), ExitStack() as stack:
+        for reader in (*spec.availability, *spec.part.notes, *spec.part.readers):
+            stack.callback(point.subscribe(reader))
+        async with anyio.create_task_group() as tasks:
+            tasks.start_soon(point.read)
+            if spec.refresh and spec.input is not None:
+                tasks.start_soon(point.refresh)
+            if spec.output is not None:
+                answers = spec.input is not None and spec.part.answers
+                await drive(link, spec.output, point.command, answer_s=ANSWER_S if answers else 0.0)
+
+
+async def publish(link: Link, events: OwnEvents, path: Path, payload: str | bytes, *, retain: bool) -> None:
+    """Publish a command. Raises :class:`Failed`."""
+    if retain:
+        if await link.write({path: payload}) is None:
+            raise Failed("no_node", "cannot publish the command: no node is reachable")
+        return
+    try:
+        await events.send(link, path, payload)
+    except KvError as error:
+        raise Failed(error.code, f"cannot publish the command: {error}") from None
+
+
+def require_reachable(link: Link) -> None:
+    """Fail a command that was not retained, if the device is known to be out of reach."""
+    cause = link.reporter.cause_at(link.path)
+    if cause is not None and cause.quality is Quality.LOST:
+        raise Failed("offline", cause.reason)
+
+
+class _Point:
+    def __init__(self, spec: Adopted, link: Link, shared: Shared) -> None:
+        self._spec: Final = spec
+        self._link: Final = link
+        self._shared: Final = shared
+        self._context: Final = Context(shared.renderer.render)
+        self._feed: Final = None if spec.input is None else Feed(link, spec.input)
+        self._availability: Final = Availability(spec.availability_mode)
+        self._inbox: Final[deque[_Heard]] = deque(maxlen=MOST_WAITING)
+        self._wake = anyio.Event()
+        self._is_back = anyio.Event()
+        self._last: Any = NOTHING
+        self._off_at = math.inf
+        link.reporter.routed(link.path, spec.bridge)
+
+    def subscribe(self, reader: Reader) -> Callable[[], None]:
+        levels = tuple(reader.filter.split("/"))
+        fixed = levels[: next((at for at, level in enumerate(levels) if level in ("+", "#")), len(levels))]
+        is_live, last_write = False, None
+
+        def hear(item: WatchItem) -> None:
+            nonlocal is_live, last_write
+            is_live |= isinstance(item, Uptodate)
+            if isinstance(item, Change) and not item.deleted and not is_head(item.value) and item.dot != last_write:
+                last_write, time = item.dot, self._link.wall() if is_live else item.time
+            elif isinstance(item, EventItem):
+                time = self._link.wall()
+            else:
+                return
+            if fixed == levels or fits(levels, topic_of(item.path) or ""):
+                is_bridged = item.author.startswith("bridge/")
+                self._link.reporter.routed(self._link.path, self._spec.bridge if is_bridged else None)
+                payload = payload_of(message_of(item.value)).decode(errors="replace")
+                self._inbox.append(_Heard(reader, payload, time.timestamp(), is_live))
+                self._wake.set()
+
+        return self._shared.events.subscribe(self._link, Path((EXACT, *fixed)), hear, below=fixed != levels)
+
+    async def read(self) -> None:
+        while True:
+            self._wake = anyio.Event()
+            while self._inbox:
+                await self._take(self._inbox.popleft())
+            if SYSTEM.steady() >= self._off_at:
+                self._show(False)
+            elif self._off_at < math.inf:
+                await SYSTEM.wait(self._wake, self._off_at - SYSTEM.steady())
+            else:
+                await self._wake.wait()
+
+    async def _take(self, heard: _Heard) -> None:
+        is_value = heard.reader in self._spec.part.readers
+        if is_value and (self._feed is None or self._is_outdated(heard)):
+            return
+        try:
+            value = await self._shared.run(partial(heard.reader.read, heard.payload, self._context))
+        except Failed as error:
+            # Messages on a shared topic often lack a field. That is an error only if none has had it.
+            is_other = isinstance(error, TemplateFailed) and error.is_undefined
+            if not (is_other and (self._last is not NOTHING or self._spec.part.is_event or not is_value)):
+                self._link.failed(self._link.path, error.code, error.message)
+            return
+        if value is NOTHING:
+            return
+        if is_value:
+            self._show(value)
+        else:
+            self._note_availability(heard, bool(value))
+
+    def _is_outdated(self, heard: _Heard) -> bool:
+        """Return True for a retained message from before the start that is a press, or has expired."""
+        assert self._spec.input is not None
+        most_s = 0.0 if self._spec.part.is_event else self._spec.input.stale_after_s
+        return not heard.is_live and most_s is not None and (not most_s or SYSTEM.wall() - heard.time > most_s)
+
+    def _show(self, value: Any) -> None:
+        assert self._feed is not None
+        self._last, delay_s = value, self._spec.off_delay_s
+        self._off_at = SYSTEM.steady() + delay_s if value is True and delay_s else math.inf
+        if value is None:
+            self._feed.unavailable()
+        else:
+            self._feed.tell(value)
+        self._report_offline()
+
+    def _note_availability(self, heard: _Heard, is_online: bool) -> None:
+        was_offline = self._availability.offline
+        self._availability.note(heard.reader.filter, is_online, heard.time)
+        if is_online and heard.is_live:
+            self._is_back.set()
+        if was_offline and not self._availability.offline:
+            self._link.works(self._link.path)
+            if self._last is None:
+                self._show(None)
+        self._report_offline()
+
+    def _report_offline(self) -> None:
+        if topic := self._availability.offline:
+            self._link.failed(self._link.path, "offline", f"the device is offline, according to {topic}")
+
+    async def refresh(self) -> None:
+        """Ask the device for its state at the start, and whenever it comes online."""
+        while True:
+            self._is_back, since = anyio.Event(), anyio.current_time()
+            await anyio.sleep(REFRESH_AFTER_S)
+            for topic, payload in self._spec.refresh:
+                if self._shared.asked.get((topic, payload), -math.inf) < since + REFRESH_AFTER_S / 2:
+                    self._shared.asked[topic, payload] = anyio.current_time()
+                    with suppress(KvError):  # the device also reports by itself
+                        await self._shared.events.send(self._link, path_of(topic), payload)
+            await self._is_back.wait()
+
+    async def command(self, value: Any) -> None:
+        assert self._spec.part.write is not None
+        try:
+            messages = await self._shared.run(partial(self._spec.part.write, value, self._context))
+        except TemplateFailed as error:
+            raise Failed("bad_value", error.message) from None  # another attempt would fail in the same way
+        for topic, payload in messages:
+            await publish(self._link, self._shared.events, path_of(topic), payload, retain=self._spec.retain)
+        if not self._spec.retain and self._availability.offline:
+            require_reachable(self._link)

@@ -1,0 +1,87 @@
+"""Groups the entities of all discovery messages into devices. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+from typing import Any, Final
+
+from kvagents.mqtt.discovery import Entity, NotUnderstood, entities, entity_of, map_in
+from kvagents.mqtt.tree.paths import path_of
+from kvnode.core.path import Path
+
+from . import shelly, tasmota
+
+DISCOVERY: Final = "homeassistant"
+_DETAILS: Final = {"name": "name", "maker": "manufacturer", "model": "model", "area": "suggested_area"}
+
+
+@dataclass(slots=True)
+class Device:
+    """An announced device. Its `details` may have ``name``, ``maker``, ``model`` and ``area``."""
+
+    id: str
+    details: dict[str, str] = field(default_factory=dict)
+    entities: list[Entity] = field(default_factory=list)
+
+    @property
+    def name(self) -> str:
+        """The announced name, or else one from the discovery topic."""
+        return self.details.get("name") or self.entities[0].device
+
+    def row(self) -> dict[str, Any]:
+        """Return the device for a list."""
+        names = [entity.name for entity in self.entities]
+        return {"id": self.id, **{key: self.details.get(key) for key in _DETAILS}, "name": self.name, "entities": names}
+
+
+def places(prefix: str) -> list[Path]:
+    """Return the subtrees that hold discovery messages. Raises TopicError."""
+    return [path_of(topic) for topic in (prefix, tasmota.PREFIX, shelly.PREFIX)]
+
+
+def devices_in(messages: Mapping[str, str], prefix: str) -> tuple[list[Device], dict[str, str]]:
+    """Return the devices that these messages announce, and the reason for each topic that was not understood."""
+    devices: list[Device] = []
+    by_identifier: dict[str, Device] = {}
+    problems = {}
+    for topic in sorted(messages):
+        try:
+            found = list(_entities(topic, messages, prefix))
+        except NotUnderstood as error:
+            problems[topic] = str(error)
+            continue
+        for entity in found:
+            described = map_in(entity.settings, "device")
+            identifiers = _identifiers(described) or [entity.device]
+            device = next((by_identifier[one] for one in identifiers if one in by_identifier), None)
+            if device is None:
+                devices.append(device := Device(identifiers[0]))
+            by_identifier |= dict.fromkeys(identifiers, device)
+            device.details |= {key: str(described[name])[:200] for key, name in _DETAILS.items() if described.get(name)}
+            device.entities.append(entity)
+    for device in devices:  # often only the first entity names its device
+        named = (
+            entity_of(e.topic, e.component, device.name, e.key, e.settings) if e.device != device.name else e
+            for e in device.entities
+        )
+        device.entities = list({entity.id: entity for entity in named}.values())
+    return devices, problems
+
+
+def _entities(topic: str, messages: Mapping[str, str], prefix: str) -> Iterator[Entity]:
+    if topic.startswith(f"{tasmota.PREFIX}/"):
+        if topic.endswith("/config"):
+            yield from tasmota.tasmota_entities(
+                topic, messages[topic], messages.get(topic.removesuffix("config") + "sensors")
+            )
+    elif topic.startswith(f"{shelly.PREFIX}/"):
+        yield from shelly.shelly_entities(topic, messages[topic])
+    elif topic.startswith(f"{prefix}/"):
+        yield from entities(topic, messages[topic], len(prefix.split("/")))
+
+
+def _identifiers(device: Mapping[str, Any]) -> list[str]:
+    given, connections = device.get("identifiers") or [], device.get("connections")
+    pairs = [pair for pair in connections if isinstance(pair, list) and pair] if isinstance(connections, list) else []
+    return [str(one)[:200] for one in [*(given if isinstance(given, list) else [given]), *(pair[-1] for pair in pairs)]]

@@ -1,0 +1,201 @@
+"""Translates Tasmota's discovery messages, ``config`` and ``sensors``, into entities. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import Any, Final
+
+from kvagents.mqtt.discovery import Entity, NotUnderstood, entity_of, map_in
+from kvagents.mqtt.platforms.parts import as_map
+
+PREFIX: Final = "tasmota/discovery"
+_RELAY, _LIGHT, _SHUTTER = 1, 2, 3
+_SENSORS: Final = {
+    "ApparentPower": ("apparent_power", "VA"), "Battery": ("battery", "%"), "CarbonDioxide": ("carbon_dioxide", "ppm"),
+    "Current": ("current", "A"), "Distance": ("distance", "cm"), "eCO2": ("carbon_dioxide", "ppm"),
+    "ExportActive": ("energy", "kWh"), "Factor": ("power_factor", ""), "Frequency": ("frequency", "Hz"),
+    "Humidity": ("humidity", "%"), "Illuminance": ("illuminance", "lx"), "ImportActive": ("energy", "kWh"),
+    "Moisture": ("moisture", "%"), "PM1": ("pm1", "µg/m³"), "PM10": ("pm10", "µg/m³"), "PM2.5": ("pm25", "µg/m³"),
+    "Power": ("power", "W"), "ActivePower": ("power", "W"), "ReactivePower": ("reactive_power", "var"),
+    "Today": ("energy", "kWh"), "Total": ("energy", "kWh"), "TotalTariff": ("energy", "kWh"), "TVOC": ("", "ppb"),
+    "Voltage": ("voltage", "V"), "Weight": ("weight", "kg"), "Yesterday": ("", "kWh"), "Period": ("", "Wh"),
+}  # fmt: skip
+_PRESSES: Final = ["SINGLE", "DOUBLE", "TRIPLE", "QUAD", "PENTA", "HOLD", "CLEAR"]
+_Found = Iterator[tuple[str, str, dict[str, Any]]]
+"""The key, the platform and the settings of each entity."""
+
+
+def tasmota_entities(topic: str, config: str, sensors: str | None) -> list[Entity]:
+    """Return the entities of a device. Raises NotUnderstood."""
+    try:
+        device = _Device(as_map(config) or {})
+        found = [*device.relays(), *device.inputs(), *device.sensors(map_in(as_map(sensors or "") or {}, "sn"))]
+    except (LookupError, TypeError, ValueError, AttributeError, RecursionError):
+        raise NotUnderstood("not a discovery message of Tasmota") from None
+    return [
+        entity_of(topic, platform, device.name, key, {**device.shared, "unique_id": f"{device.mac}_{key}", **settings})
+        for key, platform, settings in found
+    ]
+
+
+def _at(*names: str | int) -> str:
+    """Return an expression for a field of a message, or of the answer to ``Status 10``. It is empty if missing."""
+    expression = "(value_json.StatusSNS or value_json if value_json is mapping else {})"
+    for name in names[:-1]:
+        expression = f"({expression}[{name!r}] or {{}})"
+    return f"{expression}[{names[-1]!r}]"
+
+
+def _field(*names: str | int) -> str:
+    return f"{{{{ {_at(*names)} }}}}"
+
+
+def _leaves(value: Any, names: tuple[str | int, ...] = ()) -> Iterator[tuple[str | int, ...]]:
+    if isinstance(value, (dict, list)):
+        for name, item in value.items() if isinstance(value, dict) else enumerate(value):
+            yield from _leaves(item, (*names, name))
+    else:
+        yield names
+
+
+class _Device:
+    def __init__(self, config: Mapping[str, Any]) -> None:
+        self._config: Final = config
+        self._options: Final = map_in(config, "so")
+        self.mac: Final = str(config["mac"])
+        self.name: Final = str(config.get("dn") or config["t"])
+        full = config["ft"].replace("%topic%", config["t"]).replace("%id%", self.mac[-6:])
+        full = full.replace("%hostname%", config.get("hn", "")).removesuffix("/") + "/"
+        self._cmnd, self._stat, self._tele = (full.replace("%prefix%", prefix) for prefix in config["tp"])
+        self.shared: Final = {
+            "device": {
+                "identifiers": [f"tasmota_{self.mac}"],
+                "name": self.name,
+                "manufacturer": "Tasmota",
+                "model": config.get("md"),
+            },
+            "availability_topic": f"{self._tele}LWT",
+            "payload_available": config.get("onln", "Online"),
+            "payload_not_available": config.get("ofln", "Offline"),
+            "refresh": [
+                {"topic": f"{self._cmnd}STATE", "payload": ""},
+                {"topic": f"{self._cmnd}STATUS", "payload": "10"},
+            ],
+        }
+
+    def _states(self, *commands: str) -> list[str]:
+        """Return the topics with the state. With SetOption4, each command is answered at a topic of its own."""
+        answers = ("STATE", *commands) if self._options.get("4") else ("RESULT",)
+        return [f"{self._tele}STATE", *(f"{self._stat}{name}" for name in answers)]
+
+    def relays(self) -> _Found:
+        types, names = self._config.get("rl") or [], self._config.get("fn") or []
+        shutter_relays = [number for number, kind in enumerate(types, 1) if kind == _SHUTTER]
+        for number in range(1, len(shutter_relays) // 2 + 1):
+            yield f"shutter_{number}", "cover", self._shutter(number)
+        for number, kind in enumerate(types, 1):
+            if kind not in (_RELAY, _LIGHT) or (self._config.get("if") and number > 1):
+                continue
+            is_light = kind == _LIGHT or self._options.get("30") or self._config.get("if")
+            platform, given = "light" if is_light else "switch", names[number - 1] if number <= len(names) else None
+            settings = {"name": given or f"{platform} {number}", **self._power(number)}
+            if kind == _LIGHT and number == types.index(_LIGHT) + 1 and not self._options.get("68"):
+                settings |= self._light(self._config.get("lt_st") or 0)
+            elif kind == _LIGHT and self._config.get("lt_st"):
+                settings |= self._channel(number)
+            yield f"relay_{number}", platform, settings
+        if self._config.get("if"):
+            speed = {"state_topic": self._states("FANSPEED"), "value_template": _field("FanSpeed")}
+            yield "fan_speed", "number", {**speed, "command_topic": f"{self._cmnd}FanSpeed", "min": 0, "max": 3}
+
+    def _power(self, number: int) -> dict[str, Any]:
+        names = [f"POWER{number}", *(["POWER"] if number == 1 else [])]
+        off, on = self._config.get("state", ("OFF", "ON"))[:2]
+        fields = " or ".join(_at(name) for name in names)
+        return {
+            "state_topic": list(dict.fromkeys([*self._states("DIMMER"), *(f"{self._stat}{name}" for name in names)])),
+            "value_template": f"{{{{ ({fields}) if value_json is mapping else value }}}}",
+            "command_topic": f"{self._cmnd}Power{number}",
+            "payload_on": on,
+            "payload_off": off,
+        }
+
+    def _feature(self, feature: str, command: str, template: str) -> dict[str, Any]:
+        return {
+            f"{feature}_command_topic": f"{self._cmnd}{command}",
+            f"{feature}_state_topic": self._states(command.upper()),
+            f"{feature}_value_template": template,
+        }
+
+    def _channel(self, number: int) -> dict[str, Any]:
+        name = f"Channel{number}" if self._options.get("68") else "Dimmer2"
+        return {**self._feature("brightness", name, _field(name)), "brightness_scale": 100}
+
+    def _light(self, channels: int) -> dict[str, Any]:
+        found: dict[str, Any] = {}
+        if channels:
+            found |= {**self._feature("brightness", "Dimmer", _field("Dimmer")), "brightness_scale": 100}
+        if channels in (2, 5):
+            least, most = (200, 380) if self._options.get("82") else (153, 500)
+            found |= {**self._feature("color_temp", "CT", _field("CT")), "min_mireds": least, "max_mireds": most}
+        if channels >= 3:
+            found |= self._feature("hs", "HsbColor", "{{ (value_json.HSBColor or '').split(',')[:2] | join(',') }}")
+            found["hs_command_template"] = "HsbColor1 {{ hue | round }};HsbColor2 {{ sat | round }}"
+            found["hs_command_topic"] = f"{self._cmnd}Backlog0"
+        return found
+
+    def _shutter(self, number: int) -> dict[str, Any]:
+        options = self._config.get("sho") or []
+        is_inverted = number <= len(options) and options[number - 1] & 1
+        return {
+            "name": f"Shutter {number}",
+            "command_topic": f"{self._cmnd}Backlog",
+            **{f"payload_{verb}": f"Shutter{verb.title()}{number}" for verb in ("open", "close", "stop")},
+            "position_topic": [
+                f"{self._tele}SENSOR",
+                *(f"{self._stat}{name}" for name in ("RESULT", "SHUTTER", "STATUS10")),
+            ],
+            "position_template": _field(f"Shutter{number}", "Position"),
+            "set_position_topic": f"{self._cmnd}ShutterPosition{number}",
+            "position_open": 0 if is_inverted else 100,
+            "position_closed": 100 if is_inverted else 0,
+        }
+
+    def inputs(self) -> _Found:
+        """Yield the buttons and switches that report their actions instead of working a relay."""
+        names, states = self._config.get("swn") or [], list(self._config.get("state") or ())
+        inputs = [(f"Button{n}", "BUTTON", n) for n, on in enumerate(self._config.get("btn") or (), 1) if on]
+        for number, mode in enumerate(self._config.get("swc") or (), 1):
+            if mode >= 0:
+                inputs.append(((number <= len(names) and names[number - 1]) or f"Switch{number}", "SWITCH", number))
+        for name, kind, number in inputs:
+            yield f"{kind.lower()}_{number}", "event", {
+                "name": f"{name} action",
+                "state_topic": f"{self._stat}{f'{kind}{number}' if self._options.get('4') else 'RESULT'}",
+                "value_template": f'{{"event_type": "{_field(name, "Action")}"}}',
+                "event_types": [*_PRESSES, *states],
+            }  # fmt: skip
+
+    def sensors(self, sample: Mapping[str, Any]) -> _Found:
+        topics = [f"{self._tele}SENSOR", f"{self._stat}STATUS10"]
+        degrees = ("temperature", f"°{sample.get('TempUnit', 'C')}")
+        pressure = ("pressure", sample.get("PressureUnit", "hPa"))
+        known = {**_SENSORS, "Temperature": degrees, "DewPoint": degrees, "Pressure": pressure, "SeaPressure": pressure}
+        states = self._config.get("state", ("OFF", "ON"))
+        for names in _leaves(sample):
+            last = next(str(name) for name in reversed(names) if isinstance(name, str))
+            if names[0] == "Time" or last.endswith("Unit") or last == "Id" or str(names[0]).startswith("Shutter"):
+                continue
+            words = [str(name + 1) if isinstance(name, int) else name for name in names]
+            settings = {"name": " ".join(words), "state_topic": topics, "value_template": _field(*names)}
+            if len(names) == 1 and sample[last] in states[:2]:
+                yield "_".join(words), "binary_sensor", {**settings, "payload_off": states[0], "payload_on": states[1]}
+            else:
+                device_class, unit = known.get(last, ("", ""))
+                yield "_".join(words), "sensor", {**settings, "device_class": device_class, "unit_of_measurement": unit}
+        signal = {"state_topic": self._states(), "value_template": _field("Wifi", "Signal")}
+        yield (
+            "signal",
+            "sensor",
+            {**signal, "name": "Signal", "device_class": "signal_strength", "unit_of_measurement": "dBm"},
+        )

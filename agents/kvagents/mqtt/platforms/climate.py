@@ -1,0 +1,112 @@
+"""Thermostats, water heaters, humidifiers and fans."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator
+from dataclasses import replace
+from typing import Any, Final
+
+from .covers import span_of
+from .meanings import meaning_of
+from .parts import STATE, UNKNOWN, Part, Settings, choice, either, numbers, within, words, writer
+
+_MODES: Final = ("auto", "off", "cool", "heat", "dry", "fan_only")
+_HEATER_MODES: Final = ("eco", "electric", "gas", "heat_pump", "high_demand", "performance", "off")
+_ACTIONS: Final = ("off", "preheating", "heating", "cooling", "drying", "idle", "fan", "defrosting", "humidifying")
+_CHOICES: Final = {
+    "fan_mode": ("auto", "low", "medium", "high"),
+    "swing_mode": ("on", "off"),
+    "swing_horizontal_mode": ("on", "off"),
+}
+_SETPOINTS: Final = {"temperature": "setpoint", "temperature_low": "setpoint_low", "temperature_high": "setpoint_high"}
+
+
+def _keys(settings: Settings, name: str, template: str = "state") -> tuple[str, str, str, str]:
+    """Name the settings for the state topic and template, and the command topic and template, of a feature."""
+    state_template = _template(settings, f"{name}_{template}_template")
+    return f"{name}_state_topic", state_template, f"{name}_command_topic", f"{name}_command_template"
+
+
+def _template(settings: Settings, key: str) -> str:
+    is_thermostat = settings.text("platform") in ("climate", "water_heater")
+    return settings.first(key, "value_template") if is_thermostat else key
+
+
+def climate(settings: Settings) -> Iterator[Part]:
+    """A thermostat or a water heater."""
+    is_heater = settings.text("platform") == "water_heater"
+    modes = settings.texts("modes", _HEATER_MODES if is_heater else _MODES)
+    yield choice("mode", settings, _keys(settings, "mode"), modes, "climate")
+    yield from _temperatures(settings, (43.3, 60) if is_heater else (7, 35))
+    yield from _humidities(settings, 30, 99)
+    for name, default in _CHOICES.items():
+        yield choice(name, settings, _keys(settings, name), settings.texts(f"{name}s", default))
+    if presets := settings.texts("preset_modes"):
+        yield _preset(settings, ("none", *(name for name in presets if name != "none")))
+    switch = either(settings.text("payload_on", "ON"), settings.text("payload_off", "OFF"))
+    yield Part("power", (), writer(settings.sender("power_command_topic", "power_command_template"), switch), "switch")
+
+
+def _preset(settings: Settings, presets: tuple[str, ...]) -> Part:
+    keys = _keys(settings, "preset_mode", "value")
+    parse = words({UNKNOWN: "none", **{name: name for name in presets}})
+    return replace(choice("preset", settings, keys, presets), readers=settings.readers(keys[0], keys[1], parse))
+
+
+def _temperatures(settings: Settings, usual: tuple[float, float]) -> Iterator[Part]:
+    meaning = meaning_of("temperature", "°F" if settings.text("temperature_unit").endswith("F") else "°C")
+    parse = numbers(meaning.to_tree)
+    low = meaning.to_tree(settings.number("min_temp", meaning.to_device(usual[0])))
+    high = meaning.to_tree(settings.number("max_temp", meaning.to_device(usual[1])))
+    for feature, name in _SETPOINTS.items():
+        keys = _keys(settings, feature)
+        write = writer(settings.sender(*keys[2:]), lambda value: float(meaning.to_device(within(value, low, high))))
+        yield Part(name, settings.readers(keys[0], keys[1], parse), write, "setpoint", min=low, max=high)
+    template = _template(settings, "current_temperature_template")
+    yield Part("temperature", settings.readers("current_temperature_topic", template, parse), kind="temperature")
+
+
+def _humidities(settings: Settings, least: float, most: float) -> Iterator[Part]:
+    """The humidity, its target, and the action that the device reports."""
+    low, high = settings.number("min_humidity", least), settings.number("max_humidity", most)
+    keys = _keys(settings, "target_humidity")
+    write = writer(settings.sender(*keys[2:]), lambda value: int(within(value, low, high)))
+    yield Part("target_humidity", settings.readers(keys[0], keys[1], numbers()), write, "percent", min=low, max=high)
+    template = _template(settings, "current_humidity_template")
+    yield Part("humidity", settings.readers("current_humidity_topic", template, numbers()), kind="humidity")
+    actions = words({name: name for name in _ACTIONS})
+    yield Part("action", settings.readers("action_topic", _template(settings, "action_template"), actions), kind="text")
+
+
+def _switch(settings: Settings, kind: str) -> Part:
+    on, off = settings.text("payload_on", "ON"), settings.text("payload_off", "OFF")
+    readers = settings.readers("state_topic", "state_value_template", words({off: False, on: True}))
+    return Part(STATE, readers, writer(settings.sender("command_topic", "command_template"), either(on, off)), kind)
+
+
+def humidifier(settings: Settings) -> Iterator[Part]:
+    """A humidifier or a dehumidifier."""
+    yield _switch(settings, "switch")
+    yield from _humidities(settings, 0, 100)
+    yield choice("mode", settings, _keys(settings, "mode"), settings.texts("modes"))
+
+
+def fan(settings: Settings) -> Iterator[Part]:
+    """A fan with its speed in percent, its preset, its oscillation and its direction."""
+    yield _switch(settings, "fan")
+    span = span_of(settings.number("speed_range_min", 1) - 1, settings.number("speed_range_max", 100))
+    keys, parse = _keys(settings, "percentage", "value"), numbers(span.percent)
+    reset = settings.text("payload_reset_percentage", UNKNOWN)
+
+    def speed(value: Any) -> int:
+        return math.ceil(span.value(int(within(value, 0, 100))))
+
+    readers = settings.readers(keys[0], keys[1], lambda text: None if text == reset else parse(text))
+    yield Part("speed", readers, writer(settings.sender(*keys[2:]), speed), "percent")
+    yield choice("preset", settings, _keys(settings, "preset_mode", "value"), settings.texts("preset_modes"))
+    yield choice("direction", settings, _keys(settings, "direction", "value"), ("forward", "reverse"))
+    on, off = (settings.text(f"payload_oscillation_{word}", f"oscillate_{word}") for word in ("on", "off"))
+    keys = _keys(settings, "oscillation", "value")
+    readers = settings.readers(keys[0], keys[1], words({off: False, on: True}))
+    yield Part("oscillation", readers, writer(settings.sender(*keys[2:]), either(on, off)), "switch")

@@ -1,0 +1,138 @@
+"""Covers and valves."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any, Final, NamedTuple
+
+from kvagents.mqtt.fields import NOTHING
+
+from .parts import (
+    STATE,
+    Context,
+    Messages,
+    NotUnderstood,
+    Parse,
+    Part,
+    Sender,
+    Settings,
+    Write,
+    either,
+    in_field,
+    numbers,
+    presser,
+    truth,
+    within,
+    words,
+    writer,
+)
+
+_STATES: Final = ("open", "opening", "closed", "closing", "stopped")
+
+
+class Span(NamedTuple):
+    """The device's values for 0 and 100 percent."""
+
+    low: float
+    high: float
+
+    def percent(self, value: float) -> int:
+        """Convert a device's value."""
+        return min(100, max(0, int((value - self.low) * 100 // (self.high - self.low))))
+
+    def value(self, percent: float) -> float:
+        """Convert a percentage."""
+        return (self.high - self.low) * percent / 100 + self.low
+
+
+def span_of(low: float, high: float) -> Span:
+    """Return a span. Raises :class:`NotUnderstood` if it is empty."""
+    if low == high:
+        raise NotUnderstood("its range is empty")
+    return Span(low, high)
+
+
+def _limits(settings: Settings) -> dict[str, float]:
+    defaults = {"position_open": 100, "position_closed": 0, "tilt_min": 0, "tilt_max": 100}
+    return {key: settings.number(key, default) for key, default in defaults.items()}
+
+
+def _positioner(send: Sender | None, span: Span, variable: str, limits: dict[str, float]) -> Write | None:
+    if send is None:
+        return None
+
+    def write(value: Any, context: Context) -> Messages:
+        percent = round(within(value, 0, 100))
+        return send(round(span.value(percent)), context, **{variable: percent}, **limits)
+
+    return write
+
+
+def _status(settings: Settings) -> dict[str, str]:
+    return {settings.text(f"state_{name}", name): name for name in _STATES}
+
+
+def _payload(settings: Settings, name: str) -> str | None:
+    """Return the payload of a command. A null means that the device lacks the command."""
+    given = settings.values.get(f"payload_{name}", name.upper())
+    return None if given is None else str(given)
+
+
+def cover(settings: Settings) -> Iterator[Part]:
+    """The position, the tilt, the commands to move and stop, and the reported status."""
+    limits = _limits(settings)
+    span = span_of(limits["position_closed"], limits["position_open"])
+    position = ("position_topic", "position_template")
+    readers = settings.readers(*position, in_field("position", numbers(span.percent)), **limits)
+    write = _positioner(settings.sender("set_position_topic", "set_position_template"), span, "position", limits)
+    yield Part(STATE, readers, write, "cover", answers=False)
+
+    if settings.has("tilt_status_topic") or settings.has("tilt_command_topic"):
+        tilt = span_of(limits["tilt_min"], limits["tilt_max"])
+        readers = settings.readers("tilt_status_topic", "tilt_status_template", numbers(tilt.percent), **limits)
+        if not readers:
+            readers = settings.readers(
+                *position, in_field("tilt_position", numbers(tilt.percent), or_whole=False), **limits
+            )
+        write = _positioner(
+            settings.sender("tilt_command_topic", "tilt_command_template"), tilt, "tilt_position", limits
+        )
+        yield Part("tilt", readers, write, "percent", answers=False)
+
+    send = settings.sender("command_topic")
+    up, down, stop = (_payload(settings, name) for name in ("open", "close", "stop"))
+    if up is not None and down is not None:
+        yield Part("move", (), writer(send, either(down, up)), "move", is_action=True)
+    elif (only := up or down) is not None:
+        yield Part("open" if up else "close", (), presser(send, only), is_action=True)
+    if stop is not None:
+        yield Part("stop", (), presser(send, stop), "button", is_action=True)
+    yield Part("status", settings.readers("state_topic", "value_template", words(_status(settings))), kind="text")
+
+
+def valve(settings: Settings) -> Iterator[Part]:
+    """Open or closed, and the position if the valve has one."""
+    limits, send = _limits(settings), settings.sender("command_topic", "command_template")
+    value = ("state_topic", "value_template")
+    if settings.flag("reports_position"):
+        span, status = span_of(limits["position_closed"], limits["position_open"]), _status(settings)
+
+        def position(convert: type) -> Parse:
+            parse = numbers(lambda raw: convert(span.percent(raw)))
+            return in_field("position", lambda text: NOTHING if text in status else parse(text))
+
+        move = _positioner(send, span, "position", limits)
+        fully = None if move is None else lambda value, context: move(100 if truth(value) else 0, context)
+        yield Part(STATE, settings.readers(*value, position(bool), **limits), fully, "switch", answers=False)
+        yield Part("position", settings.readers(*value, position(int), **limits), move, "percent", answers=False)
+    else:
+        states = {settings.text("state_open", "open"): True, settings.text("state_closed", "closed"): False}
+        opened, closed = _payload(settings, "open"), _payload(settings, "close")
+        write = None if opened is None or closed is None else writer(send, either(opened, closed))
+        yield Part(
+            STATE, settings.readers(*value, in_field("state", words(states)), **limits), write, "switch", answers=False
+        )
+        if write is None and (only := opened or closed) is not None:
+            yield Part("open" if opened else "close", (), presser(send, only), "button", is_action=True)
+    if settings.has("payload_stop"):
+        yield Part("stop", (), presser(send, settings.text("payload_stop")), "button", is_action=True)

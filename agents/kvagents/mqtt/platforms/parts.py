@@ -1,0 +1,280 @@
+"""The parts of an entity, and the means to build them from its settings."""
+
+from __future__ import annotations
+
+import json
+import math
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
+from typing import Any, Final, NamedTuple
+
+from kvagents.framework.errors import Failed, shown
+from kvagents.mqtt.fields import NOTHING
+from kvagents.mqtt.session.topics import parse_filter
+from kvagents.mqtt.tree.paths import TYPED, path_of
+from kvnode.data.scalars import plain_scalar
+
+STATE: Final = "state"
+"""The name of the part that stands for the entity as a whole."""
+UNKNOWN: Final = "None"
+"""The text with which a device says that it has no value."""
+
+
+class NotUnderstood(ValueError):
+    """A discovery message that cannot be expressed as a binding. The error text is one line."""
+
+
+@dataclass(slots=True)
+class Context:
+    """The means to render templates, and a part's memory of earlier messages."""
+
+    render: Callable[[str, Mapping[str, Any], str | None], str]
+    memory: dict[str, Any] = field(default_factory=dict)
+
+
+Parse = Callable[[str], Any]
+Messages = list[tuple[str, str]]
+"""Topics and payloads to publish, in order."""
+Write = Callable[[Any, Context], Messages]
+
+
+class Reader(NamedTuple):
+    """Reads the messages that match a filter.
+
+    `read` returns the value, None if the device has none, or ``NOTHING`` if the message is about something else.
+    """
+
+    filter: str
+    read: Callable[[str, Context], Any]
+
+
+@dataclass(frozen=True, slots=True)
+class Part:
+    """One point of an entity. `readers` and `write` raise :class:`Failed`."""
+
+    name: str
+    readers: tuple[Reader, ...] = ()
+    write: Write | None = None
+    kind: str | None = None
+    unit: str | None = None
+    min: float | None = None
+    max: float | None = None
+    options: tuple[str, ...] = ()
+    is_event: bool = False
+    is_action: bool = False
+    answers: bool = True
+    """False if the device's report cannot confirm a command, because it comes late or is inexact."""
+    notes: tuple[Reader, ...] = ()
+    """Readers that only fill the memory, for commands that depend on another part."""
+
+
+@dataclass(frozen=True, slots=True)
+class Sender:
+    """Publishes values to a topic, through a template if there is one."""
+
+    topic: str
+    template: str | None
+
+    def __call__(self, value: Any, context: Context, **variables: Any) -> Messages:
+        """Return the message for a value."""
+        if self.template is None:
+            return [(self.topic, "" if value is None else str(value))]
+        return [(self.topic, context.render(self.template, {"value": value, **variables}, None))]
+
+
+class Settings:
+    """An entity's settings, with abbreviations expanded. Its methods raise :class:`NotUnderstood`."""
+
+    def __init__(self, values: Mapping[str, Any]) -> None:
+        self.values: Final = values
+
+    def has(self, key: str) -> bool:
+        """Return True if a setting is given and not empty."""
+        return self.values.get(key) not in (None, "")
+
+    def text(self, key: str, default: str = "") -> str:
+        """Return a setting as text."""
+        return default if self.values.get(key) is None else str(self.values[key])
+
+    def flag(self, key: str) -> bool:
+        """Return a setting that is true or false."""
+        return self.text(key).lower() in ("true", "1", "yes", "on", "enable")
+
+    def number(self, key: str, default: float) -> float:
+        """Return a numeric setting."""
+        try:
+            return as_number(self.text(key)) if self.has(key) else default
+        except Failed:
+            raise NotUnderstood(f"its {key} is not a number") from None
+
+    def texts(self, key: str, default: tuple[str, ...] = ()) -> tuple[str, ...]:
+        """Return a setting that is one text or a list of them."""
+        given = self.values.get(key)
+        if given is None or given == "":
+            return default
+        return tuple(dict.fromkeys(map(str, given))) if isinstance(given, list) else (str(given),)
+
+    def filters(self, key: str) -> tuple[str, ...]:
+        """Return the topic filters of a setting."""
+        for topic in self.texts(key):
+            try:
+                parse_filter(topic)
+                path_of(topic)
+            except ValueError as error:
+                raise NotUnderstood(f"its {key} is not valid: {error}") from None
+            if topic.startswith(TYPED):
+                raise NotUnderstood(f"its {key} is below {TYPED}, where the values of the tree are")
+        return self.texts(key)
+
+    def readers(self, topic: str, template: str, parse: Parse, /, **variables: Any) -> tuple[Reader, ...]:
+        """Return readers for the settings named `topic` and `template`. An empty result is not passed to `parse`."""
+        source = self.text(template)
+
+        def read(payload: str, context: Context) -> Any:
+            text = context.render(source, variables, payload) if source else payload
+            return parse(text) if text.strip() else NOTHING
+
+        return tuple(Reader(one, read) for one in self.filters(topic))
+
+    def sender(self, topic: str, template: str = "") -> Sender | None:
+        """Return a sender for the settings named `topic` and `template`, or None if there is no such topic."""
+        found = self.filters(topic)
+        if any(char in "".join(found) for char in "+#"):
+            raise NotUnderstood(f"its {topic} has a wildcard")
+        return Sender(found[0], self.text(template) or None) if found else None
+
+    def first(self, *keys: str) -> str:
+        """Return the first of these names for which there is a setting."""
+        return next((key for key in keys if self.has(key)), keys[0])
+
+
+def writer(send: Sender | None, convert: Callable[[Any], Any], **variables: Any) -> Write | None:
+    """Return a function that converts a command and sends it, or None without a sender."""
+    if send is None:
+        return None
+    return lambda value, context: send(convert(value), context, **variables)
+
+
+def presser(send: Sender | None, payload: str, **variables: Any) -> Write | None:
+    """Like :func:`writer`, for a button. The command false is a release, and sends nothing."""
+    if send is None:
+        return None
+    return lambda value, context: [] if value is False else send(payload, context, **variables)
+
+
+def remembered(readers: tuple[Reader, ...], key: str) -> tuple[Reader, ...]:
+    """Return readers that put their values into the memory."""
+
+    def noting(reader: Reader) -> Reader:
+        def note(payload: str, context: Context) -> Any:
+            if (value := reader.read(payload, context)) not in (None, NOTHING):
+                context.memory[key] = value
+            return NOTHING
+
+        return Reader(reader.filter, note)
+
+    return tuple(map(noting, readers))
+
+
+# -- from the device -------------------------------------------------------------------------------------------------
+
+
+def words(meanings: Mapping[str, Any]) -> Parse:
+    """Return a parser for fixed words. It ignores others, because entities often share a topic."""
+    booleans = {word.lower(): value for word, value in meanings.items() if word in ("True", "False")}
+    known = {UNKNOWN: None, **booleans, **meanings}
+    return lambda text: known.get(text, NOTHING)
+
+
+def as_number(text: str) -> float:
+    """Parse a finite number, as an integer if it is written as one."""
+    try:
+        number = float(text)
+    except ValueError:
+        number = math.nan
+    if not math.isfinite(number):
+        raise Failed("bad_message", f"the message has an invalid value: {shown(text)} is not a number")
+    return int(text) if text.strip().removeprefix("-").isdecimal() and abs(number) < 2**63 else number
+
+
+def numbers(convert: Callable[[float], Any] | None = None) -> Parse:
+    """Return a parser for numbers."""
+
+    def parse(text: str) -> Any:
+        if text.strip().lower() in ("none", "null", "nan", "unknown", "unavailable"):
+            return None
+        return as_number(text) if convert is None else convert(as_number(text))
+
+    return parse
+
+
+def as_map(text: str) -> dict[str, Any] | None:
+    """Parse a JSON map. Return None for any other text."""
+    try:
+        found = json.loads(text)
+    except (ValueError, RecursionError):
+        return None
+    return found if isinstance(found, dict) else None
+
+
+def in_field(name: str, parse: Parse, *, or_whole: bool = True) -> Parse:
+    """Return a parser for a field of a JSON map. With `or_whole`, any other text is the value itself."""
+
+    def parse_field(text: str) -> Any:
+        found = as_map(text)
+        if found is None:
+            return parse(text) if or_whole else NOTHING
+        return parse(str(found[name])) if name in found else NOTHING
+
+    return parse_field
+
+
+# -- to the device ---------------------------------------------------------------------------------------------------
+
+
+def truth(value: Any) -> bool:
+    """Check a command that is true or false."""
+    if value not in (True, False):
+        raise Failed("bad_value", f"{shown(value)} is neither true nor false")
+    return bool(value)
+
+
+def either(true: str, false: str) -> Callable[[Any], str]:
+    """Return a converter from true and false to these words."""
+    return lambda value: true if truth(value) else false
+
+
+def within(value: Any, low: float, high: float) -> float:
+    """Check a numeric command."""
+    if isinstance(value, bool) or not isinstance(value, (int, float)):
+        raise Failed("bad_value", f"{shown(value)} is not a number")
+    if not low <= value <= high:
+        raise Failed("out_of_range", f"{value:g} is not between {low:g} and {high:g}")
+    return value
+
+
+def one_of(options: tuple[str, ...]) -> Callable[[Any], str]:
+    """Return a check for a choice. It also takes the number that an option spells."""
+
+    def check(value: Any) -> str:
+        for option in options:
+            if value == option or (not isinstance(value, str) and plain_scalar(option) == value):
+                return option
+        raise Failed("bad_value", f"{shown(value)} is not one of {', '.join(options)}")
+
+    return check
+
+
+def choice(
+    name: str, settings: Settings, keys: tuple[str, str, str, str], options: tuple[str, ...], kind: str = "choice"
+) -> Part:
+    """Return a choice. `keys` name the settings for its state topic and template, and command topic and template."""
+    if not options:
+        return Part(name)
+    readers = settings.readers(keys[0], keys[1], words({option: option for option in options}))
+    return Part(name, readers, writer(settings.sender(keys[2], keys[3]), one_of(options)), kind, options=options)
+
+
+def compact(value: Any) -> str:
+    """Encode JSON without spaces."""
+    return json.dumps(value, ensure_ascii=False, separators=(",", ":"))

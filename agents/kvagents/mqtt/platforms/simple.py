@@ -1,0 +1,194 @@
+"""The platforms with one value, or hardly more."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import suppress
+from datetime import datetime
+from typing import Any
+
+from kvagents.framework.errors import Failed, shown
+from kvagents.mqtt.fields import NOTHING
+
+from .meanings import BINARY_KINDS, meaning_of
+from .parts import (
+    STATE,
+    UNKNOWN,
+    Context,
+    Messages,
+    NotUnderstood,
+    Part,
+    Reader,
+    Settings,
+    as_number,
+    choice,
+    compact,
+    either,
+    in_field,
+    numbers,
+    presser,
+    truth,
+    within,
+    words,
+    writer,
+)
+
+_VALUE = ("state_topic", "value_template")
+_COMMAND = ("command_topic", "command_template")
+
+
+def sensor(settings: Settings) -> Iterator[Part]:
+    """A number, a time or a text."""
+    device_class, unit = settings.text("device_class"), settings.text("unit_of_measurement").strip()
+    meaning = meaning_of(device_class, unit)
+    if device_class == "timestamp":
+        yield Part(STATE, settings.readers(*_VALUE, _time), kind="time")
+    elif device_class in ("enum", "date"):
+        yield Part(STATE, settings.readers(*_VALUE, _text), kind="text")
+    elif meaning.kind or unit or settings.has("state_class"):
+        yield Part(STATE, settings.readers(*_VALUE, numbers(meaning.to_tree)), kind=meaning.kind, unit=meaning.unit)
+    else:
+        yield Part(STATE, settings.readers(*_VALUE, _number_or_text))
+
+
+def _text(text: str) -> str | None:
+    return None if text == UNKNOWN else text
+
+
+def _number_or_text(text: str) -> Any:
+    """Keep a text that only resembles a number, such as the version 1.10."""
+    with suppress(Failed):
+        if str(number := as_number(text)) == text:
+            return number
+    return _text(text)
+
+
+def _time(text: str) -> datetime | None:
+    if text == UNKNOWN:
+        return None
+    with suppress(ValueError):
+        if (found := datetime.fromisoformat(text)).tzinfo is not None:
+            return found
+    raise Failed("bad_message", f"the message has an invalid value: {shown(text)} is not a time with a zone")
+
+
+def _on_and_off(settings: Settings) -> tuple[str, str, dict[str, bool]]:
+    """Return the payloads that switch on and off, and the meanings of the states."""
+    on, off = settings.text("payload_on", "ON"), settings.text("payload_off", "OFF")
+    return on, off, {settings.text("state_off") or off: False, settings.text("state_on") or on: True}
+
+
+def binary_sensor(settings: Settings) -> Iterator[Part]:
+    """True or false."""
+    states = {settings.text("payload_off", "OFF"): False, settings.text("payload_on", "ON"): True}
+    yield Part(STATE, settings.readers(*_VALUE, words(states)), kind=BINARY_KINDS.get(settings.text("device_class")))
+
+
+def switch(settings: Settings) -> Iterator[Part]:
+    """On or off."""
+    on, off, states = _on_and_off(settings)
+    write = writer(settings.sender(*_COMMAND), either(on, off))
+    yield Part(STATE, settings.readers(*_VALUE, words(states)), write, "switch")
+
+
+def siren(settings: Settings) -> Iterator[Part]:
+    """On or off. Without a template, its commands are JSON."""
+    on, off, states = _on_and_off(settings)
+    start = settings.sender(*_COMMAND)
+    stop = settings.sender("command_topic", settings.first("command_off_template", "command_template"))
+
+    def write(value: Any, context: Context) -> Messages:
+        send, word = (start, on) if truth(value) else (stop, off)
+        assert send is not None
+        if send.template is None:
+            return send(compact({"state": word}), context)
+        return [message for message in send(word, context, state=word) if message[1] not in ("", UNKNOWN)]
+
+    readers = settings.readers("state_topic", "state_value_template", in_field("state", words(states)))
+    yield Part(STATE, readers, write if start else None, "switch")
+
+
+def lock(settings: Settings) -> Iterator[Part]:
+    """Locked or not, with the latch as a button. A jammed lock has no valid state."""
+    meanings = {"jammed": None, "open": False, "opening": False, "unlocking": False, "unlocked": False, "locked": True}
+    states = {settings.text(f"state_{name}", name.upper()): value for name, value in meanings.items()}
+    send = settings.sender(*_COMMAND)
+    write = writer(
+        send, either(settings.text("payload_lock", "LOCK"), settings.text("payload_unlock", "UNLOCK")), code=None
+    )
+    readers = settings.readers(*_VALUE, words({settings.text("payload_reset", UNKNOWN): None, **states}))
+    yield Part(STATE, readers, write, "lock")
+    if settings.has("payload_open"):
+        yield Part("open", (), presser(send, settings.text("payload_open"), code=None), "button", is_action=True)
+
+
+def button(settings: Settings) -> Iterator[Part]:
+    """A button, or a scene to recall."""
+    is_scene = settings.text("platform") == "scene"
+    payload = settings.text("payload_on", "ON") if is_scene else settings.text("payload_press", "PRESS")
+    yield Part(STATE, (), presser(settings.sender(*_COMMAND), payload), "button", is_action=True)
+
+
+def number(settings: Settings) -> Iterator[Part]:
+    """A number to set."""
+    meaning = meaning_of(settings.text("device_class"), settings.text("unit_of_measurement"), is_setting=True)
+    low, high = meaning.to_tree(settings.number("min", 0)), meaning.to_tree(settings.number("max", 100))
+    reset, parse = settings.text("payload_reset", UNKNOWN), numbers(meaning.to_tree)
+
+    def convert(value: Any) -> float:
+        raw = float(meaning.to_device(within(value, low, high)))
+        return int(raw) if raw.is_integer() else raw
+
+    readers = settings.readers(*_VALUE, lambda text: None if text == reset else parse(text))
+    yield Part(STATE, readers, writer(settings.sender(*_COMMAND), convert), meaning.kind, meaning.unit, low, high)
+
+
+def select(settings: Settings) -> Iterator[Part]:
+    """One of several texts."""
+    if not settings.texts("options"):
+        raise NotUnderstood("it has no options")
+    yield choice(STATE, settings, (*_VALUE, *_COMMAND), settings.texts("options"))
+
+
+def text(settings: Settings) -> Iterator[Part]:
+    """A text to set, or a notification to send."""
+    is_message = settings.text("platform") == "notify"
+    shortest, longest = settings.number("min", 0), settings.number("max", 65_535 if is_message else 255)
+
+    def convert(value: Any) -> str:
+        found = compact(value) if isinstance(value, (dict, list, bool)) else str(value)
+        if not shortest <= len(found) <= longest:
+            raise Failed("bad_value", f"the text must have {shortest:g} to {longest:g} characters")
+        return found
+
+    write = writer(settings.sender(*_COMMAND), convert)
+    yield Part(STATE, settings.readers(*_VALUE, _text), write, "text", is_action=is_message)
+
+
+def event(settings: Settings) -> Iterator[Part]:
+    """The type of each event, such as ``single`` or ``hold``."""
+    types = settings.texts("event_types")
+    parse = in_field("event_type", lambda name: name if name in types else NOTHING, or_whole=False)
+    yield Part(STATE, settings.readers(*_VALUE, parse), kind="text", options=types, is_event=True)
+
+
+def trigger(settings: Settings) -> Iterator[Part]:
+    """A press for each message, or for each one with the given payload."""
+    if settings.has("payload"):
+        wanted = settings.text("payload")
+        readers = settings.readers("topic", "value_template", lambda found: True if found == wanted else NOTHING)
+    else:
+        readers = tuple(Reader(topic, lambda payload, context: True) for topic in settings.filters("topic"))
+    yield Part(STATE, readers, kind="button", is_event=True)
+
+
+def update(settings: Settings) -> Iterator[Part]:
+    """The installed and the latest version, and a button that installs it."""
+    yield Part(STATE, settings.readers(*_VALUE, in_field("installed_version", _text)), kind="text")
+    latest = settings.readers(*_VALUE, in_field("latest_version", _text, or_whole=False))
+    yield Part(
+        "latest", latest + settings.readers("latest_version_topic", "latest_version_template", _text), kind="text"
+    )
+    if settings.has("payload_install"):
+        install = presser(settings.sender("command_topic"), settings.text("payload_install"))
+        yield Part("install", (), install, "button", is_action=True)

@@ -1,0 +1,10 @@
+"""Renders Jinja templates as Home Assistant does, within limits.
+
+Any MQTT client can announce a template. Jinja's sandbox keeps a template from reaching Python's internals, but not from
+looping or allocating without end. Templates therefore run in a child process (:mod:`.worker`), whose CPU time and
+memory the kernel limits.
+"""
+
+from .renderer import Renderer, TemplateFailed
+
+__all__ = ["Renderer", "TemplateFailed"]

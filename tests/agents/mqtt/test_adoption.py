@@ -1,0 +1,272 @@
+"""Announced devices become points: their values, their commands, their entries, and the agent that serves them."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+from typing import Any
+
+import anyio
+import pytest
+
+from kvagents.framework.errors import Failed
+from kvagents.framework.planning.config import Config
+from kvagents.framework.running.agent import Agent
+from kvagents.framework.testing.contract import QUICK
+from kvagents.framework.tree.reads import value_at
+from kvagents.mqtt.adoption.devices import devices_in
+from kvagents.mqtt.adoption.entries import Adoption
+from kvagents.mqtt.adoption.shelly import Interviews
+from kvagents.mqtt.agent import Mqtt
+from kvagents.mqtt.config import Adopted
+from kvagents.mqtt.fields import NOTHING
+from kvagents.mqtt.platforms import Context
+from kvagents.mqtt.platforms.availability import Availability
+from kvagents.mqtt.templates import Renderer, TemplateFailed
+from kvagents.mqtt.tree.paths import path_of
+from kvnode.client import connect
+from kvnode.core.path import Path
+from kvnode.testing.processes import NodeProcess
+from tests.agents.mqtt.announcements import ENTITIES, announcement, text_of
+from tests.agents.mqtt.test_contract import error_is, until, value_is
+
+ROOT, HOME = Path.parse("agent.mqtt.house"), Path(("home",))
+
+
+@pytest.fixture(scope="module")
+def renderer() -> Iterator[Renderer]:
+    made = Renderer()
+    with made.in_use():
+        yield made
+
+
+def planned(messages: dict[str, str], known: dict[Path, Any] | None = None) -> list[Any]:
+    devices, problems = devices_in(messages, "homeassistant")
+    assert not problems
+    adoption = Adoption(ROOT, known or {})
+    return [row for one in devices for row in adoption.rows(one, one.entities, adoption.dest(one, HOME))]
+
+
+class House:
+    """The points that the agent plans for these announcements."""
+
+    def __init__(self, messages: dict[str, str], renderer: Renderer) -> None:
+        plan = Mqtt().plan(Config(ROOT, {row.path: row.entry for row in planned(messages) if row.entry}))
+        assert not plan.problems
+        specs = [spec for spec in plan.bindings.values() if isinstance(spec, Adopted)]
+        self.points = {str(spec.input.dest if spec.input else spec.output.state): spec for spec in specs}
+        self._context = Context(renderer.render)
+
+    def read(self, topic: str, payload: Any) -> dict[str, Any]:
+        readers = [
+            (path, one) for path, spec in self.points.items() for one in spec.part.readers if one.filter == topic
+        ]
+        found = {path: reader.read(text_of(payload), self._context) for path, reader in readers}
+        return {path: value for path, value in found.items() if value is not NOTHING}
+
+    def command(self, path: str, value: Any) -> list[tuple[str, str]]:
+        return self.points[path].part.write(value, self._context)
+
+
+@pytest.mark.parametrize("name", ENTITIES)
+def test_values(name: str, renderer: Renderer) -> None:
+    house, (*_, state, expected) = House(dict([announcement(name)]), renderer), ENTITIES[name]
+    found = house.read(f"things/{name}", state)
+    assert {house.points[path].part_name: value for path, value in found.items()} == expected
+
+
+@pytest.mark.parametrize(
+    ("point", "value", "topic", "payload"),
+    [
+        ("relay.switch", False, "set", '{"on":false}'),
+        ("bulb.light.brightness", 50, "set", '{"state":"ON","brightness":127}'),
+        ("bulb.light.brightness", 0, "set", '{"state":"OFF"}'),
+        ("bulb.light.colour", "#ff0000", "set", '{"state":"ON","color":{"x":0.701,"y":0.299}}'),
+        ("spot.light.brightness", 20, "set", "on 51"),
+        ("dimmer.light", True, "b", "100"),
+        ("blind.cover", 25, "p", "150"),
+        ("blind.cover.move", True, "set", "CLOSE"),
+        ("radiator.climate.setpoint", 20, "goal", '{"set": 20.0 }'),
+        ("vent.fan.speed", 50, "n", "2"),
+        ("door.lock", True, "set", "LOCK"),
+        ("horn.siren", True, "set", '{"state":"ON"}'),
+        ("limit.power", 2500, "set", '{"set": 2.5 }'),
+        ("tune.select", 1, "set", "1"),
+        ("gate.button", True, "set", "go"),
+    ],
+)
+def test_commands(point: str, value: Any, topic: str, payload: str, renderer: Renderer) -> None:
+    name = point.partition(".")[0]
+    house = House(dict([announcement(name)]), renderer)
+    assert house.command(f"home.{point}", value) == [(f"things/{name}/{topic}", payload)]
+    if not house.points[f"home.{point}"].part.is_action or point.endswith("move"):
+        with pytest.raises(Failed):
+            house.command(f"home.{point}", "nonsense")
+
+
+@pytest.mark.parametrize(
+    ("template", "why"),
+    [
+        ("{% for a in range(9999) %}{% for b in range(9999) %}{% endfor %}{% endfor %}", "too long"),
+        ("{{ (value * 10 ** 9) | length }}", "memory"),
+        ("{{ value * 10 ** 5 }}", "result is too long"),
+        ("{{ value | float }}", "could not convert"),
+        ("{{ value ", "unexpected"),
+    ],
+)
+def test_a_template_that_fails_does_not_affect_the_next(template: str, why: str, renderer: Renderer) -> None:
+    for _ in range(2):
+        with pytest.raises(TemplateFailed, match=why):
+            renderer.render(template, {}, "text")
+    assert renderer.render("{{ value_json.a | float(0) | round }}", {}, '{"a": 1.6}') == "2"
+
+
+@pytest.mark.parametrize(("mode", "offline"), [("all", "gateway"), ("any", None), ("latest", None)])
+def test_availability(mode: str, offline: str | None) -> None:
+    availability = Availability(mode)
+    availability.note("device", True, 2)
+    availability.note("gateway", False, 1)
+    assert availability.offline == offline
+    availability.note("device", False, 3)
+    assert availability.offline == "device"
+
+
+def test_adopting_again_keeps_edits() -> None:
+    entries = {row.path: row.entry for row in planned(dict([announcement("relay"), announcement("door")]))}
+    assert not planned(dict([announcement("relay")]), entries)
+    entries[ROOT / "pump"] = {**entries.pop(ROOT / ("relay", "switch")), "dest": "garden.pump", "fail_safe": False}
+    entries[ROOT / ("door", "lock")]["entity"]["payload_lock"] = "SHUT"
+    rows = planned(dict(announcement(name, cmd_t="new") for name in ("relay", "door")), entries)
+    found = {str(row.path[3:][-1]): row.entry for row in rows}
+    assert found["lock"] is None
+    assert (found["pump"]["dest"], found["pump"]["fail_safe"]) == ("garden.pump", False)
+    assert found["pump"]["entity"]["command_topic"] == "new"
+
+
+def test_an_older_entry_is_kept_and_gets_the_missing_parts() -> None:
+    old = {ROOT / "old": {"topic": "things/strip", "field": "state", "dest": "home.shelf"}}
+    rows = planned(dict([announcement("strip")]), old)
+    assert [row.entry["dest"] for row in rows] == ["home.shelf.brightness", "home.shelf.colour"]
+
+
+def test_meanings() -> None:
+    (cell,) = planned(dict([announcement("cell")]))
+    assert (cell.entry["dest"], cell.entry["kind"]) == ("home.cell.battery_low", "problem")
+    (link,) = planned(dict([announcement("version", name="Linkquality", json_attr_t="~")]))
+    assert (link.entry["category"], link.entry["entity_id"]) == ("diagnostic", "sensor.version_linkquality")
+    assert "attributes" in link.note
+
+
+def test_tasmota(renderer: Renderer) -> None:
+    config = {"dn": "Tank", "fn": ["Pump", None], "mac": "020000000001", "t": "tank", "ft": "%prefix%/%topic%/"}
+    config |= {"tp": ["cmnd", "stat", "tele"], "rl": [1, 2, 3, 3], "lt_st": 5, "btn": [1], "state": ["OFF", "ON"]}
+    sensors = {"Time": "x", "ENERGY": {"Power": [1, 2]}, "DS18B20": {"Id": "a", "Temperature": 50}, "TempUnit": "F"}
+    messages = {
+        "tasmota/discovery/1/config": json.dumps(config),
+        "tasmota/discovery/1/sensors": json.dumps({"sn": sensors}),
+    }
+    house = House(messages, renderer)
+    assert house.read("stat/tank/POWER1", "ON") == {"home.tank.pump": True}
+    assert house.read("stat/tank/RESULT", {"POWER2": "OFF", "Dimmer": 30, "Button1": {"Action": "HOLD"}}) == {
+        "home.tank.light_2": False,
+        "home.tank.light_2.brightness": 30,
+        "home.tank.button1_action": "HOLD",
+    }
+    assert house.read("stat/tank/STATUS10", {"StatusSNS": sensors | {"Shutter1": {"Position": 0}}}) == {
+        "home.tank.energy_power_1": 1,
+        "home.tank.energy_power_2": 2,
+        "home.tank.ds18b20_temperature": 10,
+        "home.tank.shutter_1": 0,
+    }
+    assert house.command("home.tank.pump", False) == [("cmnd/tank/Power1", "OFF")]
+
+
+SHELLY = {
+    "switch:0": {"id": 0, "output": False, "apower": 0, "aenergy": {"total": 1500}},
+    "light:0": {"id": 0, "output": True, "brightness": 37},
+    "cover:0": {"id": 0, "state": "open", "current_pos": 100},
+    "input:0": {"id": 0, "state": None},
+    "thermostat:0": {"id": 0},
+}
+
+
+def shelly_answer(call: str) -> str:
+    asked = json.loads(call)
+    results = {"GetStatus": SHELLY, "GetConfig": {"sys": {"device": {"name": "Shed"}}}, "GetDeviceInfo": {"id": "s-1"}}
+    return json.dumps({"id": asked["id"], "src": "s-1", "result": results[asked["method"].removeprefix("Shelly.")]})
+
+
+def test_shelly(renderer: Renderer) -> None:
+    interviews = Interviews()
+    *_, (description,) = (
+        interviews.hear("s/kvnode/rpc", shelly_answer(one.payload)) for one in interviews.hear("s/online", "true")
+    )
+    messages = {description.topic: description.payload}
+    assert ["thermostat" in row.note for row in planned(messages) if not row.entry] == [True]
+    house = House(messages, renderer)
+    assert house.read("s/status/switch:0", SHELLY["switch:0"])["home.shed.switch_energy"] == 1.5
+    params = {"light:0": {"brightness": 37}, "events": [{"component": "input:0", "event": "long_push"}]}
+    assert house.read("s/events/rpc", {"src": "s-1", "params": params}) == {
+        "home.shed.light.brightness": 37,
+        "home.shed.input": "long_push",
+    }
+    for point, value, method, expected in (
+        ("switch", True, "Switch.Set", {"on": True}),
+        ("light.brightness", 37, "Light.Set", {"on": True, "brightness": 37}),
+        ("cover", 40, "Cover.GoToPosition", {"pos": 40}),
+    ):
+        ((topic, call),) = house.command(f"home.shed.{point}", value)
+        assert (topic, json.loads(call)["method"], json.loads(call)["params"]) == (
+            "s/rpc",
+            method,
+            {"id": 0, **expected},
+        )
+
+
+@pytest.mark.integration
+@pytest.mark.anyio
+@pytest.mark.parametrize("anyio_backend", ["asyncio"])
+async def test_the_agent_discovers_adopts_and_serves(node: NodeProcess, anyio_backend: str) -> None:
+    if not node.is_running:
+        node.start()
+
+    async def is_listed(name: str, wanted: bool) -> bool:
+        return wanted == bool(await value_at(kv, Path(("@", "mqtt", "discovered", "house", name))))
+
+    async def be_a_shelly() -> None:
+        async with kv.events("mqtt.s.rpc") as calls:
+            await kv.set("mqtt.s.online", "true")
+            async for call in calls:
+                await kv.send("mqtt.s.kvnode.rpc", shelly_answer(call.value))
+
+    async with connect(node.address) as kv, connect(node.address) as own, anyio.create_task_group() as tasks:
+        await kv.set("agent.mqtt.house.shellies", {"adopt": "s/#", "dest": "garden"})
+        tasks.start_soon(be_a_shelly)
+        tasks.start_soon(Agent(Mqtt(), "house", own, policy=QUICK).run)
+        topic, payload = announcement("bulb", avty=[{"t": "gateway"}, {"t": "~/there"}], avty_mode="all")
+        await kv.set(path_of(topic), payload)
+        await kv.set("mqtt.things.bulb", text_of(ENTITIES["bulb"][2]))
+        await until(lambda: is_listed("bulb", True))
+        offer = (await kv.get("@.mqtt.discovered.house.bulb")).value["adopt"]
+        await kv.set(offer["path"], offer["value"])
+        await until(lambda: value_is(kv, "home.bulb.light.brightness", 50))
+        await until(lambda: is_listed("bulb", False))
+        await until(lambda: value_is(kv, "garden.shed.switch_energy", 1.5))
+        device = (await kv.get("@.sources.home.bulb.light.brightness")).value["device"]
+        assert device == {
+            "path": HOME / ("bulb", "light"),
+            "type": "light",
+            "name": "bulb",
+            "maker": "Maker",
+            "model": "M1",
+        }
+        assert (await kv.get("@.about.home.bulb")).value["area"] == "Hall"
+        async with kv.events("mqtt.things.bulb.set") as commands:
+            await kv.set("home.bulb.light.set", False)
+            assert (await anext(commands)).value == '{"state":"OFF"}'
+        await kv.set("mqtt.gateway", "offline")
+        await kv.set("mqtt.things.bulb.there", "online")
+        await until(lambda: error_is(kv, "@.errors.mqtt.house.bulb.light_brightness", "offline"))
+        await kv.set("mqtt.gateway", "online")
+        await until(lambda: error_is(kv, "@.errors.mqtt.house.bulb.light_brightness", None))
+        tasks.cancel_scope.cancel()
