@@ -146,7 +146,8 @@ class Comparison:
     def published(self) -> list[tuple[str, str]]:
         """Return all messages since the last call."""
         self.hass.post("/api/services/mqtt/publish", {"topic": "end", "payload": "end"})
-        return list(iter(lambda: self.heard.get(timeout=60), ("end", "end")))
+        found = iter(lambda: self.heard.get(timeout=60), ("end", "end"))
+        return [message for message in found if message[0] != "homeassistant/status"]
 
     def run(self, discovery: dict[str, str], states: list[tuple[str, str]]) -> tuple[Counter[str], list[str]]:
         """Return counts of entities, and a line for each difference."""
@@ -179,7 +180,7 @@ class Comparison:
         return counts, lines
 
     def settle(self, discovery: dict[str, str], states: list[tuple[str, str]]) -> None:
-        """Publish the states once Home Assistant has subscribed, as a last entity shows, and wait for it to read them."""
+        """Publish the states, and wait until Home Assistant has read them, as a last entity shows."""
         name = f"last_{len(discovery)}"
         self.client.publish(
             f"homeassistant/sensor/{name}/config", json.dumps({"name": name, "stat_t": name}), retain=True
