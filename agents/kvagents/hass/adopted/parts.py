@@ -246,6 +246,7 @@ PARTS: Final[Mapping[str, Mapping[str, Part]]] = {
     },
     "cover": {
         STATE: Part("cover", _position, _move_cover, attribute="current_position", answer_s=_TRAVEL_S),
+        "status": Part("text", _text),
         "move": Part("move", None, _either("close_cover", "open_cover"), 3, is_action=True),
         "stop": Part("button", None, _plain("stop_cover"), 8, is_action=True),
         "tilt": Part(
