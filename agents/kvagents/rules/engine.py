@@ -21,6 +21,7 @@ from kvagents.rules.running import Running, Trigger
 from kvagents.rules.state import State
 from kvagents.rules.steps import Act as Act
 from kvagents.rules.steps import Steps
+from kvnode.client import ABSENT
 from kvnode.core.path import Path
 from kvnode.data.holds import SafetyHold
 
@@ -182,7 +183,8 @@ class Engine:
             chain = self._outputs.chain_to(path, now, fact.value)
             places: list[Path | Aggregate] = [path, *self.facts.aggregates(path)]
             for user in (user for place in places for user in self._dependents.get(place, ())):
-                self._rules[user].mark_dirty(chain if self._rules[user].rule.is_state else ())
+                rule = self._rules[user].rule
+                self._rules[user].mark_dirty(chain if rule.is_state or rule.computes else ())
                 self._dirty[user] = None
 
     def hear_event(self, path: Path, value: Any, now: datetime, author: str = "") -> None:
@@ -202,7 +204,7 @@ class Engine:
         trigger = trigger._replace(is_foreign=not chain and author.startswith(AUTHOR))
         for user in self._dependents.get(path, ()):
             running = self._rules[user]
-            if running.rule.when == path:
+            if running.rule.when == path and _has_fields(trigger.value, running.rule.match):
                 running.triggers.append(trigger)
                 running.mark_dirty(chain)
                 self._dirty[user] = None
@@ -276,6 +278,8 @@ class Engine:
             self._evaluate_state(running, now)
         elif rule.at:
             self._evaluate_time(running, now)
+        elif rule.computes:
+            self._compute(running, now)
         for trigger in triggers:
             if not running.suspended_until(now):  # an earlier trigger may have hit a loop limit
                 self._evaluate_change(running, trigger, now)
@@ -387,6 +391,24 @@ class Engine:
         running.is_dirty = True  # the opposite condition may already hold
         self._steps.start(running, "do" if is_active else "else", why, now, {}, ended or frozenset(), only=only)
 
+    # -- computed values ---------------------------------------------------------------------------------------
+
+    def _compute(self, running: Running, now: datetime) -> None:
+        """Write the results that have changed. A value without a result is deleted, so that nothing trusts it."""
+        running.watch_clock(now)
+        running.trouble, running.cause, running.reason = None, "compute", "its values are current"
+        for write in running.rule.writes:
+            try:
+                value = self.facts.evaluate(running.rule, write.value, now, {})
+            except Undecided:
+                continue
+            except Unknown as error:
+                value, running.trouble, running.reason = ABSENT, ("input", str(error)), str(error)
+            present = self.facts[write.path]
+            if value != running.computed.get(write.path, ABSENT if present.value is None else present.value):
+                self._steps.commands(running)[write.path] = running.computed[write.path] = value
+                self._outputs.caused(write.path, (*running.chain, running.rule.name), now)
+
     # -- changes and times -------------------------------------------------------------------------------------
 
     def _evaluate_change(self, running: Running, trigger: Trigger, now: datetime) -> None:
@@ -472,3 +494,13 @@ class Engine:
         running.chain = ()
         recent.clear()
         return False
+
+
+def _has_fields(value: Any, wanted: Mapping[str, Any]) -> bool:
+    """Return True if a map has these fields. A map inside it may have further ones, too."""
+    return all(
+        isinstance(value, dict)
+        and key in value
+        and (_has_fields(value[key], one) if isinstance(one, dict) else value[key] == one)
+        for key, one in wanted.items()
+    )

@@ -15,7 +15,8 @@ from kvagents.framework.planning.config import Config
 from kvagents.framework.planning.convert import AttributeProblem
 from kvagents.framework.planning.expression import Expression, ExpressionError, names_in
 from kvagents.framework.planning.moments import Moment, Place, Span
-from kvagents.framework.planning.time_attributes import read_place, read_seconds, read_span, read_times
+from kvagents.framework.planning.time_attributes import read_place, read_seconds, read_span
+from kvagents.rules.every import Every, read_schedule
 from kvnode.client import Refused
 from kvnode.client.points import command_path
 from kvnode.core.path import Path, PathError, Pattern
@@ -32,7 +33,7 @@ CONSTANTS: Final = {"true": True, "false": False, "null": None}
 """Literals that Python spells differently."""
 OWN_NAMES: Final = ("value", "old", "hour", "day_of_week", "sun", *CONSTANTS)
 """Names that an expression may use without ``in`` or ``use``."""
-CAUSES: Final = ("while", "during", "when", "at")
+CAUSES: Final = ("while", "during", "when", "at", "compute")
 INHERITED: Final = ("in", "zone", "place", "hands", "late", "stale", "alone", "enabled")
 AGGREGATES: Final = ("any", "all", "count", "min", "max", "mean")
 
@@ -77,7 +78,10 @@ class Step:
 
 @dataclass(frozen=True, slots=True)
 class Rule:
-    """One rule. A *state* has a condition or a span, a *change* has `when`, a *time* has `at`."""
+    """One rule. A *state* has a condition or a span, a *change* has `when`, a *time* has `at`.
+
+    A rule that `computes` has one step in `do`, whose values it keeps current.
+    """
 
     path: Path
     name: str
@@ -88,7 +92,7 @@ class Rule:
     during: Span | None = None
     during_text: str = ""
     when: Path | None = None
-    at: tuple[tuple[str, Moment], ...] = ()
+    at: tuple[tuple[str, Moment | Every], ...] = ()
     for_s: float = 0.0
     linger_s: float = 0.0
     do: tuple[Step, ...] = ()
@@ -106,6 +110,9 @@ class Rule:
     place: Place = NOWHERE
     is_safety: bool = False
     """Whether ``do`` places safety holds."""
+    match: Mapping[str, Any] = field(default_factory=dict)
+    """The fields that an event must have to trigger the rule."""
+    computes: bool = False
 
     @property
     def priority(self) -> tuple[bool, int]:
@@ -120,7 +127,7 @@ class Rule:
     @property
     def is_state(self) -> bool:
         """True for a rule that stays active for a period, false for one that acts on a trigger."""
-        return self.when is None and not self.at
+        return self.when is None and not self.at and not self.computes
 
     @property
     def writes(self) -> tuple[Write, ...]:
@@ -137,6 +144,8 @@ class Rule:
     @property
     def triggers(self) -> frozenset[Path | Aggregate]:
         """The inputs whose changes trigger the rule."""
+        if self.computes:
+            return frozenset(self.inputs.values())
         used = {name for one in (self.condition, self.until) if one is not None for name in one.used}
         found = {self.inputs[name] for name in used if name in self.inputs}
         return frozenset(found if self.when is None else {self.when})
@@ -183,10 +192,10 @@ class _Reader:
             during=during,
             during_text=str(own.get("during", "")),
             when=self._when(),
-            at=read_times(own, "at"),
+            at=read_schedule(own, "at"),
             for_s=read_seconds(own, "for"),
             linger_s=read_seconds(own, "linger"),
-            do=self._steps("do"),
+            do=self._formulas() if "compute" in own else self._steps("do"),
             otherwise=self._steps("else"),
             rank=own.get("rank", 0),
             hands_s=read_seconds(self._shared, "hands"),
@@ -199,6 +208,8 @@ class _Reader:
             place=read_place(self._shared),
             inputs=self._inputs,
             is_safety=is_safety,
+            match=own.get("match", {}),
+            computes="compute" in own,
         )
         if is_safety:
             self._check_safety(rule)
@@ -213,7 +224,12 @@ class _Reader:
             raise AttributeProblem(
                 found[-1], f"a rule can have only one cause, not {' and '.join(found)}: write two rules"
             )
-        if not self._own.keys() & {"do", "else"}:
+        if "match" in self._own and found != ["when"]:
+            raise AttributeProblem("match", "allowed only with when")
+        if found == ["compute"]:
+            if others := sorted(self._own.keys() & {"do", "else", "if", "until", "for", "linger"}):
+                raise AttributeProblem(others[0], "not allowed with compute: write two rules")
+        elif not self._own.keys() & {"do", "else"}:
             raise AttributeProblem(found[0], "the rule has no action: add do, such as {lamp: true}")
         if found[0] in ("when", "at"):
             for key in ("until", "for", "linger", "else"):
@@ -310,6 +326,15 @@ class _Reader:
         if "when" not in self._own:
             return None
         return self._target("when", self._own["when"])
+
+    def _formulas(self) -> tuple[Step, ...]:
+        writes = []
+        for name, text in self._own["compute"].items():
+            path = self._target("compute", name)
+            if Source.from_value(self._config.tree.get(SOURCES / path)) is not None:
+                raise AttributeProblem("compute", f"{path} belongs to a device: compute a value of its own")
+            writes.append(Write(path, path, self._parse("compute", text)))
+        return (Step(0.0, tuple(writes)),)
 
     def _steps(self, key: str) -> tuple[Step, ...]:
         given = self._own.get(key, [])

@@ -68,7 +68,7 @@ class RuleView:
             return "error"
         if self.state is None:
             return "new"
-        if "when" in self.entry or "at" in self.entry:
+        if "when" in self.entry or "at" in self.entry or "compute" in self.entry:
             return "ready"
         return "on" if self.state.active else "off"
 

@@ -58,6 +58,8 @@ class Running:
     did: str | None = None
     """``do`` or ``else``, unless the run has only some of their actions."""
     late_changes: int = 0
+    computed: dict[Path, Any] = field(default_factory=dict)
+    """The last results of ``compute``."""
     recent: deque[datetime] = field(default_factory=deque)
     chain: tuple[str, ...] = ()
     """The chain of rules that triggered this one."""
@@ -136,7 +138,8 @@ class Running:
 
     def watch_clock(self, now: datetime) -> None:
         """Schedule an evaluation at the next minute if a condition uses the clock or the sun."""
-        conditions = (self.rule.condition, self.rule.until, self.rule.only_if)
+        rule = self.rule
+        conditions = rule.expressions if rule.computes else (rule.condition, rule.until, rule.only_if)
         used = {name for one in conditions if one is not None for name in one.used}
         if used & {"hour", "day_of_week", "sun"} - self.rule.inputs.keys():
             self.clock_at = now.replace(second=0, microsecond=0) + timedelta(minutes=1)

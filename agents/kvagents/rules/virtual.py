@@ -8,9 +8,10 @@ from datetime import datetime
 from typing import Any, Final
 
 from kvagents.rules.engine import Act, Engine
-from kvagents.rules.facts import Fact
+from kvagents.rules.facts import MISSING, Fact
 from kvagents.rules.language import Rule
 from kvagents.rules.state import State
+from kvnode.client import ABSENT
 from kvnode.core.path import Path
 
 MAX_STEPS_AT_ONCE: Final = 1000
@@ -94,6 +95,10 @@ class VirtualHouse:
         places = {write.command: write.path for write in act.rule.writes}
         for command, value in act.writes.items():
             path = places.get(command, command)
+            if value is ABSENT:
+                self._values.pop(path, None)
+                self.engine.hear(path, MISSING, self.now)
+                continue
             self.done.append(Done(self.now, act.rule.name, path, value))
             for place, author in ((command, act.rule.author), (path, act.rule.author if path == command else "device")):
                 self._values[place] = fact = Fact(value, self.now, author)
