@@ -2,26 +2,36 @@
 
 from __future__ import annotations
 
+import json
+import shlex
 import sys
+from bisect import bisect_left
 from collections.abc import Mapping, Sequence
-from contextlib import nullcontext
+from contextlib import nullcontext, suppress
 from pathlib import Path as FilePath
 from typing import Any, Final
 
 import asyncclick as click
 
 from kvagents.framework.cli.console import Console, command, console_of
+from kvagents.framework.cli.into import INTO, write_into
 from kvagents.framework.errors import Failed
 from kvagents.framework.planning.config import Config, Problem
 from kvagents.framework.tree.reads import values_below
 from kvagents.rules.checks import IGNORED, read_plan
 from kvagents.rules.files import MAX_BYTES, entries_of, merged, read_document
 from kvagents.rules.home_assistant import Entities, Translation, automations_in, translate
+from kvagents.rules.home_assistant.definitions import Definitions
+from kvagents.rules.home_assistant.entities import Tree
+from kvagents.rules.home_assistant.loading import load_data, load_file
+from kvagents.rules.home_assistant.needs import Needs, Usage, needs_of
+from kvagents.rules.home_assistant.syntax import Unreadable
 from kvagents.rules.overview import RULES
-from kvnode.client import ABSENT, Client, Put
+from kvnode.client import ABSENT, Client, Put, Refused
+from kvnode.client.points import visible
 from kvnode.core.path import Path, PathError
 from kvnode.data.plural import counted
-from kvnode.data.sources import SOURCES
+from kvnode.data.sources import SOURCES, STATUS, Source
 from kvnode.data.value_text import to_data
 from kvnode.data.yamlout import to_yaml
 
@@ -29,16 +39,66 @@ BATCH: Final = 200
 NAME: Final = click.Option(["--name"], metavar="NAME", default="house", show_default=True, help="Name of the agent.")
 
 
-def read_file(file: str) -> Any:
-    """Parse a file, or standard input for ``-``. Raises ClickException."""
+def _contents(file: str) -> tuple[bytes, str]:
+    """Return the bytes of a file, or of standard input for ``-``, and its name. Raises ClickException."""
     name = "standard input" if file == "-" else file
     try:
         with nullcontext(sys.stdin.buffer) if file == "-" else FilePath(file).open("rb") as stream:
-            return read_document(stream.read(MAX_BYTES + 1), name)
+            return stream.read(MAX_BYTES + 1), name
     except OSError as error:
         raise click.ClickException(f"{name}: {error.strerror}") from None
+
+
+def read_file(file: str) -> Any:
+    """Parse a file, or standard input for ``-``. Raises ClickException."""
+    try:
+        return read_document(*_contents(file))
     except Failed as error:
         raise click.ClickException(error.message) from None
+
+
+def _read_input(file: str) -> Any:
+    """Like :func:`read_file`, but automations may use all of Home Assistant's YAML."""
+    data, name = _contents(file)
+    try:
+        return read_document(data, name)
+    except Failed as error:
+        document = load_data(data, FilePath(file))
+        if not automations_in(document):
+            raise click.ClickException(error.message) from None
+        return document
+
+
+def _definitions(document: Any, file: str, config: str | None) -> Definitions:
+    """Collect scripts, scenes, groups and helpers from the document, and from the configuration around it."""
+    definitions, folder = Definitions(), FilePath(file).absolute().parent
+    nearby = [] if file == "-" else [place / "configuration.yaml" for place in (folder, folder.parent)]
+    main = FilePath(config) if config else next((one for one in nearby if one.is_file()), None)
+    if main is None and file != "-":
+        beside = {domain: folder / f"{domain}s.yaml" for domain in ("script", "scene", "group")}
+        definitions.add({domain: load_file(one) for domain, one in beside.items() if one.is_file()})
+    elif main is not None and main.resolve() != FilePath(file).resolve():
+        found = load_file(main)
+        if isinstance(found, Unreadable):
+            click.echo(f"warning: {found.reason}", err=True)
+        definitions.add(found)
+    definitions.add(document)
+    return definitions
+
+
+async def _tree(client: Client, sources: Mapping[Path, Any], degrees: str | None) -> tuple[Tree, dict[Path, Any]]:
+    """Return the facts about adopted entities, and the entries of the agents that imported rules work with."""
+    parsed = {Path(path[len(SOURCES) :]): Source.from_value(value) for path, value in sources.items()}
+    tree = Tree({path: source for path, source in parsed.items() if source is not None})
+    entries: dict[Path, Any] = {}
+    for top in (*(RULES.parent / (kind,) for kind in ("mqtt", "hass", "notify")), STATUS / ("hass",)):
+        with suppress(Refused):
+            entries |= await values_below(client, top)
+    for root in dict.fromkeys(Path(path[:3]) for path in entries if path[1] in ("mqtt", "hass")):
+        tree.adopt(Config(root, {path: value for path, value in entries.items() if path.is_below(root)}), degrees)
+    statuses = [value for path, value in entries.items() if path.is_below(STATUS) and isinstance(value, dict)]
+    tree.allows = [str(pattern) for status in statuses for pattern in status.get("allows", ())]
+    return tree, entries
 
 
 async def config_in_tree(client: Client, agent: str) -> tuple[dict[Path, Any], dict[Path, Any]]:
@@ -79,45 +139,98 @@ def _entries(root: Path, translations: Sequence[Translation]) -> dict[Path, Any]
 
 
 def _checked(translations: Sequence[Translation], before: Config, own: Mapping[Path, Any]) -> list[Translation]:
-    """Leave out each automation that has a rule which the agent would refuse."""
-    problems = {one.path: one for one in _new_problems(before, {**own, **_entries(before.root, translations)})}
-    checked = []
-    for one in translations:
-        problem = next((problems[path] for path in _entries(before.root, [one]) if path in problems), None)
-        if problem is None:
-            checked.append(one)
-        else:
+    """Leave out automations until the agent would accept all rules, the existing ones too."""
+    checked = list(translations)
+    while problems := _new_problems(before, {**own, **_entries(before.root, checked)}):
+        by_path = {one.path: one for one in problems}
+        blamed = {
+            index: by_path[path]
+            for index, one in enumerate(checked)
+            for path in _entries(before.root, [one])
+            if path in by_path
+        } or _blame_for_existing(checked, before, own)
+        if not blamed:
+            break
+        for index, problem in blamed.items():
             reason = f"it needs --{problem.key}" if problem.key in ("zone", "place") else problem.message
-            checked.append(Translation(one.title, problem=reason))
+            checked[index] = Translation(checked[index].title, problem=reason)
     return checked
 
 
-def _report(console: Console, translations: Sequence[Translation], entities: Entities, verb: str) -> None:
-    """Print the path of each entity and the outcome for each automation."""
-    lines = [f"{entity}: {path}" for entity, path in sorted(entities.paths.items())]
-    lines = ["Paths of entities (change them with --map):", *(f"  {line}" for line in lines), ""] if lines else []
-    lines += [f"{verb}  {one.title}: {', '.join(one.rules)}" for one in translations if one.rules]
+def _blame_for_existing(checked: Sequence[Translation], before: Config, own: Mapping[Path, Any]) -> dict[int, Problem]:
+    """Find the first automation with which an existing rule has a new problem."""
+
+    def problems(count: int) -> list[Problem]:
+        found = _new_problems(before, {**own, **_entries(before.root, checked[:count])})
+        return [one for one in found if one.path not in own]
+
+    count = bisect_left(range(len(checked) + 1), True, key=lambda count: bool(problems(count)))
+    return {count - 1: problems(count)[0]} if 0 < count <= len(checked) else {}
+
+
+def _report(console: Console, translations: Sequence[Translation], needs: Needs, verb: str) -> None:
+    """Print the path of each entity, the outcome for each automation, and what the rules still lack."""
+    lines = [f"  {entity}: {path}" for entity, path in sorted(needs.paths.items())]
+    lines = ["Paths of entities (change them with --map):", *lines, ""] if lines else []
+    for one in translations:
+        lines += [f"{verb}  {one.title}: {', '.join(one.rules)}"] if one.rules else []
+        lines += [f"note      {one.title}: {note}" for note in one.notes]
     lines += _skipped(translations)
-    lines.append(f"{verb} {sum(bool(one.rules) for one in translations)} of {counted(len(translations), 'automation')}")
-    automations = [{"title": one.title, "rules": one.rules, "problem": one.problem} for one in translations]
-    paths = {entity: str(path) for entity, path in entities.paths.items()}
-    console.answer({"automations": automations, "entities": paths}, "\n".join(lines))
+    lines += [f"new value {path} = {json.dumps(value, ensure_ascii=False)}" for path, value in needs.values.items()]
+    lines += _warnings(needs)
+    total = f"{verb} {sum(bool(one.rules) for one in translations)} of {counted(len(translations), 'automation')}"
+    if needs.unconnected:
+        total += f"; {counted(len(needs.unconnected), 'path is', 'paths are')} not connected yet"
+    answer = {
+        "automations": [
+            {"title": one.title, "rules": one.rules, "problem": one.problem, "notes": list(one.notes)}
+            for one in translations
+        ],
+        "entities": {entity: str(path) for entity, path in needs.paths.items()},
+        "values": {str(path): value for path, value in needs.values.items()},
+        "unconnected": {str(path): advice for path, advice in needs.unconnected.items()},
+    }
+    console.answer(answer, "\n".join([*lines, total]))
 
 
 def _skipped(translations: Sequence[Translation]) -> list[str]:
     return [" ".join(f"skipped   {one.title}: {one.problem}".splitlines()) for one in translations if one.problem]
 
 
-def _print(console: Console, root: Path, new: Mapping[Path, Any], translations: Sequence[Translation]) -> None:
+def _warnings(needs: Needs) -> list[str]:
+    return [f"warning   {path}: {advice}" for path, advice in needs.unconnected.items()]
+
+
+def _first_steps(needs: Needs) -> list[str]:
+    return [f"first run: kv set {shlex.join([str(path), json.dumps(value)])}" for path, value in needs.values.items()]
+
+
+def _print(
+    console: Console, root: Path, new: Mapping[Path, Any], translations: Sequence[Translation], needs: Needs
+) -> None:
     rules = {str(Path(path[len(root) :])): rule for path, rule in new.items() if path != root}
     document = to_data({**new.get(root, {}), **rules})
-    console.answer(document, "\n".join([*(f"# {line}" for line in _skipped(translations)), to_yaml(document)]))
+    comments = [f"# {line}" for line in (*_skipped(translations), *_first_steps(needs), *_warnings(needs))]
+    console.answer(document, "\n".join([*comments, to_yaml(document)]))
+
+
+async def _needs(
+    client: Client, translations: Sequence[Translation], after: Config, entities: Entities, agents: Mapping[Path, Any]
+) -> Needs:
+    if not translations:
+        return Needs()
+    names = {name for one in translations for name in one.rules}
+    usage = Usage.of(read_plan(after).bindings.values(), names)
+    unprovided = {*usage.read, *usage.written, *usage.sent} - entities.tree.sources.keys()
+    present = {path for path in unprovided if await visible(client, path) is not None}
+    return needs_of(translations, usage, present, entities, agents)
 
 
 async def _import(ctx: click.Context, file: str, name: str, dry_run: bool, prints: bool, **options: Any) -> int:
     console, root = console_of(ctx), RULES / (name,)
-    document, paths = read_file(file), _entity_map(options["map"])
+    document, paths = _read_input(file), _entity_map(options["map"])
     automations = automations_in(document)
+    definitions = _definitions(document, file, options["config"]) if automations else Definitions()
     try:
         new = entries_of(document, name, file) if automations is None else {}
     except Failed as error:
@@ -127,28 +240,35 @@ async def _import(ctx: click.Context, file: str, name: str, dry_run: bool, print
     async with console.session() as session:
         with session.limit():
             old, sources = await config_in_tree(session.client, name)
+            tree, agents = await _tree(session.client, sources, definitions.degrees) if automations else (Tree(), {})
         before = Config(root, old, sources)
-        entities = Entities(paths, (Path(path[len(SOURCES) :]) for path in sources))
+        entities = Entities(paths, tree.sources, tree, definitions)
         translations = _checked(translate(automations, entities), before, new) if automations else []
         new |= _entries(root, translations)
+        needs = await _needs(session.client, translations, Config(root, merged(old, new), sources), entities, agents)
         problems, after = _new_problems(before, new), merged(old, new)
         for ignored in [one for one in problems if one.code == IGNORED]:
             click.echo(f"warning: {ignored}", err=True)
             problems.remove(ignored)
         changed = [path for path in new if old.get(path, ABSENT) != after[path]]
-        if not (problems or dry_run or prints):
-            for at in range(0, len(changed), BATCH):
-                writes = [Put(path, after[path]) for path in changed[at : at + BATCH]]
-                await session.client.batch(writes, timeout=console.timeout_s)
+        if not (problems or dry_run or prints or options["into"]):
+            writes = [Put(path, value) for path, value in needs.values.items()]
+            writes += [Put(path, after[path]) for path in changed]
+            for at in range(0, len(writes), BATCH):
+                await session.client.batch(writes[at : at + BATCH], timeout=console.timeout_s)
     if problems:
         found = [(str(one.path), f"{one.key}: {one.message}" if one.key else one.message) for one in problems]
         console.show(("RULE", "PROBLEM"), [(cells, {"path": cells[0], "message": cells[1]}) for cells in found])
         click.echo(f"nothing was written: {counted(len(problems), 'problem')}", err=True)
         return 1
-    if prints:
-        _print(console, root, new, translations)
+    if options["into"] is not None and not (prints or dry_run):
+        for line in (*_skipped(translations), *_first_steps(needs), *_warnings(needs)):
+            click.echo(line, err=True)
+        write_into(console, options["into"], f"rules-{name}", new)
+    elif prints:
+        _print(console, root, new, translations, needs)
     elif automations is not None:
-        _report(console, translations, entities, "would import" if dry_run else "imported")
+        _report(console, translations, needs, "would import" if dry_run else "imported")
     else:
         rows = [((str(path), "changed" if path in old else "new"), {"path": str(path)}) for path in changed]
         console.show(("RULE", "WOULD BE" if dry_run else "IS NOW"), rows, empty="nothing to change")
@@ -169,8 +289,15 @@ import_: Final = command(
         click.Argument(["file"], metavar="FILE"),
         NAME,
         click.Option(["--map"], metavar="FILE", help="Paths of entities, in lines such as light.hall: home.hall.lamp."),
+        click.Option(
+            ["--config"],
+            metavar="FILE",
+            help="Home Assistant's configuration.yaml, for scripts, scenes, groups and helpers (default: the one "
+            "beside FILE, or in the folder above).",
+        ),
         click.Option(["--zone"], metavar="ZONE", help="Set the agent's time zone, such as Europe/Berlin."),
         click.Option(["--place"], metavar="LAT,LON", help="Set the agent's latitude and longitude."),
+        INTO,
         click.Option(["--dry-run"], is_flag=True, help="Only show what would be written."),
         click.Option(["--print", "prints"], is_flag=True, help="Print the rules as a file instead of writing them."),
     ),

@@ -14,6 +14,7 @@ from hypothesis import strategies as st
 
 from kvagents.rules.files import read_document
 from kvagents.rules.home_assistant import Entities, translate
+from kvagents.rules.virtual import Done
 from kvnode.core.path import Path
 from kvnode.data.sources import Source
 from tests.agents.hass.proof.install import RELEASES, enter, environment, install
@@ -33,31 +34,167 @@ SIMPLE = {
 }
 
 
-def test_a_day_goes_as_in_home_assistant(kv: Kv, fake: FakeClient):
-    assert kv(*IMPORT).out.endswith("imported 9 of 9 automations\n")
-    rows = (line.split() for line in (DATA / "day.txt").read_text().splitlines())
-    day = [(clock, entity, STATES[state] if state in STATES else int(state)) for clock, entity, state in rows]
-    rules = {path[-1]: entry.value for path, entry in fake.entries.items() if path != ROOT}
-    home = House(rules, **{entity: value for clock, entity, value in day if clock == "00:00"})
-    for clock, entity, value in day:
-        home.set(clock, f"home.{entity}", value)
+DAYS = [("automations.yaml", "day.txt", "actions.txt"), ("everyday.yaml", "everyday-day.txt", "everyday-actions.txt")]
+
+
+def in_the_tree(entity: str, state: str) -> Any:
+    if entity.startswith("media_player."):
+        return state
+    return STATES.get(state, int(state) if state.isdigit() else state)
+
+
+def as_recorded(done: Done) -> str:
+    target = "/".join(done.path[1:]) if done.path[0] == "mqtt" else str(Path(done.path[1:]))
+    value = "press" if target.startswith("button.") else {"True": "on", "False": "off"}.get(str(done.value), done.value)
+    return f"{done.time.astimezone(BERLIN):%H:%M} {target} {value}"
+
+
+@pytest.mark.parametrize(("file", "day", "actions"), DAYS)
+def test_a_day_goes_as_in_home_assistant(kv: Kv, fake: FakeClient, file: str, day: str, actions: str):
+    done = kv("rules", "import", str(DATA / file), *IMPORT[3:])
+    assert done.code == 0, done.out
+    rows = [line.split() for line in (DATA / day).read_text().splitlines()]
+    rules = {path[-1]: entry.value for path, entry in fake.entries.items() if path[:-1] == ROOT}
+    values = {str(Path(path[1:])): entry.value for path, entry in fake.entries.items() if path[0] == "home"}
+    values |= {entity: in_the_tree(entity, state) for clock, entity, state in rows if clock == "00:00"}
+    home = House(rules, **values)
+    for clock, entity, state in rows:
+        home.until(clock)
+        if "." not in entity:
+            home.send(Path(("home", "hass", "event", entity)), {"key": int(state), "battery": 90})
+        else:
+            home.set(clock, f"home.{entity}", in_the_tree(entity, state), trouble="lost" * (state == "unavailable"))
     home.until("23:59:59")
-    words = {True: "on", False: "off"}
-    assert [
-        f"{one.time.astimezone(BERLIN):%H:%M} {Path(one.path[1:])} {words.get(one.value, one.value)}"
-        for one in home.done
-        if one.path[1] != "automation"
-    ] == (DATA / "actions.txt").read_text().splitlines()
+    found = [as_recorded(one) for one in home.done if one.path[1] not in ("automation", "script")]
+    assert sorted(found) == sorted((DATA / actions).read_text().splitlines())
 
 
 @pytest.mark.proof
 @pytest.mark.timeout(1_800)
-def test_the_expected_actions_are_those_of_a_real_home_assistant():
+@pytest.mark.parametrize(("file", "day", "actions"), DAYS)
+def test_the_expected_actions_are_those_of_a_real_home_assistant(file: str, day: str, actions: str):
     release = RELEASES["2026.11"]
     install(release)
-    command = enter(release, ["python", "/mnt/record.py"], DATA)
+    command = enter(release, ["python", "/mnt/record.py", file, day], DATA)
     done = subprocess.run(command, env=environment(), capture_output=True, text=True, check=True, timeout=300)
-    assert done.stdout == (DATA / "actions.txt").read_text()
+    assert sorted(done.stdout.splitlines()) == sorted((DATA / actions).read_text().splitlines())
+
+
+def imported(kv: Kv, folder: FilePath, document: Any) -> Any:
+    (folder / "automations.yaml").write_text(document if isinstance(document, str) else json.dumps(document))
+    return kv("rules", "import", str(folder / "automations.yaml"))
+
+
+def rule(fake: FakeClient, name: str = "hall") -> Any:
+    return fake.entries[ROOT / (name,)].value
+
+
+def adopt(fake: FakeClient, config: str, entry: dict[str, Any], **source: Any) -> None:
+    fake.put(reading(config, entry))
+    fake.put(reading(f"@.sources.{entry['dest']}", Source("x/house", Path.parse(config), **source).value()))
+
+
+def test_adopted_entities_are_found_and_their_numbers_converted(kv: Kv, fake: FakeClient, tmp_path: FilePath):
+    meter = {"entity_id": "sensor.mains", "part": "state", "dest": "home.a", "entity": {"unit_of_measurement": "kW"}}
+    adopt(fake, "agent.mqtt.house.a", meter, kind="power")
+    heater = {"entity": "climate.den", "id": "f00", "part": "setpoint", "dest": "home.b", "hass_unit": "°F"}
+    adopt(fake, "agent.hass.house.adopted.b", heater, kind="setpoint", set=Path.parse("home.b.set"))
+    trigger = {"trigger": "numeric_state", "entity_id": "sensor.mains", "above": 4}
+    action = {"action": "climate.set_temperature", "entity_id": "climate.den", "data": {"temperature": 59}}
+    done = imported(kv, tmp_path, SIMPLE | {"triggers": trigger, "actions": action})
+    assert rule(fake) == {"when": "home.a", "if": "value > 4000.0 and not (old > 4000.0)", "do": {"home.b": 15}}
+    assert "warning" not in done.out
+
+
+def test_a_limit_in_an_unknown_unit_is_not_guessed(kv: Kv, fake: FakeClient, tmp_path: FilePath):
+    adopt(fake, "agent.mqtt.house.a", {"topic": "a", "dest": "home.mains", "scale": 1000}, kind="power")
+    trigger = {"trigger": "numeric_state", "entity_id": "sensor.mains", "above": 4}
+    assert "adopt sensor.mains again" in imported(kv, tmp_path, SIMPLE | {"triggers": trigger}).out
+
+
+def test_a_device_trigger_finds_its_entity_by_the_id_of_the_registry(kv: Kv, fake: FakeClient, tmp_path: FilePath):
+    adopt(
+        fake,
+        "agent.hass.house.adopted.a",
+        {"entity": "binary_sensor.a", "id": "f00", "part": "state", "dest": "home.a"},
+    )
+    trigger = {
+        "trigger": "device",
+        "device_id": "d",
+        "domain": "binary_sensor",
+        "type": "no_motion",
+        "entity_id": "f00",
+    }
+    imported(kv, tmp_path, SIMPLE | {"triggers": trigger})
+    assert (rule(fake)["when"], rule(fake)["if"]) == ("home.a", "not value")
+
+
+def test_helpers_are_created_once_and_loose_ends_reported(kv: Kv, fake: FakeClient, tmp_path: FilePath):
+    (tmp_path / "configuration.yaml").write_text("input_select: {mode: {options: [day, night]}}")
+    fake.put(reading("home.input_boolean.guests", True))
+    helpers = {"input_select.mode": "day", "input_boolean.guests": "on", "input_boolean.away": "off"}
+    conditions = [{"condition": "state", "entity_id": name, "state": state} for name, state in helpers.items()]
+    notify = {"action": "notify.phone", "data": {"message": "hello"}}
+    done = imported(kv, tmp_path, SIMPLE | {"conditions": conditions, "actions": notify})
+    assert [fake.entries[Path.parse(f"home.{name}")].value for name in helpers] == ["day", True, False]
+    assert "home.binary_sensor.pir: nothing writes it" in done.out
+    assert "home.notify.phone: no channel delivers it" in done.out
+
+
+@pytest.mark.parametrize(
+    "trigger",
+    [
+        {"trigger": "state", "entity_id": "group.all", "to": "not_home"},
+        {"trigger": "template", "value_template": "{{ states('person.a') != 'home' }}"},
+    ],
+)
+def test_an_outage_triggers_nothing(kv: Kv, fake: FakeClient, tmp_path: FilePath, trigger: Any):
+    imported(kv, tmp_path, {"group": {"all": ["person.a", "person.b"]}, "automation": SIMPLE | {"triggers": trigger}})
+    home = House({"hall": rule(fake)}, person__a=True, person__b=False)
+    home.set("01:00", "home.person.a", True, trouble="lost")
+    home.set("02:00", "home.person.a", True)
+    home.set("03:00", "home.person.a", False)
+    home.set("04:00", "home.person.a", False, trouble="lost")
+    home.set("05:00", "home.person.a", False)
+    assert home.log() == ["03:00:00 home.light.hall_lamp = True"]
+
+
+def test_other_services_are_called_only_if_an_agent_allows_them(kv: Kv, fake: FakeClient, tmp_path: FilePath):
+    automation = SIMPLE | {"actions": {"action": "vacuum.start", "target": {"entity_id": "vacuum.a"}}}
+    assert "--allow vacuum.start" in imported(kv, tmp_path, automation).out
+    fake.put(reading("@.status.agent.hass.house", {"allows": ["vacuum.*"]}))
+    imported(kv, tmp_path, automation)
+    assert rule(fake)["do"] == {"event": {"home.hass.call.vacuum.start": {"entity_id": "vacuum.a"}}}
+
+
+def test_a_bad_part_of_a_file_costs_only_its_automation(kv: Kv, fake: FakeClient, tmp_path: FilePath):
+    (tmp_path / "on.yaml").write_text(json.dumps(ON))
+    (tmp_path / "secrets.yaml").write_text("code: hunter2")
+    actions = {
+        "secret": "{action: notify.notify, data: {message: !secret code}}",
+        "lost": "!include nowhere.yaml",
+        "circle": "!include automations.yaml",
+        "included": "!include on.yaml",
+        "numbered": "!include on.yaml, variables: {rooms: {1: hall}}",
+    }
+    trigger = json.dumps(SIMPLE["triggers"])
+    text = "".join(f"- {{alias: {name}, triggers: {trigger}, actions: {one} }}\n" for name, one in actions.items())
+    done = imported(kv, tmp_path, text)
+    assert list(fake.entries) == [ROOT / ("included",), ROOT / ("numbered",)]
+    assert (done.code, done.out.count("skipped")) == (1, 3)
+
+
+def test_a_loop_costs_only_automations_that_are_part_of_it(kv: Kv, fake: FakeClient, tmp_path: FilePath):
+    in_step = [
+        {
+            "triggers": {"trigger": "state", "entity_id": source, "to": state},
+            "actions": {"action": f"switch.turn_{state}", "entity_id": target},
+        }
+        for source, target in (("switch.a", "switch.b"), ("switch.b", "switch.a"))
+        for state in ("on", "off")
+    ]
+    assert "part of a loop" in imported(kv, tmp_path, [SIMPLE, *in_step]).out
+    assert rule(fake)["when"] == "home.binary_sensor.pir"
 
 
 def test_printed_rules_can_be_imported(kv: Kv, fake: FakeClient, tmp_path: FilePath):
@@ -83,14 +220,17 @@ def test_entities_are_mapped_or_found_by_name(kv: Kv, fake: FakeClient, tmp_path
 @pytest.mark.parametrize(
     ("change", "reason"),
     [
-        ({"conditions": "{{ now().hour > 3 }}"}, "templates are not supported"),
-        ({"conditions": {"condition": "state", "entity_id": "a.b", "state": "on", "for": 5}}, "for in a state cond"),
-        ({"triggers": {"trigger": "device"}}, "device triggers are not supported; use a state trigger"),
+        ({"conditions": "{{ states.light | count > 3 }}"}, "does more than compare and calculate"),
+        ({"conditions": "{{ states('sensor.a') > 3 }}"}, "does more than compare and calculate"),
+        ({"conditions": {"condition": "state", "entity_id": "group.a", "state": "on"}}, "neither adopted nor defined"),
+        ({"triggers": {"trigger": "device"}}, "belongs to no entity"),
+        ({"actions": {"action": "script.a"}}, "script.a is not defined"),
+        ({"actions": [ON, {"condition": "state", "entity_id": "light.hall_lamp", "state": "on"}, ON]}, "right after"),
         ({"triggers": {"trigger": "time", "at": "07:00"}}, "it needs --zone"),
         ({"triggers": SIMPLE["triggers"] | {"to": "unavailable"}}, "has no equivalent"),
         ({"actions": ON | {"target": {"area_id": "hall"}}}, "area_id in a target is not supported; use entity_id"),
-        ({"actions": ON | {"data": {"rgb_color": [1, 2, 3]}}}, "rgb_color in light.turn_on"),
-        ({"actions": [ON, {"repeat": {"count": 2}}]}, "repeat in a list of actions"),
+        ({"actions": ON | {"data": {"flash": "short"}}}, "flash in light.turn_on"),
+        ({"actions": [ON, {"repeat": {"while": "{{ x }}"}}]}, "while in repeat"),
         ({"actions": [{"delay": 3}, ON], "mode": "queued"}, "mode queued"),
     ],
 )

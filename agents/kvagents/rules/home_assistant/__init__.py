@@ -1,4 +1,4 @@
-"""Translates Home Assistant automations into rules. Pure.
+"""Translates Home Assistant automations into rules. Pure, except for ``loading``.
 
 An automation is translated completely or not at all: a rule that lacks one condition would act at the wrong time.
 """

@@ -2,122 +2,95 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from typing import Any, Final
 
-from kvagents.rules.home_assistant.entities import Entities, entity_ids
+from kvagents.rules.home_assistant.devices import state_block
+from kvagents.rules.home_assistant.entities import Entities, slug
+from kvagents.rules.home_assistant.logic import (
+    DARK,
+    FALSE,
+    TRUE,
+    all_of,
+    any_of,
+    in_range,
+    is_in,
+    name_of,
+    negated,
+    subjects,
+    unless,
+)
+from kvagents.rules.home_assistant.logic import UNKNOWN as UNKNOWN
+from kvagents.rules.home_assistant.logic import has_state as has_state
+from kvagents.rules.home_assistant.scope import Extras, Scope
 from kvagents.rules.home_assistant.syntax import (
     Unsupported,
     blocks,
-    is_number,
+    duration,
+    is_template,
     listed,
-    literal,
     mapping,
-    number,
     only,
+    seconds,
     time_of_day,
 )
+from kvagents.rules.home_assistant.templates import constant, template_test
 
-TRUE: Final = "true"
-FALSE: Final = "false"
-UNKNOWN: Final = ("unknown", "unavailable")
-DARK: Final = "sun < -0.37"
-"""The apparent elevation of the sun's centre at sunrise and sunset."""
 _SINCE: Final = {"sunrise": f"hour >= 12 or not {DARK}", "sunset": f"hour >= 12 and {DARK}"}
-_TEXTS: Final = {"sensor", "select", "input_select", "text", "input_text", "climate", "media_player", "water_heater"}
-_BOOLEANS: Final = {"on": True, "true": True, "home": True, "off": False, "false": False, "not_home": False}
-
-
-def all_of(parts: Iterable[str]) -> str:
-    """The conjunction of expressions."""
-    kept = [part for part in parts if part != TRUE]
-    if FALSE in kept:
-        return FALSE
-    return " and ".join(f"({part})" if " or " in part and len(kept) > 1 else part for part in kept) or TRUE
-
-
-def any_of(parts: Iterable[str]) -> str:
-    """The disjunction of expressions."""
-    kept = [part for part in parts if part != FALSE]
-    return TRUE if TRUE in kept else " or ".join(kept) or FALSE
-
-
-def negated(text: str) -> str:
-    """The opposite of an expression."""
-    return {TRUE: FALSE, FALSE: TRUE}.get(text) or (f"not ({text})" if " " in text else f"not {text}")
-
-
-def subjects(block: Mapping[str, Any]) -> list[str]:
-    """The entities, or their attributes, that a trigger or condition looks at."""
-    attribute = block.get("attribute")
-    if attribute == "brightness":
-        raise Unsupported("brightness runs from 0 to 255 in Home Assistant, but is a percentage in the tree")
-    return [entity if attribute is None else f"{entity}.{attribute}" for entity in entity_ids(block.get("entity_id"))]
-
-
-def has_state(name: str, entity: str, states: Any) -> str:
-    """Build the test that the value called `name` is in one of these states."""
-    return any_of(_has_state(name, entity, state) for state in listed(states))
-
-
-def _has_state(name: str, entity: str, state: Any) -> str:
-    domain, text = entity.partition(".")[0], str(literal(state))
-    if is_number(state):
-        return f"{name} == {number(state)}"
-    if entity == "sun.sun":
-        return DARK if text == "below_horizon" else negated(DARK)
-    if domain == "cover" and text in ("open", "closed"):
-        return f"{name} > 0" if text == "open" else f"{name} == 0"
-    if text in UNKNOWN or (domain in ("cover", "lock", "person", "device_tracker") and text not in _BOOLEANS):
-        raise Unsupported(f"the state {text} of {entity} has no equivalent")
-    if text.startswith("input_") and "." in text:
-        raise Unsupported(f"comparing with the state of {text} is not supported")
-    if domain not in _TEXTS and text.lower() in _BOOLEANS:
-        return name if _BOOLEANS[text.lower()] else f"not {name}"
-    return f"{name} == {text!r}"
-
-
-def in_range(name: str, block: Mapping[str, Any], entities: Entities) -> str:
-    """Build the test that the value called `name` is strictly between ``above`` and ``below``."""
-    limits = {sign: block[key] for key, sign in (("above", ">"), ("below", "<")) if key in block}
-    if not limits:
-        raise Unsupported("numeric_state needs above or below")
-    return all_of(
-        f"{name} {sign} {number(limit) if is_number(limit) else entities.name(entity_ids(limit)[0])}"
-        for sign, limit in limits.items()
-    )
 
 
 def condition(given: Any, entities: Entities, trigger_id: str) -> str:
-    """Build the test that all conditions hold, for a run started by the trigger with this id."""
-    return all_of(_condition(block, entities, trigger_id) for block in blocks(given))
+    """Like :func:`all_hold`, for conditions that need no rules of their own, in a run started by this trigger."""
+    scope = Scope(entities, Extras(), {"trigger.id": trigger_id})
+    test = all_hold(given, scope)
+    if scope.extras.rules:
+        raise Unsupported("the condition needs a rule of its own")
+    return test
 
 
-def _condition(block: Mapping[str, Any], entities: Entities, trigger_id: str) -> str:
+def all_hold(given: Any, scope: Scope) -> str:
+    """Build the test that all conditions hold."""
+    return all_of([_condition(block, scope) for block in blocks(given)])
+
+
+def _condition(block: Mapping[str, Any], scope: Scope) -> str:
+    entities = scope.entities
     kind = block.get("condition") or next((key for key in ("and", "or", "not") if key in block), None)
-    if isinstance(kind, list):
-        return condition(kind, entities, trigger_id)
+    if isinstance(kind, list) or is_template(kind):
+        return all_hold(kind, scope)
+    if kind == "device":
+        kind, block = state_block(block, entities, "state")
     if kind in ("and", "or", "not"):
-        parts = [_condition(one, entities, trigger_id) for one in blocks(block.get("conditions", block.get(kind)))]
-        return all_of(parts) if kind == "and" else any_of(parts) if kind == "or" else negated(any_of(parts))
+        parts = [_condition(one, scope) for one in blocks(block.get("conditions", block.get(kind)))]
+        return all_of(parts) if kind == "and" else any_of(parts) if kind == "or" else unless(any_of(parts), entities)
     if kind == "state":
-        only(block, "a state condition", "condition", "entity_id", "attribute", "state", "match")
+        only(block, "a state condition", "condition", "entity_id", "attribute", "state", "match", "for")
         join = any_of if block.get("match") == "any" else all_of
-        return join(has_state(_name(one, entities), one, block.get("state")) for one in subjects(block))
+        return join(_state(one, block, scope) for one in subjects(block))
     if kind == "numeric_state":
         only(block, "a numeric_state condition", "condition", "entity_id", "attribute", "above", "below")
-        return all_of(in_range(_name(one, entities), block, entities) for one in subjects(block))
+        return all_of(in_range(name_of(one, entities), block, entities, one) for one in subjects(block))
+    if kind == "template":
+        return template_test(block.get("value_template"), scope)
     if kind == "trigger":
-        return TRUE if trigger_id in map(str, listed(block.get("id"))) else FALSE
+        return TRUE if scope.variables.get("trigger.id") in [str(one) for one in listed(block.get("id"))] else FALSE
     if kind == "time":
         return _time(block)
     if kind == "sun":
-        return _sun({**block, "options": {}, **mapping(block.get("options"))})
-    raise Unsupported(f"{literal(kind)} conditions are not supported")
+        return _sun({**block, "options": {}, **mapping(block.get("options"))}, scope)
+    raise Unsupported(f"{kind} conditions are not supported")
 
 
-def _name(entity: str, entities: Entities) -> str:
-    return "sun" if entity in ("sun.sun", "sun.sun.elevation") else entities.name(entity)
+def _state(entity: str, block: Mapping[str, Any], scope: Scope) -> str:
+    tests = [is_in(entity, state, scope.entities) for state in listed(block.get("state"))]
+    hold_s = seconds(constant(block.get("for", 0), scope))
+    if hold_s <= scope.lead_s:
+        return any_of(tests)
+    if "attribute" in block:
+        raise Unsupported("for is not supported together with attribute")
+    title, length = f"{slug(entity.partition('.')[2])}_for", duration(hold_s - scope.lead_s)
+    # A flag falls a moment after its state has ended, so the state is tested too.
+    return any_of(all_of([test, scope.flag(title, {"while": test, "for": length})]) for test in tests)
 
 
 def _time(block: Mapping[str, Any]) -> str:
@@ -128,15 +101,32 @@ def _time(block: Mapping[str, Any]) -> str:
         for sign, (hour, minute, second) in times.items()
     ]
     wraps = len(times) == 2 and times[">="] >= times["<"]
+    if times == {"<": (0, 0, 0)}:  # from midnight to midnight
+        parts = []
     days = [f"day_of_week == {str(day)!r}" for day in listed(block.get("weekday"))]
     return all_of([any_of(parts) if wraps else all_of(parts), any_of(days) if days else TRUE])
 
 
-def _sun(block: Mapping[str, Any]) -> str:
-    only(block, "a sun condition", "condition", "after", "before")
+def solar_time(event: Any, offset_s: float) -> str:
+    """Format a time such as ``sunset - 20 min``."""
+    return f"{event} {'-' if offset_s < 0 else '+'} {duration(abs(offset_s))}" if offset_s else str(event)
+
+
+def _sun(block: Mapping[str, Any], scope: Scope) -> str:
+    only(block, "a sun condition", "condition", "after", "before", "after_offset", "before_offset")
     after, before = (str(block.get(key, "")).lower() for key in ("after", "before"))
     if not {after, before} <= {"", *_SINCE}:
         raise Unsupported("a sun condition takes sunrise or sunset")
-    if (after, before) == ("sunset", "sunrise"):
+    after_s, before_s = (seconds(block.get(key, 0)) for key in ("after_offset", "before_offset"))
+    is_night = (after, before) == ("sunset", "sunrise")
+    if is_night and not after_s and not before_s:
         return DARK
-    return all_of([_SINCE.get(after, TRUE), negated(_SINCE.get(before, FALSE))])
+
+    def since(event: str, offset_s: float, lead_s: float) -> str:
+        if not offset_s:
+            return _SINCE[event]
+        return scope.flag(f"after_{event}", {"during": f"{solar_time(event, offset_s - lead_s)}..24:00"})
+
+    parts = [since(after, after_s, scope.lead_s)] if after else []
+    parts += [negated(since(before, before_s, 0))] if before else []
+    return any_of(parts) if is_night else all_of(parts)

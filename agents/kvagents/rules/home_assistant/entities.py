@@ -5,17 +5,41 @@ from __future__ import annotations
 import keyword
 import re
 import unicodedata
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
 from typing import Any, Final
 
 from kvagents.framework.errors import shown
+from kvagents.framework.planning.attributes import read_path
+from kvagents.framework.planning.config import Config
+from kvagents.framework.planning.convert import AttributeProblem
 from kvagents.framework.planning.expression import FUNCTIONS
+from kvagents.rules.home_assistant.definitions import Definitions
 from kvagents.rules.home_assistant.syntax import Unsupported, listed, literal
 from kvagents.rules.language import OWN_NAMES
 from kvnode.core.path import Path
+from kvnode.data.about import About
+from kvnode.data.points import describe
+from kvnode.data.sources import Source
+from kvnode.data.units import conversion
 
 HOME: Final = Path(("home",))
 _ENTITY: Final = re.compile(r"[a-z_]+\.[a-z0-9_]+")
+_QUOTED: Final = re.compile(r"""'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*\"""")
+_RESERVED: Final = {*OWN_NAMES, *FUNCTIONS, "holds", "known"}
+_PARTS: Final = {
+    "color_temp_kelvin": "colour_temp",
+    "rgb_color": "colour",
+    "percentage": "speed",
+    "preset_mode": "preset",
+    "current_position": "position",
+    "current_tilt_position": "tilt",
+    "temperature": "setpoint",
+    "current_temperature": "temperature",
+    "current_humidity": "humidity",
+    "hvac_action": "action",
+}
+"""The parts of devices for Home Assistant's attributes."""
 
 
 def slug(text: str) -> str:
@@ -31,39 +55,158 @@ def entity_ids(value: Any) -> list[str]:
     return found
 
 
+@dataclass(frozen=True, slots=True)
+class Adopted:
+    """The point for a part of an entity. Home Assistant shows it in `unit`."""
+
+    path: Path
+    unit: str | None = None
+
+
+@dataclass(slots=True)
+class Tree:
+    """The facts of the tree that an import needs."""
+
+    sources: Mapping[Path, Source] = field(default_factory=dict)
+    adopted: dict[str, dict[str, Adopted]] = field(default_factory=dict)
+    """The parts of each adopted entity."""
+    registry: dict[str, str] = field(default_factory=dict)
+    """Entity ids by their id in Home Assistant's registry."""
+    allows: Sequence[str] = ()
+    """Patterns of the services that a hass agent calls."""
+    rescaled: set[Path] = field(default_factory=set)
+    """The entries that convert an MQTT value, without saying in which unit Home Assistant shows it."""
+
+    def adopt(self, config: Config, degrees: str | None = None) -> None:
+        """Add the entities of an mqtt or hass agent. Home Assistant shows MQTT temperatures in `degrees`."""
+        for path in config:
+            if "part" not in config.own(path) and config.own(path).keys() & {"scale", "offset"}:
+                self.rescaled.add(path)
+            given = config.inherited(path) if "part" in config.own(path) else {}
+            entity = given.get("entity_id", given.get("entity"))
+            try:
+                dest = given and (read_path(config, path, "dest") or read_path(config, path, "state"))
+            except AttributeProblem:
+                continue
+            if not isinstance(entity, str) or not isinstance(dest, Path):
+                continue
+            announced = given["entity"] if isinstance(given.get("entity"), dict) else {}
+            unit = given.get("hass_unit") or (given["part"] == "state" and announced.get("unit_of_measurement")) or None
+            if announced and given.get("kind") in ("temperature", "setpoint"):
+                unit = degrees or unit
+            self.adopted.setdefault(entity, {})[str(given["part"])] = Adopted(dest, unit)
+            if "id" in given:
+                self.registry[str(given["id"])] = entity
+
+
 class Entities:
     """Maps entities to paths. An attribute is written ``light.hall.brightness``.
 
-    An entity gets the path that is `given` for it, or else the only `known` path that ends like its name, or else
-    ``home.DOMAIN.NAME``.
+    An entity gets the path that is `given` for it, or the one at which it was adopted, or else the only `known` path
+    that ends like its name, or else ``home.DOMAIN.NAME``.
     """
 
-    def __init__(self, given: Mapping[str, Path], known: Iterable[Path] = ()) -> None:
+    def __init__(
+        self,
+        given: Mapping[str, Path],
+        known: Iterable[Path] = (),
+        tree: Tree | None = None,
+        definitions: Definitions | None = None,
+    ) -> None:
         self.given: Final = given
+        self.tree: Final = tree or Tree()
+        self.definitions: Final = definitions or Definitions()
         self.paths: Final[dict[str, Path]] = {}
         """The entities that have been looked up."""
         self.names: Final[dict[str, Path]] = {}
         """The names that expressions use for them."""
+        self._units: Final = {one.path: one.unit for parts in self.tree.adopted.values() for one in parts.values()}
         self._endings: Final[dict[str, list[Path]]] = {}
-        self._matched: Final[set[Path]] = set(given.values())
+        self._matched: Final[set[Path]] = {*given.values(), *self._units}
         for path in known:
             for start in range(len(path)):
                 self._endings.setdefault(slug("_".join(map(str, path[start:]))), []).append(path)
 
+    def is_bound(self, entity: str) -> bool:
+        """Return True if the entity is adopted or mapped, so that its definition does not matter."""
+        return entity in self.given or entity in self.tree.adopted
+
     def path(self, entity: str) -> Path:
-        """Return the path of an entity."""
+        """Return the path of an entity. Raises Unsupported."""
         if entity not in self.paths:
-            self.paths[entity] = self.given.get(entity) or self._match(entity) or HOME / tuple(entity.split("."))
+            self.paths[entity] = self.given.get(entity) or self._find(entity)
         return self.paths[entity]
 
     def name(self, entity: str) -> str:
         """Return the name that expressions use for an entity."""
-        path, name = self.path(entity), slug(entity.partition(".")[2])
-        if not name.isidentifier() or keyword.iskeyword(name) or name in (*OWN_NAMES, *FUNCTIONS):
-            name = slug(entity)
+        return self.name_for(self.path(entity), *entity.split(".", 1))
+
+    def name_for(self, path: Path, domain: str, own: str) -> str:
+        """Return the name that expressions use for a path."""
+        name = slug(own)
+        if not name.isidentifier() or keyword.iskeyword(name) or name in _RESERVED:
+            name = slug(f"{domain}_{own}")
         while self.names.setdefault(name, path) != path:
-            name = f"{entity.partition('.')[0]}_{name}"
+            name = f"{domain}_{name}"
         return name
+
+    def paths_in(self, expression: str) -> dict[str, Path]:
+        """Return the names in an expression, with their paths."""
+        words = re.findall(r"\w+", _QUOTED.sub("", expression))
+        return {word: self.names[word] for word in words if word in self.names}
+
+    def kind(self, entity: str) -> str | None:
+        """Return the kind of an entity's point, if an agent declares it."""
+        source = self.tree.sources.get(self.path(entity))
+        return None if source is None else source.kind
+
+    def to_tree(self, entity: str, value: float) -> float:
+        """Convert a number from the unit that Home Assistant shows to that of the tree."""
+        convert = conversion(*self._both_units(entity))
+        return value if convert is None else convert(value)
+
+    def scaled(self, entity: str, expression: str, *, to_tree: bool) -> str:
+        """Convert an expression between these units, in either direction."""
+        there, here = self._both_units(entity)
+        convert = conversion(there, here) if to_tree else conversion(here, there)
+        if convert is None:
+            return expression
+        offset = f" + {convert(0):.12g}" if convert(0) else ""
+        return f"round({expression} * {(convert(1000) - convert(0)) / 1000:.12g}{offset}, 6)"
+
+    def _both_units(self, entity: str) -> tuple[str | None, str | None]:
+        path = self.path(entity)
+        source, there = self.tree.sources.get(path), self._units.get(path)
+        if source is None:
+            if there is not None:
+                raise Unsupported(f"the unit of {path} is not known until its agent has run")
+            return None, None
+        if source.config in self.tree.rescaled:
+            raise Unsupported(f"Home Assistant's unit for {path} is not known; adopt {entity} again")
+        here = describe(path, source, About()).unit
+        if path not in self._units and here in ("°C", "°F"):
+            there = self.definitions.degrees
+        return there, here
+
+    def _find(self, entity: str) -> Path:
+        domain, name, *attribute = entity.split(".", 2)
+        whole = f"{domain}.{name}"
+        part = _PARTS.get(attribute[0], attribute[0]) if attribute else "state"
+        if (domain, part) == ("cover", "position"):
+            return self.path(whole)
+        if whole in self.tree.adopted and whole not in self.given:
+            parts = self.tree.adopted[whole]
+            found = parts.get(part) or (parts.get("mode") if part == "state" else None)
+            if found is None:
+                raise Unsupported(f"{whole} was adopted without its {part}")
+            return found.path
+        if attribute and (main := self.given.get(whole) or self.paths.get(whole) or self._match(whole)):
+            self.paths.setdefault(whole, main)
+            if main / (part,) in self.tree.sources:
+                return main / (part,)
+        if domain in ("group", "automation", "script", "scene", "timer", "sun"):
+            raise Unsupported(f"{whole} is neither adopted nor defined in a way that can be imported")
+        return self._match(entity) or HOME / tuple(entity.split("."))
 
     def _match(self, entity: str) -> Path | None:
         found = self._endings.get(slug(entity.partition(".")[2]), [])

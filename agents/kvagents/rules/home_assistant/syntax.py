@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
+from dataclasses import dataclass
 from typing import Any, Final
 
 from kvagents.framework.errors import shown
@@ -16,6 +17,26 @@ _WITHOUT_EFFECT: Final = {"alias", "id", "enabled", "metadata", "description", "
 
 class Unsupported(Exception):
     """The rule language cannot express this. The message is for the report."""
+
+
+@dataclass(frozen=True, slots=True)
+class Unreadable:
+    """Stands for a part of a file that could not be read, such as a secret."""
+
+    reason: str
+
+
+def require_readable(value: Any) -> None:
+    """Refuse a definition that has an unreadable part."""
+    if isinstance(value, Unreadable):
+        raise Unsupported(value.reason)
+    for item in value.values() if isinstance(value, dict) else value if isinstance(value, list) else ():
+        require_readable(item)
+
+
+def is_template(value: Any) -> bool:
+    """Return True for text that Home Assistant renders."""
+    return isinstance(value, str) and ("{{" in value or "{%" in value)
 
 
 def listed(value: Any) -> list[Any]:
@@ -32,7 +53,8 @@ def mapping(value: Any) -> dict[str, Any]:
 
 def blocks(value: Any) -> list[dict[str, Any]]:
     """The triggers, conditions or actions that are enabled."""
-    return [block for block in map(mapping, listed(value)) if is_on(block.get("enabled", True))]
+    given = ({"condition": "template", "value_template": one} if is_template(one) else one for one in listed(value))
+    return [block for block in map(mapping, given) if is_on(block.get("enabled", True))]
 
 
 def is_on(value: Any) -> bool:
@@ -50,8 +72,8 @@ def only(block: Mapping[str, Any], what: str, *known: str) -> None:
 
 def literal(value: Any) -> Any:
     """The value, unless it is a template."""
-    if isinstance(value, str) and ("{{" in value or "{%" in value):
-        raise Unsupported(f"templates are not supported: {shown(value)}")
+    if is_template(value):
+        raise Unsupported(f"a template is not supported here: {shown(value)}")
     return value
 
 
@@ -89,6 +111,6 @@ def duration(length_s: float) -> str:
 def time_of_day(value: Any) -> tuple[int, int, int]:
     """Hour, minute and second."""
     found = _CLOCK.fullmatch(str(value))
-    if found is None or found[1]:
+    if found is None or found[1] or int(found[2]) > 23:
         raise Unsupported(f"only fixed times of day are supported, not {shown(value)}")
     return int(found[2]), int(found[3]), int(float(found[4] or 0))

@@ -3,11 +3,28 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
-from typing import Any
+from dataclasses import dataclass, field, replace
+from itertools import product
+from typing import Any, Final
 
-from kvagents.rules.home_assistant.conditions import TRUE, UNKNOWN, all_of, has_state, in_range, negated, subjects
-from kvagents.rules.home_assistant.entities import Entities
+from kvagents.rules.home_assistant.conditions import solar_time
+from kvagents.rules.home_assistant.devices import state_block
+from kvagents.rules.home_assistant.entities import Entities, slug
+from kvagents.rules.home_assistant.logic import (
+    TRUE,
+    UNKNOWN,
+    all_of,
+    detailed,
+    has_state,
+    in_range,
+    is_group,
+    is_in,
+    name_of,
+    negated,
+    strict,
+    subjects,
+)
+from kvagents.rules.home_assistant.scope import EVENTS, RELAYS, Computed, Extras, Scope, digest
 from kvagents.rules.home_assistant.syntax import (
     Unsupported,
     duration,
@@ -18,79 +35,169 @@ from kvagents.rules.home_assistant.syntax import (
     seconds,
     time_of_day,
 )
+from kvagents.rules.home_assistant.templates import constant, template_test
+
+MAX_TIMES: Final = 100
+"""The most times of day that a pattern may be spelled out as."""
+_DAY_S: Final = 86_400
+_PRESSED: Final = ("button", "input_button", "event")
+_INTERNAL: Final = ("state_changed", "call_service", "homeassistant_start", "homeassistant_started", "timer.finished")
+"""Events of Home Assistant's own workings, which say nothing about kvnode's."""
 
 
 @dataclass(frozen=True, slots=True)
 class Cause:
-    """The attributes that trigger a rule, and what its ``if`` must test."""
+    """The attributes that trigger a rule, what its ``if`` must test, and the variables below ``trigger``."""
 
     attributes: Mapping[str, Any]
     test: str = TRUE
+    variables: Mapping[str, Any] = field(default_factory=dict)
 
 
-def causes(trigger: Mapping[str, Any], entities: Entities) -> Iterator[Cause]:
-    """One cause for each entity of the trigger."""
+def causes(trigger: Mapping[str, Any], entities: Entities, extras: Extras | None = None) -> Iterator[Cause]:
+    """One cause for each entity of the trigger. `extras` gets the rules that these causes rely on."""
+    scope = Scope(entities, extras or Extras())
     kind = trigger.get("trigger", trigger.get("platform"))
     block = {key: value for key, value in trigger.items() if key not in ("trigger", "platform", "options")}
     block |= mapping(trigger.get("options"))
+    if kind == "device":
+        kind, block = state_block(block, scope.entities, "to")
+    hold_s = seconds(constant(block.get("for", 0), scope))
     if kind == "time":
         yield _time(block)
+    elif kind == "time_pattern":
+        yield _pattern(block)
     elif kind == "sun":
         only(block, "a sun trigger", "event", "offset")
-        offset_s = seconds(block.get("offset", 0))
-        offset = f" {'-' if offset_s < 0 else '+'} {duration(abs(offset_s))}" if offset_s else ""
-        yield Cause({"at": f"{block.get('event')}{offset}"})
+        yield Cause({"at": solar_time(block.get("event"), seconds(block.get("offset", 0)))})
+    elif kind == "template":
+        only(block, "a template trigger", "value_template", "for")
+        yield _edge(template_test(block.get("value_template"), scope), hold_s)
+    elif kind == "event":
+        yield from _events(block, scope)
     elif kind in ("state", "numeric_state"):
         for entity in subjects(block):
-            if entity.startswith("sun."):
-                raise Unsupported("sun.sun is not supported in triggers; use a sun trigger")
-            yield (_state if kind == "state" else _numeric)(block, entity, entities)
+            state = block["to"] if isinstance(block.get("to"), str) else Computed(entity=entity)
+            variables = {"trigger.entity_id": entity, "trigger.to_state.state": state}
+            for cause in (_state if kind == "state" else _numeric)(block, entity, hold_s, scope):
+                yield replace(cause, variables={} if "attribute" in block else variables)
     else:
-        hint = "; use a state trigger" if kind == "device" else ""
-        raise Unsupported(f"{kind} triggers are not supported{hint}")
+        raise Unsupported(f"{kind} triggers are not supported")
+
+
+def _edge(test: str, hold_s: float) -> Cause:
+    return Cause({"while": strict(test), **({"for": duration(hold_s)} if hold_s else {}), "initially": "wait"})
+
+
+def _clock(hour: int, minute: int, second: int) -> str:
+    return f"{hour:02}:{minute:02}:{second:02}".removesuffix(":00")
 
 
 def _time(block: Mapping[str, Any]) -> Cause:
     only(block, "a time trigger", "at", "weekday")
     days = ",".join(map(str, listed(block.get("weekday"))))
-    clocks = ("{:02}:{:02}:{:02}".format(*time_of_day(one)).removesuffix(":00") for one in listed(block.get("at")))
-    times = [f"{clock} {days}".strip() for clock in clocks]
+    times = [f"{_clock(*time_of_day(one))} {days}".strip() for one in listed(block.get("at"))]
     return Cause({"at": times[0] if len(times) == 1 else times})
 
 
-def _state(block: Mapping[str, Any], entity: str, entities: Entities) -> Cause:
+def _pattern(block: Mapping[str, Any]) -> Cause:
+    """Units above the largest given one match always, and those below it default to zero."""
+    only(block, "a time_pattern trigger", "hours", "minutes", "seconds")
+    fields, default = [], "*"
+    for key, size in (("hours", 24), ("minutes", 60), ("seconds", 60)):
+        text = str(block.get(key, default))
+        default = "0" if key in block else default
+        digits = text.removeprefix("/")
+        if text != "*" and not (digits.isdecimal() and text.startswith("/") <= int(digits) < size):
+            raise Unsupported(f"{key}: {text} is not a valid pattern")
+        fields.append([int(text)] if text.isdecimal() else range(0, size, 1 if text == "*" else int(digits)))
+    times = list(product(*fields))
+    step_s = _DAY_S / len(times)
+    if len(times) > 1 and all(h * 3600 + m * 60 + s == n * step_s for n, (h, m, s) in enumerate(times)):
+        return Cause({"at": f"every {duration(step_s)}"})
+    if len(times) > MAX_TIMES:
+        raise Unsupported(f"the time pattern is uneven, and has more than {MAX_TIMES} times a day")
+    return Cause({"at": [_clock(*time) for time in times]})
+
+
+def _events(block: Mapping[str, Any], scope: Scope) -> Iterator[Cause]:
+    only(block, "an event trigger", "event_type", "event_data")
+    match = constant(mapping(block.get("event_data")), scope)
+    for event_type in map(str, listed(constant(block.get("event_type"), scope))):
+        if event_type in _INTERNAL:
+            raise Unsupported(f"the event {event_type} is not supported")
+        path = scope.entities.given.get(event_type.lower(), EVENTS / (event_type,))
+        variables = {f"trigger.event.data.{key}": value for key, value in match.items()}
+        yield Cause({"when": str(path), **({"match": match} if match else {})}, variables=variables)
+
+
+def _state(block: Mapping[str, Any], entity: str, hold_s: float, scope: Scope) -> Iterator[Cause]:
     only(block, "a state trigger", "entity_id", "attribute", "from", "to", "not_from", "not_to", "for")
-    new, old = _matches("value", block, "to", entity), _matches("old", block, "from", entity)
+    entities = scope.entities
+    if entity == "sun.sun" or is_group(entity, entities):
+        yield from _two_states(block, entity, hold_s, scope)
+        return
+    states = [*listed(block.get("to")), *listed(block.get("from"))]
+    entity = detailed(entity, [*states, *listed(block.get("not_to")), *listed(block.get("not_from"))], entities)
+    path = str(entities.path(entity))
+    if entity.partition(".")[0] in _PRESSED and (states or hold_s or "attribute" in block):
+        raise Unsupported(f"{entity} can only trigger on each press")
+    new, old = _matches("value", block, "to", entity, scope), _matches("old", block, "from", entity, scope)
     if (new, old) in (("value", "not old"), ("not value", "old")):
         old = TRUE  # a boolean has only one other state
-    if hold_s := seconds(block.get("for", 0)):
-        if old != TRUE or len(listed(block.get("to"))) != 1:
-            raise Unsupported("a state trigger with for needs one state in to, and cannot depend on from")
-        return Cause(
-            {
-                "while": has_state(entities.name(entity), entity, block["to"]),
-                "for": duration(hold_s),
-                "initially": "wait",
-            }
-        )
-    if entity.startswith("cover.") and "attribute" not in block:  # a move between two open positions is not a change
-        old = all_of([old, "(old > 0) != (value > 0)"])
-    return Cause({"when": str(entities.path(entity))}, all_of([new, old]))
+    is_cover = entity.startswith("cover.") and entity.count(".") == 1
+    moved = "(old > 0) != (value > 0)" if is_cover else TRUE  # a move between two open positions is not a change
+    if not hold_s:
+        yield Cause({"when": path}, all_of([new, old, moved]))
+    elif old == TRUE and block.get("to") is not None:
+        for state in listed(block["to"]):
+            yield _edge(has_state(entities.name(entity), entity, state, entities), hold_s)
+    elif new == TRUE and len(listed(block.get("from"))) == 1:
+        yield _edge(negated(has_state(entities.name(entity), entity, block["from"], entities)), hold_s)
+    elif is_cover:
+        raise Unsupported("for on a cover needs a state in to or from")
+    else:
+        yield _lasting_change(entity, all_of([new, old]), block, hold_s, scope)
 
 
-def _matches(name: str, block: Mapping[str, Any], key: str, entity: str) -> str:
+def _lasting_change(entity: str, test: str, block: Mapping[str, Any], hold_s: float, scope: Scope) -> Cause:
+    """Build the cause for a change that passes `test`, and is not followed by another for `hold_s`."""
+    path = str(scope.entities.path(entity))
+    name = f"{slug(entity.partition('.')[2])}_changed_{digest([path, test, hold_s])}"
+    relay = RELAYS / (name,)
+    if test == TRUE:
+        scope.extras.rules[name] = {"when": path, "do": [duration(hold_s), {"event": {str(relay): True}}]}
+        return Cause({"when": str(relay)})
+    if len(listed(block.get("to"))) != 1:
+        raise Unsupported("a state trigger with for needs one state in to or in from")
+    scope.extras.rules[name] = {"when": path, "do": {str(relay): {"expr": test}}}
+    return _edge(scope.boolean(relay), hold_s)
+
+
+def _two_states(block: Mapping[str, Any], entity: str, hold_s: float, scope: Scope) -> Iterator[Cause]:
+    """Build the causes for the sun or a group, which have no path."""
+    pairs = (("on", "off"), ("home", "not_home"), ("open", "closed"), ("above_horizon", "below_horizon"))
+    opposite = {one: other for pair in pairs for one, other in (pair, pair[::-1])}
+    targets = listed(block.get("to")) or [opposite.get(str(one), one) for one in listed(block.get("from"))]
+    if not targets or any(one in UNKNOWN for one in listed(block.get("from"))):
+        raise Unsupported(f"a trigger on {entity} needs a state in to or from")
+    for state in targets:
+        yield _edge(is_in(entity, state, scope.entities), hold_s)
+
+
+def _matches(name: str, block: Mapping[str, Any], key: str, entity: str, scope: Scope) -> str:
     if block.get(key) is not None:
-        return has_state(name, entity, block[key])
+        return has_state(name, entity, block[key], scope.entities)
     # Unknown values never trigger a rule, so there is no need to exclude them.
-    return negated(has_state(name, entity, [one for one in listed(block.get(f"not_{key}")) if one not in UNKNOWN]))
+    excluded = [one for one in listed(block.get(f"not_{key}")) if one not in UNKNOWN]
+    return negated(has_state(name, entity, excluded, scope.entities))
 
 
-def _numeric(block: Mapping[str, Any], entity: str, entities: Entities) -> Cause:
+def _numeric(block: Mapping[str, Any], entity: str, hold_s: float, scope: Scope) -> Iterator[Cause]:
     only(block, "a numeric_state trigger", "entity_id", "attribute", "above", "below", "for")
-    hold_s = seconds(block.get("for", 0))
-    if hold_s or not all(is_number(block.get(key, 0)) for key in ("above", "below")):
-        return Cause(
-            {"while": in_range(entities.name(entity), block, entities), "for": duration(hold_s), "initially": "wait"}
-        )
-    crosses = all_of([in_range("value", block, entities), negated(in_range("old", block, entities))])
-    return Cause({"when": str(entities.path(entity))}, crosses)
+    entities = scope.entities
+    if hold_s or entity.startswith("sun.") or not all(is_number(block.get(key, 0)) for key in ("above", "below")):
+        yield _edge(in_range(name_of(entity, entities), block, entities, entity), hold_s)
+    else:
+        inside, before = (in_range(name, block, entities, entity) for name in ("value", "old"))
+        yield Cause({"when": str(entities.path(entity))}, all_of([inside, negated(before)]))

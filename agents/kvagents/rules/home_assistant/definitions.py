@@ -1,0 +1,79 @@
+"""The scripts, scenes, groups and helpers that a configuration defines."""
+
+from __future__ import annotations
+
+import re
+import unicodedata
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from typing import Any, Final
+
+from kvagents.rules.home_assistant.syntax import Unreadable, is_number, is_on, listed, number
+
+HELPERS: Final = ("input_boolean", "input_number", "input_select", "input_text", "counter")
+_GROUPED: Final = ("light", "switch", "binary_sensor", "fan")
+
+
+@dataclass(slots=True)
+class Definitions:
+    """Definitions by entity id. `degrees` is the unit in which the house shows temperatures, if that is known."""
+
+    scripts: dict[str, Any] = field(default_factory=dict)
+    scenes: dict[str, Any] = field(default_factory=dict)
+    groups: dict[str, dict[str, Any]] = field(default_factory=dict)
+    helpers: dict[str, dict[str, Any]] = field(default_factory=dict)
+    degrees: str | None = None
+
+    def add(self, document: Any) -> None:
+        """Add those of a configuration or a package."""
+        for domain, section in sections(document):
+            named = section if isinstance(section, dict) else {}
+            if domain == "script":
+                self.scripts |= {f"script.{name}": one for name, one in named.items()}
+            elif domain == "group":
+                for name, one in named.items():
+                    self.groups[f"group.{_object_id(name)}"] = one if isinstance(one, dict) else {"entities": one}
+            elif domain in HELPERS:
+                self.helpers |= {
+                    f"{domain}.{name}": one if isinstance(one, dict) else {} for name, one in named.items()
+                }
+            elif domain == "homeassistant" and "unit_system" in named:
+                self.degrees = "°C" if named["unit_system"] == "metric" else "°F"
+            for one in listed(section):
+                if isinstance(one, dict) and domain == "scene":
+                    self.scenes[f"scene.{_object_id(one.get('name'))}"] = one.get("entities")
+                elif isinstance(one, dict) and domain in _GROUPED and one.get("platform") == "group":
+                    self.groups[f"{domain}.{_object_id(one.get('name'))}"] = one
+
+    def initial(self, helper: str) -> Any:
+        """Return the value that a new helper has in Home Assistant, or None if that is not known."""
+        domain, given = helper.partition(".")[0], self.helpers.get(helper, {})
+        value = given.get("initial")
+        if isinstance(value, Unreadable | list | dict):
+            return None
+        if domain == "input_boolean":
+            return value is not None and is_on(value)
+        if domain in ("input_number", "counter"):
+            value = given.get("min", 0 if domain == "counter" else None) if value is None else value
+            return number(value) if is_number(value) else None
+        if domain == "input_select" and value is None:
+            value = next(iter(listed(given.get("options"))), None)
+        if value is None and domain == "input_text" and helper in self.helpers:
+            return ""
+        return str(value) if isinstance(value, str | int | float) else None
+
+
+def sections(document: Any) -> Iterator[tuple[str, Any]]:
+    """Yield the domain and content of each section, also in packages. ``automation old`` has the domain automation."""
+    for key, section in document.items() if isinstance(document, dict) else ():
+        yield key.split(" ")[0], section
+        packages = section.get("packages") if key == "homeassistant" and isinstance(section, dict) else None
+        if isinstance(packages, Unreadable):
+            yield "automation", packages
+        for package in packages.values() if isinstance(packages, dict) else ():
+            yield from [("automation", package)] if isinstance(package, Unreadable) else sections(package)
+
+
+def _object_id(name: Any) -> str:
+    plain = unicodedata.normalize("NFKD", str(name).lower().replace("ß", "ss"))
+    return re.sub(r"[^a-z0-9]+", "_", "".join(one for one in plain if not unicodedata.combining(one))).strip("_")

@@ -1,0 +1,122 @@
+"""Reads YAML as Home Assistant does: with ``!include`` and its relatives, any keys, and repeated keys.
+
+Whatever cannot be read becomes an :class:`~.syntax.Unreadable`, which costs only the automation that uses it. Secrets
+are never read, because rules are copied to all nodes.
+"""
+
+from __future__ import annotations
+
+import warnings
+from pathlib import Path as FilePath
+from typing import Any, Final
+
+from ruamel.yaml import YAML
+from ruamel.yaml.error import MarkedYAMLError, YAMLError
+from ruamel.yaml.nodes import MappingNode, Node, SequenceNode
+
+from kvagents.rules.files import MAX_BYTES
+from kvagents.rules.home_assistant.syntax import Unreadable, listed
+from kvnode.data.encodings import LONGEST_MARK, encoding_of
+from kvnode.data.scalars import plain_scalar
+
+MAX_ITEMS: Final = 2_000_000
+"""The most values in all files together, with aliases expanded."""
+_STANDARD: Final = "tag:yaml.org,2002:"
+_PLAIN: Final = {_STANDARD + name for name in ("null", "bool", "int", "float")}
+_IRRELEVANT: Final = ("lovelace", "frontend", "sensor", "template", "recorder", "logbook", "history", "customize")
+"""Top-level keys of a configuration whose includes are not worth reading."""
+
+
+class _TooLarge(Exception):
+    pass
+
+
+def load_file(file: FilePath) -> Any:
+    """Read a file, with all that it includes."""
+    return _bounded(file, lambda loader: loader.file(file))
+
+
+def load_data(data: bytes, file: FilePath) -> Any:
+    """Read the contents of a file, with all that it includes."""
+    return _bounded(file, lambda loader: loader.data(data, file))
+
+
+def _bounded(file: FilePath, load: Any) -> Any:
+    try:
+        return load(_Loader())
+    except (_TooLarge, RecursionError):
+        return Unreadable(f"{file} has more than {MAX_ITEMS} values, or is nested too deeply")
+
+
+class _Loader:
+    def __init__(self) -> None:
+        self._items = 0
+        self._open: list[FilePath] = []
+
+    def file(self, file: FilePath) -> Any:
+        if file.resolve() in self._open:
+            return Unreadable(f"{file} includes itself")
+        if not file.is_file() or file.name == "secrets.yaml":
+            return Unreadable(f"{file} cannot be included")
+        try:
+            with file.open("rb") as stream:
+                return self.data(stream.read(MAX_BYTES + 1), file)
+        except OSError as error:
+            return Unreadable(f"{file}: {error.strerror}")
+
+    def data(self, data: bytes, file: FilePath) -> Any:
+        if len(data) > MAX_BYTES:
+            return Unreadable(f"{file} is larger than {MAX_BYTES >> 20} MiB")
+        try:
+            with warnings.catch_warnings():
+                warnings.simplefilter("ignore")  # an anchor may be defined twice
+                text = data.decode(encoding_of(data[: LONGEST_MARK + 1]))
+                nodes = list(YAML(typ="safe", pure=True).compose_all(text))
+        except UnicodeDecodeError:
+            return Unreadable(f"{file} is not UTF-8 text")
+        except YAMLError as error:
+            mark = error.problem_mark if isinstance(error, MarkedYAMLError) else None
+            return Unreadable(f"{file}{'' if mark is None else f', line {mark.line + 1}'}: not valid YAML")
+        self._open.append(file.resolve())
+        documents = [self._value(node, file.parent, is_top=len(self._open) == 1) for node in nodes]
+        self._open.pop()
+        return documents[0] if len(documents) == 1 else [item for one in documents for item in listed(one)]
+
+    def _value(self, node: Node, folder: FilePath, *, is_top: bool = False) -> Any:
+        self._items += 1
+        if self._items > MAX_ITEMS:
+            raise _TooLarge
+        if isinstance(node, SequenceNode):
+            return [self._value(item, folder) for item in node.value]
+        if isinstance(node, MappingNode):
+            found: dict[str, Any] = {}
+            for key, item in node.value:
+                if key.value == "<<":
+                    for merged in listed(self._value(item, folder)):
+                        found = merged | found if isinstance(merged, dict) else found | {"<<": merged}
+                elif not (is_top and key.value in _IRRELEVANT):
+                    found[str(key.value)] = self._value(item, folder)
+            return found
+        tag, text = str(node.tag), str(node.value)
+        if tag.startswith("!"):
+            return self._tagged(tag, text, folder)
+        try:
+            return plain_scalar(text) if tag in _PLAIN else text
+        except ValueError:
+            return text
+
+    def _tagged(self, tag: str, name: str, folder: FilePath) -> Any:
+        if tag == "!include":
+            return self.file(folder / name)
+        if not tag.startswith("!include_dir_"):
+            return Unreadable(f"{tag} {name} is not supported" + ("; the tree holds no secrets" * (tag == "!secret")))
+        if not (folder / name).is_dir():
+            return Unreadable(f"{folder / name} is not a folder")
+        files = [one for one in sorted((folder / name).rglob("*.yaml")) if one.name != "secrets.yaml"]
+        found = [(file.stem, self.file(file)) for file in files if not file.name.startswith(".")]
+        if tag.endswith("_merge_named"):
+            maps = (one if isinstance(one, dict) else {stem: one} for stem, one in found if one)
+            return {key: value for one in maps for key, value in one.items()}
+        if tag.endswith("_named"):
+            return dict(found)
+        return [item for _, one in found for item in listed(one)]

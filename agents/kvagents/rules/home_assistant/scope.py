@@ -1,0 +1,85 @@
+"""The context in which a part of an automation is translated."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
+from hashlib import blake2s
+from typing import Any, Final
+
+from kvagents.rules.home_assistant.entities import HOME, Entities
+from kvagents.rules.home_assistant.syntax import Unsupported
+from kvnode.core.path import Path
+
+RELAYS: Final = HOME / ("automation",)
+"""Values and events below this path connect imported rules."""
+CALLS: Final = HOME / ("hass", "call")
+EVENTS: Final = HOME / ("hass", "event")
+"""With `CALLS`, the paths of the hass agent."""
+MAX_ACTIONS: Final = 20_000
+"""The most actions that are translated for one automation, with scripts and loops expanded."""
+
+
+@dataclass(frozen=True, slots=True)
+class Computed:
+    """A value that is known only when the rule runs: an `expression` of this `type`, or the state of an `entity`."""
+
+    expression: str = ""
+    type: str = "state"
+    entity: str | None = None
+
+
+@dataclass(slots=True)
+class Extras:
+    """The needs of an automation beside its own rules. Automations may share the `rules`."""
+
+    rules: dict[str, dict[str, Any]] = field(default_factory=dict)
+    values: dict[Path, Any] = field(default_factory=dict)
+    """Values that must exist at the start."""
+    scripts: dict[str, None] = field(default_factory=dict)
+    """The scripts that run as rules of their own."""
+    notes: dict[str, None] = field(default_factory=dict)
+    """Differences from the original."""
+    actions: int = 0
+
+
+@dataclass(frozen=True, slots=True)
+class Scope:
+    """`variables` include ``trigger.id`` and the like; one that cannot be translated is an Unsupported.
+
+    A flag that may turn true at the very moment of the trigger is raised `lead_s` earlier.
+    """
+
+    entities: Entities
+    extras: Extras
+    variables: Mapping[str, Any] = field(default_factory=dict)
+    lead_s: float = 0.0
+    depth: int = 0
+    """The number of scripts that are being expanded."""
+
+    def after_delay(self) -> Scope:
+        """Return the scope after a delay, when variables no longer equal the values that they were computed from."""
+        late = {
+            name: Unsupported(f"{name} is not supported after a delay")
+            for name, value in self.variables.items()
+            if isinstance(value, Computed)
+        }
+        return replace(self, variables={**self.variables, **late})
+
+    def flag(self, title: str, cause: Mapping[str, Any]) -> str:
+        """Add a state rule that keeps a value true while it is active, and return the name of that value."""
+        name = f"{title}_{digest(cause)}"
+        path = RELAYS / (name,)
+        self.extras.rules[name] = {**cause, "do": {str(path): True}, "else": {str(path): False}}
+        return self.boolean(path)
+
+    def boolean(self, path: Path) -> str:
+        """Add a value that is false at first, and return its name."""
+        self.extras.values[path] = False
+        return self.entities.name_for(path, "flag", "_".join(map(str, path[len(RELAYS) :])))
+
+
+def digest(value: Any) -> str:
+    """Return a short name that is the same in each import."""
+    return blake2s(json.dumps(value, sort_keys=True).encode(), digest_size=3).hexdigest()

@@ -1,0 +1,331 @@
+"""Translates templates that only compare and calculate. They are parsed, and never rendered.
+
+A template yields a constant, or a :class:`~.scope.Computed`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import replace
+from functools import lru_cache
+from typing import Any, Final
+
+from jinja2 import Environment, TemplateSyntaxError, nodes
+
+from kvagents.framework.errors import shown
+from kvagents.framework.planning.expression import MAX_CHARS, Expression, ExpressionError
+from kvagents.rules.home_assistant.entities import entity_ids
+from kvagents.rules.home_assistant.logic import FALSE, TRUE, all_of, any_of, as_number, is_in, name_of, subjects, unless
+from kvagents.rules.home_assistant.scope import Computed, Scope
+from kvagents.rules.home_assistant.syntax import Unsupported, is_number, is_template, mapping, number
+
+MAX_TEXT: Final = 10_000
+_SIGNS: Final = {"eq": "==", "ne": "!=", "lt": "<", "lteq": "<=", "gt": ">", "gteq": ">="}
+_CLOCK: Final = {"hour": "int(hour)", "minute": "int(hour * 60 + 0.001) % 60"}
+_TEXT_FILTERS: Final[dict[str, Callable[[str], Any]]] = {
+    "string": str,
+    "trim": str.strip,
+    "lower": str.lower,
+    "length": len,
+}
+_UNDEFINED: Final = object()
+
+
+class _TooComplex(Exception):
+    pass
+
+
+def rendered(value: Any, scope: Scope) -> Any:
+    """Translate the templates in a value, also inside lists and maps. Raises Unsupported."""
+    if isinstance(value, dict):
+        return {key: rendered(item, scope) for key, item in value.items()}
+    if isinstance(value, list):
+        return [rendered(item, scope) for item in value]
+    if not is_template(value):
+        return value
+    try:
+        found = _Translator(scope).block(_parsed(value).body)
+        if len(found.expression if isinstance(found, Computed) else str(found)) > MAX_TEXT:
+            raise _TooComplex
+    except (_TooComplex, TemplateSyntaxError, ExpressionError, RecursionError):
+        raise Unsupported(f"the template does more than compare and calculate: {shown(value)}") from None
+    return found
+
+
+def constant(value: Any, scope: Scope) -> Any:
+    """Like :func:`rendered`, where the result must be known now."""
+    found = rendered(value, scope)
+    if any(isinstance(item, Computed) for item in _leaves(found)):
+        raise Unsupported(f"a computed value is not supported here: {shown(value)}")
+    return found
+
+
+def _leaves(value: Any) -> Iterator[Any]:
+    if isinstance(value, dict | list):
+        for item in value.values() if isinstance(value, dict) else value:
+            yield from _leaves(item)
+    else:
+        yield value
+
+
+def template_test(template: Any, scope: Scope) -> str:
+    """Translate the template of a condition or trigger."""
+    found = rendered(template, scope)
+    if not isinstance(found, Computed):
+        return TRUE if str(found).strip().lower() == "true" else FALSE
+    if found.type != "boolean":
+        raise Unsupported(f"the template is not a comparison: {shown(template)}")
+    return found.expression
+
+
+def with_variables(variables: Any, scope: Scope) -> Scope:
+    """Return the scope with these variables. One that cannot be translated matters only if it is used."""
+    for name, given in mapping(variables).items():
+        try:
+            value = rendered(given, scope) if is_template(given) else constant(given, scope)
+        except Unsupported as error:
+            value = error
+        scope = replace(scope, variables={**scope.variables, name: value})
+    return scope
+
+
+@lru_cache(1024)
+def _parsed(text: str) -> nodes.Template:
+    return Environment(autoescape=False).parse(text)  # noqa: S701  # nothing is rendered
+
+
+class _Translator:
+    def __init__(self, scope: Scope) -> None:
+        self._entities: Final = scope.entities
+        self._variables: Mapping[str, Any] = scope.variables
+
+    def block(self, body: Sequence[nodes.Node]) -> Any:
+        pieces = self._pieces(body)
+        values = [piece for piece in pieces if not isinstance(piece, str) or piece.strip()]
+        if len(values) == 1 and not isinstance(values[0], str):
+            return values[0]
+        return "".join(map(self._text, pieces)).strip()
+
+    def _pieces(self, body: Sequence[nodes.Node]) -> list[Any]:
+        pieces = []
+        for node in body:
+            if isinstance(node, nodes.Output):
+                pieces += [self._value(one) for one in node.nodes]
+            elif isinstance(node, nodes.Assign) and isinstance(node.target, nodes.Name):
+                self._variables = {**self._variables, node.target.name: self._value(node.node)}
+            elif isinstance(node, nodes.If):
+                pieces += self._if([node, *node.elif_], node.else_)
+            else:
+                raise _TooComplex
+        return pieces
+
+    def _if(self, branches: Sequence[nodes.If], otherwise: Sequence[nodes.Node]) -> list[Any]:
+        if not branches:
+            return self._pieces(otherwise)
+        test = self._test(self._value(branches[0].test))
+        if test in (TRUE, FALSE):
+            return self._pieces(branches[0].body) if test == TRUE else self._if(branches[1:], otherwise)
+        variables = self._variables
+        sides = [self._pieces(branches[0].body), self._if(branches[1:], otherwise)]
+        values = [[piece for piece in side if not isinstance(piece, str) or piece.strip()] for side in sides]
+        if self._variables is not variables or any(len(side) != 1 for side in values):
+            raise _TooComplex
+        return [self._choice(test, *(_native(side[0]) for side in values))]
+
+    def _choice(self, test: str, first: Any, second: Any) -> Any:
+        if test in (TRUE, FALSE):
+            return first if test == TRUE else second
+        if _type(first) != _type(second):
+            raise _TooComplex
+        if _type(first) == "boolean":
+            others = all_of([unless(test, self._entities), self._test(second)])
+            return _boolean(any_of([all_of([test, self._test(first)]), others]))
+        return Computed(f"({_operand(first)} if holds({test}) else {_operand(second)})", _type(first))
+
+    def _value(self, node: nodes.Node) -> Any:
+        found = self._maybe(node)
+        if found is _UNDEFINED or (isinstance(found, Computed) and len(found.expression) > MAX_CHARS):
+            raise _TooComplex
+        return found
+
+    def _maybe(self, node: nodes.Node) -> Any:
+        if isinstance(node, nodes.Const | nodes.TemplateData):
+            return node.value if isinstance(node, nodes.Const) else node.data
+        if isinstance(node, nodes.List | nodes.Tuple):
+            return [self._value(item) for item in node.items]
+        if isinstance(node, nodes.Name | nodes.Getattr):
+            return self._named(_dotted(node))
+        if isinstance(node, nodes.Concat):
+            return "".join(self._text(self._value(one)) for one in node.nodes)
+        if isinstance(node, nodes.CondExpr) and node.expr2 is not None:
+            return self._choice(self._test(self._value(node.test)), self._value(node.expr1), self._value(node.expr2))
+        if isinstance(node, nodes.Compare) and len(node.ops) == 1:
+            return self._compare(self._value(node.expr), node.ops[0].op, self._value(node.ops[0].expr))
+        if isinstance(node, nodes.Call | nodes.Filter):
+            return self._call(node)
+        if isinstance(node, nodes.Test) and node.name == "defined" and isinstance(node.node, nodes.Name):
+            return self._maybe(node.node) is not _UNDEFINED
+        return self._operation(node)
+
+    def _operation(self, node: nodes.Node) -> Any:
+        if isinstance(node, nodes.And | nodes.Or):
+            left = self._value(node.left)
+            if not isinstance(left, Computed):
+                return self._value(node.right) if bool(left) == isinstance(node, nodes.And) else left
+            sides = [left, self._value(node.right)]
+            if any(_type(side) != "boolean" for side in sides):
+                raise _TooComplex
+            return _boolean((all_of if isinstance(node, nodes.And) else any_of)(map(self._test, sides)))
+        if isinstance(node, nodes.Not):
+            return _boolean(unless(self._test(self._value(node.node)), self._entities))
+        if isinstance(node, nodes.BinExpr):
+            return _calculated(f"({{}} {node.operator} {{}})", self._value(node.left), self._value(node.right))
+        if isinstance(node, nodes.Neg):
+            return _calculated("(-{})", self._value(node.node))
+        raise _TooComplex
+
+    def _named(self, name: str) -> Any:
+        first, *rest = name.split(".")
+        if isinstance(found := self._variables.get(name), Unsupported):
+            raise found
+        if name in self._variables:
+            return found
+        if first == "now()" and ".".join(rest) in _CLOCK:
+            return Computed(f"({_CLOCK[rest[0]]})", "number")
+        if first == "states" and rest[2:] == ["state"]:
+            return Computed(entity=".".join(rest[:2]))
+        if rest or first in ("trigger", "this", "states", "wait", "repeat", "context"):
+            raise _TooComplex
+        return _UNDEFINED
+
+    def _call(self, node: nodes.Call | nodes.Filter) -> Any:
+        if node.node is None or node.dyn_args or node.dyn_kwargs or any(one.key != "default" for one in node.kwargs):
+            raise _TooComplex
+        given = [*node.args, *(one.value for one in node.kwargs)]
+        name = node.name if isinstance(node, nodes.Filter) else _dotted(node.node)
+        if name == "default" and isinstance(node, nodes.Filter) and len(given) in (1, 2):
+            found, if_empty = self._maybe(node.node), len(given) == 2 and self._value(given[1])
+            if if_empty and isinstance(found, Computed):
+                raise _TooComplex
+            return self._value(given[0]) if found is _UNDEFINED or (if_empty and not found) else found
+        arguments = [self._value(one) for one in ([node.node, *given] if isinstance(node, nodes.Filter) else given)]
+        if arguments and name in ("states", "is_state", "state_attr", "is_state_attr", "has_value"):
+            return self._of_entity(name, *arguments)
+        if name in ("float", "int") and len(arguments) in (1, 2) and not (node.kwargs and len(arguments) == 1):
+            return self._number(name, *arguments)
+        if name in _TEXT_FILTERS and len(arguments) == 1 and not isinstance(arguments[0], list | dict):
+            return _TEXT_FILTERS[name](self._text(arguments[0]))
+        if name in ("min", "max") and len(arguments) == 1 and isinstance(arguments[0], list):
+            arguments = arguments[0]
+        if name in ("abs", "round", "min", "max") and arguments and not node.kwargs:
+            return _calculated(f"{name}({', '.join('{}' for _ in arguments)})", *arguments)
+        raise _TooComplex
+
+    def _of_entity(self, function: str, entity: Any, *more: Any) -> Any:
+        if any(isinstance(one, Computed) for one in _leaves([entity, *more])) or len(entity_ids(entity)) != 1:
+            raise _TooComplex
+        has_attribute = function.endswith("_attr")
+        if len(more) != has_attribute + function.startswith("is_"):
+            raise _TooComplex
+        (subject,) = subjects({"entity_id": entity, "attribute": more[0] if has_attribute else None})
+        if function == "has_value":
+            return _boolean(f"known({name_of(subject, self._entities)})")
+        if function.startswith("is_"):
+            return self._compare(Computed(entity=subject), "in" if isinstance(more[-1], list) else "eq", more[-1])
+        return Computed(entity=subject)
+
+    def _number(self, function: str, value: Any, default: Any = None) -> Any:
+        if isinstance(value, Computed) and value.entity is not None:
+            entity = value.entity
+            if entity.startswith(("input_text.", "input_select.", "text.", "select.")):
+                raise _TooComplex
+            text = as_number(entity, self._entities)
+            if default is not None:
+                text = f"({text} if known({name_of(entity, self._entities)}) else {_operand(default)})"
+            value = Computed(text, "number")
+        value = _native(value)
+        return value if function == "float" and _type(value) == "number" else _calculated("int({})", value)
+
+    def _compare(self, left: Any, operator: str, right: Any) -> Any:
+        if operator in ("eq", "ne") and isinstance(right, Computed) and right.entity is not None:
+            left, right = right, left
+        if operator in ("eq", "ne", "in", "notin") and not any(isinstance(one, Computed) for one in _leaves(right)):
+            if isinstance(right, list) != operator.endswith("in"):
+                raise _TooComplex
+            test = self._is_among(left, right if isinstance(right, list) else [right])
+            return _boolean(test if operator in ("eq", "in") else unless(test, self._entities))
+        if operator not in _SIGNS:
+            raise _TooComplex
+        found = _calculated(f"{{}} {_SIGNS[operator]} {{}}", *map(self._attribute_as_number, (left, right)))
+        return _boolean(found.expression) if isinstance(found, Computed) else found
+
+    def _attribute_as_number(self, value: Any) -> Any:
+        """Attributes have types, whereas a state is text."""
+        if isinstance(value, Computed) and value.entity is not None and value.entity.count(".") > 1:
+            return Computed(as_number(value.entity, self._entities), "number")
+        return value
+
+    def _is_among(self, value: Any, options: list[Any]) -> str:
+        if not isinstance(value, Computed):
+            return TRUE if value in options else FALSE
+        if value.entity is None:
+            return any_of(f"{_operand(value)} == {_operand(option)}" for option in options)
+        if None in options or (value.entity.count(".") == 1 and not all(isinstance(one, str) for one in options)):
+            raise _TooComplex
+        return is_in(value.entity, options, self._entities)
+
+    def _test(self, value: Any) -> str:
+        if not isinstance(value, Computed):
+            return TRUE if value else FALSE
+        if value.type != "boolean":
+            raise _TooComplex
+        return value.expression
+
+    def _text(self, value: Any) -> str:
+        if any(isinstance(one, Computed) for one in _leaves(value)) or len(str(value)) > MAX_TEXT:
+            raise _TooComplex
+        return str(value)
+
+
+def _dotted(node: nodes.Node) -> str:
+    if isinstance(node, nodes.Name):
+        return node.name
+    if isinstance(node, nodes.Getattr):
+        return f"{_dotted(node.node)}.{node.attr}"
+    if isinstance(node, nodes.Call) and not node.args:
+        return f"{_dotted(node.node)}()"
+    raise _TooComplex
+
+
+def _native(value: Any) -> Any:
+    """Read a piece of output as Home Assistant reads the result of a template."""
+    if not isinstance(value, str):
+        return value
+    text = value.strip()
+    return number(text) if is_number(text) else {"true": True, "false": False}.get(text.lower(), text)
+
+
+def _boolean(test: str) -> Any:
+    return test == TRUE if test in (TRUE, FALSE) else Computed(test, "boolean")
+
+
+def _type(value: Any) -> str:
+    if isinstance(value, Computed):
+        return value.type
+    return {bool: "boolean", int: "number", float: "number", str: "text"}.get(type(value), "other")
+
+
+def _operand(value: Any) -> str:
+    if _type(value) not in ("number", "text"):
+        raise _TooComplex
+    if isinstance(value, Computed):
+        return value.expression
+    return f"({value})" if _type(value) == "number" and value < 0 else repr(value)
+
+
+def _calculated(form: str, *operands: Any) -> Any:
+    """Fill numbers into an expression, and evaluate it if they are all constant."""
+    if any(_type(one) != "number" for one in operands):
+        raise _TooComplex
+    text = form.format(*map(_operand, operands))
+    return Computed(text, "number") if any(isinstance(one, Computed) for one in operands) else Expression(text)(None)
