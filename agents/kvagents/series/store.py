@@ -28,13 +28,26 @@ from dataclasses import dataclass
 from itertools import pairwise
 from operator import lt
 from pathlib import Path as FilePath
+from statistics import median_low
 from typing import Any, Final
 
 import msgspec
 from msgspec.structs import replace
 
 from kvagents.framework.past.gains import REACH
-from kvagents.framework.past.track import AMOUNT, DAY, EMPTY, SECOND, Span, Track, between, edges_of, merged, summarized
+from kvagents.framework.past.track import (
+    AMOUNT,
+    DAY,
+    EMPTY,
+    SECOND,
+    Span,
+    Track,
+    between,
+    edges_of,
+    merged,
+    number,
+    summarized,
+)
 from kvagents.series import corrections
 from kvagents.series.log import Log, frame
 from kvagents.series.meaning import About, conversion, converted_hour, converted_track
@@ -276,9 +289,7 @@ class Store:
 
         earlier = widened(around(changed, changed, REACH), changed, changed, REACH).times[:1] if logged.times else []
         at = max(bisect_left(edges, min([changed, *earlier])) - 1, 0)
-        track = (
-            widened(around(edges[at], edges[-1], CONTEXT), edges[at], edges[-1], CONTEXT) if edges[at + 1 :] else EMPTY
-        )
+        track = _with_context(around(edges[at], edges[-1], CONTEXT), edges[at], edges[-1]) if edges[at + 1 :] else EMPTY
         frozen = {hour.start for hour in self.hourly.frozen(series.id, edges[at], edges[-1])}
         for place, hour in enumerate(series.summarized(track, edges[at:]), at):
             if hour.end >= changed:
@@ -364,8 +375,8 @@ class Store:
             return
         edges = sorted({edge for hour in wanted for edge in hour})
         if edges[0] < first or edges[-1] > last:
-            track = self.blocks.around(series.id, edges[0], edges[-1], REACH + 1)
-        track = widened(track, edges[0], edges[-1], REACH + 1)
+            track = self.blocks.around(series.id, edges[0], edges[-1], CONTEXT)
+        track = _with_context(track, edges[0], edges[-1])
         times = track.times
         for hour in series.summarized(track, edges):
             if hour[:2] in wanted:
@@ -385,6 +396,19 @@ class Store:
             self._count += 1
             series = self.by_id[id]
             series.last, series.value = time, value
+
+
+def _with_context(track: Track, start: int, end: int) -> Track:
+    """Cut a track to a period and the readings that explain it. It must not begin with a glitch, hence the median."""
+    track = widened(track, start, end, CONTEXT)
+    earlier = zip(*between(track, 0, start), strict=True)
+    readings: dict[float, int] = {}
+    for time, value in earlier:
+        if number(value) is not None:
+            readings.setdefault(value, time)
+    if len(readings) < REACH:
+        return track
+    return between(track, readings[median_low(list(readings)[:5])], NEVER)
 
 
 def _hours_of(times: Iterable[int]) -> set[tuple[int, int]]:

@@ -73,6 +73,7 @@ def test_layouts(read: Read, text: str, expected: list[Any]):
         "2024-01-18 10:00:00 +0000 UTC",
         "2024-01-17 24:00-10:00",
         "202401181100",
+        "45309,4583333333",
     ],
 )
 def test_dates(read: Read, time: str):

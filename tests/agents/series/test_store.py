@@ -125,6 +125,21 @@ def test_a_reading_is_judged_by_what_follows(store: Store, readings: list[Any], 
         store.compress()
 
 
+@pytest.mark.parametrize("seed", range(6))
+def test_stored_hours_have_the_true_use_whatever_glitches_come(store: Store, seed: int):
+    rng, apart = random.Random(seed), (60 * SECOND, HOUR, DAY)[seed % 3]
+    store.name([(TEMP, About("counter"))])
+    total, is_glitch, end = 5000.0, False, T0 + 81 * apart
+    for at in range(80):
+        is_glitch = 3 < at < 78 and not is_glitch and rng.random() < 0.15
+        total += 0 if is_glitch or not at else rng.randrange(4) / 2
+        value = rng.choice([0, total / 2, total * 7, None]) if is_glitch else total
+        store.append(T0 + at * apart, [(TEMP, T0 + at * apart, value)])
+        if rng.random() < 0.2:
+            store.compress()
+    assert sum(hour.gain for hour in store.hours(TEMP, T0, end, end)) == total - 5000
+
+
 def test_totals_of_an_earlier_version_are_counted_again(tmp_path: FilePath):
     shutil.unpack_archive(FilePath(__file__).parent / "fixtures/format-1-glitch.zip", tmp_path)
     with closing(Store(tmp_path, T0)) as store:

@@ -63,12 +63,12 @@ def increases(readings: Sequence[Reading], wraps: float | None) -> list[tuple[in
         step = new.value - old.value
         if step < 0:
             ahead = readings[at : at + REACH]
-            if (length := _dip(counted, new, ahead)) is not None:
-                at += length
-                continue
-            if length := _spike(counted, new):
-                del counted[-length:], steps[-length:]
+            if spike := _spike(counted, new):
+                del counted[-spike:], steps[-spike:]
                 step = new.value - counted[-1].value
+            elif (dip := _dip(counted, new, ahead)) is not None:
+                at += dip
+                continue
             elif wraps is not None and _has_wrapped(old.value, new.value, wraps):
                 step += wraps
             elif -step < NOISE * abs(old.value) and not _counts_on(old, new, ahead):

@@ -93,6 +93,8 @@ def read_datetime(cell: str, form: str | None = None, is_day_first: bool | None 
             cell = "{}-{}-{} {}:{}:{}".format(*compact.groups("00"))
         elif not form and re.fullmatch(r"\d{9,}([.,]\d+)?", cell):
             return EPOCH + from_epoch(int(cell) if cell.isdecimal() else float(cell.replace(",", "."))) * MICROSECOND
+        elif not form and re.fullmatch(r"[345]\d{4}([.,]\d+)?", cell):  # a spreadsheet's count of days
+            return datetime(1899, 12, 30) + timedelta(seconds=round(float(cell.replace(",", ".")) * 86_400))  # noqa: DTZ001  # local time
         time = datetime.strptime(cell, form) if form else parse_time(cell, is_day_first)  # noqa: DTZ007  # local time
         if 1 < time.year < 9999:
             return time
