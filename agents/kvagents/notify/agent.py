@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
+import logging
 import math
+from collections import deque
 from collections.abc import AsyncIterator, Mapping
 from contextlib import ExitStack
+from dataclasses import replace
+from datetime import timedelta
 from functools import partial
 from typing import Any, ClassVar, Final
 
@@ -21,24 +25,30 @@ from kvagents.framework.toolbox.http_client import ALLOW, HttpClient
 from kvagents.framework.tree.kv import WatchItem
 from kvagents.notify.config import Channel, read_channel
 from kvagents.notify.delivery import check_allowed, deliver
-from kvagents.notify.message import STATES, Message, Rejected
+from kvagents.notify.message import STATES, Deferred, Message, Paused, Rejected
 from kvagents.notify.outbox import Outbox, Parcel
 from kvagents.notify.troubles import WATCHED, Troubles
-from kvnode.client import ABSENT, Change, EventItem, Uptodate
+from kvnode.client import ABSENT, Change, Client, EventItem, KvError, Uptodate
 from kvnode.core.path import Path, Pattern
+from kvnode.data.clock import CLOCK, SYSTEM
+from kvnode.data.errors import Severity
+
+log = logging.getLogger(__name__)
 
 SCHEMA: Final = "agent-notify"
 CHECK_S: Final = 10.0
 """How often the clock is checked for errors that have lasted, and for the end of quiet hours."""
 SETTLE_S: Final = 0.2
 """The pause between two idle rounds, so that a flood of events causes few writes."""
+MAX_REMEMBERED: Final = 2_000
+"""The number of events that are recognized if they come again. A node remembers fewer."""
 
 
 class Notify(AgentKind[Channel]):
     """Agent kind ``notify``. A binding is a channel."""
 
     kind: ClassVar[str] = "notify"
-    summary: ClassVar[str] = "Notifications by ntfy, mail or webhook"
+    summary: ClassVar[str] = "Notifications by push service, mail or webhook"
     options: ClassVar[tuple[Option, ...]] = (ALLOW, Option("zone", "ZONE", "the time zone, such as Europe/Berlin"))
     schema: ClassVar[str | None] = SCHEMA
 
@@ -66,6 +76,14 @@ class _Sender:
         self._wake = anyio.Event()
         self._failures = 0
         self._retry_at = -math.inf
+        self._deferrals = 0
+        self._resend_at = -math.inf
+        self._stepped = SYSTEM.stepped()
+        self._heard_before: Final = dict(self._outbox.ledger.heard)
+        self._heard: Final[deque[tuple[str, int]]] = deque(maxlen=MAX_REMEMBERED)
+        self._outbox.ledger.since = min(self._outbox.ledger.since or link.wall(), link.wall())
+        self._listened_s: Final = (link.wall() - self._outbox.ledger.since).total_seconds() - SYSTEM.steady()
+        """Added to the steady time, this gives the age of the channel."""
 
     async def run(self) -> None:
         link = self._link
@@ -82,14 +100,45 @@ class _Sender:
             self._loading.update(top for top in tops if not any(top.is_below(other) for other in tops - {top}))
             for top in list(self._loading):
                 stack.callback(link.subscribe(top, partial(self._hear, top), below=True))
-            while True:
-                await self._round()
+            async with anyio.create_task_group() as tasks:
+                if isinstance(link.kv, Client):
+                    for pattern in self._patterns:
+                        tasks.start_soon(self._catch_up, link.kv, pattern)
+                while True:
+                    await self._round()
+
+    async def _catch_up(self, kv: Client, pattern: Pattern) -> None:
+        """Take the events that the node has kept while this channel was stopped or cut off."""
+        try:
+            async with kv.events(pattern.prefix, pattern, back=self._channel.max_age_s) as events:
+                async for event in events:
+                    if event.age <= self._listened_s + SYSTEM.steady():
+                        self._take(event)
+        except KvError as error:  # the subscription reports what is wrong
+            log.info("cannot ask for missed events: %s", error)
+
+    def _take(self, event: EventItem) -> None:
+        sender = f"{event.node}/{event.session}"
+        if (sender, event.seq) in self._heard or event.seq <= self._heard_before.get(sender, -1):
+            return
+        self._heard.append((sender, event.seq))
+        self._outbox.hear(sender, event.seq)
+        unfollowed_s = SYSTEM.stepped() - self._stepped  # the next round adds this to the whole queue
+        self._outbox.add(Message.of(event.value, self._link.wall() - timedelta(seconds=event.age + unfollowed_s)))
+        self._wake.set()
+
+    def _follow_clock(self) -> None:
+        stepped = SYSTEM.stepped()
+        if stepped != self._stepped:
+            step, self._stepped = timedelta(seconds=stepped - self._stepped), stepped
+            self._outbox.shift(step)
+            self._troubles.shift(step, self._link.wall())
 
     def _hear(self, top: Path, item: WatchItem) -> None:
         if isinstance(item, Uptodate):
             self._loading.discard(top)
         elif isinstance(item, EventItem) and any(pattern.matches(item.path) for pattern in self._patterns):
-            self._outbox.add(Message.of(item.value, self._link.wall()))
+            self._take(item)
         elif isinstance(item, Change) and any(map(item.path.is_below, self._watched)):
             self._troubles.take(item.path, ABSENT if item.deleted else item.value)
         else:
@@ -101,16 +150,34 @@ class _Sender:
 
     async def _round(self) -> None:
         self._wake = anyio.Event()
+        self._follow_clock()
         now, wait_s = self._link.wall(), self._retry_at - anyio.current_time()
         if not self._loading:
-            parcel = self._outbox.next(self._troubles.current(now), now)
+            troubles = self._troubles.current(now)
+            if self._has_date():
+                self._outbox.greet(troubles, now)
+            parcel = self._outbox.next(troubles, now, is_clock_sure=SYSTEM.doubt() is None)
             self._save()
             if parcel is not None and wait_s <= 0:
                 await self._send(parcel)
                 return
+            if self._outbox.ledger.deferred and wait_s <= 0:
+                wait_s = self._resend_at - anyio.current_time()
+                if wait_s <= 0:
+                    await self._resend()
+                    return
         await anyio.sleep(SETTLE_S)
         with anyio.move_on_after(wait_s if 0 < wait_s < CHECK_S else CHECK_S):
             await self._wake.wait()
+
+    def _has_date(self) -> bool:
+        """Return whether a sign of life is wanted, and can be timed."""
+        place = self._link.path / ("clock",)
+        if self._channel.alive is not None and not SYSTEM.is_set():
+            self._link.failed(place, CLOCK, f"{SYSTEM.doubt()}, so the sign of life waits", Severity.WARNING)
+            return False
+        self._link.works(place)
+        return self._channel.alive is not None
 
     async def _send(self, parcel: Parcel) -> None:
         link = self._link
@@ -119,17 +186,46 @@ class _Sender:
         except Rejected as error:
             self._outbox.done(parcel, link.wall(), delivered=False)
             link.failed(link.path, error.code, f"a message was dropped: {error.message}")
+        except Deferred as error:
+            self._outbox.done(parcel, link.wall())
+            self._outbox.defer(parcel.message, error.recipients)
+            self._failures = 0
+            self._put_off(error)
         except Failed as error:
             self._failures += 1
-            self._retry_at = anyio.current_time() + link.policy.delay_s(self._failures, link.random)
+            pause_s = error.pause_s if isinstance(error, Paused) else 0
+            self._retry_at = anyio.current_time() + max(link.policy.delay_s(self._failures, link.random), pause_s)
             link.failed(link.path, error.code, error.message)
         else:
             self._outbox.done(parcel, link.wall())
             self._works()
 
+    async def _resend(self) -> None:
+        """Try a deferred mail again. If that fails, the others get their turn first."""
+        deferred, link = self._outbox.ledger.deferred, self._link
+        try:
+            await self._deliver(deferred[0])
+        except Rejected as error:
+            self._outbox.ledger.dropped += 1
+            link.failed(link.path, error.code, f"a message was dropped: {error.message}")
+        except Failed as error:
+            deferred.append(replace(deferred[0], to=error.recipients) if isinstance(error, Deferred) else deferred[0])
+            self._put_off(error)
+        else:
+            self._deferrals = 0
+            if len(deferred) == 1:
+                link.works(link.path)
+        del deferred[0]
+
+    def _put_off(self, error: Failed) -> None:
+        self._deferrals += 1
+        self._resend_at = anyio.current_time() + self._link.policy.delay_s(self._deferrals, self._link.random)
+        self._link.failed(self._link.path, error.code, error.message)
+
     def _works(self) -> None:
         self._failures, self._retry_at = 0, -math.inf
-        self._link.works(self._link.path)
+        if not self._outbox.ledger.deferred:
+            self._link.works(self._link.path)
 
     async def _test(self, arguments: Mapping[str, Any]) -> AsyncIterator[bool]:
         await self._deliver(Message(self._link.wall(), f"The channel {Path(self._link.path[2:])} works.", "Test"))

@@ -10,6 +10,7 @@ import asyncclick as click
 from kvagents.framework.cli.console import AgentGroup, PathParam, Unreachable, command, console_of
 from kvagents.framework.cli.named_entries import find_named, maps_below, nearest, open_errors
 from kvagents.framework.errors import Failed
+from kvagents.framework.planning.convert import AttributeProblem
 from kvagents.framework.tree.questions import ask
 from kvagents.notify.message import DEFAULT_EVENTS, METHODS, PRIORITIES, STATES
 from kvnode.client import Client
@@ -47,7 +48,7 @@ async def _list(ctx: click.Context) -> None:
         problem = nearest(errors, name) if name[0] in running else "the agent is not running"
         counts = {
             "sent": state.get("sent", 0),
-            "waiting": len(state.get("queue", ())),
+            "waiting": len(state.get("queue", ())) + len(state.get("deferred", ())),
             "dropped": state.get("dropped", 0),
         }
         last = state.get("last")
@@ -64,7 +65,7 @@ async def _send(ctx: click.Context, text: tuple[str, ...], title: str, priority:
         with session.limit():
             await session.client.send(path, {"message": " ".join(text), "title": title, "priority": priority})
             if not await _running(session.client):
-                click.echo("warning: no running notify agent is visible, and events are not stored", err=True)
+                click.echo("warning: no running notify agent is visible, so the message may be late or lost", err=True)
     console.answer({"path": str(path)}, f"sent to {path}")
 
 
@@ -89,11 +90,35 @@ async def _test(ctx: click.Context, channel: str) -> None:
     console.answer({"channel": str(name), "accepted": True}, f"{name}: the server accepted the message")
 
 
+async def _alive(ctx: click.Context, channel: str, time: str) -> None:
+    from kvagents.notify.config import read_alive
+
+    console, value = console_of(ctx), time.lower() != "off" and time
+    try:
+        read_alive(value)
+    except AttributeProblem as error:
+        raise click.UsageError(f"{error}, or off") from None
+    async with console.session() as session:
+        with session.limit():
+            name = find_named(await _channels(session.client), channel, "channel")
+            entry = await session.client.get(CHANNELS / name)
+            await session.client.set(CHANNELS / name, {**entry.value, "alive": value}, expect=entry.dots)
+    text = f"{name} sends a sign of life every day at {time}" if value else f"{name} sends no sign of life"
+    console.answer({"channel": str(name), "alive": value}, text)
+
+
 notify: Final = AgentGroup(
     "notify",
     help="Send notifications, and check the channels that deliver them.",
     examples=("kv notify test phone", "kv notify send 'Dinner is ready'"),
     commands={
+        "alive": command(
+            "alive",
+            _alive,
+            help="Have CHANNEL send a sign of life every day at TIME, so that its absence shows a dead house.",
+            examples=("kv notify alive phone 09:00", "kv notify alive phone off"),
+            params=(click.Argument(["channel"]), click.Argument(["time"])),
+        ),
         "list": command(
             "list", _list, help="List the channels, with their counts and problems.", examples=("kv notify list",)
         ),

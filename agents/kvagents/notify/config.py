@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass
+from datetime import time
 from typing import Any, Final
 from urllib.parse import urlsplit
 
@@ -15,12 +16,19 @@ from kvagents.framework.planning.convert import AttributeProblem
 from kvagents.framework.planning.moments import Place, Span
 from kvagents.framework.planning.time_attributes import read_place, read_seconds, read_span
 from kvagents.framework.toolbox.http_client import Origin
-from kvagents.notify.message import DEFAULT_EVENTS, METHODS
+from kvagents.notify.message import DEFAULT_EVENTS, MAX_TEXT_BYTES, METHODS
 from kvnode.core.path import Path
 from kvnode.data.errors import Severity
 
 SUBMISSION_PORT: Final = 587
 TLS_PORT: Final = 465
+PUSHOVER_BYTES: Final = 1024
+"""Pushover takes this many characters."""
+_SERVERS: Final = {"telegram": "https://api.telegram.org", "pushover": "https://api.pushover.net"}
+_RECEIVERS: Final = {
+    "telegram": (r"-?\d+|@\w+", "the number of a chat, or @channel"),
+    "pushover": (r"[A-Za-z0-9]{30}", "a user or group key of 30 letters and digits"),
+}
 _ADDRESS: Final = re.compile(r"[\w.!#$%&'*+/=^`{|}~-]+@[\w.-]+", re.ASCII)
 _TOPIC: Final = re.compile(r"[\w-]{1,64}|[\w-]*\{secret:\w+\}[\w-]*", re.ASCII)
 
@@ -48,13 +56,26 @@ class Mail:
     security: str
     sender: str
     recipients: tuple[str, ...]
+    greeting: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Service:
+    """Telegram, Pushover or Gotify: its name, its server, and the chat or user if it has any."""
+
+    name: str
+    url: str
+    receiver: str = ""
+
+
+Target = Ntfy | Webhook | Mail | Service
 
 
 @dataclass(frozen=True, slots=True)
 class Channel:
     """A target and its filters. `severity` is the lowest one that is reported; None turns errors off."""
 
-    target: Ntfy | Webhook | Mail
+    target: Target
     events: tuple[str, ...]
     severity: Severity | None
     after_s: float
@@ -62,6 +83,13 @@ class Channel:
     quiet: Span | None
     max_age_s: float
     place: Place
+    alive: time | None = None
+    """The time of day of the sign of life."""
+
+    @property
+    def max_text_bytes(self) -> int:
+        """The longest text that the target takes."""
+        return PUSHOVER_BYTES if isinstance(self.target, Service) and self.target.name == "pushover" else MAX_TEXT_BYTES
 
 
 def read_channel(config: Config, path: Path) -> Channel | None:
@@ -70,7 +98,9 @@ def read_channel(config: Config, path: Path) -> Channel | None:
     attributes = config.inherited(path)
     if not methods:
         if path != config.root and not config.has_below(path):
-            raise AttributeProblem("ntfy", "a channel needs one of ntfy, mail and webhook")
+            raise AttributeProblem(
+                "ntfy", "a channel needs one of ntfy, mail and webhook, or telegram, pushover or gotify"
+            )
         return None
     if len(methods) > 1:
         raise AttributeProblem(methods[1], f"{' and '.join(methods)} each need an entry of their own")
@@ -79,6 +109,7 @@ def read_channel(config: Config, path: Path) -> Channel | None:
         raise AttributeProblem("quiet", "expected fixed times, such as 22:00..07:00")
     patterns = _texts(attributes.get("events", str(DEFAULT_EVENTS)))
     events = tuple(attribute_pattern("events", text).text for text in patterns)
+    alive = read_alive(attributes.get("alive", False))
     return Channel(
         target=_mail(attributes) if methods == ["mail"] else _web(methods[0], attributes),
         events=events,
@@ -87,23 +118,43 @@ def read_channel(config: Config, path: Path) -> Channel | None:
         reports_resolved=attributes.get("resolved", True),
         quiet=quiet,
         max_age_s=max(read_seconds(attributes, "max_age", 86_400), 1),
-        place=read_place(attributes, needs_zone=quiet is not None),
+        place=read_place(attributes, needs_zone=quiet is not None or alive is not None),
+        alive=alive,
     )
+
+
+def read_alive(given: Any) -> time | None:
+    """Parse the attribute ``alive``. Raises AttributeProblem."""
+    if given is False:
+        return None
+    found = re.fullmatch(r"([01]?\d|2[0-3]):([0-5]\d)", str(given).strip())
+    if not found:
+        raise AttributeProblem("alive", "expected a time of day, such as 09:00")
+    return time(int(found[1]), int(found[2]))
 
 
 def _texts(given: Any) -> list[str]:
     return [str(one) for one in (given if isinstance(given, list) else [given])]
 
 
-def _web(key: str, attributes: Mapping[str, Any]) -> Ntfy | Webhook:
-    url = attributes[key].strip()
+def _web(key: str, attributes: Mapping[str, Any]) -> Ntfy | Webhook | Service:
+    url = (attributes.get("server", _SERVERS[key]) if key in _SERVERS else attributes[key]).strip()
     try:
         Origin.of(url)
     except ValueError as error:
-        raise AttributeProblem(key, str(error)) from None
+        raise AttributeProblem("server" if key in _SERVERS else key, str(error)) from None
     if key == "webhook":
         return Webhook(url, attributes.get("field"))
     url = url.rstrip("/")
+    if key == "gotify":
+        if "?" in url:
+            raise AttributeProblem(key, "give only the server's URL; the token belongs in the secrets file")
+        return Service(key, url.removesuffix("/message"))
+    if key in _RECEIVERS:
+        (form, expected), receiver = _RECEIVERS[key], str(attributes[key]).strip()
+        if not re.fullmatch(form, receiver, re.ASCII):
+            raise AttributeProblem(key, f"expected {expected}")
+        return Service(key, url, receiver)
     if not _TOPIC.fullmatch(urlsplit(url).path.rpartition("/")[2]):
         raise AttributeProblem(key, "the URL must end with a topic: up to 64 letters, digits, - and _")
     return Ntfy(url)
@@ -119,7 +170,10 @@ def _mail(attributes: Mapping[str, Any]) -> Mail:
         raise AttributeProblem("smtp", "mail needs a server, such as mail.example.org:587") from None
     recipients = tuple(_address("mail", part) for text in _texts(attributes["mail"]) for part in re.split("[,;]", text))
     sender = _address("from", attributes.get("from", recipients[0]))
-    return Mail(server, security or ("tls" if server.port == TLS_PORT else "starttls"), sender, recipients)
+    greeting = attributes.get("helo")
+    if greeting is not None and not re.fullmatch(r"[A-Za-z0-9-]+(\.[A-Za-z0-9-]+)+", greeting):
+        raise AttributeProblem("helo", "expected a full host name, such as house.example.org")
+    return Mail(server, security or ("tls" if server.port == TLS_PORT else "starttls"), sender, recipients, greeting)
 
 
 def _address(key: str, text: str) -> str:

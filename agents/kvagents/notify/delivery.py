@@ -1,4 +1,4 @@
-"""Hands a message to ntfy, a webhook or a mail server."""
+"""Hands a message to a push service, a webhook or a mail server."""
 
 from __future__ import annotations
 
@@ -9,7 +9,8 @@ import anyio.to_thread
 from kvagents.framework.errors import Failed
 from kvagents.framework.running.machine import Machine
 from kvagents.framework.toolbox.http_client import ALLOW, HttpClient, HttpError, Origin, is_allowed
-from kvagents.notify.config import Mail, Ntfy, Webhook
+from kvagents.notify import services
+from kvagents.notify.config import Mail, Ntfy, Service, Target, Webhook
 from kvagents.notify.mail import send_mail
 from kvagents.notify.message import Message, Rejected
 from kvnode.data.times import rfc3339
@@ -17,20 +18,22 @@ from kvnode.data.times import rfc3339
 _BAD_MESSAGE: Final = (400, 413, 422)
 
 
-def check_allowed(target: Ntfy | Webhook | Mail, machine: Machine) -> None:
+def check_allowed(target: Target, machine: Machine) -> None:
     """Raises :class:`Failed` unless ``--allow`` names the target's server."""
     server = target.server if isinstance(target, Mail) else Origin.of(target.url)
     if not is_allowed(server, machine.options.get(ALLOW.key, ())):
         raise Failed("not_allowed", f"{server} is not allowed: start the agent with --allow {server}")
 
 
-async def deliver(target: Ntfy | Webhook | Mail, message: Message, machine: Machine, http: HttpClient) -> None:
+async def deliver(target: Target, message: Message, machine: Machine, http: HttpClient) -> None:
     """Try once to deliver a message. Raises :class:`Failed`, or :class:`Rejected` if it must not be retried."""
     check_allowed(target, machine)
     try:
         if isinstance(target, Mail):
             secret = machine.secret(str(target.server)) or machine.secret(target.server.host)
             await anyio.to_thread.run_sync(send_mail, target, message, secret, abandon_on_cancel=True)
+        elif isinstance(target, Service):
+            await services.send(target, message, http)
         elif isinstance(target, Ntfy):
             title = message.title.replace("{secret:", "{secret: ")  # in a URL it would be replaced by the secret
             params = {"title": title, "priority": message.priority}

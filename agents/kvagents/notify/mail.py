@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import platform
 import smtplib
 from collections.abc import Mapping
 from contextlib import closing, suppress
@@ -14,7 +13,7 @@ from typing import Any, Final
 from kvagents.framework.errors import Failed
 from kvagents.framework.toolbox.tls import client_context
 from kvagents.notify.config import Mail
-from kvagents.notify.message import Message, Rejected, headline
+from kvagents.notify.message import Deferred, Message, Rejected, headline
 
 TIMEOUT_S: Final = 30.0
 PERMANENT: Final = 500
@@ -37,16 +36,22 @@ def compose(mail: Mail, message: Message) -> EmailMessage:
 
 
 def send_mail(mail: Mail, message: Message, secret: Mapping[str, Any]) -> None:
-    """Send a message. Raises :class:`Failed`, or :class:`Rejected` if it must not be retried."""
+    """Send a message. Raises :class:`Failed`, :class:`Deferred`, or :class:`Rejected` if a retry is pointless."""
     server = mail.server
     if "password" in secret and mail.security == "none":
         raise Failed("secrets", f"the password for {server} would be sent unencrypted: remove security: none")
+    recipients = [one for one in mail.recipients if one in message.to or not message.to]
+    if not recipients:  # they were removed from the channel meanwhile
+        return
     try:
-        refused = _submit(mail, compose(mail, message), secret)
+        refused = _submit(mail, compose(mail, message), recipients, secret)
     except smtplib.SMTPAuthenticationError as error:
         raise Failed("unauthorized", f"{server} refused the user or password ({error.smtp_code})") from None
     except smtplib.SMTPRecipientsRefused as error:
-        raise Failed("rejected", f"{server} refused {_refusals(error.recipients)}") from None
+        is_final = message.to and all(code >= PERMANENT for code, _ in error.recipients.values())
+        raise (Rejected if is_final else Failed)(
+            "rejected", f"{server} refused {_refusals(error.recipients)}"
+        ) from None
     except smtplib.SMTPResponseException as error:
         kind = Rejected if isinstance(error, smtplib.SMTPDataError) and error.smtp_code >= PERMANENT else Failed
         raise kind("rejected", f"{server} answered {_reply(error.smtp_code, error.smtp_error)}") from None
@@ -55,11 +60,15 @@ def send_mail(mail: Mail, message: Message, secret: Mapping[str, Any]) -> None:
     except OSError as error:
         raise Failed("unreachable", f"cannot send mail through {server}: {headline(str(error))}") from None
     if refused:
-        raise Rejected("rejected", f"{server} accepted the other recipients, but not {_refusals(refused)}")
+        text = f"{server} accepted the other recipients, but not {_refusals(refused)}"
+        later = tuple(address for address, (code, _) in refused.items() if code < PERMANENT)
+        raise Deferred(text, later) if later else Rejected("rejected", text)
 
 
-def _submit(mail: Mail, email: EmailMessage, secret: Mapping[str, Any]) -> Mapping[str, tuple[int, bytes]]:
-    address = mail.server.host, mail.server.port, platform.node()
+def _submit(
+    mail: Mail, email: EmailMessage, recipients: list[str], secret: Mapping[str, Any]
+) -> Mapping[str, tuple[int, bytes]]:
+    address = mail.server.host, mail.server.port, "localhost"  # a placeholder, which saves a DNS lookup
     tls = None if mail.security == "none" else client_context(secret.get("ca"))
     smtp: smtplib.SMTP
     if mail.security == "tls":
@@ -67,14 +76,22 @@ def _submit(mail: Mail, email: EmailMessage, secret: Mapping[str, Any]) -> Mappi
     else:
         smtp = smtplib.SMTP(*address, timeout=TIMEOUT_S)
     with closing(smtp):
+        smtp.local_hostname = mail.greeting or _address_literal(smtp)
         if mail.security == "starttls":
             smtp.starttls(context=tls)
         if "password" in secret:
             smtp.login(str(secret.get("user", mail.sender)), str(secret["password"]))
-        refused = smtp.send_message(email, mail.sender, mail.recipients)
+        refused = smtp.send_message(email, mail.sender, recipients)
         with suppress(OSError):  # the mail is on its way, whatever happens now
             smtp.quit()
         return refused
+
+
+def _address_literal(smtp: smtplib.SMTP) -> str:
+    """The greeting that RFC 5321 prescribes for a host without a public name. Strict relays refuse a bare name."""
+    assert smtp.sock is not None
+    address = smtp.sock.getsockname()[0].partition("%")[0]
+    return f"[IPv6:{address}]" if ":" in address else f"[{address}]"
 
 
 def _refusals(refused: Mapping[str, tuple[int, bytes]]) -> str:

@@ -14,7 +14,7 @@ from kvnode.data.value_text import to_data
 
 STATES: Final = Path(("@", "notify"))
 DEFAULT_EVENTS: Final = Path(("home", "notify"))
-METHODS: Final = ("ntfy", "mail", "webhook")
+METHODS: Final = ("ntfy", "mail", "webhook", "telegram", "pushover", "gotify")
 PRIORITIES: Final = ("low", "default", "high", "urgent")
 MAX_TEXT_BYTES: Final = 1800
 """With a title this fits Discord's 2000 characters, the lowest limit among common receivers."""
@@ -25,6 +25,22 @@ class Rejected(Failed):
     """The server refused this particular message, so retrying it would only block the others."""
 
 
+class Deferred(Failed):
+    """The mail server took the message for some recipients, and asks to try `recipients` again later."""
+
+    def __init__(self, message: str, recipients: tuple[str, ...]) -> None:
+        super().__init__("deferred", message)
+        self.recipients = recipients
+
+
+class Paused(Failed):
+    """The service wants no further request for `pause_s` seconds."""
+
+    def __init__(self, code: str, message: str, pause_s: float) -> None:
+        super().__init__(code, message)
+        self.pause_s = pause_s
+
+
 @dataclass(frozen=True, slots=True)
 class Message:
     """A notification, independent of how it is delivered."""
@@ -33,6 +49,8 @@ class Message:
     text: str
     title: str = ""
     priority: str = "default"
+    to: tuple[str, ...] = ()
+    """The recipients of a mail that still lack it; empty for all."""
 
     @classmethod
     def of(cls, value: Any, time: datetime) -> Self:

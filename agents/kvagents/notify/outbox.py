@@ -1,7 +1,7 @@
 """Decides what a channel sends next. Pure.
 
 Events wait in a queue. Troubles do not: they are compared with those already reported at the moment of sending, so one
-that ends during quiet hours is never mentioned.
+that ends during quiet hours is never mentioned. Events go first, and each of the two has its own rate limit.
 """
 
 from __future__ import annotations
@@ -15,16 +15,21 @@ from typing import Any, Final
 import msgspec
 
 from kvagents.notify.config import Channel
-from kvagents.notify.message import MAX_TEXT_BYTES, PRIORITIES, Message, shortened
+from kvagents.notify.message import PRIORITIES, Message, shortened
 from kvagents.notify.troubles import Trouble
 from kvnode.data.errors import Severity
+from kvnode.data.plural import counted
 
 MAX_QUEUE: Final = 100
 MAX_SINGLE: Final = 3
 """When more messages are due at once, they are combined."""
 BURST: Final = 10
 WINDOW: Final = timedelta(minutes=5)
-"""A channel sends at most :data:`BURST` times in this window, and as often again for urgent messages."""
+"""Events and troubles are each sent at most :data:`BURST` times in this window, and as often again if urgent."""
+GATHER: Final = timedelta(seconds=30)
+"""In a burst of troubles, further ones are collected for this long."""
+MAX_SENDERS: Final = 200
+SUMMARY_LINE_BYTES: Final = 200
 LATE: Final = timedelta(minutes=1)
 """A message older than this gets its original time appended."""
 
@@ -38,6 +43,14 @@ class Ledger:
     sent: int = 0
     dropped: int = 0
     last: Message | None = None
+    deferred: list[Message] = field(default_factory=list)
+    """Mail that some recipients still lack."""
+    heard: dict[str, int] = field(default_factory=dict)
+    """The number of the last event from each run of a node."""
+    since: datetime | None = None
+    """When the channel began to listen."""
+    alive: str | None = None
+    """The date of the last sign of life."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,11 +75,14 @@ class Outbox:
 
     def __init__(self, channel: Channel, stored: Any = None) -> None:
         self._channel: Final = channel
-        self._recent: Final[deque[datetime]] = deque(maxlen=2 * BURST)
+        self._events_sent: deque[datetime] = deque(maxlen=2 * BURST)
+        self._troubles_sent: deque[datetime] = deque(maxlen=2 * BURST)
         try:
             self.ledger = msgspec.convert(stored, Ledger)
         except msgspec.ValidationError:
             self.ledger = Ledger()
+        self._inherited: Final = {*self.ledger.queue, *self.ledger.deferred}
+        """These were dated by an earlier run, so a step of this run's clock says nothing about them."""
 
     def value(self) -> Any:
         """The ledger, for the tree."""
@@ -80,22 +96,65 @@ class Outbox:
             queue.remove(min(queue, key=_rank))
             self.ledger.dropped += 1
 
-    def next(self, troubles: Mapping[str, Trouble], now: datetime) -> Parcel | None:
-        """Return the parcel to send now, if any. It stays due until :meth:`done` is called."""
-        self._expire(troubles, now)
+    def hear(self, sender: str, number: int) -> None:
+        """Note the number of an event that was queued."""
+        heard = self.ledger.heard
+        heard[sender] = max(heard.pop(sender, 0), number)
+        if len(heard) > MAX_SENDERS:
+            del heard[next(iter(heard))]
+
+    def greet(self, troubles: Mapping[str, Trouble], now: datetime) -> None:
+        """Queue today's sign of life, if it is due."""
         channel = self._channel
-        items = [*map(Item, self.ledger.queue), *self._news(troubles, now)]
-        recent = sum(abs(now - time) < WINDOW for time in self._recent)
-        if urgent := [item for item in items if item.message.is_urgent]:
-            return self._parcel(urgent, now) if recent < 2 * BURST else None
-        if not items or recent >= BURST or (channel.quiet is not None and channel.quiet.look(now, channel.place)[0]):
+        if channel.alive is None:
+            return
+        local = channel.place.local(now)
+        if local.time() >= channel.alive and self.ledger.alive != local.date().isoformat():
+            self.ledger.alive = local.date().isoformat()
+            count = sum(one.is_open and one.severity >= Severity.ERROR for one in troubles.values())
+            errors = f" Open errors: {count}." if channel.severity is not None else ""
+            self.add(Message(now, f"The house is running.{errors}", "Sign of life", "low"))
+
+    def shift(self, step: timedelta) -> None:
+        """Follow a step of the clock, so that all ages stay as they are."""
+        for messages in (self.ledger.queue, self.ledger.deferred):
+            messages[:] = [one if one in self._inherited else replace(one, time=one.time + step) for one in messages]
+        for times in (self._events_sent, self._troubles_sent):
+            for at, time in enumerate(list(times)):
+                times[at] = time + step
+
+    def defer(self, message: Message, recipients: tuple[str, ...]) -> None:
+        """Keep a mail for the recipients that the server has put off."""
+        self.ledger.deferred.append(replace(message, to=recipients))
+        if len(self.ledger.deferred) > MAX_QUEUE:
+            self.ledger.deferred.remove(min(self.ledger.deferred, key=_rank))
+            self.ledger.dropped += 1
+
+    def next(self, troubles: Mapping[str, Trouble], now: datetime, *, is_clock_sure: bool = True) -> Parcel | None:
+        """Return the parcel to send now, if any. It stays due until :meth:`done` is called."""
+        self._expire(troubles, now, is_clock_sure)
+        channel = self._channel
+        events, news = list(map(Item, self.ledger.queue)), list(self._news(troubles, now))
+        events_sent, troubles_sent = (
+            [time for time in times if abs(now - time) < WINDOW] for times in (self._events_sent, self._troubles_sent)
+        )
+        if (urgent := [item for item in events if item.message.is_urgent]) and len(events_sent) < 2 * BURST:
+            return self._parcel(urgent, now)
+        if (urgent := [item for item in news if item.message.is_urgent]) and len(troubles_sent) < 2 * BURST:
+            return self._summary(urgent, now)
+        if channel.quiet is not None and channel.quiet.look(now, channel.place)[0]:
             return None
-        return self._parcel(items, now)
+        if events and len(events_sent) < BURST:
+            return self._parcel(events, now)
+        is_gathering = len(troubles_sent) >= MAX_SINGLE and abs(now - troubles_sent[-1]) < GATHER
+        if news and len(troubles_sent) < BURST and not is_gathering:
+            return self._summary(news, now)
+        return None
 
     def done(self, parcel: Parcel, now: datetime, *, delivered: bool = True) -> None:
         """Record that the server has accepted the parcel, or rejected it permanently."""
         ledger = self.ledger
-        self._recent.append(now)
+        (self._events_sent if parcel.items[0].key is None else self._troubles_sent).append(now)
         for item in parcel.items:
             if item.key is None:
                 ledger.queue = [message for message in ledger.queue if message is not item.message]
@@ -108,11 +167,16 @@ class Outbox:
         else:
             ledger.dropped += len(parcel.items)
 
-    def _expire(self, troubles: Mapping[str, Trouble], now: datetime) -> None:
+    def _expire(self, troubles: Mapping[str, Trouble], now: datetime, is_clock_sure: bool) -> None:
+        def is_fresh(message: Message) -> bool:
+            is_unknown = message in self._inherited and not is_clock_sure
+            return is_unknown or (now - message.time).total_seconds() <= self._channel.max_age_s
+
         ledger = self.ledger
-        fresh = [message for message in ledger.queue if (now - message.time).total_seconds() <= self._channel.max_age_s]
-        ledger.dropped += len(ledger.queue) - len(fresh)
-        ledger.queue = fresh
+        for messages in (ledger.queue, ledger.deferred):
+            fresh = list(filter(is_fresh, messages))
+            ledger.dropped += len(messages) - len(fresh)
+            messages[:] = fresh
         for key in list(ledger.reported):
             if key not in troubles or (not self._channel.reports_resolved and self._is_over(troubles[key], now)):
                 del ledger.reported[key]
@@ -138,13 +202,32 @@ class Outbox:
             elif known and self._is_over(trouble, now):
                 yield Item(Message(trouble.since, trouble.text, "Resolved", "low"), key)
 
+    def _summary(self, items: Sequence[Item], now: datetime) -> Parcel:
+        """Put all troubles into one message, which names as many as fit, the worst first."""
+        if len(items) <= MAX_SINGLE:
+            return self._parcel(items, now)
+        lines: list[str] = []
+        room = self._channel.max_text_bytes - SUMMARY_LINE_BYTES
+        for item in sorted(items, key=lambda item: -item.severity):
+            line = shortened(f"{item.message.title}: {item.message.text}", SUMMARY_LINE_BYTES)
+            room -= len(line.encode()) + 1
+            if room < 0:
+                lines.append(f"and {len(items) - len(lines)} more; see kv errors list")
+                break
+            lines.append(line)
+        resolved = sum(not item.severity for item in items)
+        counts = [counted(len(items) - resolved, "error")] if resolved < len(items) else []
+        counts += [f"{resolved} resolved"] if resolved else []
+        priority = max((item.message for item in items), key=_rank).priority
+        return Parcel(Message(now, "\n".join(lines), ", ".join(counts), priority), items)
+
     def _parcel(self, items: Sequence[Item], now: datetime) -> Parcel:
         lines: list[str] = []
         size = 0
         for item in items if len(items) > MAX_SINGLE else ():
             line = ": ".join(filter(None, (item.message.title, self._dated(item.message, now))))
             size += len(line.encode()) + 1
-            if size > MAX_TEXT_BYTES:
+            if size > self._channel.max_text_bytes:
                 break
             lines.append(line)
         if len(lines) < 2:
@@ -155,7 +238,7 @@ class Outbox:
 
     def _dated(self, message: Message, now: datetime) -> str:
         date = f" ({self._channel.place.local(message.time):%d %b %H:%M %Z})" if now - message.time > LATE else ""
-        return shortened(message.text, MAX_TEXT_BYTES - len(date)) + date
+        return shortened(message.text, self._channel.max_text_bytes - len(date)) + date
 
 
 def _rank(message: Message) -> int:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import Any, Final
 
@@ -35,6 +35,9 @@ class Troubles:
         self._channel: Final = channel
         self._entries: Final[dict[Path, Any]] = {}
         self._link = self._link_trouble(True, now)
+        self._blind_since = now
+        self._onsets: dict[str, tuple[datetime, datetime]] = {}
+        """For each trouble, the `since` that its writer gave, and that moment by this host's clock."""
 
     def take(self, path: Path, value: Any) -> None:
         """Record a change below one of :data:`WATCHED`. `value` is ABSENT for a deletion."""
@@ -45,12 +48,17 @@ class Troubles:
 
     def connected(self, is_up: bool, now: datetime) -> None:
         """Record that the connection to the node has come up or gone down."""
-        self._link = self._link_trouble(is_up, now)
+        self._link, self._blind_since = self._link_trouble(is_up, now), now
+
+    def shift(self, step: timedelta, now: datetime) -> None:
+        """Follow a step of the clock. Until they have reported again, all agents would seem to be silent."""
+        self._onsets = {key: (given, own + step) for key, (given, own) in self._onsets.items()}
+        self._blind_since = now
 
     def current(self, now: datetime) -> dict[str, Trouble]:
         """Return all troubles, by a key that stays the same when one is resolved or reopens."""
         found = {"node": self._link}
-        is_blind = self._link.is_open or now < self._link.since + CATCH_UP
+        is_blind = self._link.is_open or now < self._blind_since + CATCH_UP
         for path, value in self._entries.items():
             if isinstance(value, ErrorRecord) and value.path != self._channel:
                 seen = Acknowledgement.from_value(self._entries.get(acknowledgement_of(path)))
@@ -64,7 +72,11 @@ class Troubles:
                 if isinstance(since := value.get("seen" if is_lost else "since"), datetime):
                     text = f"{Path(path[len(STATUS) :])}: the agent has stopped reporting"
                     found[str(path)] = Trouble(text, is_lost, since, is_muted=is_blind)
-        return found
+        known, self._onsets = self._onsets, {}
+        for key, trouble in found.items():
+            is_known = key in known and known[key][0] == trouble.since
+            self._onsets[key] = known[key] if is_known else (trouble.since, min(trouble.since, now))
+        return {key: replace(trouble, since=self._onsets[key][1]) for key, trouble in found.items()}
 
     def _link_trouble(self, is_up: bool, now: datetime) -> Trouble:
         return Trouble(f"{Path(self._channel[1:3])}: cannot reach a node", not is_up, now)

@@ -13,13 +13,15 @@ from hypothesis import strategies as st
 
 from kvagents.framework.errors import Failed
 from kvagents.framework.planning.config import Config, Plan
+from kvagents.framework.running.agent import Agent
 from kvagents.framework.running.machine import Machine
 from kvagents.framework.toolbox.http_client import parse_allowed
 from kvagents.notify import agent
-from kvagents.notify.message import MAX_TEXT_BYTES, PRIORITIES, Message, Rejected
+from kvagents.notify.message import MAX_TEXT_BYTES, PRIORITIES, Deferred, Message, Rejected
 from kvagents.notify.outbox import BURST, MAX_QUEUE, Outbox
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
+from kvnode.data.clock import Clock, running_on
 from kvnode.data.errors import Acknowledgement, ErrorRecord, Severity
 from tests.support.virtual_tree import T0, Tree, anyio_backend, running, wall
 
@@ -145,6 +147,61 @@ async def test_a_flood_is_limited_and_combined(phone: Phone):
         await phone.tree.send("home.notify", {"message": "Fire", "priority": "urgent"})
         assert await phone.after(1) == ["Fire"]
         assert sum(int(text.split()[0]) for text in await phone.after(300)) == MAX_QUEUE - 1
+
+
+async def test_a_burst_of_errors_is_one_message_and_a_trickle_does_not_hold_back_events(phone: Phone):
+    async with phone.agent(after=5):
+        for number in range(300):
+            phone.error(f"window{number}")
+        assert [text.split(" Error")[0] for text in await phone.after(15)] == ["300 errors"]
+        for number in range(25):
+            phone.error(f"door{number}", severity=Severity.CRITICAL)
+            await phone.after(1)
+        await phone.tree.send("home.notify", "Bell")
+        assert await phone.after(1) == ["Bell"]
+
+
+async def test_a_deferred_recipient_is_tried_again_after_a_restart_and_delays_nothing(phone: Phone):
+    async with phone.agent():
+        phone.failure = Deferred("450", ("b@home.invalid",))
+        await phone.tree.send("home.notify", "Smoke")
+        await anyio.sleep(200)
+        phone.failure = None
+        await phone.tree.send("home.notify", "Bell")
+        assert await phone.after(1) == ["Bell"]
+    async with phone.agent():
+        await anyio.sleep(10)
+    assert [(one.text, one.to) for one in phone.got] == [("Smoke", ("b@home.invalid",))]
+
+
+async def test_a_sign_of_life_comes_once_a_day(phone: Phone):
+    for seconds, count in ((30, 0), (60, 1), (60, 0)):
+        async with phone.agent(alive="12:01"):
+            assert await phone.after(seconds) == ["Sign of life The house is running. Open errors: 0."] * count
+    outbox = Outbox(*plan(PHONE | {"alive": "12:01"}).bindings.values(), phone.tree.at("@.notify.house.phone"))
+    outbox.greet({}, T0 + timedelta(days=1, minutes=1))
+    assert len(outbox.ledger.queue) == 1
+
+
+@pytest.mark.parametrize("days", [2, 3650, -2, -20_000])
+async def test_a_step_of_the_clock_neither_drops_nor_delays(phone: Phone, days: int):
+    step_s = 0.0
+    clock = Clock(lambda: wall().timestamp() + step_s)
+    phone.failure = Failed("unreachable", "no route")
+    phone.tree.put(ENTRY, PHONE)
+    machine = Machine(FilePath("unused"), options={"allow": parse_allowed("push.invalid")})
+    with running_on(clock):
+        async with anyio.create_task_group() as tasks:
+            tasks.start_soon(Agent(agent.Notify(), "house", phone.tree, machine=machine).run)
+            await anyio.sleep(5)
+            await phone.tree.send("home.notify", "Smoke")
+            phone.error("pump")
+            await anyio.sleep(5)
+            step_s = days * 86_400
+            await anyio.sleep(20)
+            phone.failure = None
+            assert await phone.after(70) == ["Smoke", "Error pump: down"]
+            tasks.cancel_scope.cancel()
 
 
 async def test_overlapping_patterns_deliver_once_and_a_deleted_channel_leaves_nothing(phone: Phone):

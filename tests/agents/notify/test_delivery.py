@@ -21,7 +21,7 @@ from kvagents.framework.running.machine import Machine
 from kvagents.framework.testing.http_server import LocalServer, Response
 from kvagents.framework.toolbox.http_client import HttpClient, parse_allowed
 from kvagents.notify.delivery import deliver
-from kvagents.notify.message import Message, Rejected
+from kvagents.notify.message import Deferred, Message, Paused, Rejected
 from kvagents.web.certificate import OWN, context_of
 from kvnode.testing.processes import free_port
 from tests.agents.notify.test_agent import T0, plan
@@ -48,9 +48,13 @@ class Mailbox:
         self.host = f"localhost:{self.port}"
         self.entry = {"mail": "a@home.invalid, b@home.invalid", "smtp": self.host}
         self.reply = "250 OK"
+        self.greeting = ""
         self.mails: list[Any] = []
 
     async def handle_RCPT(self, server: Any, session: Any, envelope: Any, address: str, options: Any) -> str:
+        self.greeting = session.host_name
+        if address.startswith("later"):
+            return "450 greylisted"
         return "550 unknown" if address.startswith("nobody") else envelope.rcpt_tos.append(address) or "250 OK"
 
     async def handle_DATA(self, server: Any, session: Any, envelope: Any) -> str:
@@ -132,6 +136,47 @@ def test_which_requests_are_retried(tmp_path: FilePath, status: int, is_final: b
     with LocalServer(lambda _: Response(status=status)) as server, pytest.raises(Failed) as caught:
         send({"webhook": server.url}, server.host, tmp_path)
     assert isinstance(caught.value, Rejected) is is_final
+
+
+def test_mail_greets_with_an_address_or_a_full_name_and_names_deferred_recipients(tmp_path: FilePath):
+    with mail_server(tmp_path, "none") as box:
+        entry = box.entry | {"security": "none", "mail": "a@b,later@b,nobody@b"}
+        with pytest.raises(Deferred) as caught:
+            send(entry, box.host, tmp_path)
+        assert (caught.value.recipients, box.greeting) == (("later@b",), "[127.0.0.1]")
+        send(entry | {"helo": "house.example"}, box.host, tmp_path, Message(T0, "only one", to=("a@b",)))
+        assert box.greeting == "house.example"
+
+
+def test_presets_send_the_types_that_their_services_document(tmp_path: FilePath):
+    message, key = Message(T0, "ü" * 1500, "<b>", "urgent"), "u" * 30
+    with LocalServer(lambda _: Response()) as server:
+        for entry in ({"telegram": "-100"}, {"pushover": key}, {"gotify": f"{server.url}/push/"}):
+            send(entry | {"server": server.url}, server.host, tmp_path, message, token="12:ab")
+    emergency = {"priority": 2, "retry": 60, "expire": 3600}
+    assert [(one.path, json.loads(one.body)) for one in server.requests] == [
+        ("/bot12:ab/sendMessage", {"chat_id": -100, "text": f"<b>\n{message.text}", "disable_notification": False}),
+        ("/1/messages.json", {"token": "12:ab", "user": key, "title": "<b>", "message": "ü" * 1024, **emergency}),
+        ("/push/message", {"title": "<b>", "message": message.text, "priority": 10}),
+    ]
+    assert server.requests[-1].headers["x-gotify-key"] == "12:ab"
+
+
+@pytest.mark.parametrize(
+    ("entry", "status", "body", "pause_s"),
+    [
+        ({"telegram": 5}, 429, b'{"ok":false,"parameters":{"retry_after":35}}', 35),
+        ({"telegram": 5}, 400, b'{"ok":false,"description":"Bad Request: chat not found"}', 300),
+        ({"pushover": "u" * 30}, 400, b'{"user":"invalid","status":0}', 300),
+        ({"pushover": "u" * 30}, 500, b"", 5),
+    ],
+)
+def test_a_message_waits_as_long_as_the_service_asks(
+    tmp_path: FilePath, entry: dict[str, Any], status: int, body: bytes, pause_s: int
+):
+    with LocalServer(lambda _: Response(body, status=status)) as server, pytest.raises(Paused) as caught:
+        send(entry | {"server": server.url}, server.host, tmp_path, token="12:ab")
+    assert caught.value.pause_s == pause_s
 
 
 def test_a_webhook_gets_json(tmp_path: FilePath):
