@@ -82,7 +82,8 @@ NETWORK: Final = {
 def thermometers(address: str) -> dict[str, Any]:
     """Return the configuration entries of the 1-Wire agent, by name."""
     rooms = {room: {"device": f"28.67452301EF{n:02X}", "dest": f"home.{room}.temp"} for n, room in enumerate(ROOMS)}
-    return {"": {"server": address, "interval": 2}, **rooms}
+    unplugged = {"device": "28.67452301EFFF", "dest": "home.shed.temp", "kind": "temperature"}
+    return {"": {"server": address, "interval": 2}, **rooms, "shed": unplugged}
 
 
 def lights(address: str) -> dict[str, Any]:

@@ -1,5 +1,6 @@
 """The pages when things go wrong or get large, and the demo house. Each test has a node of its own."""
 
+import json
 import select
 import socket
 import socketserver
@@ -57,6 +58,15 @@ def test_the_demo_house_works_on_every_page(chromium):
         button(hero, "Back to automatic").click()
         expect(hero).not_to_contain_text("Held by")
         expect(page.get_by_text("Returned to automatic by").first).to_be_visible()
+        car = tab.open("#/energy").get_by_role("region", name="car")
+        button(car, "Fast").click()
+        car.get_by_label("Charge limit").fill("80")
+        car.get_by_label("Departure", exact=True).fill("06:30")
+        page.wait_for_function(
+            "() => { const { mode, max_soc, by } = kvnode.live.get('home.energy.why').value.parts.car.car;"
+            " return mode === 'fast' && max_soc === 80 && by === '06:30' }"
+        )
+        expect(page.get_by_role("row", name="House")).to_contain_text("kWh")
         tab.open("#//favourites")
         expect(page.locator(".spark")).to_have_count(6)
         porch = page.locator(".tile", has_text="Porch")
@@ -68,7 +78,7 @@ def test_the_demo_house_works_on_every_page(chromium):
         tab.check("demo-arrange")
         shows = {"value/home.heating.power": "canvas", "tree": ".row", "inbox": ".version", "nodes": "td"}
         plug_ins = {"energy": ".flow", "heat": ".summary", "inv": ".host", "rules": "article"}
-        for address, selector in (shows | plug_ins | {"agents": ".list button", "setup": ".card"}).items():
+        for address, selector in (shows | plug_ins | {"agents": ".list button", "setup": ".tag.bad"}).items():
             expect(tab.open(f"#/{address}").locator(selector).first).to_be_visible()
             tab.check(f"demo-{address.partition('/')[0]}")
 
@@ -301,5 +311,36 @@ def test_a_restricted_user_gets_plots_from_the_series_agent(node, web, tmp_path)
                 time.sleep(0.2)
             assert len(points) > 2
             assert web.ask("GET", "series/plant.hidden", headers=user).status == 403
+        finally:
+            agent.terminate()
+
+
+def test_an_announced_lamp_is_adopted_and_gets_one_card(tab, node, web, tmp_path):
+    device = {"identifiers": ["0x01"], "name": "Reading lamp", "manufacturer": "Acme"}
+    common = {"device": device, "state_topic": "z/lamp"}
+    light = {"name": None, "unique_id": "l", "schema": "json", "brightness": True, "command_topic": "z/lamp/set"}
+    link = {"name": "Linkquality", "unique_id": "q", "entity_category": "diagnostic"}
+    link["value_template"] = "{{ value_json.linkquality }}"
+    retained = {
+        "mqtt.homeassistant.light.lamp.config": common | light,
+        "mqtt.homeassistant.sensor.link.config": common | link,
+        "mqtt.z.lamp": {"state": "ON", "brightness": 255, "linkquality": 87},
+    }
+    web.write({path: json.dumps(value) for path, value in retained.items()} | {"agent.mqtt.house": {}})
+    command = [sys.executable, "-m", "kvnode", "agent", "run", "mqtt", "house", "--node", node.address]
+    with subprocess.Popen([*command, "--data", tmp_path / "mqtt"]) as agent:
+        try:
+            page = tab.open("#/setup")
+            button(page, "Adopt Reading lamp").click()
+            page.get_by_label("Room").fill("Study")
+            page.keyboard.press("Enter")
+            expect(button(page, "Adopt Reading lamp")).to_have_count(0)
+            study = tab.open().locator(".room", has_text="Study")
+            expect(study.locator(".name")).to_have_text(["Reading lamp"])
+            expect(study.get_by_role("switch")).to_be_checked()
+            expect(study.get_by_role("slider")).to_have_value("100")
+            study.get_by_role("link").click()
+            expect(page.locator(".card", has_text="Settings and diagnostics")).to_contain_text("87")
+            tab.check("adopted")
         finally:
             agent.terminate()

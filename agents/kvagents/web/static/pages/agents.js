@@ -237,7 +237,7 @@ export default function agents(kv) {
     const rows = entries(agent);
     const root = rootOf(agent);
     return html`<section class="card">
-      <h2>Configuration<span class="fill"></span>${rows.length ? html`<button @click=${addEntry}>${parts.icon("add")}Add</button>` : nothing}</h2>
+      <h2>Configuration<span class="fill"></span>${rows.length && kv.may("write", root) ? html`<button @click=${addEntry}>${parts.icon("add")}Add</button>` : nothing}</h2>
       ${rows.length
         ? html`<ul class="list">${rows.map((row) => html`<li><button @click=${() => edit(row.path)}><span class="fill"><b>${row.path === root ? "General" : row.path.slice(root.length + 1)}</b><br /><span class="quiet small">${summary(row.value)}</span></span>${parts.icon("edit")}</button></li>`)}</ul>`
         : html`<button @click=${() => edit(root)}>Configure</button>`}
@@ -265,9 +265,9 @@ export default function agents(kv) {
           : html`<div class="field"><label for="json">Attributes</label><textarea id="json" class="mono" rows="12" .value=${mine.json} @input=${(/** @type {any} */ event) => (mine.json = event.target.value)}></textarea><span class="hint">JSON. This kind of agent is not installed here, so nothing checks it.</span>${mine.wrong.json ? html`<span class="wrong" role="alert">${mine.wrong.json}</span>` : nothing}</div>`}
         ${mine.json === null && shown.length < keys.length ? html`<p><button type="button" class="plain" @click=${() => ((hasAll = true), changed())}>${keys.length - shown.length} more attributes</button></p>` : nothing}
         <div class="actions">
-          <button class="main">Save</button><button type="button" @click=${() => ((draft = null), changed())}>Cancel</button>
+          ${kv.may("write", rootOf(chosen)) ? html`<button class="main">Save</button>` : nothing}<button type="button" @click=${() => ((draft = null), changed())}>Cancel</button>
           ${mine.json === null && (problems.length || Object.keys(mine.wrong).length) ? html`<button type="button" @click=${(/** @type {Event} */ event) => save(event, false)}>Save anyway</button>` : nothing}
-          ${mine.dots.length ? html`<button type="button" class="danger" @click=${() => remove(mine.path)}>${parts.icon("trash")}Delete</button>` : nothing}
+          ${mine.dots.length && kv.may("write", mine.path) ? html`<button type="button" class="danger" @click=${() => remove(mine.path)}>${parts.icon("trash")}Delete</button>` : nothing}
         </div>
       </form>
     </section>`;
