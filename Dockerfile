@@ -1,5 +1,6 @@
 # docker build .                                             a node, with kv
 # docker build --target agent --build-arg KIND=onewire .     an agent, with only the libraries that it needs
+# docker build --target house .                              a whole host, from the folder mounted at /house
 # docker build --target home-assistant .                     the Home Assistant app: node, broker and web page
 # docker build --target owserver .                           a simulated 1-Wire bus
 # Everything comes from Debian and from pip's package index.
@@ -52,6 +53,17 @@ RUN apt-get update \
 COPY --from=build-home-assistant /opt/kvnode /opt/kvnode
 COPY distribution/home_assistant/run.py distribution/home_assistant/ingress.conf /app/
 ENTRYPOINT ["/opt/kvnode/bin/python", "/app/run.py"]
+
+FROM base AS house
+COPY --from=build-agent /opt/kvnode /opt/kvnode
+RUN install -d -o kvnode -g kvnode /var/lib/house
+ENV XDG_STATE_HOME=/var/lib/house/state \
+    XDG_CONFIG_HOME=/var/lib/house/config \
+    XDG_RUNTIME_DIR=/dev/shm
+USER 990:990
+WORKDIR /house
+VOLUME /var/lib/house
+CMD ["up", "/house"]
 
 FROM base AS agent
 COPY --from=build-agent /opt/kvnode /opt/kvnode

@@ -74,6 +74,19 @@ SECTIONS: Final = {
 }
 """Section headings in the help, keyed by the first command of each section."""
 
+HOUSE_COMMANDS: Final = {
+    "init": "Write a small house to start from.",
+    "up": "Run this host's node, servers and agents.",
+    "plan": "Check a house, and show what applying it would change.",
+    "apply": "Make the tree equal to the files of a house.",
+    "export": "Write a running cluster's configuration as a house.",
+    "uses": "List what reads or writes a path.",
+    "rename": "Rename a value everywhere.",
+    "backup": "Back up this whole host while it runs.",
+    "restore": "Restore a host from its backup.",
+}
+"""One-line help of the commands for a whole house. They are plug-ins, because they build on the agents."""
+
 AGENT_COMMANDS: Final = {
     "agent": "Run, install and check agents.",
     "cal": "Show calendars, and acknowledge their alarms.",
@@ -118,13 +131,15 @@ class _Root(KvGroup):
 
     def _short_help(self, ctx: click.Context, name: str) -> str:
         if name not in self.lazy and name not in self.commands:
-            return AGENT_COMMANDS.get(name) or f"(from {_plugins()[name].dist_name})"
+            return HOUSE_COMMANDS.get(name) or AGENT_COMMANDS.get(name) or f"(from {_plugins()[name].dist_name})"
         return super()._short_help(ctx, name)
 
     def _sections(self, ctx: click.Context) -> dict[str, list[str]]:
-        sections: dict[str, list[str]] = {}
+        names = self.list_commands(ctx)
+        house = [name for name in HOUSE_COMMANDS if name in names]
+        sections: dict[str, list[str]] = {"A whole house": house} if house else {}
         title = ""
-        for name in self.list_commands(ctx):
+        for name in (name for name in names if name not in house):
             title = SECTIONS.get(name, title) if name in self.lazy else "Agents"
             sections.setdefault(title, []).append(name)
         return sections

@@ -26,9 +26,10 @@ _READS = {
 }
 _WRITES = {
     "hass": ("mqtt.homeassistant.#", "mqtt.kvnode.#"),
+    "heat": ("@.heat.{name}.#",),
     "inv": ("inv.seen.#",),
     "job": ("@.jobs.{name}.#",),
-    "mqtt": ("@.mqtt.bridges.#",),
+    "mqtt": ("@.mqtt.bridges.#", "@.mqtt.discovered.{name}.#"),
     "notify": ("@.notify.{name}.#",),
     "rules": ("@.rules.{name}.#",),
     "satellite": ("@.console.satellite.{name}.#",),

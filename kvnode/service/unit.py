@@ -14,6 +14,7 @@ STATE: Final = "/var/lib/kvnode"
 AGENT_STATE: Final = "/var/lib/kvagents"
 HOMES: Final = ("/home", "/root", "/run/user")
 """The directories that ``ProtectHome=`` hides."""
+HOUSE_MARK: Final = "# Written by `kv up --install`, which also removes it."
 WATCHDOG_S: Final = 30
 """systemd restarts a node whose driver loop has not run for this long."""
 
@@ -86,7 +87,7 @@ class Unit:
     """A service that runs the node `name` with `command`.
 
     `user` selects the user's service manager, which cannot sandbox as much as the system's. `homes` keeps home
-    directories readable, because the program is in one. `devices` and `groups` are as in :class:`AgentUnit`.
+    directories readable, because the program is in one. The other fields are as in :class:`AgentUnit`.
     """
 
     name: str
@@ -95,6 +96,7 @@ class Unit:
     homes: bool = False
     devices: Sequence[str] = ()
     groups: Collection[str] = ()
+    of_house: bool = False
 
     @property
     def file_name(self) -> str:
@@ -120,6 +122,7 @@ class AgentUnit:
 
     It can open only `devices`, which are keys of :data:`DEVICES`. `groups` lists the groups that exist on the machine.
     `by` is the command that installs it. Without a `name`, it is the only agent of its kind on the machine.
+    `of_house` marks a unit of ``kv up --install``. `mounts` are folders to show to the service, each with its place.
     """
 
     kind: str
@@ -130,6 +133,8 @@ class AgentUnit:
     devices: Sequence[str] = ()
     groups: Collection[str] = ()
     by: str = "kv agent"
+    of_house: bool = False
+    mounts: Sequence[tuple[str, str]] = ()
 
     @property
     def folder(self) -> str:
@@ -152,6 +157,7 @@ class AgentUnit:
             "# Give the agent any files that root created, such as a key or secrets.yaml.",
             f"ExecStartPre=+/bin/chown -R --reference=%S/private/{state} %S/private/{state}",
             *_device_lines(self.devices, self.groups),
+            *(f"BindReadOnlyPaths={folder}:{place}" for folder, place in self.mounts),
         )
         lines = ("Type=exec", "TimeoutStopSec=30", f"Slice={_agent_slice(user=self.user)}")
         return _text(self, f"kvnode agent {self.kind}/{self.name}".rstrip("/"), self.by, (), lines, own)
@@ -181,8 +187,9 @@ def _text(
     drivers = [f"modprobe@{module}.service" for key in unit.devices for module in DEVICES[key].modules]
     needs = " ".join(["network-online.target", *drivers])
     system = (*own, *_SANDBOX, f"ProtectHome={'read-only' if unit.homes else 'yes'}")
+    origin = HOUSE_MARK if unit.of_house else f"# Written by `{by} install`; `{by} uninstall` removes it."
     text = [
-        f"# Written by `{by} install`; `{by} uninstall` removes it. Put changes in a drop-in:",
+        f"{origin} Put changes in a drop-in:",
         f"# systemctl {'--user ' if unit.user else ''}edit {unit.file_name}",
         "[Unit]",
         f"Description={title}",

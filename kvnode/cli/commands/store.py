@@ -59,7 +59,7 @@ _force_option: Final = click.option("--force", is_flag=True, help="Replace an ex
 
 
 @contextmanager
-def _store_errors() -> Iterator[None]:
+def store_errors() -> Iterator[None]:
     """Translate store errors into one line and an exit code."""
     from kvnode.store.base import StoreError
 
@@ -117,7 +117,7 @@ async def check(ctx: click.Context, file: str | None, data: str | None) -> Exit:
     out = Output(settings_of(ctx).format)
     if file is not None and os.path.isdir(file):  # noqa: ASYNC240  # nothing else runs
         file, data = None, file
-    with _store_errors():
+    with store_errors():
         if file is not None:
             report = check_file(file)
         elif data is None:
@@ -181,10 +181,10 @@ async def backup(ctx: click.Context, target: str, data: str | None, force: bool)
 
     out = Output(settings_of(ctx).format)
     if data is None:
-        of = await _fetch(ctx, target, force=force)
+        of = await fetch_backup(ctx, target, force=force)
     else:
         of = _file_in(data)
-        with _store_errors():
+        with store_errors():
             copy_of_store(of, target, overwrite=force)
             _save_members(target, _members_in(data))
     found = _written(target, of)
@@ -210,14 +210,14 @@ def _written(target: str, of: str) -> dict[str, Any]:
     return {"backup": os.path.abspath(target), "of": of, "bytes": os.path.getsize(target)}
 
 
-async def _fetch(ctx: click.Context, target: str, *, force: bool) -> str:
+async def fetch_backup(ctx: click.Context, target: str, *, force: bool) -> str:
     """Fetch a backup from a running node, and return the node's name."""
     from kvnode.client import KvError
     from kvnode.security.statements import encode_all
     from kvnode.store.backup import receive
 
     async with session(ctx) as link:
-        with _store_errors(), receive(target, overwrite=force) as file:
+        with store_errors(), receive(target, overwrite=force) as file:
             async with link.client.backup() as chunks:
                 with Progress() as progress:
                     async for chunk in chunks:
@@ -253,7 +253,7 @@ async def restore(ctx: click.Context, source: str, data: str | None, force: bool
     if data is None:
         raise usage("give the folder to restore to with --data DIR")
     out = Output(settings_of(ctx).format)
-    with _store_errors():
+    with store_errors():
         kept = put_back(source, data, force=force)
     where = _file_in(data)
     if not out.human:
@@ -289,7 +289,7 @@ async def compact(ctx: click.Context, data: str | None) -> None:
             before, after = await link.client.compact()
     else:
         offline = WalStore(data)
-        with _store_errors():
+        with store_errors():
             present(offline.path)
             try:
                 offline.load()

@@ -23,8 +23,10 @@ from kvagents.framework.running.run import machine_of, options_of, run_until_sig
 from kvagents.framework.tree.reads import values_below
 from kvnode.core.path import ROOT as TREE
 from kvnode.core.path import Path, Pattern
+from kvnode.data.about import ABOUT
 from kvnode.data.logs import set_up_logging
 from kvnode.data.plural import counted
+from kvnode.data.sources import SOURCES
 
 
 def _run_command(kind: AgentKind[Any]) -> click.Command:
@@ -98,12 +100,34 @@ async def _check(
         except ValueError as error:
             raise click.UsageError(f"--entry {below}: {text!r} is not valid JSON: {error}") from None
     plan = loaded.plan(Config(root, entries, others))
+    if not alone and not plan.problems:
+        await _warn_of_unknown_paths(console, root, entries)
     console.show(
         ("PATH", "KEY", "PROBLEM"),
         [((str(p.path), p.key or "-", p.message), _problem(p)) for p in plan.problems],
         empty=f"{root}: no problems, {counted(len(plan.bindings), 'binding')}",
     )
     return 1 if plan.problems else 0
+
+
+async def _warn_of_unknown_paths(console: Console, root: Path, entries: dict[Path, Any]) -> None:
+    """Warn of each path that the agent needs, that has no value, and that no agent provides."""
+    from kvagents.framework.planning.uses import survey
+
+    tops = {Path(use.pattern.prefix[:1]) for use in survey(entries).uses if use.is_needed} - {Path(("@",))}
+    if not tops:
+        return
+    existing: list[Path] = []
+    async with console.session() as session:
+        with session.limit():
+            others = await values_below(session.client, ROOT)
+            for top in tops:
+                for below, skipped in ((top, 0), (SOURCES / top, len(SOURCES)), (ABOUT / top, len(ABOUT))):
+                    async with session.client.tree(below, keys=True) as rows:
+                        existing += [Path(row.path[skipped:]) async for row in rows]
+    for use, hint in survey(others | entries).unprovided(existing):
+        if use.entry.is_below(root):
+            click.echo(f"kv: warning: {use.entry}: nothing provides {use.target}{hint}", err=True)
 
 
 async def _in_tree(console: Console, root: Path, reads: Sequence[str]) -> tuple[dict[Path, Any], dict[Path, Any]]:
@@ -168,7 +192,7 @@ agent: Final = AgentGroup(
             "check",
             _check,
             help="Check the configuration of agent NAME without running it. Prints the path and key of each problem, "
-            "and exits with 1 if there are any.",
+            "and exits with 1 if there are any. Also warns of paths that it needs and that nothing provides.",
             examples=(
                 "kv agent check onewire house",
                 "kv agent check onewire house --file bindings.jsonl",

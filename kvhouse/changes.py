@@ -1,0 +1,53 @@
+"""Compares the files, the tree and the record of the last apply. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Any, Final, NamedTuple
+
+from kvnode.core.path import Path
+from kvnode.data.applied import digest
+
+ADD: Final = "+"
+CHANGE: Final = "~"
+DELETE: Final = "-"
+DRIFT: Final = "!"
+"""The entry was changed or deleted by other means."""
+FOREIGN: Final = "?"
+"""The entry is only in the tree. It is neither counted nor deleted."""
+
+
+class Change(NamedTuple):
+    """A difference at one entry."""
+
+    sign: str
+    path: Path
+
+
+def compare(
+    entries: Mapping[Path, Any], tree: Mapping[Path, Sequence[Any]], records: Sequence[Mapping[Path, str]]
+) -> list[Change]:
+    """Return the differences, in path order.
+
+    `tree` has the concurrent values of each entry, and `records` the concurrent versions of the record. Both are
+    several only after writes on the two sides of a cut.
+    """
+    changes = []
+    for path in entries.keys() | tree.keys():
+        values = tree.get(path, ())
+        if len(values) == 1 and path in entries and repr(values[0]) == repr(entries[path]):
+            continue  # the common case, without hashing; == would take 1 for true
+        there: set[str | None] = {digest(path, value) for value in values} or {None}
+        if values and path in entries and there == {digest(path, entries[path])}:
+            continue
+        applied = {record.get(path) for record in records} or {None}
+        if path not in entries and applied == {None}:
+            sign = FOREIGN
+        elif not there <= applied:
+            sign = DRIFT
+        elif path not in entries:
+            sign = DELETE
+        else:
+            sign = CHANGE if path in tree else ADD
+        changes.append(Change(sign, path))
+    return sorted(changes, key=lambda change: change.path.key)

@@ -1,0 +1,183 @@
+"""Checks a whole house across its agents. Pure.
+
+Entries that are only in the tree take part, because they provide values too. Their own problems are only warnings.
+"""
+
+from __future__ import annotations
+
+import ast
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any, Final
+
+from kvagents.framework.claims.buses import network_bus
+from kvagents.framework.driving.output_policy import NOTHING
+from kvagents.framework.planning.attributes import Output
+from kvagents.framework.planning.config import Config, Problem
+from kvagents.framework.planning.uses import BOARDS, WRITES, Survey, survey
+from kvagents.framework.running import registry
+from kvhouse.compiling import House
+from kvhouse.errors import Invalid
+from kvhouse.options import check_options
+from kvnode.core.path import Path
+from kvnode.data.holds import far_rules
+from kvnode.data.kinds import kinds
+from kvnode.data.sources import SOURCES
+from kvnode.data.units import conversion
+
+RULES: Final = Path(("agent", "rules"))
+_CONTROLLERS: Final = ("ems", "heat", "pid")
+_UNITS: Final = {"power": "W", "soc": "%", "temp": "°C", "supply": "°C", "return": "°C", "room": "°C", "outside": "°C"}
+"""The units in which controllers work, by the name of their input."""
+
+
+@dataclass
+class Checked:
+    """A house without mistakes: what its agents use, and what deserves a second look."""
+
+    house: House
+    survey: Survey
+    foreign: Mapping[Path, Any]
+    warnings: list[str]
+
+    def reads_of(self, root: Path) -> Sequence[str]:
+        """Return the patterns of the entries that an agent needs for its plan."""
+        return registry.load(str(root[1])).reads
+
+
+def check(house: House, foreign: Mapping[Path, Any] | None = None, *, is_complete: bool = True) -> Checked:
+    """Check a house together with the `foreign` entries of the tree. Raises Invalid.
+
+    Unless it `is_complete`, the tree may have more entries, so paths that nothing provides are not mistakes.
+    """
+    foreign = foreign or {}
+    entries = {**foreign, **house.entries}
+    found = survey(entries, house.agents)
+    problems = [*found.problems, *_shared_buses(house, found), *_across_rules(entries, found), *_units(house, found)]
+    if is_complete and not any(problem.path not in foreign for problem in found.problems):
+        # A faulty binding provides nothing, which would repeat its mistake in each rule.
+        for use, hint in found.unprovided(house.values):
+            message = f"nothing provides {use.target}{hint or '; if people or rules set it, list it under values'}"
+            problems.append(Problem(use.entry, message, _key_with(entries.get(use.entry), use.target)))
+    errors, warnings = check_options(house), list[str]()
+    for problem in problems:
+        where = house.place_of(problem.path, problem.key)
+        if where is None or problem.path in foreign:
+            warnings.append(str(problem))
+        else:
+            errors.append(where.says(problem.message))
+    if errors:
+        raise Invalid(list(dict.fromkeys(errors)))
+    for problem in (*_rival_controllers(found), *_far_rules(house, found), *_empty_tiles(house, found)):
+        where = house.place_of(problem.path)
+        warnings.append(str(problem) if where is None else where.says(problem.message))
+    return Checked(house, found, foreign, warnings)
+
+
+def _key_with(entry: Any, path: object) -> str | None:
+    """Return the attribute that most likely names a path."""
+    if not isinstance(entry, dict) or not isinstance(path, Path):
+        return None
+    return next((key for key, value in entry.items() if key != "in" and str(path[-1]) in str(value)), None)
+
+
+def _shared_buses(house: House, found: Survey) -> Iterator[Problem]:
+    """Find two agents on one bus. One of them would stand by for ever."""
+    first: dict[tuple[str, Path], Path] = {}
+    for root, result in found.plans.items():
+        hosts = [name for name, host in house.hosts.items() if root in host.agents]
+        for bus in result.buses:
+            is_local = bus[0] != "tcp" or bus[1] == network_bus("localhost", 0)[1]
+            others = {first.setdefault((host, bus), root) for host in (hosts if is_local else [""])} - {root}
+            for other in others:
+                yield Problem(root, f"{other} drives the same bus, {' '.join(map(str, bus[-2:]))}; use one agent")
+
+
+def _across_rules(entries: Mapping[Path, Any], found: Survey) -> Iterator[Problem]:
+    """Find loops and conflicts between the rules of different agents, by planning them as one."""
+    if sum(root.is_below(RULES) for root in found.plans) < 2:
+        return
+    own = {path: value for path, value in entries.items() if path.is_below(RULES) and len(path) > len(RULES)}
+    sources = {SOURCES / path: source.value() for path, source in found.points.items()}
+    reported = {problem.path for problem in found.problems}
+    for problem in registry.load("rules").plan(Config(RULES, own, sources)).problems:
+        if problem.code == "conflict" and problem.path not in reported:
+            yield problem
+
+
+def _unit_of(house: House, found: Survey, path: object) -> str | None:
+    if not isinstance(path, Path):
+        return None
+    if (source := found.points.get(path)) is not None:
+        return source.unit
+    given = (house.values[path].value if path in house.values else None) or {}
+    kind = kinds().get(given.get("kind", ""))
+    unit: str | None = given.get("unit", kind.unit if kind else None)
+    return unit
+
+
+def _units(house: House, found: Survey) -> Iterator[Problem]:
+    """Find inputs that a controller cannot convert, and expressions that mix units."""
+    for use in found.uses:
+        if use.name in _UNITS and use.entry[1] in _CONTROLLERS:
+            wanted, unit = _UNITS[use.name], _unit_of(house, found, use.target)
+            if unit not in (None, wanted) and conversion(unit, wanted) is None:
+                yield Problem(use.entry, f"{use.target} is in {unit}, which cannot be converted to {wanted}")
+    for root, result in found.plans.items():
+        for path, rule in result.plan.bindings.items() if root.is_below(RULES) else ():
+            units = {name: _unit_of(house, found, one) for name, one in rule.inputs.items()}
+            if len({unit for unit in units.values() if unit}) < 2:
+                continue
+            for left, right in (pair for one in rule.expressions for pair in _compared(one.text)):
+                if units.get(left) and units.get(right) and units[left] != units[right]:
+                    yield Problem(path, f"{left} is in {units[left]}, but {right} is in {units[right]}")
+
+
+def _compared(text: str) -> Iterator[tuple[str, str]]:
+    """Yield the pairs of names that an expression compares, adds or subtracts directly."""
+    for node in ast.walk(ast.parse(text.strip(), mode="eval")):
+        match node:
+            case ast.Compare(left=ast.Name(left), comparators=[ast.Name(right), *_]):
+                yield left, right
+            case ast.BinOp(left=ast.Name(left), op=ast.Add() | ast.Sub(), right=ast.Name(right)):
+                yield left, right
+
+
+def _rival_controllers(found: Survey) -> Iterator[Problem]:
+    first: dict[object, Path] = {}
+    for use in found.uses:
+        if use.mode == WRITES and use.entry[1] in _CONTROLLERS and not use.below and use.name != "turn":
+            other = first.setdefault(use.target, use.entry)
+            if other != use.entry:
+                yield Problem(use.entry, f"{other} writes {use.target} too")
+
+
+def _far_rules(house: House, found: Survey) -> Iterator[Problem]:
+    """Find outputs with a fail-safe value whose rules run only on other hosts."""
+    if len(house.hosts) < 2:
+        return
+    hosts = {root: [name for name, host in house.hosts.items() if root in host.agents] for root in house.agents}
+    guarded = {}
+    for root in hosts:
+        kind = registry.load(str(root[1]))
+        for flow in (flow for spec in found.plans[root].plan.bindings.values() for flow in kind.flows(spec)):
+            has_fail_safe = isinstance(flow, Output) and flow.rules.fail_safe is not NOTHING
+            if isinstance(flow, Output) and has_fail_safe and flow.rules.renew_within_s is None and flow.turn is None:
+                guarded[flow.src] = hosts[root]
+    for use in found.uses:
+        root, src = Path(use.entry[:3]), use.target
+        if root in hosts and root.is_below(RULES) and isinstance(src, Path) and src in guarded:
+            value = src.parent if src[-1] == "set" else src
+            if warning := far_rules(value, guarded[src], f"rules/{root[2]}", hosts[root]):
+                yield Problem(use.entry, "; ".join(warning))
+
+
+def _empty_tiles(house: House, found: Survey) -> Iterator[Problem]:
+    tiles = [use for use in found.uses if use.entry[:2] == BOARDS and use.entry in house.entries]
+    if not tiles:
+        return
+    known = {path[:size] for path in (*found.points, *house.values) for size in range(1, len(path) + 1)}
+    owned = [use.target for use in found.uses if use.below and isinstance(use.target, Path)]
+    for use in tiles:
+        if use.target not in known and not any(map(use.names, owned)):
+            yield Problem(use.entry, f"nothing provides {use.target}")

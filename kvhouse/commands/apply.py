@@ -1,0 +1,77 @@
+"""``kv plan`` and ``kv apply``."""
+
+from __future__ import annotations
+
+from pathlib import Path as FilePath
+from typing import Final
+
+import asyncclick as click
+
+from kvhouse.commands.shared import ask_first, folder_argument, planning, show_plan, yes_option
+from kvnode.cli.command import command
+from kvnode.cli.durations import DURATION
+from kvnode.cli.errors import Exit, complain, usage
+from kvnode.cli.render import Output
+from kvnode.cli.settings import settings_of
+from kvnode.cli.text import printable
+
+MAX_SINCE_S: Final = 3660 * 86_400
+
+
+@command(
+    "plan",
+    help="""Check the house in DIR, and show how the tree differs from it. Nothing is written.
+
+    Each difference has a sign: + to add, ~ to change, - to delete, ! changed outside the files, and ? only in the tree.
+    The exit code is 0 without changes, 1 with changes, and 2 if the files have mistakes, which needs no node.""",
+    examples=("kv plan house", "kv plan house --since 7d"),
+)
+@folder_argument
+@click.option("--since", type=DURATION, help="Replay the changed rules on this much of the recorded past.")
+@click.pass_context
+async def plan(ctx: click.Context, folder: FilePath, since: float | None) -> Exit:
+    """See the help text above."""
+    if since is not None and not 1 <= since <= MAX_SINCE_S:
+        raise usage("--since must be between a second and ten years")
+    out = Output(settings_of(ctx).format)
+    async with planning(settings_of(ctx), folder) as (link, found):
+        replayed = None
+        if since is not None:
+            from kvhouse.replay import replay
+
+            replayed = await replay(link, found, since)
+    show_plan(out, found, None if replayed is None else {"replay": replayed.as_data()})
+    if replayed is not None and out.human:
+        for line in replayed.lines():
+            out.line(printable(line))
+    return Exit.NOT_FOUND if found.size else Exit.OK
+
+
+@command(
+    "apply",
+    help="""Make the tree equal to the house in DIR, in one atomic batch, and give each agent the rights it needs.
+
+    Entries that were removed from the files are deleted, with the values and commands of their bindings. Entries that
+    were never in the files are kept. If an entry was changed outside the files, nothing is applied.""",
+    examples=("kv apply house", "kv apply house --yes --force"),
+)
+@folder_argument
+@yes_option
+@click.option("--force", is_flag=True, help="Also overwrite entries that were changed outside the files.")
+@click.pass_context
+async def apply(ctx: click.Context, folder: FilePath, yes: bool, force: bool) -> None:
+    """See the help text above."""
+    from kvhouse import applying
+
+    async with planning(settings_of(ctx), folder) as (link, found):
+        show_plan(Output(settings_of(ctx).format), found)
+        if not force:
+            applying.refuse_drift(found)
+        if found.size:
+            ask_first("apply these changes?", yes=yes)
+        await applying.apply(link, found)
+    added = sorted({path[:3] for path in found.checked.house.entries} - {path[:3] for path in found.tree.rows}, key=str)
+    added = [root for root in added if root in found.checked.house.agents]
+    if added and found.tree.records:
+        names = ", ".join(f"{root[1]}/{root[2]}" for root in added)
+        complain(f"to start {names}, restart kv up, or repeat kv up --install")

@@ -1,0 +1,59 @@
+"""``kv rename``."""
+
+from __future__ import annotations
+
+from pathlib import Path as FilePath
+
+import asyncclick as click
+
+from kvhouse.commands.shared import FOLDER, ask_first, warn, yes_option
+from kvnode.cli.command import command
+from kvnode.cli.errors import usage
+from kvnode.cli.render import Output
+from kvnode.cli.rows import PATH
+from kvnode.cli.session import session
+from kvnode.cli.settings import settings_of
+from kvnode.cli.text import printable
+from kvnode.core.path import Path
+
+
+@command(
+    "rename",
+    help="""Rename the value OLD, and everything below it, to NEW.
+
+    Bindings, rules, boards, grants, values, counters, recorded series and Home Assistant's entities all follow. The
+    files of the house are edited, with their comments kept, and applied. Without such files, only the tree changes.""",
+    examples=("kv rename home.hall.lamp home.hall.ceiling", "kv rename home.attic home.studio --dir house --yes"),
+)
+@click.argument("old", type=PATH)
+@click.argument("new", type=PATH)
+@click.option("--dir", "folder", type=FOLDER, default=".", metavar="DIR", help="The folder of the house (default: .).")
+@yes_option
+@click.pass_context
+async def rename(ctx: click.Context, old: Path, new: Path, folder: FilePath, yes: bool) -> None:
+    """See the help text above."""
+    from kvhouse.applying import read_tree, rows_below
+    from kvhouse.folder import files_in, read_texts
+    from kvhouse.moving import carry_out, plan_move
+    from kvhouse.renaming import Rename
+
+    if old.is_below(new) or new.is_below(old):
+        raise usage("OLD and NEW must not be the same, nor lie below one another")
+    if {old[0], new[0]} & {"@", "agent"} or "set" in (*old, *new):
+        raise usage("only values can be renamed, not commands, nor entries below @ and agent; see kv move")
+    async with session(ctx) as link:
+        tree = await read_tree(link)
+        if tree.record is not None and not files_in(folder):
+            raise usage(f"this cluster is configured from files, and {folder} has none; name their folder with --dir")
+        texts = {} if tree.record is None else read_texts(folder)
+        values, is_taken = await rows_below(link, old), bool(await rows_below(link, new))
+        move = plan_move(Rename(old, new), tree, texts, values, is_taken)
+        warn(move.warnings)
+        lines = [*(f"{sign} {path}" for sign, path in move.changes), f"{len(move.changes)} to change"]
+        changes = [{"sign": sign, "entry": str(path)} for sign, path in move.changes]
+        Output(settings_of(ctx).format).one(
+            {"changes": changes, "files": list(move.texts), "values": len(values)},
+            lambda: "\n".join(map(printable, lines)),
+        )
+        ask_first(f"rename {old} to {new}?", yes=yes)
+        await carry_out(link, move)

@@ -1,0 +1,85 @@
+"""Parts that the commands of a house share: the folder argument, the plan's output, and confirmation."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import AsyncIterator, Sequence
+from contextlib import AsyncExitStack, asynccontextmanager
+from pathlib import Path as FilePath
+from typing import TYPE_CHECKING, Any, Final
+
+import asyncclick as click
+
+from kvnode.cli.errors import CliError, Exit, complain, usage
+from kvnode.cli.render import Output
+from kvnode.cli.session import Session, open_session
+from kvnode.cli.settings import Settings
+from kvnode.cli.text import printable
+from kvnode.data.prompts import confirm
+
+if TYPE_CHECKING:
+    from kvhouse.applying import Plan
+
+FOLDER: Final = click.Path(path_type=FilePath)
+folder_argument: Final = click.argument("folder", metavar="[DIR]", type=FOLDER, default=".")
+yes_option: Final = click.option("--yes", is_flag=True, help="Do not ask for confirmation.")
+
+
+@asynccontextmanager
+async def planning(settings: Settings, folder: FilePath) -> AsyncIterator[tuple[Session, Plan]]:
+    """Connect, and compare a house with the tree. Mistakes in the files are reported even without a node."""
+    from kvhouse.applying import load, make_plan, read_tree, without_gc
+    from kvhouse.checks import check
+    from kvnode.client import KvError
+
+    house = load(folder)
+    async with AsyncExitStack() as stack:
+        try:
+            link = await stack.enter_async_context(open_session(settings))
+        except (KvError, CliError):
+            with without_gc():
+                warn(check(house).warnings)
+            complain(f"{folder} has no mistakes, but comparing it with the tree needs a node")
+            raise
+        with without_gc():
+            tree = await read_tree(link, house.entries)
+        yield link, make_plan(house, tree)
+
+
+def warn(warnings: Sequence[str]) -> None:
+    """Print warnings."""
+    for line in warnings:
+        complain(f"warning: {line}")
+
+
+def show_plan(out: Output, plan: Plan, more: dict[str, Any] | None = None) -> None:
+    """Print a plan. `more` is added to the machine-readable form."""
+    from kvhouse.changes import DRIFT
+
+    warn(plan.checked.warnings)
+    lines = [f"{sign} {path}" for sign, path in plan.changes]
+    lines += [f"{DRIFT} {repair}" for repair in plan.repairs]
+    lines.append(f"{plan.size} to change" if plan.size else "no changes")
+    for sign, path in plan.changes:
+        if sign == DRIFT:
+            row = plan.tree.rows.get(path)
+            complain(f"{path} was " + (f"written by {row.author} on {row.node}" if row else "deleted in the tree"))
+    if plan.counted and plan.regranted and plan.tree.records:
+        complain(f"this changes the rights of {', '.join(plan.regranted)}")
+
+    def as_data() -> dict[str, Any]:
+        changes = [{"sign": sign, "entry": str(path)} for sign, path in plan.changes]
+        return {"changes": changes, "repairs": plan.repairs, "rights": plan.regranted, "count": plan.size}
+
+    out.one(None if out.human else as_data() | (more or {}), lambda: printable("\n".join(lines), multiline=True))
+
+
+def ask_first(question: str, *, yes: bool) -> None:
+    """Raise CliError unless the user agrees."""
+    if yes:
+        return
+    if not sys.stdin.isatty():
+        raise usage("nothing was changed: there is no terminal to ask; add --yes")
+    sys.stdout.flush()
+    if not confirm(question):
+        raise CliError("nothing was changed", Exit.NOT_FOUND)

@@ -1,0 +1,63 @@
+"""``kv up``."""
+
+from __future__ import annotations
+
+import os
+from functools import partial
+from pathlib import Path as FilePath
+
+import asyncclick as click
+
+from kvhouse.commands.shared import FOLDER, folder_argument
+from kvnode.cli.command import AfterLoop, command
+from kvnode.cli.errors import usage
+
+
+@command(
+    "up",
+    local=True,
+    help="""Run this host of the house in DIR: its node, MQTT broker, web interface and agents, until SIGTERM or Ctrl-C.
+
+    The first start founds a secured cluster and applies the house. Later starts leave the tree as it is; use kv apply
+    for changes. Each agent is a process with only the rights that its entries need, and is restarted if it dies.""",
+    examples=(
+        "kv up house",
+        "kv up house --simulate",
+        "sudo kv up house --install",
+        "sudo kv up house --install --host cellar --invitation cellar.invitation",
+    ),
+)
+@folder_argument
+@click.option("--host", metavar="NAME", help="The host to run (default: the sole one, or this machine's name).")
+@click.option("--invitation", type=FOLDER, metavar="FILE", help="Join with this file from kv cluster invite.")
+@click.option("--free-ports", is_flag=True, help="Listen on free ports of 127.0.0.1.")
+@click.option("--simulate", is_flag=True, help="Run all agents in a scratch folder, with stand-ins for their devices.")
+@click.option("--install", is_flag=True, help="Install systemd services instead, and remove those no longer wanted.")
+@click.option(
+    "--user/--system", "user", default=None, help="With --install: user or system (default for root) services."
+)
+@click.option("--start/--no-start", default=True, help="With --install: start them (default), or only write the files.")
+@click.option("--dry-run", is_flag=True, help="With --install: print the units without changing anything.")
+async def up(
+    folder: FilePath,
+    host: str | None,
+    invitation: FilePath | None,
+    free_ports: bool,
+    simulate: bool,
+    install: bool,
+    user: bool | None,
+    start: bool,
+    dry_run: bool,
+) -> AfterLoop:
+    """See the help text above."""
+    from kvhouse import running
+
+    if simulate and (install or invitation):
+        raise usage("--simulate cannot be combined with --install or --invitation")
+    if not install and (user is not None or dry_run or not start):
+        raise usage("--user, --system, --no-start and --dry-run need --install")
+    request = running.Request(folder, host, invitation, free_ports)
+    if install:
+        user = os.geteuid() != 0 if user is None else user
+        return AfterLoop(partial(running.install, request, user=user, start=start, dry_run=dry_run))
+    return AfterLoop(partial(running.simulate if simulate else running.run, request))

@@ -1,0 +1,325 @@
+"""Turns the sections of a house into entries of the tree. Pure.
+
+An *agent key* is a path below ``agent``, in which the name ``house`` may be left out: ``knx`` is ``agent.knx.house``. A
+value's binding lies directly below its agent key, so that it inherits nothing by accident.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Collection, Mapping
+from dataclasses import dataclass, field
+from typing import Any, Final, NamedTuple
+from zoneinfo import ZoneInfo, available_timezones
+
+from kvagents.framework.running import registry
+from kvhouse.errors import Invalid, Where
+from kvhouse.folder import Item, Sections
+from kvnode.codec.values import ValueCodecError, from_json
+from kvnode.core.path import Path, PathError
+from kvnode.data.about import ABOUT
+from kvnode.data.applied import RECORD
+from kvnode.data.kinds import KindError
+from kvnode.data.kinds import kind as find_kind
+from kvnode.data.schemas import read_schema
+from kvnode.data.spelling import did_you_mean
+from kvnode.data.units import conversion
+
+DEFAULT_NAME: Final = "house"
+SERVERS: Final = ("node", "broker", "web")
+LABELS: Final[Mapping[str, type]] = {"name": str, "area": str, "options": list, "hass": bool, "id": str}
+"""The keys of a value that go to ``@.about``, with their types."""
+_OWN: Final[Mapping[str, type]] = {**LABELS, "kind": str, "unit": str}
+_EXPECTED: Final = {str: "text", list: "a list", bool: "true or false"}
+_DERIVED: Final = ("dest", "src", "state")
+_NAME: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9_-]{0,39}")
+_NAME_RULE: Final = "use up to 40 letters, digits, '_' and '-'"
+
+
+class Mistake(Exception):
+    """A mistake in an item, at these nested keys."""
+
+    def __init__(self, message: str, *keys: str) -> None:
+        super().__init__(message)
+        self.keys = keys
+
+
+class Origin(NamedTuple):
+    """The item that an entry comes from. For a value, `binding` is the key that holds the entry's attributes."""
+
+    item: Item
+    binding: str | None = None
+
+
+@dataclass
+class Host:
+    """The command-line options of a host's servers, by name, and of its agents, by root."""
+
+    name: str
+    servers: dict[str, Item] = field(default_factory=dict)
+    agents: dict[Path, Item | None] = field(default_factory=dict)
+
+    @property
+    def has_peer(self) -> bool:
+        """True if the host joins a cluster, rather than founding one."""
+        node = self.servers.get("node")
+        return node is not None and bool((node.value or {}).get("peer"))
+
+
+@dataclass
+class House:
+    """A compiled house. `values` are the paths that its section of that name lists."""
+
+    entries: dict[Path, Any] = field(default_factory=dict)
+    origins: dict[Path, Origin] = field(default_factory=dict)
+    values: dict[Path, Item] = field(default_factory=dict)
+    agents: dict[Path, Where] = field(default_factory=dict)
+    hosts: dict[str, Host] = field(default_factory=dict)
+
+    def place_of(self, path: Path, key: str | None = None) -> Where | None:
+        """Return the place of an entry's key, or of the nearest entry above it. None if it is not from the files."""
+        for size in range(len(path), 0, -1):
+            if (origin := self.origins.get(Path(path[:size]))) is not None:
+                key = key if key is not None or size == len(path) else str(path[size])
+                where = origin.item.place_of(origin.binding, key)
+                is_named = key is None or where.key.endswith(f": {key}")
+                return where if is_named else where._replace(key=f"{where.key}: {key}")
+        return self.agents.get(Path(path[:3]))
+
+
+def compile_house(sections: Sections) -> House:
+    """Compile a house. Raises Invalid, with the mistakes of all items."""
+    return _Compiler(sections).run()
+
+
+def agent_path(key: str, kinds: Collection[str], others: Collection[str] = ()) -> Path:
+    """Return the path for an agent key. `others` are the other keys that would be valid. Raises Mistake."""
+    path = _path(key)
+    if path[0] not in kinds:
+        hint = did_you_mean(str(path[0]), [*kinds, *others]) or "; kv agent list shows the kinds of agents"
+        raise Mistake(f"unknown {'key' if others else 'kind of agent'}{hint}")
+    return Path(("agent", *path, DEFAULT_NAME) if len(path) == 1 else ("agent", *path))
+
+
+def _path(text: str) -> Path:
+    try:
+        path = Path.parse(text)
+    except PathError as error:
+        raise Mistake(str(error)) from None
+    if not path:
+        raise Mistake("expected a path, such as home.hall.lamp")
+    return path
+
+
+def _attributes(value: Any, *keys: str) -> dict[str, Any]:
+    if value is not None and not isinstance(value, dict):
+        raise Mistake("expected a map of attributes", *keys)
+    return value or {}
+
+
+def _plain(value: Any) -> Any:
+    """Return a value as the tree stores it, with forms such as ``{$time: ...}`` resolved."""
+    if isinstance(value, list):
+        return [_plain(item) for item in value]
+    if not isinstance(value, dict):
+        return value
+    if len(value) == 1 and next(iter(value)).startswith("$"):
+        try:
+            return from_json(dict(value))
+        except ValueCodecError as error:
+            raise Mistake(str(error)) from None
+    return {key: _plain(item) if isinstance(item, (dict, list)) else item for key, item in value.items()}
+
+
+class _Compiler:
+    """Compiles one house."""
+
+    def __init__(self, sections: Sections) -> None:
+        self._sections: Final = sections
+        self._kinds: Final = frozenset(registry.known())
+        self._house: Final = House()
+        self._problems: Final[list[str]] = []
+        self._keys: Final[dict[str, Path]] = {}
+
+    def run(self) -> House:
+        self._each("agents", self._agent)
+        self._each("rules", self._rule)
+        self._each("entries", self._entry)
+        self._each("values", self._value)
+        self._each("hosts", self._host)
+        if not self._problems:
+            self._place_agents()
+            self._add_zone()
+        if self._problems:
+            raise Invalid(self._problems)
+        return self._house
+
+    def _each(self, section: str, compile_item: Callable[[str, Item], None]) -> None:
+        for name, item in self._sections.items[section].items():
+            try:
+                compile_item(name, item)
+            except Mistake as mistake:
+                self._problems.append(item.place_of(*mistake.keys).says(str(mistake)))
+            except PathError as error:
+                self._problems.append(item.where.says(str(error)))
+
+    def _add(self, path: Path, value: Any, item: Item, binding: str | None = None) -> None:
+        if path in self._house.entries:
+            first = self._house.origins[path].item.where
+            raise Mistake(f"{first.key} in {first.file}, line {first.line}, defines {path} too")
+        if path[0] == "agent" and len(path) > 2 and path[:3] not in self._house.agents:
+            self._add_agent(Path(path[:3]), item.where)
+        self._house.entries[path] = _plain(value)
+        self._house.origins[path] = Origin(item, binding)
+
+    def _add_agent(self, root: Path, where: Where) -> None:
+        agent_path(str(Path(root[1:])), self._kinds)
+        if not _NAME.fullmatch(str(root[2])):
+            raise Mistake(f"{root[2]!r} cannot be the name of an agent: {_NAME_RULE}")
+        self._house.agents.setdefault(root, where)
+
+    def _agent(self, key: str, item: Item) -> None:
+        self._add(agent_path(key, self._kinds), _attributes(item.value), item)
+
+    def _rule(self, name: str, item: Item) -> None:
+        self._add(Path(("agent", "rules", DEFAULT_NAME, *_path(name))), _attributes(item.value), item)
+
+    def _entry(self, text: str, item: Item) -> None:
+        path = _path(text)
+        if path.is_below(RECORD):
+            raise Mistake("kv apply maintains this entry")
+        self._add(path, item.value, item)
+
+    def _value(self, text: str, item: Item) -> None:
+        path, given = _path(text), _attributes(item.value)
+        if "set" in path:
+            raise Mistake("a value cannot have an element 'set', which is for commands")
+        if path[0] in ("@", "agent"):
+            raise Mistake(f"{path[0]} is reserved; put this under entries")
+        if path in self._house.values:
+            raise Mistake(f"it is the same path as {self._house.values[path].where.key}")
+        self._house.values[path] = item
+        keys = [key for key in given if key not in _OWN and key != "set"]
+        places = [self._binding_place(key) for key in keys]
+        _check_own(given)
+        if len(keys) > 1:
+            raise Mistake(f"a value has one agent, and this one has {keys[0]} already", keys[1])
+        if not keys and given.get("set"):
+            raise Mistake("only a value with an agent takes commands; any other can simply be written", "set")
+        about = {key: given[key] for key in (LABELS if keys else _OWN) if key in given}
+        if keys:
+            binding = _binding(text if ":" not in text else str(path), given, keys[0], str(places[0][1]))
+            self._add(places[0] / "-".join(map(str, path)), binding, item, keys[0])
+        if about:
+            self._add(Path(ABOUT + path), about, item)
+
+    def _binding_place(self, key: str) -> Path:
+        if key not in self._keys:
+            try:
+                place = agent_path(key, self._kinds, (*_OWN, "set"))
+            except Mistake as mistake:
+                raise Mistake(str(mistake), key) from None
+            if len(place) > 3 and place not in self._house.entries:
+                raise Mistake(f"it is not in agents{did_you_mean(key, self._sections.items['agents'])}", key)
+            self._keys[key] = place
+        return self._keys[key]
+
+    def _host(self, name: str, item: Item) -> None:
+        if not _NAME.fullmatch(name):
+            raise Mistake(f"this cannot be the name of a host: {_NAME_RULE}")
+        host = self._house.hosts[name] = Host(name)
+        for key, options in _attributes(item.value).items():
+            _attributes(options, key)
+            own = Item(options, item.place_of(key))
+            if key in SERVERS:
+                host.servers[key] = own
+                continue
+            try:
+                root = agent_path(key, self._kinds, SERVERS)
+                if len(root) > 3:
+                    raise Mistake(f"a host runs whole agents, such as {Path(root[1:3])}")
+                self._add_agent(root, own.where)
+            except Mistake as mistake:
+                raise Mistake(str(mistake), key) from None
+            host.agents[root] = own
+
+    def _place_agents(self) -> None:
+        hosts, items = self._house.hosts, self._sections.items["hosts"]
+        if not hosts:
+            hosts[DEFAULT_NAME] = Host(DEFAULT_NAME)
+        if len(hosts) == 1:
+            (host,) = hosts.values()
+            host.agents = dict.fromkeys(self._house.agents) | host.agents
+            return
+        for root, where in self._house.agents.items():
+            if not any(root in host.agents for host in hosts.values()):
+                key = root[1] if root[2] == DEFAULT_NAME else Path(root[1:])
+                self._problems.append(where.says(f"no host runs this agent; add {key}: {{}} to one of the hosts"))
+        first, *others = [name for name, host in hosts.items() if not host.has_peer] or [""]
+        for name in others:
+            message = f'all hosts but one need a peer, such as node: {{peer: "{first}:27590"}}'
+            self._problems.append(items[name].where.says(message))
+
+    def _add_zone(self) -> None:
+        zone = self._sections.zone
+        if zone is None:
+            return
+        try:
+            ZoneInfo(zone.value)
+        except (KeyError, ValueError, TypeError, OSError):
+            hint = did_you_mean(str(zone.value), available_timezones())
+            self._problems.append(zone.where.says(f"expected a time zone, such as Europe/Berlin{hint}"))
+            return
+        for root in self._house.agents:
+            own = self._house.entries.get(root, {})
+            if isinstance(own, dict) and _has_zone(str(root[1])):
+                self._house.entries[root] = {"zone": zone.value} | own
+
+
+def _has_zone(name: str) -> bool:
+    try:
+        kind = registry.load(name)
+    except registry.RegistryError:  # the checks report it
+        return False
+    is_option = any(option.key == "zone" for option in kind.options)
+    return is_option or (kind.schema is not None and "zone" in read_schema(kind.schema)["properties"])
+
+
+def _check_own(given: Mapping[str, Any]) -> None:
+    for key, value in given.items():
+        if key in _OWN and not isinstance(value, _OWN[key]):
+            raise Mistake(f"expected {_EXPECTED[_OWN[key]]}", key)
+    if not isinstance(given.get("set", False), (bool, str)):
+        raise Mistake("expected true, or the path that takes the commands", "set")
+    if "kind" not in given:
+        return
+    try:
+        usual = find_kind(given["kind"]).unit
+    except KindError as error:
+        raise Mistake(str(error), "kind") from None
+    unit = given.get("unit", usual)
+    if usual is not None and unit != usual and conversion(unit, usual) is None:
+        raise Mistake(f"{unit} is not a unit of {given['kind']}, such as {usual}", "unit")
+
+
+def _binding(text: str, given: Mapping[str, Any], key: str, kind: str) -> dict[str, Any]:
+    """Return the entry that binds a value to its agent."""
+    own, command = _attributes(given[key], key), given.get("set", False)
+    for derived in _DERIVED:
+        if derived in own:
+            raise Mistake("this follows from the value's path, and from its key 'set'", key, derived)
+    binding = {**own, **{name: given[name] for name in ("kind", "unit") if name in given}}
+    is_gpio_output = kind == "gpio" and _is_gpio_output(own)
+    has_no_reading = is_gpio_output or (kind == "mqtt" and "topic" not in own)
+    if is_gpio_output and not command:
+        raise Mistake("an output needs set: true beside its kind", key, "mode")
+    binding["state" if has_no_reading and command else "dest"] = text
+    if command:
+        binding["src"] = f"{text}.set" if command is True else command
+    return binding
+
+
+def _is_gpio_output(attributes: Mapping[str, Any]) -> bool:
+    from kvagents.gpio.config import OUTPUTS
+
+    return attributes.get("mode") in tuple(OUTPUTS)

@@ -1,0 +1,132 @@
+"""Gives a host its key before its node first starts, and its agents their secrets."""
+
+from __future__ import annotations
+
+import secrets
+import stat
+from pathlib import Path as FilePath
+from typing import Any, Final
+
+from kvagents.framework.cli.into import flow_text
+from kvagents.framework.running import registry
+from kvhouse.compiling import Host, House, Mistake, agent_path
+from kvhouse.documents import Map, parse
+from kvhouse.errors import Invalid, Where
+from kvhouse.folder import SECRETS, read_text
+from kvhouse.hosts import Layout
+from kvnode.cli.admin import is_admin, load_admin, now_us, refuse_second_admin
+from kvnode.cli.admission import issue_key, new_cluster
+from kvnode.cli.errors import CliError, Exit, complain, usage
+from kvnode.cli.key_files import admin_folder
+from kvnode.core.path import Path
+from kvnode.data.private_files import make_private_folder, write_private
+from kvnode.security.codes import RECOVERY_BYTES, written
+from kvnode.security.identity import INVITATION, KEY, Identity, read_invitation
+from kvnode.security.logins import new_token
+from kvnode.security.statements import LOGIN, NODE, USER
+
+OWNER: Final = "owner"
+RECOVERY_FILE: Final = "recovery-code"
+LINK_FILE: Final = "login-link"
+_COPIED: Final = "# Copied by kv up from the secrets.yaml of the house; edit that file instead.\n"
+
+
+def has_key(layout: Layout) -> bool:
+    """Return True if the host's node belongs to a secured cluster."""
+    return (layout.data / KEY).exists() or (layout.data / INVITATION).exists()
+
+
+def give_key(host: Host, layout: Layout, invitation: FilePath | None, url: str) -> None:
+    """Found a cluster, or join one by invitation, unless the host has a key. Raises CliError."""
+    if not has_key(layout):
+        if invitation is not None:
+            _join(host.name, layout, invitation)
+        elif host.has_peer:
+            how = f"kv cluster invite {host.name} --file FILE on the first host, and pass --invitation FILE here"
+            raise CliError(f"{host.name} has a peer, so it needs an invitation: run {how}", Exit.REFUSED)
+        else:
+            _found(host.name, layout)
+    file = admin_folder() / LINK_FILE
+    if file.exists():  # the address may have changed
+        write_private(file, f"{url}#{file.read_text(encoding='utf-8').partition('#')[2]}".encode())
+
+
+def _join(name: str, layout: Layout, file: FilePath) -> None:
+    try:
+        key, trust = read_invitation(file.read_bytes())
+    except OSError as error:
+        raise usage(f"{file}: {(error.strerror or str(error)).lower()}") from None
+    except ValueError as error:
+        raise usage(f"{file}: {error}") from None
+    if trust.whose(key.public) != (NODE, name):
+        raise CliError(f"{file} is not an invitation for the host {name}", Exit.REFUSED)
+    Identity.create(layout.data, key, trust)
+    complain(f"{name} has joined the cluster; delete {file}, which holds its key")
+
+
+def _found(name: str, layout: Layout) -> None:
+    folder = admin_folder()
+    if is_admin():
+        admin = load_admin()
+        if set(admin.trust.names(NODE)) - {name}:  # otherwise this house starts over, or its founding was interrupted
+            refuse_second_admin()
+    else:
+        recovery = secrets.token_bytes(RECOVERY_BYTES)
+        own, trust = new_cluster(recovery)
+        token, login = new_token()
+        trust.sign(own, USER, OWNER, {"operator": True}, now_us())
+        trust.sign(own, LOGIN, f"{OWNER}.link", login, now_us())
+        make_private_folder(folder)
+        write_private(folder / RECOVERY_FILE, f"{written(recovery)}\n".encode())
+        write_private(folder / LINK_FILE, f"#login={OWNER}:{token}\n".encode())
+        admin = Identity.create(folder, own, trust)
+        complain(f"founded a secured cluster; write down {folder / RECOVERY_FILE}, and then delete that file")
+    key = issue_key(admin.trust, admin.key, NODE, name, {})
+    admin.save()
+    Identity.create(layout.data, key, admin.trust)
+
+
+def read_secrets(folder: FilePath, house: House) -> dict[Path, Any] | None:
+    """Return each agent's part of the house's secrets, or None if it has no such file. Raises Invalid."""
+    file = next((one for one in (folder / SECRETS, folder / "secrets.yml") if one.exists()), None)
+    if file is None:
+        return None
+    parts, problems = {}, []
+    for document in parse(str(file), read_text(file)):
+        if document is None:
+            continue
+        if not isinstance(document, Map):
+            raise Invalid([Where(str(file), 1).says("expected a map of agents")])
+        for key, part in document.items():
+            try:
+                root = agent_path(key, registry.known())
+                if root not in house.agents:
+                    raise Mistake("the house has no such agent")
+                if not isinstance(part, dict):
+                    raise Mistake("expected a map of hosts and devices")
+                parts[root] = part
+            except Mistake as mistake:
+                problems.append(Where(str(file), document.lines[key], key).says(str(mistake)))
+    if problems:
+        raise Invalid(problems)
+    if parts and stat.S_IMODE(file.stat().st_mode) & 0o077:
+        complain(f"warning: others can read {file}; run chmod 600 {file}")
+    return parts
+
+
+def give_secrets(folder: FilePath, house: House, host: Host, layout: Layout) -> None:
+    """Copy each agent's secrets to its own folder. Without a secrets file, earlier copies are kept."""
+    parts = read_secrets(folder, house)
+    if parts is None:
+        return
+    for root in host.agents:
+        file = layout.folder_of(str(root[1]), str(root[2])) / SECRETS
+        is_copy = file.exists() and file.read_bytes().startswith(_COPIED.encode())
+        if root in parts:
+            if file.exists() and not is_copy:
+                file.replace(kept := file.with_suffix(".yaml.old"))
+                complain(f"{file} is now a copy from the house; the earlier file is kept as {kept}")
+            make_private_folder(file.parent)
+            write_private(file, f"{_COPIED}{flow_text(parts[root])}\n".encode())
+        elif is_copy:
+            file.unlink()

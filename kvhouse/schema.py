@@ -1,0 +1,34 @@
+"""The JSON Schema of a house file, with the attributes of the installed agents, for editors."""
+
+from __future__ import annotations
+
+import copy
+import re
+from contextlib import suppress
+from typing import Any
+
+from kvagents.framework.planning.schema_check import resolved
+from kvagents.framework.running import registry
+from kvnode.data.kinds import kinds
+from kvnode.data.schemas import read_schema
+
+
+def house_schema() -> dict[str, Any]:
+    """Return a schema that refers to no other file. Kinds without a built-in schema take any attributes."""
+    schema = copy.deepcopy(read_schema("house"))
+    known = list(registry.known())
+    definitions: dict[str, Any] = {name: {"type": ["object", "null"]} for name in known}
+    for name in known:
+        with suppress(FileNotFoundError):
+            properties = resolved(read_schema(f"agent-{name}"))["properties"]
+            definitions[name] |= {"properties": properties, "additionalProperties": False}
+    schema["$defs"] = definitions
+    sections = schema["properties"]
+    value = sections["values"]["additionalProperties"]
+    value["properties"]["kind"]["enum"] = sorted(kinds())
+    for holder in (sections["agents"], value):
+        holder.setdefault("properties", {}).update({name: {"$ref": f"#/$defs/{name}"} for name in known})
+        holder["patternProperties"] = {rf"^{re.escape(name)}\.": {"$ref": f"#/$defs/{name}"} for name in known}
+        holder["additionalProperties"] = False
+    sections["rules"]["additionalProperties"] = {"$ref": "#/$defs/rules"}
+    return schema

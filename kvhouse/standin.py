@@ -1,0 +1,114 @@
+"""Stand-ins for ``kv up --simulate``: agents that declare the points of a real kind, but open nothing.
+
+Only kinds that are known to talk to the tree alone run as they are. Any other, including a plug-in, is replaced.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
+from functools import partial
+from typing import Any, Final
+
+import anyio
+
+from kvagents.framework.driving.drive import drive
+from kvagents.framework.kind import AgentKind
+from kvagents.framework.link import Link
+from kvagents.framework.planning.attributes import Input, Output
+from kvagents.framework.planning.config import Config, Plan
+from kvagents.framework.planning.convert import IDENTITY
+from kvagents.framework.planning.declare import sources_of
+from kvagents.framework.readings.feed import Feed
+from kvagents.framework.running import registry, run
+from kvnode.core.path import Path
+from kvnode.data.kinds import kinds
+from kvnode.data.sources import ACTION, Source
+from kvnode.data.units import conversion
+
+REAL: Final = frozenset({"rules", "ems", "heat", "pid", "battery", "schedule"})
+TYPICAL: Final = {"°C": 20, "V": 230, "Hz": 50, "hPa": 1013, "ppm": 450, "lx": 100}
+"""First readings, by unit. Other numbers start at 0."""
+
+
+def first_value(source: Source) -> Any:
+    """Return a plausible first reading of a point, or None if it has none. Pure."""
+    kind = kinds().get(source.kind or "")
+    if source.event or source.accepts == ACTION:
+        return None
+    if source.options:
+        return source.options[0]
+    if kind is None:
+        return False if source.unit is None else TYPICAL.get(source.unit, 0)
+    if kind.type != "number":
+        return {"boolean": False, "text": ""}.get(kind.type)
+    value = 50 if kind.unit == "%" and source.set is None else TYPICAL.get(kind.unit or "", 0)
+    convert = conversion(kind.unit, source.unit)
+    return value if convert is None else convert(value)
+
+
+class StandIn(AgentKind[Any]):
+    """Plans like the `real` kind. Outputs obey at once, and inputs keep the value that the user sets."""
+
+    def __init__(self, real: AgentKind[Any]) -> None:
+        self._real: Final = real
+
+    def plan(self, config: Config) -> Plan[Any]:
+        """The plan of the real kind."""
+        return self._real.plan(config)
+
+    def flows(self, spec: Any) -> Iterable[Input | Output]:
+        """The real flows, whose values never go stale."""
+        flows = [flow for flow in self._real.flows(spec) if flow is not None]
+        return [replace(flow, stale_after_s=None) if isinstance(flow, Input) else flow for flow in flows]
+
+    async def run(self, path: Path, spec: Any, link: Link) -> None:
+        """Report a first value for each point, and carry out commands."""
+        flows = [replace(flow, converter=IDENTITY) for flow in self.flows(spec)]
+        first = {point: first_value(source) for point, source in sources_of("", self.flows(spec)).items()}
+        feeds = [(flow, Feed(link, flow)) for flow in flows if isinstance(flow, Input)]
+        link.up()
+        for flow, feed in feeds:
+            if first[flow.dest] is not None:
+                feed.tell(first[flow.dest])
+        by_command = {flow.set: feed for flow, feed in feeds}
+        async with anyio.create_task_group() as tasks:
+            for output in (flow for flow in flows if isinstance(flow, Output)):
+                state = None if output.state is None else first.get(output.state)
+                obey = partial(_obey, by_command.get(output.src))
+                tasks.start_soon(partial(drive, link, output, obey, read=partial(_obey, None, state)))
+            await anyio.sleep_forever()
+
+
+async def _obey(feed: Feed | None, value: Any) -> Any:
+    if feed is not None:
+        feed.tell(value)
+    return value
+
+
+def simulated(name: str) -> AgentKind[Any]:
+    """Return the kind to run in a simulation."""
+    real = registry.load(name)
+    if name in REAL:
+        return real
+    if name == "series":
+        return _without_servers()
+    made: AgentKind[Any] = type(f"StandIn{name.title()}", (StandIn,), {"kind": name, "reads": real.reads})(real)
+    return made
+
+
+def _without_servers() -> AgentKind[Any]:
+    from kvagents.series.agent import Series
+    from kvagents.series.config import Target
+
+    class Embedded(Series):
+        def plan(self, config: Config) -> Plan[Target]:
+            plan = super().plan(config)
+            return replace(plan, bindings={path: one for path, one in plan.bindings.items() if one.server is None})
+
+    return Embedded()
+
+
+def main(kind: str, words: Sequence[str]) -> int:
+    """Run the stand-in for an agent, with the arguments of ``kv agent run KIND``."""
+    return run.main(simulated(kind), words)

@@ -1,0 +1,202 @@
+"""Runs programs as child processes: restarts those that die, and stops them in order.
+
+Children are forked, so they share the modules that the parent has imported. The parent never has an event loop or a
+key. Each child has its own process group, so that Ctrl-C reaches only the parent.
+"""
+
+from __future__ import annotations
+
+import ctypes
+import gc
+import os
+import select
+import signal
+import socket
+import sys
+import time
+import traceback
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import partial
+from typing import Any, Final, NoReturn, Self
+
+from kvnode.cli.errors import CliError, Exit, complain
+from kvnode.cli.main import main as kv_main
+
+FIRST_PAUSE_S: Final = 1.0
+LONGEST_PAUSE_S: Final = 30.0
+"""The pause before a restart doubles up to this, and starts over once a program has run this long."""
+STOP_S: Final = 30.0
+POLL_S: Final = 0.05
+_SIGNALS: Final = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGCHLD)
+_PR_SET_PDEATHSIG: Final = 1
+_PR_SET_NAME: Final = 15
+
+
+class Stopped(Exception):
+    """A signal has asked the supervisor to stop. It ends the supervisor's block without an error."""
+
+
+@dataclass(eq=False)
+class Program:
+    """A program to keep running. `main` runs in the child and returns its exit code. Higher stages stop first."""
+
+    name: str
+    main: Callable[[], int]
+    stage: int = 0
+    pid: int | None = None
+    started: float = 0.0
+    pause_s: float = 0.0
+    due: float | None = None
+    """When to restart it."""
+    status: int | None = None
+    """How its last run ended: its exit code, or minus the number of a signal."""
+
+
+def kv(words: Sequence[str]) -> Callable[[], int]:
+    """Return the main function of a ``kv`` command."""
+    return partial(kv_main, list(words))
+
+
+def external(*words: str) -> Callable[[], int]:
+    """Return a main function that turns the child into another program."""
+    return lambda: os.execvp(words[0], words)  # noqa: S606  # without a shell
+
+
+class Supervisor:
+    """A context manager that handles signals, and stops its programs at the end of the block."""
+
+    def __init__(self) -> None:
+        self._programs: Final[list[Program]] = []
+        self._is_stopping = False
+        self._woken, self._waker = socket.socketpair()
+        self._handlers: dict[int, Any] = {}
+
+    def __enter__(self) -> Self:
+        self._waker.setblocking(False)
+        signal.set_wakeup_fd(self._waker.fileno(), warn_on_full_buffer=False)
+        heeded = [one for one in _SIGNALS if one != signal.SIGHUP or signal.getsignal(one) != signal.SIG_IGN]  # nohup
+        self._handlers = {number: signal.signal(number, self._on_signal) for number in heeded}
+        gc.collect()
+        gc.freeze()  # or the children's collectors would write to all shared pages
+        return self
+
+    def __exit__(self, sort: type[BaseException] | None, *_: object) -> bool:
+        for stage in sorted({program.stage for program in self._programs}, reverse=True):
+            self._stop([program for program in self._programs if program.stage == stage])
+        signal.set_wakeup_fd(-1)
+        for number, handler in self._handlers.items():
+            signal.signal(number, handler)
+        self._woken.close()
+        self._waker.close()
+        return sort is Stopped
+
+    def start(self, program: Program) -> Program:
+        """Start a program. :meth:`keep_running` restarts it."""
+        self._programs.append(program)
+        self._fork(program)
+        return program
+
+    def run_once(self, name: str, main: Callable[[], int]) -> int:
+        """Run a function in a child, and return its exit code. Raises Stopped."""
+        program = self.start(Program(name, main, sys.maxsize))
+        while program.pid is not None:
+            self._wait(None)
+        self._programs.remove(program)
+        return program.status or 0
+
+    def wait_until(self, program: Program, is_ready: Callable[[], bool]) -> None:
+        """Wait for a program to be ready. Raises CliError if it ends first, or Stopped."""
+        while not is_ready():
+            self._wait(POLL_S)
+            if program.pid is None:
+                code = Exit.USAGE if program.status == Exit.USAGE else Exit.FAILED
+                raise CliError(f"the {program.name} cannot start; see the messages above", code)
+
+    def keep_running(self) -> NoReturn:
+        """Restart each program that ends. Raises Stopped."""
+        while True:
+            now = time.monotonic()
+            for program in self._programs:
+                if program.pid is None and program.due is None:
+                    self._schedule(program, now)
+                elif program.due is not None and program.due <= now:
+                    self._fork(program)
+            dues = [program.due - now for program in self._programs if program.due is not None]
+            self._wait(max(min(dues), 0) if dues else None)
+
+    def _schedule(self, program: Program, now: float) -> None:
+        has_worked = now - program.started > LONGEST_PAUSE_S
+        program.pause_s = FIRST_PAUSE_S if has_worked else min(max(program.pause_s * 2, FIRST_PAUSE_S), LONGEST_PAUSE_S)
+        program.due = now + program.pause_s
+        status = program.status or 0
+        how = f"was ended by signal {-status}" if status < 0 else f"exited with {status}"
+        complain(f"{program.name} {how}; restarting it in {program.pause_s:g} s")
+
+    def _on_signal(self, number: int, _: object) -> None:
+        self._is_stopping |= number != signal.SIGCHLD
+
+    def _wait(self, timeout_s: float | None) -> None:
+        if not self._is_stopping:
+            self._reap(timeout_s)
+        if self._is_stopping:
+            raise Stopped
+
+    def _reap(self, timeout_s: float | None) -> None:
+        """Wait for a signal, and note which children have ended. In a container, this collects orphans too."""
+        if select.select([self._woken], [], [], timeout_s)[0]:
+            self._woken.recv(4096)
+        with suppress(ChildProcessError):
+            while (ended := os.waitpid(-1, os.WNOHANG))[0]:
+                for program in self._programs:
+                    if program.pid == ended[0]:
+                        program.pid, program.status = None, os.waitstatus_to_exitcode(ended[1])
+
+    def _stop(self, programs: Sequence[Program]) -> None:
+        for number in (signal.SIGTERM, signal.SIGKILL):
+            for program in programs:
+                if program.pid is not None:
+                    os.kill(program.pid, number)
+            deadline = time.monotonic() + STOP_S
+            while any(program.pid for program in programs) and (left_s := deadline - time.monotonic()) > 0:
+                self._reap(left_s)
+
+    def _fork(self, program: Program) -> None:
+        sys.stdout.flush()
+        sys.stderr.flush()
+        program.started, program.due, parent = time.monotonic(), None, os.getpid()
+        signal.pthread_sigmask(signal.SIG_BLOCK, _SIGNALS)  # until the child has dropped the parent's handlers
+        try:
+            program.pid = os.fork()
+        except OSError as error:
+            complain(f"cannot start {program.name}: {error.strerror}")
+            program.status = Exit.FAILED
+        if program.pid == 0:
+            self._be_child(program, parent)
+        signal.pthread_sigmask(signal.SIG_UNBLOCK, _SIGNALS)
+
+    def _be_child(self, program: Program, parent: int) -> NoReturn:
+        code: int = Exit.FAILED
+        try:
+            signal.set_wakeup_fd(-1)
+            for number in self._handlers:
+                signal.signal(number, signal.SIG_DFL)
+            self._woken.close()
+            self._waker.close()
+            os.setsid()
+            with open(os.devnull, "r+b") as nothing:  # standard output is for the parent's lines alone
+                os.dup2(nothing.fileno(), 0)
+                os.dup2(nothing.fileno(), 1)
+            if sys.platform == "linux":
+                libc = ctypes.CDLL(None)
+                libc.prctl(_PR_SET_NAME, program.name.encode(), 0, 0, 0)
+                libc.prctl(_PR_SET_PDEATHSIG, int(signal.SIGTERM), 0, 0, 0)
+            signal.pthread_sigmask(signal.SIG_UNBLOCK, _SIGNALS)
+            if os.getppid() == parent:
+                code = program.main()
+            sys.stderr.flush()
+        except BaseException:  # a child must never return into the parent's code
+            traceback.print_exc()
+        finally:
+            os._exit(code)

@@ -1,0 +1,151 @@
+"""The files of a house: parsing, compiling, checking, rights and rewriting, all without a node."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path as FilePath
+
+import jsonschema
+import pytest
+
+from kvhouse import archive, grants, units
+from kvhouse.applying import load
+from kvhouse.changes import compare
+from kvhouse.checks import check
+from kvhouse.compiling import compile_house
+from kvhouse.documents import parse
+from kvhouse.errors import Invalid
+from kvhouse.folder import merge
+from kvhouse.hosts import Layout, lineup
+from kvhouse.renaming import Rename, with_keys
+from kvhouse.schema import house_schema
+from kvnode.cli.errors import CliError
+from kvnode.core.path import Path, Pattern
+from kvnode.data.applied import differs, hashes_in, record_of
+from kvnode.service.install import Places
+
+FIXTURE = FilePath(__file__).parents[1] / "fixtures/house-1"
+TEXT = (FIXTURE / "house.yaml").read_text(encoding="utf-8")
+P = Path.parse
+
+
+def checked(text: str):
+    return check(compile_house(merge({"house.yaml": text})))
+
+
+@pytest.mark.parametrize(
+    "data",
+    [TEXT.encode(), TEXT.encode("utf-8-sig"), TEXT.replace("\n", "\r\n").encode(), TEXT.encode("utf-16")],
+    ids=["plain", "mark", "crlf", "utf-16"],
+)
+def test_format_1_compiles_as_it_did_however_it_is_saved(data: bytes, tmp_path: FilePath) -> None:
+    (tmp_path / "house.yaml").write_bytes(data)
+    entries = {str(path): value for path, value in load(tmp_path).entries.items()}
+    assert entries == json.loads((FIXTURE / "entries.json").read_text(encoding="utf-8"))
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "message"),
+    [
+        ("  home.away", "\thome.away", "line 17: the line is indented with a tab"),
+        ("rules:", "rule:", "line 18: rule: unknown section; did you mean rules?"),
+        ("home.away", "home.pump", "line 17: home.pump: it is in line 14 already"),
+        ("kind: light", "kind: lihgt", "line 12: home.hall.lamp: kind: "),
+        ("name: Décke", "nmae: x", "line 12: home.hall.lamp: nmae: unknown key; did you mean name?"),
+        ("{address:", "{adress:", "line 12: home.hall.lamp: knx: adress: unknown key; did you mean address?"),
+        ("kind: power", "kind: power, unit: °C", "line 16: home.heater.power: unit: °C is not a unit of power"),
+        (
+            "while: motion",
+            "while: motoin",
+            "line 21: hall: while: nothing provides home.hall.motoin; did you mean home",
+        ),
+        ("do: {lamp", "do: {lmap", "line 22: hall: do: nothing provides home.hall.lmap; did you mean home.hall.lamp?"),
+        ("Berlin", "Berln", "line 2: zone: expected a time zone, such as Europe/Berlin; did you mean Europe/Berlin?"),
+        ("{listen:", "{lisen:", "line 5: attic: web: lisen: unknown option; did you mean listen?"),
+        ("hosts:\n", "hosts:\n  cellar:\n", "no host runs this agent"),
+        ("entries:", "entries:\n  agent.knx.house.x: {address: 1/0/2, dest: home.pump, kind: switch}", "home.pump too"),
+    ],
+)
+def test_a_mistake_names_its_file_line_and_key(old: str, new: str, message: str) -> None:
+    with pytest.raises(Invalid) as caught:
+        checked(TEXT.replace(old, new, 1))
+    assert caught.value.lines[0].startswith("house.yaml: line ")
+    assert message in caught.value.lines[0]
+
+
+def test_rules_must_not_mix_units_or_loop_across_agents() -> None:
+    values = "values:\n  h.a: {kind: power}\n  h.b: {kind: power, unit: kW}\n  h.c:\n  h.d:\n"
+    with pytest.raises(Invalid, match="a is in W, but b is in kW"):
+        checked(values + "rules:\n  r: {in: h, while: a > b, do: {c: true}}")
+    one = "  agent.rules.one.r: {in: h, when: c, do: {d: {expr: not value}}}\n"
+    with pytest.raises(Invalid, match="loop"):
+        checked(values + "entries:\n" + one + "  agent.rules.two.r: {in: h, when: d, do: {c: {expr: value}}}")
+
+
+def test_the_schema_accepts_the_house_and_rejects_a_misspelt_attribute() -> None:
+    validator = jsonschema.Draft202012Validator(house_schema())
+    validator.validate(parse("", TEXT)[0])
+    assert not validator.is_valid(parse("", TEXT.replace("{address:", "{adress:"))[0])
+
+
+def test_signs() -> None:
+    applied = {P(name): 1 for name in ("same", "changed", "removed", "edited", "deleted")}
+    hashes = hashes_in(record_of(applied))
+    files = {P("same"): 1, P("changed"): 2, P("edited"): 1, P("deleted"): 1, P("new"): 1}
+    tree = {P("same"): [1], P("changed"): [1], P("removed"): [1], P("edited"): [3], P("other"): [1]}
+    signs = {str(path): sign for sign, path in compare(files, tree, [hashes])}
+    assert signs == {"changed": "~", "removed": "-", "edited": "!", "deleted": "!", "new": "+", "other": "?"}
+    assert differs(hashes, P("edited"), 3)
+
+
+def writes(rules: list, path: str) -> bool:
+    return any(Pattern(text).matches(P(path)) for texts, _, mode in rules if mode == "write" for text in texts)
+
+
+def test_an_agent_may_write_only_what_its_entries_name() -> None:
+    rights = grants.wanted_grants(checked(TEXT))
+    assert writes(rights["rules-house"], "home.hall.lamp.set")
+    assert not writes(rights["rules-house"], "home.pump.set")
+    assert not writes(rights["knx-house"], "home.pump")
+    assert not writes(rights["series-house"], "home.pump")
+
+
+def test_the_rights_for_many_values_fit_a_statement() -> None:
+    lamps = [f"  home.lamps.n{n}: {{kind: light, set: true, knx: {{address: 1/1/{n}}}}}\n" for n in range(250)]
+    rules = grants.wanted_grants(checked("agents:\n  knx: {host: knx.lan}\nvalues:\n" + "".join(lamps)))["knx-house"]
+    assert len(json.dumps(rules)) <= grants.MAX_BYTES
+    assert writes(rules, "home.lamps.n249")
+    assert not writes(rules, "home.door")
+
+
+def test_a_rename_changes_paths_and_nothing_else() -> None:
+    assert Rename(P("home.hall"), P("home.porch")).file(TEXT) == TEXT.replace("home.hall", "home.porch")
+    text = "values:\n  home.a: {name: home, knx: {host: home.lan}}\n  homes.b:\n"
+    assert Rename(P("home"), P("flat")).file(text) == text.replace("home.a", "flat.a")
+    assert parse("", with_keys(text, {(3, "homes.b"): {"id": "x.y"}}))[0]["values"]["homes.b"] == {"id": "x.y"}
+
+
+def test_units_are_written_and_those_no_longer_wanted_removed(tmp_path: FilePath, monkeypatch) -> None:
+    monkeypatch.setattr("kvnode.service.install.RUNNING", tmp_path / "no-systemd")
+    layout = Layout("attic", Places(False, tmp_path, tmp_path / "etc", FilePath("/var/lib/kvnode")))
+    (tmp_path / "kvagent-mine.service").write_text("# made by hand\n")
+    for text in (TEXT, TEXT.replace("  series: {keep: 400d}\n", "")):
+        house = checked(text).house
+        wanted = units.wanted_units(layout, lineup(house, house.hosts["attic"], tmp_path, layout))
+        lines = list(units.install(layout.places, wanted, pytest.fail, start=False))
+    assert lines == [f"removed {tmp_path}/kvagent-series-house.service", f"wrote {tmp_path}/kvnode-attic.service"]
+    assert (tmp_path / "kvagent-mine.service").exists()
+    assert "BindReadOnlyPaths=/var/lib/kvnode/attic/sockets/knx-house:" in wanted["kvagent-knx-house.service"]
+
+
+def test_a_backup_of_format_1_is_restored_and_a_cut_one_refused(tmp_path: FilePath) -> None:
+    folders = {name: tmp_path / name for name in ("node", "agents", "config")}
+    source = FIXTURE / "backup.tar.gz"
+    (tmp_path / "cut").write_bytes(source.read_bytes()[:-200])
+    with pytest.raises(CliError, match="is damaged"):
+        archive.restore_backup(tmp_path / "cut", folders, tmp_path / "first")
+    assert not folders["agents"].exists()
+    assert archive.read_header(source) == ("attic", False)
+    archive.restore_backup(source, folders, tmp_path / "second")
+    assert (folders["node"] / "kv.sqlite").exists()
+    assert (folders["agents"] / "http-house/note").read_text() == "kept\n"

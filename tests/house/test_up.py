@@ -1,0 +1,113 @@
+"""A house from ``kv init`` to its restore on an empty host, with real processes."""
+
+from __future__ import annotations
+
+import json
+import os
+import shutil
+import signal
+import subprocess
+import sys
+import tempfile
+import urllib.request
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+import pytest
+
+from tests.support.nodes import wait_for
+
+pytestmark = [pytest.mark.integration, pytest.mark.timeout(400)]
+KV = (sys.executable, "-m", "kvnode")
+FIXTURE = Path(__file__).parents[1] / "fixtures/house-1"
+
+
+class Machine:
+    def __init__(self, root: Path, host: str) -> None:
+        root.mkdir()
+        self.root = root
+        places = dict.fromkeys(("XDG_STATE_HOME", "XDG_CONFIG_HOME", "XDG_RUNTIME_DIR"), str(root))
+        self.env = os.environ | places | {"KV_NODE": f"unix:{root}/kvnode/{host}.sock"}
+
+    def kv(self, *words: object, code: int | None = 0) -> str:
+        command = [*KV, *map(str, words)]
+        done = subprocess.run(command, env=self.env, capture_output=True, text=True, stdin=subprocess.DEVNULL)
+        assert code in (None, done.returncode), done.stdout + done.stderr
+        return done.stdout.strip()
+
+    def until(self, path: str, value: str) -> None:
+        wait_for(lambda: self.kv("get", path, code=None) == value, f"{path} = {value}")
+
+    @contextmanager
+    def up(self, *words: object) -> Iterator[str]:
+        with subprocess.Popen(
+            [*KV, "up", *map(str, words)], env=self.env, stdout=subprocess.PIPE, text=True
+        ) as process:
+            self.pid = process.pid
+            try:
+                line = process.stdout.readline()
+                assert " up: node " in line
+                yield line
+            finally:
+                process.terminate()
+        assert process.returncode == 0
+
+    def child(self, name: str) -> int | None:
+        pids = Path(f"/proc/{self.pid}/task/{self.pid}/children").read_text().split()
+        return next((int(pid) for pid in pids if Path(f"/proc/{pid}/comm").read_text().strip() == name), None)
+
+
+@pytest.fixture
+def root() -> Iterator[Path]:
+    with tempfile.TemporaryDirectory(prefix="kv") as folder:  # short enough for sockets
+        yield Path(folder)
+
+
+def test_a_new_house_runs_secured_and_is_restored_on_an_empty_host(root: Path) -> None:
+    first, second, house = Machine(root / "a", "house"), Machine(root / "b", "house"), root / "house"
+    first.kv("init", house)
+    (house / "secrets.yaml").write_text("series: {db.lan: {password: words}}\n")
+    with first.up(house, "--free-ports"):
+        url, _, token = (first.root / "kvnode/admin/login-link").read_text().strip().partition("#login=owner:")
+        login = json.dumps({"user": "owner", "password": token}).encode()
+        request = urllib.request.Request(f"{url}api/v1/session", login, {"Content-Type": "application/json"})
+        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request) as reply:
+            assert reply.status == 200
+        os.kill(first.child("rules/house"), signal.SIGKILL)
+        first.kv("set", "home.hall.motion", "true")
+        first.until("home.hall.lamp", "true")
+        first.kv("user", "add", "guest")
+        first.kv("grant", "guest", "read", "home.hall.lamp")
+        first.kv("rename", "home.hall.lamp", "home.hall.ceiling", "--dir", house, "--yes")
+        assert "# These have no device yet" in (house / "house.yaml").read_text()
+        first.kv("may", "guest", "read", "home.hall.ceiling")
+        first.kv("backup", root / "host.tar")
+    second.kv("restore", root / "host.tar")
+    second.kv("restore", root / "host.tar", code=2)
+    assert "words" in (second.root / "kvagents/series-house/secrets.yaml").read_text()
+    with second.up(house, "--free-ports"):
+        assert second.kv("plan", house) == "no changes"
+        second.until("home.hall.ceiling", "true")
+        wait_for(lambda: "home.hall.ceiling" in second.kv("series", "list", code=None), "the series")
+
+
+def test_a_simulated_house_is_changed_exported_and_renamed(root: Path) -> None:
+    machine, house = Machine(root / "a", "attic"), root / "house"
+    house.mkdir()
+    file = Path(shutil.copy(FIXTURE / "house.yaml", house))
+    with machine.up(house, "--simulate"):
+        machine.until("home.hall.motion", "false")
+        machine.kv("set", "--raw", "home.hall.motion", "true")
+        machine.until("home.hall.lamp", "true")
+        machine.kv("export", root / "copy")
+        assert machine.kv("plan", root / "copy") == "no changes"
+        machine.kv("rename", "home.hall.lamp", "home.porch.lamp", "--dir", house, "--yes")
+        assert "web.board.home reads home.porch.lamp" in machine.kv("uses", "home.porch")
+        file.write_text(file.read_text().replace("while: motion", "while: not motion").replace("  home.pump", "#"))
+        assert "hall would now set home.porch.lamp" in machine.kv("plan", house, "--since", "1h", code=1)
+        machine.kv("set", "@.about.home.away", '{"name": "Gone"}')
+        assert "! @.about.home.away" in machine.kv("apply", house, "--yes", code=4)
+        machine.kv("apply", house, "--yes", "--force")
+        machine.kv("get", "home.pump", code=1)
+    assert not (machine.root / "kvagents").exists()
