@@ -9,13 +9,15 @@ import signal
 import socket
 import subprocess
 import sys
-import time
 from collections.abc import Mapping, Sequence
-from contextlib import ExitStack, closing, suppress
+from contextlib import closing, suppress
+from functools import partial
 from http.client import HTTPConnection, HTTPException
 from pathlib import Path
 from typing import Any, Final
 
+from kvhouse.supervisor import Program, Supervisor, external, kv
+from kvnode.cli.errors import CliError
 from kvnode.data.private_files import write_private
 
 KV: Final = (sys.executable, "-m", "kvnode")
@@ -67,43 +69,40 @@ def announce(supervisor: str, token: str, passwords: Mapping[str, str]) -> None:
 
 
 def serve(folder: Path, options: Mapping[str, Any], token: str | None) -> None:
-    """Run all programs until one ends. They stop in reverse order, so the node is the last."""
+    """Run all programs as ``kv up`` does, until a signal stops them. Raises CliError if one cannot start."""
     passwords = write_logins(folder, options["logins"])
     peers = [f"--peer={peer}" for peer in options["peers"]]
     node = f"--node=unix:{SOCKET}"
-    with ExitStack() as stack:
+    with Supervisor() as supervisor:
 
-        def start(*command: str) -> subprocess.Popen[bytes]:
-            process = stack.enter_context(subprocess.Popen(command))
-            stack.callback(process.terminate)
-            return process
+        def start(name: str, stage: int, *words: str) -> Program:
+            return supervisor.start(Program(name, kv(words), stage))
 
         settings = (f"--name={options['name']}", f"--data={folder}/node", f"--socket={SOCKET}", "--log-format=text")
-        _await_port(start(*KV, "node", "run", *settings, *peers), NODE_PORT)
+        supervisor.wait_until(start("node", 0, "node", "run", *settings, *peers), partial(_listens, NODE_PORT))
         code = None if (folder / "node/key.pem").exists() else options.get("join_code")
         if code and not _kv("node", "join", node, *peers, secret=code):
             sys.exit("kvnode: could not join. A code works only while kv cluster invite is waiting.")
         files = (f"--users={folder}/users", f"--data={folder}/mqtt")
-        broker = start(*KV, "mqtt", "serve", node, f"--listen=0.0.0.0:{MQTT_PORT}", *files)
-        start(*KV, "agent", "run", "hass", "house", node, f"--data={folder}/hass")
-        start(*KV, "web", node)
-        start("nginx", "-e", "stderr", "-c", str(Path(__file__).with_name("ingress.conf")))
-        _await_port(broker, MQTT_PORT)
+        broker = start("broker", 1, "mqtt", "serve", node, f"--listen=0.0.0.0:{MQTT_PORT}", *files)
+        start("web", 1, "web", node)
+        start("hass/house", 2, "agent", "run", "hass", "house", node, f"--data={folder}/hass")
+        nginx = external("nginx", "-e", "stderr", "-c", str(Path(__file__).with_name("ingress.conf")))
+        supervisor.start(Program("nginx", nginx, 2))
+        supervisor.wait_until(broker, partial(_listens, MQTT_PORT))
         if token:
             announce("supervisor", token, passwords)
-        os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOWAIT)
+        supervisor.keep_running()
 
 
 def _kv(*words: str, secret: str) -> bool:
     return subprocess.run([*KV, *words], input=f"{secret}\n", text=True, check=False).returncode == 0
 
 
-def _await_port(process: subprocess.Popen[bytes], port: int) -> None:
-    while process.poll() is None:
-        with suppress(OSError), socket.create_connection(("127.0.0.1", port), TIMEOUT_S):
-            return
-        time.sleep(0.2)
-    sys.exit("kvnode: cannot start; see the messages above")
+def _listens(port: int) -> bool:
+    with suppress(OSError), socket.create_connection(("127.0.0.1", port), TIMEOUT_S):
+        return True
+    return False
 
 
 def main() -> None:
@@ -118,8 +117,10 @@ def main() -> None:
     os.setuid(UID)
     os.environ["HOME"] = str(folder)
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))
-    serve(folder, options, os.environ.pop("SUPERVISOR_TOKEN", None))
-    sys.exit("kvnode: a program ended unexpectedly; see the messages above")
+    try:
+        serve(folder, options, os.environ.pop("SUPERVISOR_TOKEN", None))
+    except CliError as error:
+        sys.exit(f"kvnode: {error}")
 
 
 if __name__ == "__main__":
