@@ -23,3 +23,5 @@ include:
   - heat.yml
   - satellite.yml
   - cal.yml
+  - meter.yml
+  - ocpp.yml
