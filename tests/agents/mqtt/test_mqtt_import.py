@@ -12,7 +12,9 @@ from pathlib import Path
 
 import pytest
 
+from kvagents.mqtt.tree.paths import path_of
 from kvnode.testing.processes import free_port
+from tests.agents.mqtt.announcements import announcement
 from tests.agents.mqtt.brokers import BrokerProcess
 from tests.agents.mqtt.certificates import Authority
 from tests.agents.mqtt.test_cluster_users import WAIT_S, Client
@@ -92,3 +94,39 @@ def test_a_bridge_reaches_mosquitto_with_private_certificates(secured: Secured, 
         command = ["mosquitto_sub", *to, "-t", "garden/out", "-C", "1", "-W", str(WAIT_S), "-F", "%p %C"]
         assert subprocess.check_output(command, text=True) == "x text/plain\n"
         assert secured.kv("get", "mqtt.garden.in") == "y\n"
+
+
+@pytest.mark.needs("mosquitto_pub")
+def test_the_imported_broker_applies_the_acl_and_admits_anonymous_clients(secured: Secured, tmp_path: Path) -> None:
+    (tmp_path / "acl").write_text(ACL)
+    (tmp_path / "users").write_text("")
+    conf = f"allow_anonymous true\npassword_file {tmp_path}/users\nacl_file {tmp_path}/acl"
+    (command,) = imported(secured, conf, "broker")
+    with BrokerProcess(secured.node, tmp_path, *shlex.split(command)[3:]) as broker:
+        to = ["-h", "127.0.0.1", "-p", str(broker.port), "-V", "5", "-i", "phone"]
+        publish = ["mosquitto_pub", *to, "-q", "1", "-m", "x", "-t"]
+        for words, answer in (
+            (["tele/phone/a"], ""),
+            (["tele/other/a"], "Not authorized"),
+            (["a", "-u", "anna"], "Bad"),
+        ):
+            done = subprocess.run([*publish, *words], capture_output=True, text=True, check=False)
+            assert (answer in done.stderr, bool(done.stderr)) == (True, bool(answer)), done.stderr
+
+
+def test_an_agent_adopts_with_the_rights_that_the_manual_names(secured: Secured, tmp_path: Path) -> None:
+    secured.kv("user", "add", "bridge", "--agent", "mqtt/house")
+    secured.kv("user", "invite", "bridge", "--file", str(tmp_path / "invitation"))
+    secured.kv("grant", "bridge", "read", "mqtt.homeassistant.#", "mqtt.things.#", "home.#")
+    secured.kv("grant", "bridge", "write", "mqtt.things.#", "home.#")
+    secured.kv("mqtt", "adopt", "house", "things/#", "home", "--auto")
+    topic, payload = announcement("door")
+    secured.kv("set", str(path_of(topic)), "--string", payload)
+    secured.kv("set", "mqtt.things.door", "LOCKED")
+    assert [row["id"] for row in json.loads(secured.kv("mqtt", "discovered", "--format", "json"))] == ["door"]
+    with secured.start("agent", "run", "mqtt", "house", "--data", str(tmp_path), person="bridge") as agent:
+        try:
+            looks = (secured.kv("dump") for _ in range(20))
+            assert any('"home.door.lock"' in look for look in looks), secured.kv("errors")
+        finally:
+            agent.kill()

@@ -71,6 +71,7 @@ class Interviews:
 
     def __init__(self) -> None:
         self._answers: Final[dict[str, dict[int, Mapping[str, Any]]]] = {}
+        self._asked: Final[set[str]] = set()
 
     @property
     def unanswered(self) -> list[str]:
@@ -82,6 +83,8 @@ class Interviews:
         if topic.endswith("/online"):
             return self._ask(topic.removesuffix("/online")) if payload == "true" else []
         prefix = topic.rsplit("/", 2)[0]
+        if prefix not in self._asked and topic.endswith("/events/rpc") and len(self._asked) < MOST_INTERVIEWS:
+            return [*self._ask(prefix), *self.hear(topic, payload)]  # its online message may have been cleared
         if prefix not in self._answers:
             return []
         message, answers = as_map(payload) or {}, self._answers[prefix]
@@ -101,6 +104,8 @@ class Interviews:
         if len(self._answers) >= MOST_INTERVIEWS:
             del self._answers[next(iter(self._answers))]
         self._answers[prefix] = {}
+        if len(self._asked) < MOST_INTERVIEWS:
+            self._asked.add(prefix)
         return [Reaction(f"{prefix}/rpc", _call(prefix, method, number)) for number, method in _QUESTIONS.items()]
 
 

@@ -22,6 +22,7 @@ DISCOVERY: Final = "homeassistant"
 READ_ONLY: Final = "read-only: its commands are not understood"
 ANSWER_S: Final = 2.0
 """The time that Shelly devices get to describe themselves."""
+AT_ONCE: Final = 100
 _AGENTS: Final = Path(("agent", "mqtt"))
 
 
@@ -139,25 +140,28 @@ async def _adopt(
             }
             rows.append(Row(root / ("adopt", filter), request, "new devices are adopted here"))
         if not dry_run and into is None:
-            rows = [await _stored(kv, row, console.timeout_s) for row in rows]
+            batches = (rows[at : at + AT_ONCE] for at in range(0, len(rows), AT_ONCE))
+            rows = [row for batch in batches for row in await _stored(kv, batch, console.timeout_s)]
     shown = [_shown(row) for row in rows if row.path[0] != "@" or row.entry is None]
     console.show(("ENTRY", "VALUE AT"), shown, empty="nothing new was announced at these topics")
     if into is not None and not dry_run and (entries := {row.path: row.entry for row in rows if row.entry}):
         write_into(console, into, f"mqtt-{agent}", entries)
 
 
-async def _stored(kv: Client, row: Row, timeout_s: float) -> Row:
-    """Write a row's entry. One that the node refuses does not keep the others from being adopted."""
-    from kvnode.client import Refused
+async def _stored(kv: Client, rows: list[Row], timeout_s: float) -> list[Row]:
+    """Write the rows' entries. One that the node refuses does not keep the others from being adopted."""
+    from kvnode.client import Put, Refused
 
     try:
-        if row.entry is not None:
-            await kv.set(row.path, row.entry, timeout=timeout_s)
+        if writes := [Put(row.path, row.entry) for row in rows if row.entry is not None]:
+            await kv.batch(writes, timeout=timeout_s)
     except (Refused, ValueError) as error:
-        if getattr(error, "code", "") == "denied" and row.path[0] != "@":
+        if len(rows) > 1:
+            return [stored for row in rows for stored in await _stored(kv, [row], timeout_s)]
+        if isinstance(error, Refused) and error.code == "denied" and rows[0].path[0] != "@":
             raise
-        return row._replace(entry=None, note=str(error))
-    return row
+        return [rows[0]._replace(entry=None, note=str(error))]
+    return rows
 
 
 def _shown(row: Row) -> tuple[tuple[str, ...], dict[str, Any]]:

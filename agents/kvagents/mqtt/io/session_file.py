@@ -176,7 +176,7 @@ class SessionKeeper:
         session.restore(items, record.received)
         self._broker.restore(session)
         if record.ends is not None:
-            session.ends = self._clock() + record.ends - self._wall()
+            session.ends = self._clock() + min(record.ends - self._wall(), record.expiry_s)  # the clock may be behind
         self._written[client] = written
 
     def _outgoing(self, item: _Item) -> Outgoing:

@@ -50,7 +50,14 @@ _LEFT_OUT: Final = {
     "available_tones": "its tones",
     "white_command_topic": "its white mode",
     "code_format": "its code",
+    "support_duration": "its duration",
+    "support_volume_set": "its volume",
 }
+_CHOICES: Final = (
+    ("effect", "effect_list", "its effect, which has no list"),
+    ("effect_command_topic", "effect_list", "its effect, which has no list"),
+    ("preset_mode_command_topic", "preset_modes", "its preset, which has no list"),
+)
 
 
 def parts_of(settings: Mapping[str, Any]) -> dict[str, Part]:
@@ -67,6 +74,7 @@ def parts_of(settings: Mapping[str, Any]) -> dict[str, Part]:
 def left_out(settings: Mapping[str, Any]) -> list[str]:
     """Name the features of an entity that no part provides."""
     found = [what for key, what in _LEFT_OUT.items() if settings.get(key)]
+    found += [what for key, options, what in _CHOICES if settings.get(key) and not settings.get(options)]
     modes = settings.get("supported_color_modes")
     has_white = isinstance(modes, list) and ("white" in modes or "rgbww" in modes)
     return [*found, "its white channels"] if has_white or settings.get("rgbww_command_topic") else found
