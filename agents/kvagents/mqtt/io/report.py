@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import logging
 import os
-import time
 from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
 from itertools import islice
 from typing import Any, Final
@@ -22,6 +21,8 @@ from kvagents.mqtt.session import Broker, Connection, Session
 from kvnode.client import Client
 from kvnode.client.identity import Identity
 from kvnode.core.path import Path
+
+from .clock import steady
 
 log: Final = logging.getLogger(__name__)
 
@@ -51,7 +52,7 @@ class Report:
     def problem(self, client: str, code: str, message: str) -> None:
         """See :data:`kvagents.mqtt.tree.upstream.Problem`."""
         client = NAMELESS if not client or client.startswith(ASSIGNED) else client
-        now, key = time.monotonic(), (client, code)
+        now, key = steady(), (client, code)
         if now - self._reported.get(key, -REPEAT_S) < REPEAT_S:
             return
         if len(self._reported) > MAX_REPORTED:
@@ -91,12 +92,12 @@ class Report:
     # -- questions ---------------------------------------------------------------------------------------------
 
     async def _clients(self, _: Mapping[str, Any]) -> AsyncIterator[Any]:
-        now = time.monotonic()
+        now = steady()
         for part in _parts(_client(one, now) for one in list(self._broker.connections) if one.session is not None):
             yield part
 
     async def _sessions(self, _: Mapping[str, Any]) -> AsyncIterator[Any]:
-        now = time.monotonic()
+        now = steady()
         for part in _parts(_session(session, now) for session in list(self._broker.sessions.values())):
             yield part
 
@@ -104,7 +105,7 @@ class Report:
         client = arguments.get("client")
         if not isinstance(client, str):
             raise Failed("bad_request", "no client was named")
-        self._broker.now = time.monotonic()
+        self._broker.now = steady()
         found = self._broker.end_session(client, Reason.ADMINISTRATIVE_ACTION, "kv mqtt kick")
         self._flush()
         yield found

@@ -5,7 +5,6 @@ from __future__ import annotations
 import secrets
 import sqlite3
 import ssl
-import time
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import AsyncExitStack
 from dataclasses import dataclass, field
@@ -29,6 +28,7 @@ from kvnode.data.kinds import kinds
 from kvnode.data.versions import software
 
 from .acl_file import AclFile
+from .clock import steady
 from .cluster_users import ClusterUsers
 from .listeners import Certificate, Place, listen, renew
 from .logins import AnonymousLogins, Logins, PasswordFile
@@ -71,7 +71,7 @@ class Parts:
     """A broker with its server, node link and reporter."""
 
     def __init__(self, options: Options, kv: Client, login: Login | None, *, wants_login: bool) -> None:
-        clock = time.monotonic
+        clock = steady
         self._view: Final = TreeView(TypedValues(_type_of_kind, SYSTEM.now), clock)
         upstream = TreeUpstream(
             self._view, secrets.token_hex(4), clock(), self._problem, host=options.name, grace_s=options.will_grace_s
@@ -85,18 +85,18 @@ class Parts:
 
     def cluster_users(self, *, now: bool) -> ClusterUsers:
         """Require cluster logins: immediately if `now`, otherwise once the cluster is secured."""
-        users = ClusterUsers(self.server, self._problem, time.monotonic)
+        users = ClusterUsers(self.server, self._problem, steady)
         if now:
             users.take_over()
         return users
 
     async def publish_statistics(self) -> None:
         """Publish the ``$SYS`` topics that mosquitto dashboards commonly use, until cancelled."""
-        begin = time.monotonic()
+        begin = steady()
         while True:
             numbers = {
                 "version": f"kvnode {software()}",
-                "uptime": f"{time.monotonic() - begin:.0f} seconds",
+                "uptime": f"{steady() - begin:.0f} seconds",
                 "clients/connected": len(self.broker.connections),
                 "clients/total": len(self.broker.sessions),
                 "retained messages/count": self._view.index.count,
@@ -143,7 +143,7 @@ async def serve(options: Options, *, task_status: TaskStatus[list[Address]] = an
             if options.users is None and not options.insecure:
                 tasks.start_soon(parts.cluster_users(now=options.cluster_users or identity is not None).run, kv)
             if options.data is not None:
-                keeper = SessionKeeper(SessionFile(options.data), parts.broker, time.monotonic, SYSTEM.wall)
+                keeper = SessionKeeper(SessionFile(options.data), parts.broker, steady, SYSTEM.wall)
                 await _load(keeper, options.data)
                 tasks.start_soon(keeper.run)
             if options.certificate is not None and context is not None:
@@ -165,7 +165,7 @@ async def _shielded(call: Callable[[], Awaitable[None]]) -> None:
 
 async def _login(options: Options) -> Login | None:
     """Return what checks the clients' logins. Without a password file, the rules of an ACL take names on trust."""
-    passwords = None if options.users is None else await _logins(options.users, time.monotonic)
+    passwords = None if options.users is None else await _logins(options.users, steady)
     if passwords is None:
         return None if options.acl is None else AnonymousLogins(None)
     return AnonymousLogins(passwords) if options.anonymous else passwords
