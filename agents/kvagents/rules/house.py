@@ -423,7 +423,7 @@ def _batches(member: _Member, writes: dict[Path, Any]) -> dict[str, dict[Path, A
     state = state_of(rule.path)
     for path, value in writes.items():
         author, given_at = member.authors.get(path, (rule.author, now))
-        is_late = not rule.is_state and author == rule.author and now - given_at > COMMAND_AGE_S
+        is_late = not (rule.is_state or rule.computes) and author == rule.author and now - given_at > COMMAND_AGE_S
         if path != state and not (is_late and value):
             batches.setdefault(author, {})[path] = value
     if state in writes:

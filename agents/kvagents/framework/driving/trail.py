@@ -1,4 +1,4 @@
-"""Tells a device's answers from the changes that its agent did not make. Pure. `now` is in monotonic seconds."""
+"""Separates a device's answers from the changes that its agent did not make. Pure. `now` is in monotonic seconds."""
 
 from __future__ import annotations
 
