@@ -16,6 +16,7 @@ from pathlib import Path
 
 import pytest
 
+from kvnode.cli.ports import free_port
 from tests.support.nodes import wait_for
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(400)]
@@ -111,3 +112,43 @@ def test_a_simulated_house_is_changed_exported_and_renamed(root: Path) -> None:
         machine.kv("apply", house, "--yes", "--force")
         machine.kv("get", "home.pump", code=1)
     assert not (machine.root / "kvagents").exists()
+
+
+TWO_HOSTS = """
+hosts:
+  attic:
+    node: {{listen: "127.0.0.1:{0}"}}
+    broker: {{listen: "127.0.0.1:{1}"}}
+    web: {{listen: "127.0.0.1:{2}"}}
+    rules:
+  cellar: {{node: {{peer: "127.0.0.1:{0}"}}, gpio: }}
+agents:
+  gpio: {{chip: "sim:127.0.0.1:{3}"}}
+values:
+  home.pump: {{kind: switch, set: true, gpio: {{line: relay, mode: write, fail_safe: false}}}}
+  home.pulses: {{gpio: {{line: button, mode: count}}}}
+  home.wet: {{kind: switch}}
+rules:
+  drain: {{in: home, while: wet, do: {{pump: true}}, else: {{pump: false}}}}
+"""
+
+
+@pytest.mark.proof
+def test_a_second_host_joins_by_invitation_and_its_counter_survives_a_rename(root: Path) -> None:
+    attic, cellar, ports = Machine(root / "a", "attic"), Machine(root / "b", "cellar"), [free_port() for _ in range(4)]
+    (root / "house.yaml").write_text(TWO_HOSTS.format(*ports))
+    cellar.kv("up", root, "--host", "cellar", "--free-ports", code=4)
+    with subprocess.Popen([sys.executable, "-m", "kvagents.gpio.simulated", "--port", str(ports[3])]) as chip:
+        try:
+            with attic.up(root, "--host", "attic"):
+                attic.kv("cluster", "invite", "cellar", "--file", root / "invitation")
+                attic.kv("set", "home.pulses", "1000")
+                with cellar.up(root, "--host", "cellar", "--invitation", root / "invitation", "--free-ports"):
+                    attic.kv("set", "home.wet", "true")
+                    cellar.until("home.pump", "true")
+                    cellar.kv("rename", "home.pulses", "home.meter", "--dir", root, "--yes", code=4)
+                    attic.kv("rename", "home.pulses", "home.meter", "--dir", root, "--yes")
+                    cellar.until("home.meter", "1000")
+                    attic.kv("get", "home.pulses", code=1)
+        finally:
+            chip.terminate()
