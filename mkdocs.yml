@@ -37,6 +37,7 @@ nav:
   - Agents: []           # docs/navigation.py finds the pages in docs/agents
   - How-to:
       - Set up:
+          - Keep a house in one file: how-to/house.md
           - Set up three hosts: how-to/three-hosts.md
           - Run a node as a service: how-to/service.md
           - Secure a cluster: how-to/secure.md
@@ -77,6 +78,7 @@ nav:
       - HTTP API: reference/http.md
       - Paths and patterns: reference/paths.md
       - Values on the command line: reference/values.md
+      - The house file: reference/house.md
       - Configuration: reference/config.md
       - Metrics: reference/metrics.md
       - Reserved subtrees: reference/subtrees.md

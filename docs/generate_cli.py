@@ -19,7 +19,7 @@ from kvagents.framework.running import registry
 from kvnode.cli.command import COMMON, adopted
 from kvnode.cli.commands.demo import AgentOption
 from kvnode.cli.errors import EXIT_MEANING
-from kvnode.cli.main import COMMANDS, root
+from kvnode.cli.main import COMMANDS, HOUSE_COMMANDS, root
 from kvnode.cli.settings import Settings
 from kvnode.data.entry_points import COMMANDS as PLUGINS
 from kvnode.data.entry_points import installed
@@ -137,8 +137,11 @@ async def _page() -> str:
     # Resilient parsing counts as shell completion, which never imports plug-ins, so add this one explicitly.
     command = plugins()[FRAMEWORK]
     cli.add_command(command)
+    for entry in installed(PLUGINS):
+        if entry.name in HOUSE_COMMANDS:
+            cli.add_command(entry.load())
     async with await cli.make_context("kv", ["--"], obj=Settings(), resilient_parsing=True) as ctx:
-        helps = {name: COMMANDS[name].help for name in cli.list_commands(ctx) if name in COMMANDS}
+        helps = HOUSE_COMMANDS | {name: COMMANDS[name].help for name in cli.list_commands(ctx) if name in COMMANDS}
         helps[FRAMEWORK] = command.get_short_help_str(200)
         own = list(helps)
         parts.append("\n".join(f"* [`kv {name}`](#kv-{name}): {helps[name]}" for name in own) + "\n\n")

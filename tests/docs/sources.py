@@ -12,6 +12,7 @@ from typing import Final, NamedTuple
 ROOT: Final = Path(__file__).parents[2]
 PACKAGES: Final = {
     "kvnode": ROOT,
+    "kvhouse": ROOT,
     "kvagents": ROOT / "agents",
     "kvsat": ROOT / "firmware",
     "bench": ROOT,
@@ -22,7 +23,7 @@ _OWN_FOLDERS: Final = [folder for folder in ROOT.glob("[!.]*/") if folder.name n
 PAGES: Final = sorted([*ROOT.glob("*.md"), *(page for folder in _OWN_FOLDERS for page in folder.rglob("*.md"))])
 SOURCES: Final = sorted(
     file
-    for folder in ("kvnode", "agents", "firmware", "bench", "docs", "tests")
+    for folder in ("kvnode", "kvhouse", "agents", "firmware", "bench", "docs", "tests")
     for file in (ROOT / folder).rglob("*.py")
     if "fixtures" not in file.parts
 )

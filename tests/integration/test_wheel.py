@@ -62,7 +62,7 @@ def test_it_holds_the_sources_and_nothing_else(wheel: Path) -> None:
         inside = {name for name in archive.namelist() if ".dist-info/" not in name}
     assert {name.split("/")[0] for name in inside} == {"kvnode", "kvagents", "kvsat"}
     tracked = subprocess.run(
-        ["git", "ls-files", "kvnode", "agents/kvagents", "firmware/kvsat", "schema"],
+        ["git", "ls-files", "kvnode", "kvhouse", "agents/kvagents", "firmware/kvsat", "schema"],
         cwd=ROOT,
         capture_output=True,
         text=True,
