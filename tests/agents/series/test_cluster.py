@@ -102,6 +102,21 @@ async def test_a_boot_in_the_wrong_year_expires_nothing_and_says_so(tmp_path: Fi
 
 
 @pytest.mark.anyio
+async def test_a_correction_reaches_an_instance_that_starts_later(tmp_path: FilePath):
+    time = micros(today()[0]) + HOUR
+
+    async def gain(agent: str) -> float:
+        parts = await call(kv, agent, "spans", {"paths": [TEMP], "start": time, "end": time + 1, "by": "hour"})
+        return sum(span.gain for part in parts for span in wire.to_spans(part["spans"]))
+
+    async with served() as (dial, kv), running(dial, tmp_path) as first:
+        await call(kv, first, "insert", {"path": str(TEMP), "times": [time], "values": [1]})
+        await call(kv, first, "correct", {"path": str(TEMP), "time": time, "gain": 7, "made": 1})
+        async with running(dial, tmp_path, host="there") as second:
+            await until(partial(gain, second), 7)
+
+
+@pytest.mark.anyio
 async def test_a_damaged_store_is_reported(tmp_path: FilePath):
     (tmp_path / "here").mkdir()
     (tmp_path / "here/series.sqlite").write_bytes(b"junk" * 1000)
