@@ -77,7 +77,9 @@ class Hass(AgentKind[Binding]):
         root = config.root / adopted.ADOPTED
         export = read_plan(config)
         others = adopted.read_plan(Config(root, {path: config.value(path) for path in config if path.is_below(root)}))
-        return Plan({**export.bindings, **others.bindings}, (*export.problems, *others.problems))
+        # A failure at the agent's own entry would count against all adopted points, so the export moves aside.
+        exports = {path / "export" if others.bindings else path: spec for path, spec in export.bindings.items()}
+        return Plan({**exports, **others.bindings}, (*export.problems, *others.problems))
 
     def bus(self, spec: Binding) -> Path | None:
         """Return the location of the discovery messages. Two agents there would delete each other's."""

@@ -84,6 +84,7 @@ def test_turning_the_export_off_leaves_adopted_entities():
     entries[ROOT / ("b",)] = {"entity": "sensor.b", "part": "state", "dest": "home.b", "src": True}
     plan = Hass().plan(Config(ROOT.parent, entries))
     assert ROOT / ("a",) in plan.bindings
+    assert not any(ROOT.is_below(path) for path in plan.bindings), "its failure would cover the adopted points"
     assert [problem.message for problem in plan.problems] == ["the state of sensor.b cannot be set"]
 
 

@@ -124,6 +124,7 @@ class Adoption:
         dests = (value[key] for value in self._old.values() for key in ("dest", "state") if key in value)
         self._taken: Final = {*taken, *map(as_path, dests)}
         self._places: Final[dict[str, Path]] = {}
+        self._device_paths: Final[set[Path]] = set()
 
     def add_all(self, entities: Sequence[Entity], ids: Collection[str]) -> None:
         """Adopt these entities. `ids` are all ids of the registry, to tell a replaced entity from a renamed one."""
@@ -192,7 +193,8 @@ class Adoption:
         if device := _without(slug(entity.device_name), area):
             key = f"{area}/{entity.device['id']}"
             if key not in self._places:
-                self._places[key] = _free(place / (device,), set(self._places.values()))
+                self._places[key] = _free(place / (device,), self._device_paths)
+                self._device_paths.add(self._places[key])
             place = self._places[key]
             self.entries.setdefault(ABOUT / place, {"name": entity.device_name})
             if own == device and place not in self._taken:

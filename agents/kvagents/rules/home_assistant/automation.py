@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from itertools import islice
+from itertools import islice, takewhile
 from typing import Any, Final
 
 from kvagents.rules.home_assistant.actions import targets
@@ -85,6 +85,8 @@ def translate(automations: Sequence[Any], entities: Entities) -> list[Translatio
             rules = {_unique(name, names) if n else name: one for n, one in enumerate(own)} | _shared_rules(scope)
         except (Unsupported, PathError) as error:
             found.append(Translation(title, problem=str(error)))
+        except RecursionError:
+            found.append(Translation(title, problem="its actions are nested too deeply"))
         else:
             rules = {key: _with_names(rule, entities) for key, rule in rules.items()}
             found.append(Translation(title, rules, None, scope.extras.values, tuple(scope.extras.notes)))
@@ -203,8 +205,9 @@ class _Automation:
         for index, item in enumerate(items):
             if isinstance(item, Stop):
                 break
-            instant = done[max((n + 1 for n, one in enumerate(done) if isinstance(one, str)), default=0) :]
-            if stale := self._read([item]) & _written(instant):
+            read = self._read([item])
+            since_delay = takewhile(lambda one: not isinstance(one, str), reversed(done))
+            if read and (stale := read & _written(list(since_delay))):
                 raise Unsupported(f"it reads {min(stale)} right after setting it")
             if isinstance(item, Branch) and waits(done):
                 done.append(self._continuation(items[index:]))
