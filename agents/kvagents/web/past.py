@@ -14,6 +14,7 @@ from kvagents.web.problem import Problem, answer
 from kvagents.web.visitors import Visitor
 from kvnode.client import NotFound
 from kvnode.client.rows import details_row, recorded_row, written_row
+from kvnode.data.clock import SYSTEM
 
 POINTS: Final = 1_000
 MAX_DAYS: Final = 400
@@ -23,7 +24,7 @@ DAY: Final = timedelta(days=1)
 
 async def history(request: web.Request, visitor: Visitor) -> web.Response:
     """``GET history/PATH``: the data behind ``kv why`` and ``kv history``."""
-    since = time_of(request, "since", datetime.now(UTC))
+    since = time_of(request, "since", SYSTEM.now())
     limit = number_of(request, "limit", 100, MAX_PAGE) or 1
     found = await visitor.kv.history(place_of(request), limit=limit, since=since)
     keeps = None
@@ -55,7 +56,7 @@ async def undo(request: web.Request, visitor: Visitor) -> web.Response:
 
 async def series(request: web.Request, visitor: Visitor) -> web.Response:
     """``GET series/PATH``: the points for a plot."""
-    now = datetime.now(UTC)
+    now = SYSTEM.now()
     end = time_of(request, "end", now) or now
     start = time_of(request, "start", now) or max(end, EPOCH) - DAY
     most = number_of(request, "most", POINTS, MOST) or POINTS
@@ -70,7 +71,7 @@ async def series(request: web.Request, visitor: Visitor) -> web.Response:
 
 async def totals(request: web.Request, visitor: Visitor) -> web.Response:
     """``GET totals/PATH``: a counter's increase, or the energy of a power, for each day."""
-    now, path = datetime.now(UTC), place_of(request)
+    now, path = SYSTEM.now(), place_of(request)
     start = time_of(request, "start", now) or now - DAY
     if not now - MAX_DAYS * DAY <= start < now:
         raise Problem("bad_request", f"start must be within the last {MAX_DAYS} days")

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import AsyncIterator, Callable, Mapping
-from datetime import UTC, datetime
 from itertools import islice
 from typing import Any, Final
 
@@ -17,6 +16,7 @@ from kvagents.web.feeds import MAX_ROWS, ROWS_AT_ONCE, Feeds, Scope
 from kvagents.web.problem import Problem
 from kvagents.web.visitors import Visitor
 from kvnode.core.path import ROOT, Path, PathError, Pattern, typed
+from kvnode.data.clock import SYSTEM
 from kvnode.data.times import rfc3339
 
 MAX_WATCHES: Final = 16
@@ -176,7 +176,7 @@ async def _report_node(visitor: Visitor, outbox: Outbox) -> None:
 
 
 def _heartbeat(visitor: Visitor) -> dict[str, Any]:
-    return {"node": visitor.kv.node or None, "time": rfc3339(datetime.now(UTC))}
+    return {"node": visitor.kv.node or None, "time": rfc3339(SYSTEM.now())}
 
 
 async def _send(stream: web.WebSocketResponse, outbox: Outbox) -> None:

@@ -8,7 +8,7 @@ import { explain } from "./sentences.js";
 /** @typedef {import("../../web/static/live.js").Row} Row */
 
 const PREFIX = "agent.rules.";
-const MARKS_A_RULE = ["during", "while", "when", "at", "do", "else"];
+const MARKS_A_RULE = ["during", "while", "when", "at", "do", "else", "compute"];
 const PAUSE_HOURS = { "1 hour": 1, "2 hours": 2, "8 hours": 8, "1 day": 24, "1 week": 168 };
 /** @type {Record<string, string>} */
 const TONES = { on: "good", paused: "warn", error: "bad", "not running": "bad" };
@@ -71,7 +71,7 @@ export default function rules(kv) {
     const error = chain.map((one) => live.get(`@.errors.rules.${one}`)?.value).find((one) => one && !one.resolved);
     const enabled = chain.map((one) => live.get(PREFIX + one)?.value?.enabled).find((one) => one !== undefined);
     const status = live.get(`@.status.agent.rules.${chain.at(-1)}`)?.value;
-    let word = "when" in row.value || "at" in row.value ? "ready" : state?.active ? "on" : "off";
+    let word = "when" in row.value || "at" in row.value || "compute" in row.value ? "ready" : state?.active ? "on" : "off";
     if (enabled === false) word = "disabled";
     else if (Date.parse(text(row.value.paused)) > live.now()) word = "paused";
     else if (live.house.isComplete && values.stateOf(status, live.now()) !== "running") word = "not running";

@@ -65,6 +65,10 @@ export function explain({ t, values }, rule, nameOf) {
     "until" in rule ? t("once {condition}", { condition: inWords(given("until")) }) : t("when that ends"),
     ...clause("linger", () => t("after {time}", { time: duration(rule.linger) })),
   ];
-  const sentences = [sentence(start, "do" in rule ? actions("do") : ""), ...clause("else", () => sentence(end, actions("else")))];
+  const sentences = [
+    ...(start.length ? [sentence(start, "do" in rule ? actions("do") : "")] : []),
+    ...Object.entries(rule.compute ?? {}).map(([name, formula]) => sentence([t("compute {name}", { name: called(name) })], inWords(String(formula)))),
+    ...clause("else", () => sentence(end, actions("else"))),
+  ];
   return { text: sentences.join(" "), inputs: [...inputs] };
 }

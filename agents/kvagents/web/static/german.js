@@ -95,7 +95,7 @@ export const GERMAN = {
   "is below": "unter", "is above": "über", "is at most": "höchstens", "is at least": "mindestens", "is": "gleich", "is not": "ungleich", "and": "und", "or": "oder", "not": "nicht",
   "at {time}": "um {time}", "when {name} changes": "wenn sich {name} ändert", "during {time}": "in der Zeit {time}", "while {condition}": "solange {condition}", "if {condition}": "falls {condition}",
   "for at least {time}": "mindestens {time} lang", "once {condition}": "sobald {condition}", "when that ends": "wenn das endet", "after {time}": "nach {time}",
-  "wait {time}": "{time} warten", "send “{message}”": "„{message}“ senden", "set {name} to {value}": "{name} auf {value} setzen", "turn {name} on": "{name} einschalten", "turn {name} off": "{name} ausschalten",
+  "compute {name}": "{name} berechnen", "wait {time}": "{time} warten", "send “{message}”": "„{message}“ senden", "set {name} to {value}": "{name} auf {value} setzen", "turn {name} on": "{name} einschalten", "turn {name} off": "{name} ausschalten",
   "It outranks other rules for the same device": "Sie hat Vorrang vor anderen Regeln für dasselbe Gerät",
   "New rule": "Neue Regel", "Recipe": "Vorlage", "Try on last week": "An der letzten Woche testen", "The house has no such device.": "Ein solches Gerät gibt es im Haus nicht.",
   "Light on motion": "Licht bei Bewegung", "Time switch": "Zeitschaltuhr", "Move a blind every day": "Rollladen täglich fahren", "Message if left open": "Nachricht, wenn etwas offen bleibt",
