@@ -51,6 +51,8 @@ class _Tunnel:
     where: tuple[str, int]
     address: IndividualAddress
     sequence: int = 0
+    received: int | None = None
+    """The number of the last request. A repetition of it is acknowledged, but not passed on."""
     heard_at: float = field(default_factory=anyio.current_time)
 
 
@@ -115,7 +117,10 @@ class Gateway:
             await self._send(DisconnectResponse(body.communication_channel_id), where)
         elif isinstance(body, TunnellingRequest) and body.communication_channel_id in self._tunnels:
             await self._send(TunnellingAck(body.communication_channel_id, body.sequence_counter), where)
-            await self._pass_on(self._tunnels[body.communication_channel_id], body)
+            tunnel = self._tunnels[body.communication_channel_id]
+            if body.sequence_counter != tunnel.received:
+                tunnel.received = body.sequence_counter
+                await self._pass_on(tunnel, body)
 
     async def _open(self, request: ConnectRequest, where: tuple[str, int], own: HPAI) -> None:
         for number, old in list(self._tunnels.items()):
