@@ -23,7 +23,7 @@ from kvnode.data.yaml_text import native_documents
 from .controller import Controller
 from .house import NOON, House, run_house
 from .journal import Command, Journal, Rule
-from .laws import Broken, broken_laws
+from .laws import COMMAND_AGE_S, Broken, broken_laws
 from .observe import faults_of, look_at, open_errors
 from .programs import Program
 from .wiring import Role
@@ -418,7 +418,11 @@ class _Player:
     async def _check(self) -> None:
         journal = self.journal
         await self._recover()
-        ends = [command.time + command.seconds for command in journal.commands]
+        ends = [  # a fault can delay the start of a hold
+            command.time + command.seconds + (COMMAND_AGE_S if journal.troubles(command.time, command.time) else 0)
+            for command in journal.commands
+            if command.seconds
+        ]
         ends += [anyio.current_time() + rule.seconds for rule in journal.rules]
         await self._run_until(max([anyio.current_time(), *ends]) + QUIET_S)
         for path, channel in journal.channels.items():
