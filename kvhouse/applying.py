@@ -9,6 +9,8 @@ from dataclasses import dataclass
 from pathlib import Path as FilePath
 from typing import Any, Final
 
+import anyio
+
 from kvagents.framework.planning.uses import by_agent, survey
 from kvhouse import grants
 from kvhouse.changes import ADD, DRIFT, FOREIGN, Change, compare
@@ -29,6 +31,8 @@ SETTINGS: Final = tuple(map(Path.parse, ("agent", "web.board", "@.about", "@.his
 MAX_CHANGES: Final = 10_000
 MAX_MIB: Final = 8
 WRITE_S: Final = 60.0
+RELEASE_S: Final = 10.0
+POLL_S: Final = 0.25
 
 
 @contextmanager
@@ -206,7 +210,19 @@ async def write(link: Session, writes: Sequence[Put | Del], rights: Mapping[str,
             if error.exit == Exit.REFUSED:  # after a timeout, the batch may have been written
                 await grants.sign(admin, held)
             raise
+        await _release_holds(link, held, rights)
         await grants.sign(admin, rights)
+
+
+async def _release_holds(link: Session, held: Mapping[str, grants.Rules], wanted: Mapping[str, grants.Rules]) -> None:
+    """Let agents release the holds of removed safety rules while they still may, and delete those that remain."""
+    deadline = anyio.current_time() + RELEASE_S
+    while left := grants.orphaned(await rows_below(link, grants.HOLDS), held, wanted):
+        if anyio.current_time() > deadline:
+            with link.limit(WRITE_GRACE_S):
+                await link.client.batch([Del(path) for path in left])
+            return
+        await anyio.sleep(POLL_S)
 
 
 async def _batch(link: Session, writes: Sequence[Put | Del]) -> None:

@@ -133,6 +133,16 @@ def differing(held: Mapping[str, Rules], wanted: Mapping[str, Rules]) -> list[st
     return sorted(user for user in held.keys() | wanted.keys() if held.get(user) != wanted.get(user))
 
 
+def orphaned(paths: Iterable[Path], held: Mapping[str, Rules], wanted: Mapping[str, Rules]) -> list[Path]:
+    """Return the paths that an agent may write with the `held` rights, and none with the `wanted` ones."""
+    before, after = (
+        [Pattern(text) for rules in rights.values() for texts, _, mode in rules if mode == WRITE for text in texts]
+        for rights in (held, wanted)
+    )
+    covered = [path for path in paths if any(pattern.matches(path) for pattern in before)]
+    return [path for path in covered if not any(pattern.matches(path) for pattern in after)]
+
+
 def joined(held: Mapping[str, Rules], wanted: Mapping[str, Rules]) -> dict[str, Rules]:
     """Return the rights for the moment of a change, in which both the old and the new bindings must work."""
     both = dict(held) | dict(wanted)

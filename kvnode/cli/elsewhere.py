@@ -6,12 +6,10 @@ from collections.abc import Mapping
 from typing import Final
 
 NAMES: Final[Mapping[str, str]] = {
-    "kv backup": "kv store backup, or kv dump for JSON Lines",
     "kv cat": "kv get",
     "kv config": "kv node run --show-config",
     "kv cp": "kv dump and kv load",
     "kv del": "kv delete",
-    "kv export": "kv dump",
     "kv find": "kv list --pattern",
     "kv follow": "kv watch",
     "kv incr": "kv add",
@@ -29,8 +27,6 @@ NAMES: Final[Mapping[str, str]] = {
     "kv put": "kv set",
     "kv read": "kv get",
     "kv remove": "kv delete",
-    "kv rename": "kv move",
-    "kv restore": "kv store restore, or kv load for JSON Lines",
     "kv rm": "kv delete",
     "kv run": "kv node run",
     "kv save": "kv dump",

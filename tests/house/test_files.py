@@ -110,6 +110,14 @@ def test_an_agent_may_write_only_what_its_entries_name() -> None:
     assert not writes(rights["series-house"], "home.pump")
 
 
+def test_the_hold_of_a_removed_safety_rule_is_found() -> None:
+    safe = TEXT.replace("    else: {lamp: false}\n", "    level: safety\n")
+    held, wanted = (grants.wanted_grants(checked(text)) for text in (safe, TEXT))
+    holds = [P("@.holds.home.hall.lamp.set.hall"), P("@.holds.home.pump.set.other")]
+    assert grants.orphaned(holds, held, wanted) == holds[:1]
+    assert grants.orphaned(holds, held, held) == []
+
+
 def test_the_rights_for_many_values_fit_a_statement() -> None:
     lamps = [f"  home.lamps.n{n}: {{kind: light, set: true, knx: {{address: 1/1/{n}}}}}\n" for n in range(250)]
     rules = grants.wanted_grants(checked("agents:\n  knx: {host: knx.lan}\nvalues:\n" + "".join(lamps)))["knx-house"]
