@@ -1,0 +1,231 @@
+"""Entries that agents have stored keep their meaning. See tests/fixtures/house-entries/README.md."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import replace
+from datetime import UTC, datetime
+from pathlib import Path as FilePath
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+
+from kvagents.energy.ems.accounts import Accounts
+from kvagents.energy.ems.tables import TABLES
+from kvagents.energy.heat.agent import Heat
+from kvagents.energy.simulated.scenario import home_site
+from kvagents.framework.planning.config import Config
+from kvagents.hass.adopted import config as hass
+from kvagents.modbus.descriptions import describe, read_yaml
+from kvagents.mqtt.agent import Mqtt
+from kvagents.mqtt.config import Request
+from kvagents.mqtt.shared_topics import SharedTopics
+from kvagents.mqtt.tree.large import LargeMessages, is_head
+from kvagents.notify.agent import Notify
+from kvagents.notify.outbox import Outbox
+from kvagents.rules.state import Progress, State, Want
+from kvnode.client import connect
+from kvnode.core.path import Path
+from kvnode.data.holds import Decision, Intent, Mark, SafetyHold
+from kvnode.data.points import Points
+from kvnode.data.sources import PartOf, Quality
+from kvnode.data.value_text import parse_json
+from kvnode.testing.processes import NodeProcess
+from tests.agents.rules.house import House
+from tests.unit.kvagents.fake_kv import FakeKv
+
+P = Path.parse
+FOLDER = FilePath(__file__).parents[1] / "fixtures" / "house-entries"
+ROWS = [json.loads(line) for line in (FOLDER / "dump.jsonl").read_text(encoding="utf-8").splitlines()]
+VALUES = {P(row["path"]): parse_json(json.dumps(row["versions"][0]["value"])) for row in ROWS}
+AUTHORS = {row["path"]: row["versions"][0]["author"] for row in ROWS}
+
+
+@pytest.fixture
+def anyio_backend() -> str:
+    return "asyncio"
+
+
+def at(clock: str) -> datetime:
+    return datetime.fromisoformat(f"2026-03-01T{clock}Z")
+
+
+def below(top: Path) -> dict[Path, Any]:
+    return {path: value for path, value in VALUES.items() if path.is_below(top)}
+
+
+def bindings(read_plan: Any, root: str) -> dict[str, Any]:
+    """What an agent plans for the entries at and below `root`, by the rest of their paths."""
+    plan = read_plan(Config(P(root), below(P(root))))
+    assert not plan.problems
+    return {str(path).removeprefix(root).lstrip("."): spec for path, spec in plan.bindings.items()}
+
+
+def points() -> Points:
+    found = Points()
+    for path, value in VALUES.items():
+        found.take(path, value)
+    return found
+
+
+def table(name: str) -> list[dict[str, Any]]:
+    top = P("home.energy") / TABLES[name].below
+    return list(TABLES[name].rows({path[len(top) :]: value for path, value in below(top).items()}, UTC))
+
+
+def test_the_declaration_of_a_point():
+    point = points().point(P("home.valve.limit"))
+    assert (point.command, point.min, point.max) == (P("home.valve.limit.set"), 5, 30)
+    assert (point.source.accepts, point.source.category) == ("level", "setting")
+    assert point.source.device == PartOf(P("home.valve"), name="valve", maker="Maker", model="M1")
+
+
+def test_a_withdrawn_point_and_a_device_that_is_down():
+    written = SimpleNamespace(time=at("12:00:01"), author="pump/t", until=None, expired=False)
+    withdrawn, down = (points().judge(P(path), written, at("12:00:10")) for path in ("home.old", "home.pump"))
+    assert str(withdrawn) == "missing: the agent pump/t no longer provides it"
+    assert (down.quality, down.reason, down.since) == (Quality.LOST, "the pump is gone", at("12:00:07.55"))
+
+
+def test_the_record_of_an_output():
+    last = points().last(P("home.blind"))
+    assert (last.dot, last.result.outcome) == ("fake~0:24", "done")
+    decision = Decision.from_record(VALUES[P("@.commands.pump.house.home.blind.set")])
+    hand = Decision(choice="d08b1e4d", by="kv", since=at("12:00:04"), hold=7200, until=at("14:00:04"))
+    assert decision == replace(hand, safety="rules/house.storm", goal=55, sent=0, found=0)
+
+
+def test_a_safety_hold():
+    ((path, value),) = below(P("@.holds")).items()
+    assert SafetyHold.from_entry(path, value) == SafetyHold(P("home.blind.set"), "rules/house.storm", 0, rank=0)
+
+
+def test_the_marks_of_authors():
+    assert [Mark.of(AUTHORS[f"authors.{name}"]) for name in ("hold", "release", "wish")] == [
+        Mark(Intent.HOLD, hold_s=7200),
+        Mark(Intent.RELEASE),
+        Mark(Intent.WISH, after=("cc42c99d",)),
+    ]
+
+
+@pytest.mark.integration
+@pytest.mark.anyio
+async def test_a_node_loads_the_dump_and_lists_its_holds(tmp_path):
+    with NodeProcess("n", tmp_path) as node:
+        node.kv("load", str(FOLDER / "dump.jsonl"))
+        async with connect(node.address) as kv:
+            assert {path: (await kv.get(path)).value for path in VALUES} == VALUES
+            await kv.set("home.heating.mode", "off")
+            holds = {(str(hold.path), hold.level, hold.value) for hold in await kv.holds()}
+    assert holds == {("home.blind", "safety", 0), ("home.blind", "hand", 55), ("home.heating.mode", "manual", "off")}
+
+
+def test_the_states_of_rules():
+    state = {path[-1]: State.from_value(value) for path, value in below(P("@.rules.house")).items()}
+    assert state["alarm"].progress == Progress("do", (600,), at("12:30:32"))
+    assert [name for name in state if state[name].lapsed] == ["bath"]
+    assert [name for name in state if state[name].active] == ["alarm", "storm"]
+    assert state["shade"].wants == {P("home.blind"): Want(10, at("12:00:19"), is_wish=True, after=("cc42c99d",))}
+    assert state["storm"].wants == {P("home.blind"): Want(0, at("12:00:06"), is_wish=True, is_hold=True)}
+    assert (state["pond"].schedule, state["pond"].done) == (["every 20 min UTC"], at("12:20:00"))
+
+
+def test_rules_with_compute_match_and_every():
+    rules = {name: VALUES[P(f"agent.rules.house.{name}")] for name in ("sum", "key", "pond")}
+    home = House(rules, now="07:05", pv=1000, load=300)
+    for key in (1, 2):
+        home.send(P("home.remote"), {"args": {"key": key}})
+    home.until("07:45")
+    assert home.value(P("home.surplus")) == 700
+    events = [line for line in home.log() if "!" in line]
+    assert events == ["07:05:00 home.hit ! 1", "07:20:00 home.feed ! 1", "07:40:00 home.feed ! 1"]
+
+
+@pytest.mark.parametrize(("name", "period"), [("days", "2026-04-14"), ("months", "2026-04")])
+def test_the_energy_accounts(name: str, period: str):
+    rows = {row.pop("account"): row for row in table(name)}
+    assert rows.keys() == {"car.car", "charge", "discharge", "export", "house", "import"}
+    amounts = {"kwh": 0.241, "solar_percent": 3, "cost": 0.05, "currency": "EUR", "unpriced_kwh": None}
+    assert rows["car.car"] == {"period": period, **amounts}
+
+
+def test_charging_sessions_and_dimming():
+    (session,), (ended, ongoing) = table("sessions"), table("dimming")
+    assert session.items() >= {"start": "2026-04-14 18:00:00+00:00", "end": "", "car": "car", "kwh": 0.241}.items()
+    assert (ended["end"], ended["limit_w"], ended["peak_w"]) == ("2026-04-14 18:03:15+00:00", 4200, 7790)
+    assert (ongoing["start"], ongoing["end"]) == ("2026-04-14 18:03:45+00:00", "")
+
+
+def test_the_accounts_continue_what_was_ongoing():
+    stored = VALUES[P("home.energy.ongoing")]
+    accounts = Accounts(home_site(), stored)
+    assert (accounts.charged("car"), accounts.ongoing()) == (0.24, stored)
+
+
+def test_a_broken_heating_runs_on_its_stored_configuration():
+    root = P("agent.heat.home")
+    good = {P(path): value for path, value in VALUES[P("@.heat.home")].items()}
+    plan = Heat().plan(Config(root, good | {root: {"dest": 7}}, below(P("@.heat"))))
+    (plant,) = plan.bindings.values()
+    assert plant.dest == P("home.heating")
+    assert {part.name for part in plant.parts} == {"buffer", "pump", "rooms", "water"}
+
+
+@pytest.mark.anyio
+async def test_a_retained_message_in_parts():
+    messages, head = LargeMessages(), VALUES[P("mqtt.gateway.devices")]
+    parts = below(P("@.mqtt.parts"))
+    tree = FakeKv({str(path): value for path, value in parts.items()})
+    for path in parts:
+        messages.take_part(await tree.get(path), 0)
+    assert is_head(head)
+    assert messages.payload(head) == b"0123456789abcdef" * 70_000
+
+
+def test_the_shared_topics_of_a_bridge():
+    shared, record = SharedTopics(), VALUES[P("@.mqtt.bridges.down") / ("shared topics",)]
+    shared.load(record, record["bridge"])
+    assert sorted(shared.topics()) == ["down/here", "down/there"]
+    assert shared.has("down/here", b"y")
+    assert shared.has("down/there", b"x")
+
+
+def test_an_adopted_mqtt_entity():
+    spec = bindings(Mqtt().plan, "agent.mqtt.house")["valve.limit"]
+    assert (spec.input.dest, spec.output.src) == (P("home.valve.limit"), P("home.valve.limit.set"))
+    assert [reader.filter for reader in spec.part.readers] == ["things/valve"]
+    declared = spec.input.details
+    assert (declared.min, declared.max, declared.category, declared.device.maker) == (5, 30, "setting", "Maker")
+
+
+def test_a_discovered_device_can_be_adopted():
+    offer = VALUES[P("@.mqtt.discovered.house.porch")]["adopt"]
+    plan = Mqtt().plan(Config(P("agent.mqtt.house"), {P(offer["path"]): offer["value"]}))
+    requests = [request for spec in plan.bindings.values() for request in spec.requests]
+    assert requests == [Request("porch", (), P("home.porch"))]
+
+
+def test_adopted_entities_of_home_assistant():
+    found = bindings(hass.read_plan, "agent.hass.house.adopted")
+    power, switch = found["sensor.p"], found["switch.s"]
+    assert (power.entity, power.input.dest, power.output) == ("sensor.p", P("home.kitchen.plug.power"), None)
+    assert (switch.entity, switch.id, switch.output.src) == ("switch.s", "Kitchen plug", P("home.kitchen.plug.set"))
+    assert power.input.details.device == PartOf(P("home.kitchen.plug"), name="Kitchen plug", maker="Acme")
+
+
+def test_the_ledger_of_a_notification_channel():
+    channel = bindings(Notify().plan, "agent.notify.house")["phone"]
+    ledger = Outbox(channel, VALUES[P("@.notify.house.phone")]).ledger
+    assert [(message.text, message.to) for message in ledger.deferred] == [("Smoke", ("b@home.invalid",))]
+    assert (ledger.heard, ledger.since, ledger.alive) == ({"fake/0": 1}, at("12:00:00.05"), "2026-03-01")
+
+
+def test_a_modbus_description():
+    found = describe(read_yaml((FOLDER / "modbus-device.yaml").read_text(encoding="utf-8"), "box"), "box")
+    assert (found.line["connect_delay"], found.pace["write_function"]) == (2, 16)
+    assert found.chores == ({"register": 258, "value": 4, "always": True}, {"register": 300, "value": 1, "every": 5})
+    power, energy, limit = (found.points[P(name)] for name in ("power", "energy", "limit"))
+    assert (power["sunspec"], power["optional"]) == (["103:W", "101:W"], True)
+    assert energy["expect"] == {"register": 11, "values": [340, 341]}
+    assert ([write["register"] for write in limit["writes"]], found.unreadable) == ([50, 51], {P("limit")})
