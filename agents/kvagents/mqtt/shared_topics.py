@@ -11,6 +11,8 @@ MOST_BYTES: Final = 1_000_000
 """Maximum size of the stored record. It holds about 100 000 topics."""
 _MOST_UNPACKED: Final = 32 << 20
 MANY: Final = 10
+_SEEN: Final = 1 << 32
+"""Added to the checksum of a message that the remote broker has delivered, which proves that it had it."""
 
 
 class SharedTopics:
@@ -24,7 +26,15 @@ class SharedTopics:
 
     def note(self, topic: str, payload: bytes) -> None:
         """Record that both sides have this payload. An empty one is a deletion."""
-        before, after = self._sums.pop(topic, None), zlib.crc32(payload) if payload else None
+        self._store(topic, zlib.crc32(payload) | _SEEN if payload else None)
+
+    def note_sent(self, topic: str, payload: bytes) -> None:
+        """Record a payload that was sent. A broker may acknowledge a message and still drop it."""
+        if not payload or not self.has(topic, payload):
+            self._store(topic, zlib.crc32(payload) if payload else None)
+
+    def _store(self, topic: str, after: int | None) -> None:
+        before = self._sums.pop(topic, None)
         if after is not None:
             self._sums[topic] = after
         self.has_changed |= before != after
@@ -36,15 +46,15 @@ class SharedTopics:
         return [t for t in gone if t in unseen or (t in there and self.has(t, there[t]))]
 
     def deleted_there(self, imported: Collection[str], there: Collection[str]) -> list[str]:
-        """Return the `imported` topics that are gone remotely, unless that broker seems to have lost its data."""
+        """Return the `imported` topics that were seen remotely and are gone, unless that broker has lost its data."""
         gone = [topic for topic in imported if topic not in there]
         has_lost_all = len(gone) == len(imported) > 1
         has_lost_most = len(gone) > max(MANY, len(imported) / 2)
-        return [] if has_lost_all or has_lost_most else gone
+        return [] if has_lost_all or has_lost_most else [topic for topic in gone if self._sums[topic] & _SEEN]
 
     def has(self, topic: str, payload: bytes) -> bool:
-        """Return True if this is the payload that both sides had."""
-        return self._sums.get(topic) == zlib.crc32(payload)
+        """Return True if this is the payload that was last exchanged."""
+        return topic in self._sums and self._sums[topic] & ~_SEEN == zlib.crc32(payload)
 
     def topics(self) -> list[str]:
         """Return the recorded topics."""

@@ -16,6 +16,7 @@ from kvagents.framework.tree.reads import reading_at, value_at, values_below
 from kvagents.mqtt.agent import Mqtt
 from kvagents.mqtt.codec import Connect, Subscription
 from kvagents.mqtt.io.client import connected
+from kvagents.mqtt.session import Message
 from kvagents.mqtt.tree.records import named
 from kvnode.client import Address, Client, EventItem, connect, sync
 from kvnode.core.path import Path
@@ -127,6 +128,44 @@ class TestContract(AgentContract):
         finally:
             broker.stop()
 
+    @pytest.mark.parametrize("fate", ["kept", "dropped"])
+    async def test_a_bridge_keeps_what_it_has_sent(
+        self, node: NodeProcess, fate: str, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
+        if not node.is_running:
+            node.start()
+        broker = OtherBroker()
+        take, arrived = broker.upstream.take, []
+
+        def take_or_drop(message: Message) -> None:
+            arrived.append(message.topic)
+            if message.topic != "dropped/own":
+                take(message)
+
+        async def has_arrived(topic: str) -> bool:
+            return topic in arrived
+
+        monkeypatch.setattr(broker.upstream, "take", take_or_drop)
+        broker.publish(f"{fate}/theirs", "x")
+        broker.start()
+        try:
+            async with connect(node.address, author="test") as kv, connect(node.address, author="agent") as own:
+                await kv.set(f"mqtt.{fate}.own", "y")
+                entry = {"bridge": f"127.0.0.1:{broker.port}", "topics": [f"{fate}/# both 1"]}
+                await kv.set(f"agent.mqtt.{fate}", entry)
+                async with anyio.create_task_group() as tasks:
+                    tasks.start_soon(Agent(Mqtt(), fate, own, policy=QUICK).run)
+                    await until(lambda: _shares(kv, 2, fate))
+                    tasks.cancel_scope.cancel()
+                await kv.set(f"mqtt.{fate}.later", "z")
+                async with anyio.create_task_group() as tasks:
+                    tasks.start_soon(Agent(Mqtt(), fate, own, policy=QUICK).run)
+                    await until(lambda: has_arrived(f"{fate}/later"))
+                    tasks.cancel_scope.cancel()
+                assert await value_at(kv, Path(("mqtt", fate, "own"))) == "y"
+        finally:
+            broker.stop()
+
     async def test_values_of_messages(self, node: NodeProcess) -> None:
         if not node.is_running:
             node.start()
@@ -197,8 +236,8 @@ async def _exchanged(kv: Client, broker: OtherBroker) -> None:
     await until(lambda: said(broker.retained("bridge/here") is None))
 
 
-async def _shares(kv: Client, count: int) -> bool:
-    record = await value_at(kv, Path(("@", "mqtt", "bridges", "down", "shared topics")))
+async def _shares(kv: Client, count: int, bridge: str = "down") -> bool:
+    record = await value_at(kv, Path(("@", "mqtt", "bridges", bridge, "shared topics")))
     return record is not None and len(json.loads(zlib.decompress(record["topics"]))) == count
 
 

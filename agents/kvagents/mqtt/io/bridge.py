@@ -1,12 +1,12 @@
 """A bridge that exchanges messages between this cluster and another broker.
 
-Messages are never echoed to their origin: the bridge writes with its own name as author, and asks the remote broker
-not to send back what it publishes. Outgoing messages carry the cluster's id in a user property, and incoming
-messages with that id are dropped, which also prevents loops in a ring of brokers.
+Messages are never echoed to their origin: the bridge writes with its own name as author. Outgoing messages carry the
+cluster's id in a user property, and incoming messages with that id are dropped, which also prevents loops in a ring of
+brokers. On ``both`` topics an MQTT 5 broker is asked to send them back, as proof that it has taken them.
 
 The two sides are reconciled on every connect. A retained message is sent if it has changed locally since the bridge
 was last connected, is still queued, or is missing remotely. For all others the remote broker wins. A message
-that both sides had, and that one of them has deleted meanwhile, is deleted on the other.
+that both sides were seen to have, and that one of them has deleted meanwhile, is deleted on the other.
 """
 
 from __future__ import annotations
@@ -218,7 +218,7 @@ class _Bridge:
 
     async def _subscribe(self, client: MqttClient) -> None:
         wanted = [
-            Subscription(e.there + "/".join(e.levels), e.qos, no_local=True, retain_as_published=True)
+            Subscription(e.there + "/".join(e.levels), e.qos, no_local=e.direction == "in", retain_as_published=True)
             for e in self._spec.exchanges
             if e.direction != "out"
         ]
@@ -243,19 +243,23 @@ class _Bridge:
         """Read the remote retained messages and decide, for each topic, which side wins."""
         there: dict[str, Publish] = {}
         live: list[Publish] = []
+        own: dict[str, Publish] = {}
         for message in await self._first_messages(client):
+            if (echoed := self._echoed_topic(message)) is not None:
+                own[echoed] = message
             topic = self._topic_here(message)
             if topic is not None and message.retain:
                 there[topic] = message
             elif topic is not None:
                 live.append(message)
-        gone = self._pass_on_deletions(there)
+        gone = self._pass_on_deletions(own | there)
         for topic in reconciled(self._here, there, seen, self._author, self._is_known_there):
             if topic not in gone:
                 self._queue(topic)
         for topic in gone:
             await self._write({path_of(topic): Del(path_of(topic))})
-        await self._take([message for topic, message in there.items() if not self._outbox.holds(topic)] + live)
+        taken = [message for topic, message in there.items() if not self._outbox.holds(topic)]
+        await self._take([*own.values(), *taken, *live])
 
     def _pass_on_deletions(self, there: Mapping[str, Publish]) -> set[str]:
         """Queue the local deletions that this bridge has missed, and return the topics that were deleted remotely."""
@@ -290,17 +294,30 @@ class _Bridge:
         """Return True if the remote broker reports its state for this topic."""
         return any(e.direction == "both" and e.to_there(topic) for e in self._spec.exchanges)
 
-    def _topic_here(self, message: Publish) -> str | None:
-        marks = message.properties.get(Property.USER_PROPERTY, ())
-        if (MARK, self._mark) in marks:
-            return None
+    def _is_own(self, message: Publish) -> bool:
+        return (MARK, self._mark) in message.properties.get(Property.USER_PROPERTY, ())
+
+    def _mapped(self, message: Publish) -> str | None:
         return next((t for e in self._spec.exchanges if (t := e.to_here(message.topic)) is not None), None)
+
+    def _topic_here(self, message: Publish) -> str | None:
+        return None if self._is_own(message) else self._mapped(message)
+
+    def _echoed_topic(self, message: Publish) -> str | None:
+        """Return the local topic of a retained message that this cluster has sent."""
+        return self._mapped(message) if message.retain and message.payload and self._is_own(message) else None
+
+    def _note_echo(self, message: Publish) -> None:
+        topic = self._echoed_topic(message)
+        if topic is not None and topic in self._here and payload_of(self._here[topic].value) == message.payload:
+            self._outbox.shared.note(topic, message.payload)
 
     async def _take(self, messages: Sequence[Publish]) -> None:
         """Write messages from the remote broker to the tree."""
         writes: dict[Path, Put | Del] = {}
         size = 0
         for packet in messages:
+            self._note_echo(packet)
             topic = self._topic_here(packet)
             if topic is None or topic.startswith(TYPED):
                 continue

@@ -98,7 +98,7 @@ class Outbox:
                 batch = {topic: self._retained[topic] for topic in topics[at : at + step]}
                 accepted = await self._send(client, [item.packet for item in batch.values()])
                 for topic, item in batch.items():
-                    self.shared.note(topic, item.packet.payload if item.packet.topic in accepted else b"")
+                    self.shared.note_sent(topic, item.packet.payload if item.packet.topic in accepted else b"")
                     if self._retained[topic] is item:
                         del self._retained[topic]
         self._is_careful = False
