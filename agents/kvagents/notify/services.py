@@ -13,7 +13,7 @@ from kvagents.notify.message import Message, Paused
 PUSHOVER_PAUSE_S: Final = 5.0
 """Pushover asks for this pause after a failure."""
 SETUP_PAUSE_S: Final = 300.0
-"""The pause after a wrong chat, user or token. Pushover blocks clients that keep sending those."""
+"""The pause after a wrong chat, user or token. Pushover blocks clients that keep getting any 4xx status."""
 _PUSHOVER_PRIORITIES: Final = {"low": -1, "default": 0, "high": 1, "urgent": 2}
 _EMERGENCY: Final = {"retry": 60, "expire": 3600}
 """Pushover repeats an urgent message every minute until it is acknowledged, for an hour."""
@@ -44,7 +44,8 @@ async def send(service: Service, message: Message, http: HttpClient) -> None:
         if found := _RETRY_AFTER.search(body):
             raise Paused(error.code, error.message, min(int(found[1]), MAX_RETRY_AFTER_S)) from None
         if service.name == "pushover" and status != 400:
-            raise Paused(error.code, error.message, SETUP_PAUSE_S if status == 429 else PUSHOVER_PAUSE_S) from None
+            pause_s = SETUP_PAUSE_S if 400 < status < 500 else PUSHOVER_PAUSE_S
+            raise Paused(error.code, error.message, pause_s) from None
         raise
 
 

@@ -168,6 +168,8 @@ def test_presets_send_the_types_that_their_services_document(tmp_path: FilePath)
         ({"telegram": 5}, 429, b'{"ok":false,"parameters":{"retry_after":35}}', 35),
         ({"telegram": 5}, 400, b'{"ok":false,"description":"Bad Request: chat not found"}', 300),
         ({"pushover": "u" * 30}, 400, b'{"user":"invalid","status":0}', 300),
+        ({"pushover": "u" * 30}, 403, b"", 300),
+        ({"pushover": "u" * 30}, 429, b'{"status":0}', 300),
         ({"pushover": "u" * 30}, 500, b"", 5),
     ],
 )
