@@ -10,13 +10,14 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
+import yaml
 
 from kvagents.mqtt.codec import Property, Publish
 from kvagents.mqtt.formats import FormatError, check_format, formatted
 from kvagents.mqtt.io.client import ClientError
 from kvagents.mqtt.passwords import Hash, PasswordFileError, parse_password_file
 from kvnode.cli.main import main
-from kvnode.client import sync
+from kvnode.client import NotFound, sync
 from kvnode.testing.processes import NodeProcess, environment, run_kv
 from tests.agents.mqtt.brokers import BrokerProcess
 
@@ -200,3 +201,22 @@ def test_adopt_with_a_prefix_of_several_levels(node: NodeProcess, capsys: pytest
     )
     found = {row["path"]: row["problem"] for row in json.loads(capsys.readouterr().out)}
     assert found == {"agent.mqtt.house.attic.temp": None, "agent.mqtt.house.plug.relay": None}
+
+
+@pytest.mark.integration
+def test_adopt_into_a_folder(node: NodeProcess, tmp_path: Path) -> None:
+    if not node.is_running:
+        node.start()
+    folder, entry = tmp_path / "house", "agent.mqtt.filed.shed.pump"
+    folder.mkdir()
+    said = {"dev": {"name": "Shed"}, "name": "Pump", "stat_t": "f/pump", "val_tpl": '{{ value_json["a: #"] }}'}
+    adopt = ["mqtt", "adopt", "filed", "f/#", "home", "--prefix", "filed", "--node", node.address]
+    with sync.connect(node.address) as kv:
+        kv.set("mqtt.filed.switch.pump.config", json.dumps(said))
+        assert main([*adopt, "--into", str(folder), "--dry-run"]) == 0
+        assert not list(folder.iterdir())
+        assert main([*adopt, "--into", str(folder)]) == 0
+        with pytest.raises(NotFound):
+            kv.get(entry)
+        assert main(adopt) == 0
+        assert yaml.safe_load((folder / "mqtt-filed.yaml").read_text()) == {"entries": {entry: kv.get(entry).value}}
