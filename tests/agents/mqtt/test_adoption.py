@@ -181,6 +181,56 @@ def test_tasmota(renderer: Renderer) -> None:
     assert house.command("home.tank.pump", False) == [("cmnd/tank/Power1", "OFF")]
 
 
+def tasmota(renderer: Renderer, sensors: dict[str, Any] | None = None, **more: Any) -> House:
+    config = {"dn": "T", "mac": "020000000001", "t": "t", "ft": "%prefix%/%topic%/", "tp": ["cmnd", "stat", "tele"]}
+    messages = {"config": config | more, "sensors": {"sn": sensors or {}}}
+    return House({f"tasmota/discovery/1/{end}": json.dumps(one) for end, one in messages.items()}, renderer)
+
+
+def test_tasmota_with_colour_and_white_apart(renderer: Renderer) -> None:
+    house = tasmota(renderer, rl=[2, 2], lt_st=5, lk=0)
+    assert house.read("stat/t/RESULT", {"Dimmer": 70, "Dimmer1": 20, "Dimmer2": 70, "CT": 250}) == {
+        "home.t.light_1.brightness": 20,
+        "home.t.light_2.brightness": 70,
+        "home.t.light_2.colour_temp": 4000,
+    }
+    assert ("cmnd/t/Dimmer1", "40") in house.command("home.t.light_1.brightness", 40)
+
+
+def test_tasmota_on_a_tuya_dimmer(renderer: Renderer) -> None:
+    house = tasmota(renderer, rl=[2], lt_st=1, ty=1)
+    assert ("cmnd/t/Dimmer3", "40") in house.command("home.t.light_1.brightness", 40)
+
+
+def test_tasmota_with_an_inverted_blind(renderer: Renderer) -> None:
+    house = tasmota(renderer, rl=[3, 3], sho=[1], sht=[[-90, 90, 24]])
+    found = house.read("stat/t/RESULT", {"Shutter1": {"Position": 30, "Tilt": 45}})
+    assert found == {"home.t.shutter_1": 70, "home.t.shutter_1.tilt": 75}
+    assert house.command("home.t.shutter_1.tilt", 0) == [("cmnd/t/ShutterTilt1", "-90")]
+
+
+def test_tasmota_switches_report_at_once(renderer: Renderer) -> None:
+    house = tasmota(renderer, {"Door": "OFF"}, swc=[1, 11], swn=["Door", "Key"], state=["OFF", "ON"])
+    assert house.read("stat/t/RESULT", {"Door": {"Action": "ON"}})["home.t.door"] is True
+    assert house.read("tele/t/SENSOR", {"Door": "OFF"}) == {"home.t.door": False}
+    assert house.read("stat/t/RESULT", {"Key": {"Action": "INC_DEC"}}) == {"home.t.key_action": "INC_DEC"}
+
+
+def test_tasmota_sensors(renderer: Renderer) -> None:
+    sample = {"ENERGY": {"Power": [1, 2], "ExportTariff": [3]}, "TX23": {"Speed": {"Act": 0}}, "SpeedUnit": "km/h"}
+    house = tasmota(renderer, sample)
+    assert house.points["home.t.energy_exporttariff_1"].part.kind == "energy"
+    found = house.read("tele/t/SENSOR", {"ENERGY": {"Power": 0}, "TX23": {"Speed": {"Act": 36}}})
+    assert found == {"home.t.energy_power_1": 0, "home.t.tx23_speed_act": pytest.approx(10)}
+
+
+@pytest.mark.parametrize("sleeps", [0, 1])
+def test_tasmota_in_deep_sleep_is_not_lost(sleeps: int) -> None:
+    config = {"mac": "020000000001", "t": "t", "ft": "%prefix%/%topic%/", "tp": ["c", "s", "t"], "dslp": sleeps}
+    (row,) = planned({"tasmota/discovery/1/config": json.dumps(config)})
+    assert row.entry["entity"].get("availability_topic") == (None if sleeps else "t/t/LWT")
+
+
 SHELLY = {
     "switch:0": {"id": 0, "output": False, "apower": 0, "aenergy": {"total": 1500}},
     "light:0": {"id": 0, "output": True, "brightness": 37},
@@ -221,6 +271,36 @@ def test_shelly(renderer: Renderer) -> None:
             method,
             {"id": 0, **expected},
         )
+
+
+def test_a_shelly_bulb_changes_its_mode_and_has_its_own_range(renderer: Renderer) -> None:
+    interviews = Interviews()
+    interviews.hear("s/online", "true")
+    status = {"rgbcct:0": {"output": True, "brightness": 5, "ct": 3000, "rgb": [1, 2, 3]}, "ui": {}}
+    interviews.hear("s/kvnode/rpc", json.dumps({"id": 2, "result": {"rgbcct:0": {"ct_range": [2200, 4000]}}}))
+    (description,) = interviews.hear("s/kvnode/rpc", json.dumps({"id": 1, "result": status}))
+    messages = {description.topic: description.payload}
+    assert all(row.entry for row in planned(messages))
+    house = House(messages, renderer)
+    for part, value, expected in (
+        ("colour_temp", 2200, {"ct": 2200, "mode": "cct"}),
+        ("colour", "#ff0000", {"rgb": [255, 0, 0], "mode": "rgb"}),
+    ):
+        ((_, call),) = house.command(f"home.s.rgbcct.{part}", value)
+        assert json.loads(call)["params"] == {"id": 0, "on": True, **expected}
+
+
+@pytest.mark.parametrize(
+    ("device_class", "unit", "kind"), [("power_factor", "%", "percent"), ("temperature", "K", None)]
+)
+def test_a_boilers_percentages_and_differences_keep_their_values(
+    device_class: str, unit: str, kind: str | None, renderer: Renderer
+) -> None:
+    said = {"name": "x", "stat_t": "b", "cmd_t": "b/set", "dev_cla": device_class, "unit_of_meas": unit}
+    house = House({"homeassistant/number/boiler/x/config": json.dumps(said)}, renderer)
+    assert house.points["home.boiler.x"].part.kind == kind
+    assert house.read("b", 5) == {"home.boiler.x": 5}
+    assert house.command("home.boiler.x", 7) == [("b/set", "7")]
 
 
 @pytest.mark.integration

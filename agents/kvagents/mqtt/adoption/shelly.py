@@ -21,7 +21,7 @@ MOST_INTERVIEWS: Final = 1_000
 _STATUS, _CONFIG, _INFO = 1, 2, 3
 _QUESTIONS: Final = {_INFO: "Shelly.GetDeviceInfo", _CONFIG: "Shelly.GetConfig", _STATUS: "Shelly.GetStatus"}
 _INTERNAL: Final = frozenset(
-    {"ble", "bthome", "cloud", "eth", "knx", "matter", "modbus", "mqtt", "script", "sys", "ws", "zigbee", "ts"}
+    {"ble", "bthome", "cloud", "eth", "knx", "matter", "modbus", "mqtt", "script", "sys", "ws", "zigbee", "ts", "ui"}
 )
 _POWER, _ENERGY = ("power", "W"), ("energy", "Wh")
 _PHASES: Final = ("", "a_", "b_", "c_", "n_", "total_")
@@ -120,6 +120,8 @@ def _description(prefix: str, answers: Mapping[int, Mapping[str, Any]]) -> React
         is_button = key.startswith("input") and "state" in status and status["state"] is None
         kind = settings.get("type") or ("button" if is_button else None)
         components[key] = {"fields": sorted(fields), "name": settings.get("name"), "type": kind}
+        if "ct_range" in settings:
+            components[key]["ct_range"] = settings["ct_range"]
     name = map_in(map_in(config, "sys"), "device").get("name") or info.get("name")
     found = {"prefix": prefix, "id": info.get("id"), "name": name, "model": info.get("model"), "components": components}
     return Reaction(description_topic(prefix), compact(found), retain=True)
@@ -173,6 +175,7 @@ class _Component:
         self.type, _, number = key.partition(":")
         self._id: Final = int(number or 0)
         self._fields: Final = found["fields"]
+        self._kelvins: Final = found.get("ct_range") or (2700, 6500)
         self._is_button: Final = found["type"] == "button"
         self._topics: Final = [f"{prefix}/events/rpc", f"{prefix}/kvnode/rpc", f"{prefix}/status/{key}"]
 
@@ -212,6 +215,8 @@ class _Component:
             '{% if color_temp %},"ct":{{ color_temp }}{% endif %}'
             '{% if red is defined %},"rgb":[{{ red }},{{ green }},{{ blue }}]{% endif %}'
         )
+        if self.type == "rgbcct":  # it shows either white or a colour
+            params += '{% if color_temp %},"mode":"cct"{% elif red is defined %},"mode":"rgb"{% endif %}'
         found: dict[str, Any] = {
             "schema": "template",
             "state_topic": self._topics,
@@ -224,8 +229,8 @@ class _Component:
             found |= {
                 "color_temp_template": self._template("ct"),
                 "color_temp_kelvin": True,
-                "min_kelvin": 2700,
-                "max_kelvin": 6500,
+                "min_kelvin": self._kelvins[0],
+                "max_kelvin": self._kelvins[1],
             }
         if "rgb" in self._fields:
             found |= {

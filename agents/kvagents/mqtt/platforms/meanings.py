@@ -17,8 +17,8 @@ BINARY_KINDS: Final = {
 _MORE_KINDS: Final[dict[str, tuple[str, ...]]] = {"moisture": ("percent",), "volume": ("volume",)}
 _AIR_UNITS: Final = frozenset({"hPa", "mbar", "inHg"})
 _SPELLINGS: Final = {"\N{GREEK SMALL LETTER MU}g/m³": "\N{MICRO SIGN}g/m³", "lux": "lx", "ºC": "°C"}
-_LINEAR: Final = {
-    ("%", None): (0.01, 0), ("K", "°C"): (1, -273.15), ("d", "s"): (86_400, 0), ("g", "kg"): (0.001, 0),
+_LINEAR: Final[dict[tuple[str, str | None], tuple[float, float]]] = {
+    ("d", "s"): (86_400, 0), ("g", "kg"): (0.001, 0),
     ("lb", "kg"): (0.45359237, 0), ("kHz", "Hz"): (1_000, 0), ("gal", "m³"): (0.003785411784, 0), ("dBA", "dB"): (1, 0),
 }  # fmt: skip
 """Factor and offset for the units that :mod:`kvnode.data.units` does not convert."""
@@ -40,7 +40,11 @@ class Meaning(NamedTuple):
 def meaning_of(device_class: str, unit: str, *, is_setting: bool = False) -> Meaning:
     """Return the meaning of a number. It has a kind only if it can be given in that kind's unit."""
     unit = _SPELLINGS.get(unit, unit)
-    if device_class == "pressure":
+    if (device_class, unit) == ("power_factor", "%"):  # EMS-ESP gives every percentage this class
+        names = ["percent"]
+    elif (device_class, unit) == ("temperature", "K"):  # heating systems give differences in kelvin
+        names = []
+    elif device_class == "pressure":
         names = ["air_pressure" if unit in _AIR_UNITS else "pressure"]
     elif device_class == "temperature":
         names = ["setpoint" if is_setting else "temperature"]
