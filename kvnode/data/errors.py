@@ -184,6 +184,12 @@ class ErrorBook:
         elif path not in self._records and self._has_room():
             self._records[path] = record
 
+    def compare(self, stored: Mapping[Path, Any]) -> None:
+        """Mark a record as changed if it is open either here or among the `stored` ones, but not in both."""
+        records = (ErrorRecord.from_value(value) for value in stored.values())
+        theirs = {record.path for record in records if record and record.is_open and record.subsystem == self.subsystem}
+        self._changed |= dict.fromkeys(theirs ^ {record.path for record in self.open()})
+
     def fail(self, path: Path, code: str, message: str, now: datetime, severity: Severity = Severity.ERROR) -> bool:
         """Count a failure. Return True if it is new: the path worked before, or failed differently."""
         message = message[:MAX_MESSAGE_CHARS]

@@ -220,3 +220,14 @@ async def test_rules_run_below_a_faulty_group_and_its_error_stays_open(above: st
         assert await open_errors(tree, "rules")
         await change(tree, f"agent.rules.{above}", {})
         assert not await open_errors(tree, "rules")
+
+
+async def test_an_error_of_the_instance_that_lost_a_partition_does_not_stay():
+    tree = Tree({RULE: FOLLOW, "home.motion": False, f"{RULE}_typo": {"whlie": "motion"}})
+    async with running(Rules(), tree):
+        await anyio.sleep(20)
+        own = tree.at("@.errors.rules.house.one_typo")
+        tree.put("@.errors.rules.house.one", own | {"path": Path.parse(RULE), "message": "home.motion is lost"})
+        tree.put("@.errors.rules.house.one_typo", ABSENT)
+        await anyio.sleep(130)
+        assert (tree.error("rules.house.one"), tree.error("rules.house.one_typo")) == (None, own["message"])

@@ -9,6 +9,7 @@ import logging
 import re
 import shlex
 from collections.abc import Callable, Container, Iterable, Mapping
+from contextlib import suppress
 from datetime import datetime
 from typing import Any, Final
 
@@ -19,6 +20,7 @@ from kvagents.framework.running.supervise import Watcher
 from kvagents.framework.tree.declarations import Declarations
 from kvagents.framework.tree.declarations import is_below_any as is_below_any
 from kvagents.framework.tree.kv import Kv
+from kvagents.framework.tree.reads import values_below
 from kvagents.framework.tree.source_writes import load_sources, source_writes
 from kvagents.framework.tree.writer import write_all
 from kvnode.client import ABSENT, KvError
@@ -254,6 +256,8 @@ class Reporter(Watcher):
         while True:
             if anyio.current_time() >= look_at:
                 self._report_silence()
+                with suppress(KvError):  # another instance may have written records during a partition
+                    self.book.compare(await values_below(self._kv, self.book.top))
                 look_at = anyio.current_time() + STATUS_EVERY_S
             self._wake = anyio.Event()
             if not await self._write():
