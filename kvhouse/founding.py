@@ -86,9 +86,13 @@ def _found(name: str, layout: Layout) -> None:
     Identity.create(layout.data, key, admin.trust)
 
 
+def _secrets_file(folder: FilePath) -> FilePath | None:
+    return next((one for one in (folder / SECRETS, folder / "secrets.yml") if one.exists()), None)
+
+
 def read_secrets(folder: FilePath, house: House) -> dict[Path, Any] | None:
     """Return each agent's part of the house's secrets, or None if it has no such file. Raises Invalid."""
-    file = next((one for one in (folder / SECRETS, folder / "secrets.yml") if one.exists()), None)
+    file = _secrets_file(folder)
     if file is None:
         return None
     parts, problems = {}, []
@@ -109,16 +113,16 @@ def read_secrets(folder: FilePath, house: House) -> dict[Path, Any] | None:
                 problems.append(Where(str(file), document.lines[key], key).says(str(mistake)))
     if problems:
         raise Invalid(problems)
-    if parts and stat.S_IMODE(file.stat().st_mode) & 0o077:
-        complain(f"warning: others can read {file}; run chmod 600 {file}")
     return parts
 
 
 def give_secrets(folder: FilePath, house: House, host: Host, layout: Layout) -> None:
     """Copy each agent's secrets to its own folder. Without a secrets file, earlier copies are kept."""
-    parts = read_secrets(folder, house)
-    if parts is None:
+    source, parts = _secrets_file(folder), read_secrets(folder, house)
+    if source is None or parts is None:
         return
+    if parts and stat.S_IMODE(source.stat().st_mode) & 0o077:
+        complain(f"warning: others can read {source}; run chmod 600 {source}")
     for root in host.agents:
         file = layout.folder_of(str(root[1]), str(root[2])) / SECRETS
         is_copy = file.exists() and file.read_bytes().startswith(_COPIED.encode())

@@ -63,6 +63,7 @@ def _prepare(request: Request, *, user: bool) -> tuple[House, Host, Layout, Line
 def _provide(request: Request, house: House, host: Host, layout: Layout, programs: Lineup) -> None:
     """Create a host's keys, secrets and folders."""
     make_private_folder(layout.places.state)
+    layout.places.make_agents_folder()
     founding.give_key(host, layout, request.invitation, programs.url)
     founding.give_secrets(request.folder, house, host, layout)
     if layout.places.user:

@@ -110,4 +110,5 @@ def _restore(file: FilePath, user: bool | None) -> Layout:
     beside.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(prefix=".kv-restore-", dir=beside) as scratch, store_errors():
         archive.restore_backup(file, archive.folders_of(layout), FilePath(scratch))
+    layout.places.make_agents_folder()
     return layout

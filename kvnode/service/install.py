@@ -53,6 +53,12 @@ class Places:
         """The parent of the agents' folders."""
         return self.state.with_name("kvagents") if self.user else FilePath(AGENT_STATE)
 
+    def make_agents_folder(self) -> None:
+        """Create :attr:`agents`. System services pass through it as other users, whatever the umask is."""
+        self.agents.mkdir(mode=0o700, parents=True, exist_ok=True)
+        if not self.user:
+            self.agents.chmod(0o755)
+
     def systemctl(self, *words: str) -> list[str]:
         """Return a systemctl command for the matching service manager."""
         return ["systemctl", *(["--user"] if self.user else []), *words]

@@ -12,6 +12,7 @@ from kvhouse import archive, grants, units
 from kvhouse.applying import load
 from kvhouse.changes import compare
 from kvhouse.checks import check
+from kvhouse.commands.backup import _restore
 from kvhouse.compiling import compile_house
 from kvhouse.documents import parse
 from kvhouse.errors import Invalid
@@ -98,6 +99,13 @@ def test_signs() -> None:
     assert differs(hashes, P("edited"), 3)
 
 
+def test_a_record_of_format_1_still_matches_its_entries() -> None:
+    entries = json.loads((FIXTURE / "entries.json").read_text(encoding="utf-8"))
+    hashes = hashes_in(json.loads((FIXTURE / "record.json").read_text(encoding="utf-8")))
+    assert set(hashes) == set(map(P, entries))
+    assert [path for path, value in entries.items() if differs(hashes, P(path), value)] == []
+
+
 def writes(rules: list, path: str) -> bool:
     return any(Pattern(text).matches(P(path)) for texts, _, mode in rules if mode == "write" for text in texts)
 
@@ -144,6 +152,15 @@ def test_units_are_written_and_those_no_longer_wanted_removed(tmp_path: FilePath
     assert lines == [f"removed {tmp_path}/kvagent-series-house.service", f"wrote {tmp_path}/kvnode-attic.service"]
     assert (tmp_path / "kvagent-mine.service").exists()
     assert "BindReadOnlyPaths=/var/lib/kvnode/attic/sockets/knx-house:" in wanted["kvagent-knx-house.service"]
+
+
+def test_a_restore_lets_system_services_reach_their_folders(tmp_path: FilePath, monkeypatch) -> None:
+    for name in ("STATE", "AGENT_STATE"):
+        monkeypatch.setattr(f"kvnode.service.install.{name}", str(tmp_path / name))
+    monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path))
+    monkeypatch.setattr("os.geteuid", lambda: 0)
+    agents = _restore(FIXTURE / "backup.tar.gz", user=False).places.agents
+    assert [folder.stat().st_mode & 0o777 for folder in (agents, agents / "http-house")] == [0o755, 0o700]
 
 
 def test_a_backup_of_format_1_is_restored_and_a_cut_one_refused(tmp_path: FilePath) -> None:

@@ -1,0 +1,219 @@
+"""``kv up --install`` from the Debian package, under systemd in containers that can reach only each other."""
+
+from __future__ import annotations
+
+import json
+import shutil
+import sys
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+from pathlib import Path
+
+import pytest
+
+from distribution.commands import BuildError
+from tests.package.podman import BASE, PROOF, Podman, eventually
+
+pytestmark = PROOF
+
+NETWORK = "house"
+ADDRESSES = {"attic": "10.77.0.11", "cellar": "10.77.0.12"}
+PYTHON = "/opt/kvnode/bin/python"
+CHIP = f"""
+[Unit]
+Description=a GPIO chip, which outlasts the agents as hardware does
+Before=system-kvagents.slice
+[Service]
+ExecStart={PYTHON} -m kvagents.gpio.simulated --port 21617
+[Install]
+WantedBy=multi-user.target
+"""
+PULSES = """
+import sys, anyio
+from kvagents.gpio.remote import open_remote
+
+async def main():
+    async with open_remote("127.0.0.1:21617") as chip:
+        while not (await chip.lines())[0].used_by:
+            await anyio.sleep(0.2)
+        for level in (True, False) * int(sys.argv[1]):
+            await chip.pull({0: level})
+
+anyio.run(main)
+"""
+# With this interval, the counter writes its last pulses only when it stops.
+HOUSE = """
+agents:
+  gpio: {chip: "sim:127.0.0.1:21617"}
+values:
+  home.pump: {kind: switch, set: true, gpio: {line: relay, mode: write}}
+  home.contact: {gpio: {line: contact}}
+  home.pulses: {gpio: {line: button, mode: count, interval: 3600}}
+  home.wet: {kind: switch}
+rules:
+  drain: {in: home, while: wet, do: {pump: true}, else: {pump: false}}
+"""
+SERVERS = {"kvagent-mqtt", "kvagent-web"}
+
+
+class Host:
+    """A container with systemd, the package and a simulated chip. `shared` is its /mnt."""
+
+    def __init__(self, podman: Podman, name: str, shared: Path) -> None:
+        self.name, self._podman = name, podman
+        network = (f"--hostname={name}", f"--network={NETWORK}", f"--ip={ADDRESSES[name]}")
+        # systemd needs SYS_ADMIN to set up the sandboxes of our services.
+        options = ("--detach", "--systemd=always", "--cap-add=SYS_ADMIN", f"--volume={shared}:/mnt")
+        self._id = podman("run", *options, *network, BASE, "/lib/systemd/systemd")
+
+    def __call__(self, script: str) -> str:
+        return self._podman("exec", self._id, "sh", "-ec", f"umask 077; {script}")  # the strictest in use
+
+    def set_up(self) -> None:
+        eventually(self, "systemctl is-active multi-user.target")
+        self("mkdir -p /var/log/journal; journalctl --flush; dpkg -i /mnt/kvnode.deb")
+        self("cp /mnt/chip.service /etc/systemd/system; systemctl enable --now chip")
+
+    def until(self, path: str, value: str) -> None:
+        eventually(self, f'found=$(kv get {path}); echo "$found"; test "$found" = {value}', timeout_s=60)
+
+    def pulse(self, count: int) -> None:
+        eventually(self, f"timeout 60 {PYTHON} /mnt/pulses.py {count}", timeout_s=30)
+
+    def units(self) -> set[str]:
+        """Return the names of our units, and check that each runs and has never failed since the boot."""
+        names = self("cd /etc/systemd/system; ls kv*.service").split()
+        for name in names:
+            state = self(f"systemctl show --property=SubState,NRestarts,UnitFileState {name}").split()
+            assert set(state) == {"SubState=running", "NRestarts=0", "UnitFileState=enabled"}, name
+        return {name.removesuffix(".service") for name in names}
+
+    def pids(self) -> set[str]:
+        return set(self("systemctl show --property=MainPID --value 'kv*.service'").split())
+
+    def power_off(self) -> None:
+        self._podman("stop", "--time=120", self._id)  # systemd's signal for an orderly shutdown
+        assert self._podman("inspect", "--format={{.State.ExitCode}}", self._id) != "137", "it had to be killed"
+
+    def boot(self) -> None:
+        self._podman("start", self._id)
+        eventually(self, "systemctl is-active multi-user.target")
+
+
+@pytest.fixture
+def new_host(podman: Podman, dist: Path, tmp_path: Path) -> Iterator[Callable[[str], Host]]:
+    shutil.copy(next(dist.glob("*.deb")), tmp_path / "kvnode.deb")
+    (tmp_path / "chip.service").write_text(CHIP)
+    (tmp_path / "pulses.py").write_text(PULSES)
+    (tmp_path / "house").mkdir()
+    (tmp_path / "house/house.yaml").write_text(HOUSE)
+    hosts: list[Host] = []
+
+    def make(name: str) -> Host:
+        hosts.append(Host(podman, name, tmp_path))
+        hosts[-1].set_up()
+        return hosts[-1]
+
+    podman("network", "rm", "--force", NETWORK)
+    podman("network", "create", "--internal", "--disable-dns", "--subnet=10.77.0.0/24", NETWORK)
+    yield make
+    for host in hosts:
+        with suppress(BuildError):  # it is switched off
+            sys.stdout.write(host("journalctl --no-pager --lines=50 --unit='kv*'") + "\n")
+    podman("network", "rm", "--force", "--time=0", NETWORK)
+
+
+def check_rule(sensor: Host, relay: Host) -> None:
+    """The contact is wired to the pump's relay, so it shows what the chip did."""
+    for value in ("true", "false"):
+        sensor(f"kv set home.wet {value}")
+        relay.until("home.contact", value)
+        sensor.until("home.contact", value)
+
+
+def test_one_host_is_changed_rebooted_and_restored(new_host: Callable[[str], Host], tmp_path: Path) -> None:
+    series, secrets = tmp_path / "house/series.yaml", tmp_path / "house/secrets.yaml"
+    (tmp_path / "house/hosts.yaml").write_text("hosts: {attic: {}}\n")
+    wanted = {"kvnode-attic", *SERVERS, "kvagent-gpio-house", "kvagent-rules-house", "kvagent-series-house"}
+    attic = new_host("attic")
+    assert "kvnode attic up" in attic("kv up /mnt/house --install")
+    check_rule(attic, attic)
+    assert attic.units() == wanted - {"kvagent-series-house"}
+
+    series.write_text("agents: {series: {keep: 400d}}\n")
+    secrets.write_text("series: {db.lan: {password: words}}\n")
+    attic("kv apply /mnt/house --yes; kv up /mnt/house --install")
+    check_rule(attic, attic)
+    eventually(attic, "kv series list | grep home.contact", timeout_s=60)
+    assert attic.units() == wanted
+
+    pids = attic.pids()
+    assert "wrote" not in attic("kv up /mnt/house --install")
+    assert attic.pids() == pids
+
+    attic.pulse(7)
+    assert attic("kv get home.pulses || true") != "7"
+    attic.power_off()
+    attic.boot()
+    attic.until("home.pulses", "7")
+    check_rule(attic, attic)
+    assert attic.units() == wanted
+
+    attic("kv set home.note kept; kv backup /mnt/attic.tar")
+    attic.power_off()
+    spare = new_host("attic")
+    spare("kv restore /mnt/attic.tar; kv up /mnt/house --install")
+    assert spare("kv get home.note") == "kept"
+    assert spare("kv plan /mnt/house") == "no changes"
+    spare("grep words /var/lib/kvagents/series-house/secrets.yaml")
+    eventually(spare, "kv series list | grep home.contact", timeout_s=60)
+    check_rule(spare, spare)
+    assert spare.units() == wanted
+    spare.pulse(5)
+    spare("systemctl restart kvagent-gpio-house")
+    spare.until("home.pulses", "12")
+
+    series.unlink()
+    secrets.unlink()
+    report = spare("kv apply /mnt/house --yes; kv up /mnt/house --install")
+    assert "removed /etc/systemd/system/kvagent-series-house.service" in report
+    assert spare("systemctl list-units --all --no-legend 'kvagent-series*'; find /etc/systemd -name '*series*'") == ""
+    check_rule(spare, spare)
+    assert spare.units() == wanted - {"kvagent-series-house"}
+
+
+def test_two_hosts_share_a_rule_and_reboot(new_host: Callable[[str], Host], tmp_path: Path) -> None:
+    hosts = {"attic": {"rules": {}}, "cellar": {"node": {"peer": f"{ADDRESSES['attic']}:27590"}, "gpio": {}}}
+    (tmp_path / "house/hosts.yaml").write_text(json.dumps({"hosts": hosts}))
+    attic, cellar = new_host("attic"), new_host("cellar")
+    attic("kv up /mnt/house --install; kv cluster invite cellar --file /mnt/cellar.invitation")
+    cellar("kv up /mnt/house --install --invitation /mnt/cellar.invitation")
+
+    def check_all() -> None:
+        check_rule(attic, cellar)
+        assert attic.units() == {"kvnode-attic", *SERVERS, "kvagent-rules-house"}
+        assert cellar.units() == {"kvnode-cellar", *SERVERS, "kvagent-gpio-house"}
+
+    check_all()
+    cellar.pulse(7)
+    assert cellar("kv get home.pulses || true") != "7"
+    cellar.power_off()
+    cellar.boot()
+    attic.until("home.pulses", "7")
+    check_all()
+
+    attic.power_off()
+    cellar.pulse(5)
+    cellar.power_off()
+    cellar.boot()
+    cellar.until("home.pulses", "12")  # without its peer
+    attic.boot()
+    attic.until("home.pulses", "12")
+    check_all()
+
+    cellar("kv backup /mnt/cellar.tar")
+    cellar.power_off()
+    cellar = new_host("cellar")
+    cellar("kv restore /mnt/cellar.tar; kv up /mnt/house --install")
+    check_all()
+    cellar.until("home.pulses", "12")
