@@ -1,6 +1,6 @@
 # A simulated meter with a relay, and the agent that reads it into the nodes.
 services:
-  meter:
+  modbus-meter:
     profiles: [modbus]
     image: kvnode-modbus:local
     entrypoint: [/opt/kvnode/bin/python, -m, kvagents.modbus.simulated, --host, 0.0.0.0, --port, "1502"]
@@ -14,7 +14,7 @@ services:
       target: agent
       args: {KIND: modbus}
     image: kvnode-modbus:local
-    command: [agent, run, modbus, house, --node, "attic:27590", --host, "meter:1502", --dest, home.meter]
-    depends_on: [attic, meter]
+    command: [agent, run, modbus, house, --node, "attic:27590", --host, "modbus-meter:1502", --dest, home.meter]
+    depends_on: [attic, modbus-meter]
     restart: unless-stopped
     networks: [cluster]

@@ -761,5 +761,8 @@ components:
         detail: {type: string}
         code: {type: string}
         dots: {type: array, items: {$ref: "#/components/schemas/Dot"}}
+        path: {$ref: "#/components/schemas/Path"}
+        message: {type: string}
+        took: {$ref: "#/components/schemas/Value"}
         outcome: {type: string}
         missing: {type: array, items: {type: string}}

@@ -60,7 +60,7 @@ def run(command: list[str], cwd: Path, **more: str) -> str:
 def test_it_holds_the_sources_and_nothing_else(wheel: Path) -> None:
     with zipfile.ZipFile(wheel) as archive:
         inside = {name for name in archive.namelist() if ".dist-info/" not in name}
-    assert {name.split("/")[0] for name in inside} == {"kvnode", "kvagents", "kvsat"}
+    assert {name.split("/")[0] for name in inside} == {"kvnode", "kvhouse", "kvagents", "kvsat"}
     tracked = subprocess.run(
         ["git", "ls-files", "kvnode", "kvhouse", "agents/kvagents", "firmware/kvsat", "schema"],
         cwd=ROOT,

@@ -192,6 +192,7 @@ def test_what_clients_and_nodes_said_means_the_same(version: str) -> None:
 REVIEWED = {
     ("Batch", "ops", "ttl_ms"): "a feature of the node's hello: refused",
     ("Batch", "ops", "if_changed"): "harmless: the value is written though it is the same",
+    ("Events", "back_ms"): "harmless: only new events come, as before",
     ("Tree", "keys"): "harmless: values come that nobody asked for",
     ("Watch", "keys"): "harmless: values come that nobody asked for",
 }

@@ -11,6 +11,7 @@ from typing import Any
 
 import pytest
 
+from kvnode.cli.main import HOUSE_COMMANDS
 from kvnode.data.entry_points import AGENTS, COMMANDS, DEMOS, PAGES, complaint, installed
 
 ROOT = Path(__file__).parents[3]
@@ -33,7 +34,7 @@ def test_each_kind_has_an_extra_and_all_has_them_all(project: dict[str, Any]):
     extras = project["optional-dependencies"]
     points = project["entry-points"]
     assert set(points[AGENTS]) | {"web"} <= set(extras)
-    assert set(points[COMMANDS]) - {"agent"} <= set(extras)
+    assert set(points[COMMANDS]) - {"agent", *HOUSE_COMMANDS} <= set(extras)
     everything = {name for line in extras["all"] for name in re.findall(r"[a-z]+", line.removeprefix("kvnode"))}
     assert everything == set(extras) - {"all", "bench", "dev", "docs", "test"}
 
@@ -41,7 +42,7 @@ def test_each_kind_has_an_extra_and_all_has_them_all(project: dict[str, Any]):
 def test_an_entry_point_is_named_as_its_folder(project: dict[str, Any]):
     for group in (AGENTS, COMMANDS, DEMOS, PAGES):
         for name, value in project["entry-points"][group].items():
-            assert name in {"agent", *value.partition(":")[0].split(".")}, (group, name)
+            assert name in {"agent", "plan", "restore", *value.partition(":")[0].split(".")}, (group, name)
 
 
 def test_our_own_load(project: dict[str, Any]):

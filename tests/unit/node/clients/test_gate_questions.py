@@ -19,7 +19,8 @@ from kvnode.security.rights import Rights, Rule
         ("past", "write @.status.agent.series.house.#", "@.ask.series.house.attic", True),
         ("past", "write @.status.agent.series.house.#", "@.ask.rules.house", False),
         ("eva", "read home.#", "@.status.agent.series.house.attic", True),
-        ("eva", "read home.#", "@.status.agent.rules.house", False),
+        ("eva", "read home.#", "@.status.agent.rules.house", True),
+        ("eva", "read home.#", "@.status.agent.broker.attic", False),
     ],
 )
 def test_only_the_agent_and_the_asker_hear_each_other(user: str, grant: str, path: str, heard: bool) -> None:
