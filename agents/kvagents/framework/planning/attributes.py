@@ -133,8 +133,7 @@ def read_output(config: Config, path: Path, *, is_action: bool = False) -> Outpu
 
 def read_src(config: Config, path: Path) -> Path | None:
     """Resolve the command path of the binding at `path`. Raises :class:`AttributeProblem`."""
-    giver = config.above(path, "src")
-    given = False if giver is None else config.own(giver)["src"]
+    given = config.attribute(path, "src")
     if not isinstance(given, bool):
         return read_path(config, path, "src")
     return src_below(read_path(config, path, "dest") or read_path(config, path, "state")) if given else None
@@ -207,8 +206,8 @@ def read_path(config: Config, path: Path, key: str) -> Path | None:
     giver = config.above(path, key)
     if giver is None:
         return None
-    base = attribute_path(key, config.own(giver)[key])
-    return base / path[len(giver) :] if len(path) > len(giver) else base
+    base = attribute_path(key, config.attribute(path, key))
+    return base if giver is path else base / path[len(giver) :]
 
 
 def as_path(value: Any) -> Path:
@@ -219,7 +218,7 @@ def as_path(value: Any) -> Path:
 def attribute_path(key: str, value: Any) -> Path:
     """Like :func:`as_path`, for the value of the attribute `key`. Raises :class:`AttributeProblem`."""
     try:
-        return as_path(value)
+        return value if isinstance(value, Path) else _parsed(value)
     except PathError as error:
         raise AttributeProblem(key, str(error)) from None
 

@@ -97,6 +97,10 @@ class Config:
         """Return the effective attributes at `path`, both its own and inherited ones."""
         return self._in_force(path)[0].copy()
 
+    def attribute(self, path: Path, key: str) -> Any:
+        """Return one effective attribute at `path`, or None."""
+        return self._in_force(path)[0].get(key)
+
     def above(self, path: Path, key: str) -> Path | None:
         """Find the nearest entry at or above `path` that sets `key`."""
         return self._in_force(path)[1].get(key)

@@ -10,7 +10,7 @@ from __future__ import annotations
 import math
 from collections.abc import Iterable, Mapping
 from functools import cache
-from typing import Any
+from typing import Any, Final
 
 from kvagents.framework.errors import shown
 from kvagents.framework.planning.config import Config, Problem
@@ -18,6 +18,9 @@ from kvnode.core.path import Path
 from kvnode.data.conforms import conforms, without_annotations
 from kvnode.data.schemas import read_schema
 from kvnode.data.spelling import did_you_mean
+
+_SCALARS: Final = frozenset({str, int, float, bool})
+_LENGTH_RULES: Final = frozenset({"type", "minLength", "maxLength"})
 
 
 class Checker:
@@ -30,10 +33,31 @@ class Checker:
         self._schema = resolved(read_schema(schema) if isinstance(schema, str) else schema)
         self._validator = Draft202012Validator(self._schema)
         self._rules = {key: without_annotations(found) for key, found in self._schema["properties"].items()}
+        self._free_texts = {key for key, rule in self._rules.items() if rule.keys() <= _LENGTH_RULES}
+        """The attributes for which only the length of a text matters."""
 
     def problems(self, config: Config) -> list[Problem]:
         """Return the problems of all entries, in path order."""
-        return [problem for path in config for problem in self.entry(path, config.value(path))]
+        problems: list[Problem] = []
+        passed: set[tuple[str, type, Any]] = set()
+        for path in config:
+            value = config.value(path)
+            if not (isinstance(value, dict) and self._is_plainly_valid(value, passed)):
+                problems += self.entry(path, value)
+        return problems
+
+    def _is_plainly_valid(self, entry: Mapping[str, Any], passed: set[tuple[str, type, Any]]) -> bool:
+        """Check an entry of scalars. Entries repeat themselves, so `passed` keeps the attributes that were valid."""
+        for key, value in entry.items():
+            kind = type(value)
+            if kind not in _SCALARS:
+                return False
+            attribute = key, kind, len(value) if kind is str and key in self._free_texts else value
+            if attribute not in passed:
+                if key not in self._rules or not conforms(value, self._rules[key]):
+                    return False
+                passed.add(attribute)
+        return True
 
     def entry(self, path: Path, value: Any) -> Iterable[Problem]:
         """Return the problems of one entry."""

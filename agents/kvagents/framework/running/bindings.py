@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import logging
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -48,6 +49,8 @@ def planned(kind: AgentKind[Spec], config: Config) -> Planned[Spec]:
 
     A bug in the agent is reported as a problem, so that any configuration can be fixed without a restart.
     """
+    was_collecting = gc.isenabled()
+    gc.disable()  # nearly all that a plan allocates stays, so looking for garbage meanwhile only costs time
     try:
         plan = kind.plan(config)
         specs = plan.bindings.values()
@@ -59,6 +62,9 @@ def planned(kind: AgentKind[Spec], config: Config) -> Planned[Spec]:
     except Exception as error:
         code, message, _ = describe(error)
         return Planned(Plan({}, (Problem(config.root, message, code=code),)))
+    finally:
+        if was_collecting:
+            gc.enable()
 
 
 class Bindings(Generic[Spec]):
