@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import tempfile
 from pathlib import Path
+from typing import Any
 
 from bench.secured import cpu_s
 from kvnode.testing.processes import NodeProcess
@@ -44,9 +45,9 @@ def main() -> None:
                 devtools = tab.page.context.new_cdp_session(tab.page)
                 devtools.send("Performance.enable", {"timeDomain": "threadTicks"})
 
-                def page_cpu_s(devtools=devtools) -> float:
+                def page_cpu_s(devtools: Any = devtools) -> float:
                     metrics = devtools.send("Performance.getMetrics")["metrics"]
-                    return next(one["value"] for one in metrics if one["name"] == "TaskDuration")
+                    return float(next(one["value"] for one in metrics if one["name"] == "TaskDuration"))
 
                 tab.page.add_init_script(FIRST_VALUE)
                 before = cpu_s(web.process.pid)

@@ -20,7 +20,7 @@ def device(path, parts, *, type=None, name=None, area=None):
     return entries
 
 
-def sensor(path, name, area, battery=80):
+def sensor(path: str, name: str, area: str, battery: object = 80) -> dict[str, object]:
     readings = {"temperature": ("temperature", 21.5), "humidity": ("humidity", 48), "motion": ("motion", False)}
     diagnostics = {"battery": ("battery", battery, "diagnostic"), "linkquality": ("count", 87, "diagnostic")}
     return device(path, readings | diagnostics, name=name, area=area)

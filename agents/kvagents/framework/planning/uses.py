@@ -209,7 +209,8 @@ def _walk(uses: list[Use], entry: Path, thing: Any, name: str, key: str) -> None
     elif name == "events" and isinstance(thing, str):
         uses.append(Use(entry, READS, Pattern(thing), name=name))
     else:
-        for attribute, inner in _fields(type(thing)):
+        type_: type = type(thing)
+        for attribute, inner in _fields(type_):
             if type(item := getattr(thing, attribute)) not in _PLAIN:
                 _walk(uses, entry, item, inner, "")
 
