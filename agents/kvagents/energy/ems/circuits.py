@@ -27,7 +27,7 @@ ALL_EXPORTED: Final = 0.8
 
 @dataclass(slots=True)
 class Room:
-    """What is left in a circuit, in W and in A per phase. If its meter is lost, `blind` says why."""
+    """A circuit's spare capacity, in W and in A per phase. If its meter is lost, `blind` says why."""
 
     name: str
     power: float = math.inf
@@ -37,7 +37,7 @@ class Room:
 
 @dataclass(slots=True)
 class Budget:
-    """What one consumer may still take, in W: the `room` below all its limits, and PV `surplus`.
+    """The power left for one consumer, in W: the `room` below all its limits, and PV `surplus`.
 
     `rooms` are its circuits from the grid down, which it shares with other consumers.
     """

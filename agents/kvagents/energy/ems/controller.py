@@ -334,6 +334,6 @@ def _soc(battery: Storage, image: Image) -> float:
 
 
 def _draw(cars: Sequence[CarControl]) -> tuple[Span, Span]:
-    """What these cars draw together, in W and in A per phase."""
+    """The total draw of these cars, in W and in A per phase."""
     amps = (car.vehicle.span.times(1 / car.watts_per_amp) for car in cars)
     return Span.total(car.vehicle.span for car in cars), Span.total(amps)

@@ -23,7 +23,7 @@ MAX_METER_PERIOD_S: Final = 60.0
 
 
 class Span(NamedTuple):
-    """What a device reports, and the least and the most that it may draw by now."""
+    """A device's reading, and the bounds of its present draw."""
 
     measured: float
     low: float

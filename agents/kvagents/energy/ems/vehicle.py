@@ -1,4 +1,4 @@
-"""What the readings of a wallbox say about the car that is plugged in. Pure."""
+"""Infers the state of the plugged-in car from the readings of its wallbox. Pure."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What the driver wants of a charging point: its configuration, overridden by values below its ``at``. Pure."""
+"""The driver's settings for a charging point: its configuration, overridden by values below its ``at``. Pure."""
 
 from __future__ import annotations
 

@@ -66,7 +66,7 @@ class SimulatedCar:
         self.soc = clamp(self.soc + 100 * kwh / self.capacity, 0, 100)
 
     def readings(self) -> dict[str, Any]:
-        """What the wallbox reports."""
+        """Return the readings of the wallbox."""
         found = {"power": round(self.power), "connected": self.is_plugged, "soc": math.floor(self.soc)}
         if not self.reports_currents:
             return found

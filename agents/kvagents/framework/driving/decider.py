@@ -33,7 +33,7 @@ class Order:
 
 @dataclass(frozen=True, slots=True)
 class Traits:
-    """What an output is like. One that `forgets` loses its value with its agent; one that `is_read` has readings."""
+    """An output's traits. One that `forgets` loses its value with its agent; one that `is_read` has readings."""
 
     rules: OutputRules
     has_turns: bool = False
