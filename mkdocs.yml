@@ -74,6 +74,7 @@ nav:
           - Add a page: how-to/add-a-page.md
   - Reference:
       - Commands: reference/cli.md
+      - Agents: []
       - Python client: reference/python.md
       - HTTP API: reference/http.md
       - Paths and patterns: reference/paths.md

@@ -25,7 +25,7 @@ from kvnode.data.entry_points import COMMANDS as PLUGINS
 from kvnode.data.entry_points import installed
 
 FRAMEWORK: Final = "agent"
-"""The only plug-in command on this page. Agent commands are on the agents' pages; see docs/make_agents.py."""
+"""The only plug-in command on this page. Agents have reference pages of their own; see docs/make_agents.py."""
 TARGET: Final = Path(__file__).parent / "reference" / "cli.md"
 
 HEAD: Final = """\
@@ -34,7 +34,7 @@ HEAD: Final = """\
 <!-- Written by docs/generate_cli.py from the commands themselves: change those. -->
 
 `kv` talks to one node, on this machine or another. `python -m kvnode` is equivalent. Agent commands, such as
-`kv onewire`, are on the [agents' pages](../agents/index.md).
+`kv onewire`, are on the reference page of [each agent](../agents/index.md).
 
 """
 
@@ -110,11 +110,11 @@ async def _agent_sections(name: str) -> str:
 
 
 @asynccontextmanager
-async def _running(ctx: click.Context, kind: str) -> AsyncIterator[click.Context]:
-    """The context of ``kv agent run KIND``."""
+async def _running(ctx: click.Context, kind: str, verb: str = "run") -> AsyncIterator[click.Context]:
+    """The context of ``kv agent VERB KIND``."""
     async with AsyncExitStack() as stack:
         command: click.Command | None = plugins()[FRAMEWORK]
-        for name, below in ((FRAMEWORK, "run"), ("run", kind), (kind, "")):
+        for name, below in ((FRAMEWORK, verb), (verb, kind), (kind, "")):
             assert command is not None
             ctx = await stack.enter_async_context(
                 await command.make_context(name, ["--"], parent=ctx, resilient_parsing=True)
@@ -123,10 +123,10 @@ async def _running(ctx: click.Context, kind: str) -> AsyncIterator[click.Context
         yield ctx
 
 
-async def _general(ctx: click.Context) -> str:
-    """The options of ``kv agent run`` that all kinds have."""
+async def _general(ctx: click.Context, verb: str) -> str:
+    """The options of ``kv agent VERB`` that all kinds have."""
     kind = next(iter(registry.known()))
-    async with _running(ctx, kind) as run:
+    async with _running(ctx, kind, verb) as run:
         own = {option.key for option in registry.load(kind).options}
         return _options(run, common=False, only={str(param.name) for param in run.command.params} - own)
 
@@ -161,8 +161,8 @@ async def _sections(parent: click.Context, name: str) -> AsyncIterator[str]:
     assert command is not None
     async with await command.make_context(name, ["--"], parent=parent, resilient_parsing=True) as ctx:
         yield _section(ctx)
-        if ctx.command_path == f"kv {FRAMEWORK} run":  # its subcommands are on the agents' pages
-            yield f"All kinds have these options:\n\n{await _general(ctx.find_root())}\n\n"
+        if parent.info_name == FRAMEWORK and name in ("run", "install"):  # these have a subcommand for each kind
+            yield f"All kinds have these options, besides their own:\n\n{await _general(ctx.find_root(), name)}\n\n"
         elif isinstance(command, click.Group):
             for inner in command.list_commands(ctx):
                 async for section in _sections(ctx, inner):

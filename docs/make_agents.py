@@ -1,13 +1,4 @@
-"""Generate the attribute tables and command sections of docs/agents/*.md. Run by ``make reference``.
-
-The text between each pair of marker comments is replaced::
-
-    <!-- attributes of agent-onewire -->
-    <!-- end -->
-
-    <!-- commands of onewire -->
-    <!-- end -->
-"""
+"""Generate docs/reference/agents: a page of attributes and commands for each agent. Run by ``make reference``."""
 
 from __future__ import annotations
 
@@ -21,20 +12,43 @@ from generate_cli import sections_of
 
 from kvnode.data.schemas import read_schema
 
-PAGES = Path(__file__).parent / "agents"
+DOCS = Path(__file__).parent
+SCHEMAS = DOCS.parent / "schema"
+TARGET = DOCS / "reference" / "agents"
 SHARED = "agent-binding.schema.json#/properties/"
-_PART = re.compile(r"(<!-- (attributes|commands) of ([a-z-]+) -->\n).*?(<!-- end -->)", re.DOTALL)
+NOTICE = "<!-- Made by `make reference` from the schemas and commands: change those, not this page. -->"
 
 
-def current(text: str) -> str:
-    """Return the page with its generated parts brought up to date."""
-    return _PART.sub(lambda match: f"{match[1]}\n{_made(match[2], match[3])}\n\n{match[4]}", text)
+def names() -> list[str]:
+    """Return the names of the pages: one for each page in docs/agents."""
+    return sorted(page.stem for page in (DOCS / "agents").glob("*.md"))
 
 
-def _made(what: str, name: str) -> str:
-    if what == "attributes":
-        return "\n\n".join(_tables(read_schema(name)))
-    return re.sub(r"(?m)^## ", "### ", sections_of(name)).rstrip("\n")  # nested in a section of the page
+def text(name: str) -> str:
+    """Return the reference page of an agent. The page ``index`` has the attributes that all agents share."""
+    if name == "index":
+        title = "Attributes that agents share"
+        parts = ["Each agent's reference page says which of these it takes.", *_tables(read_schema("agent-binding"))]
+    else:
+        title = name
+        parts = [f"The [guide](../../agents/{name}.md) explains this agent and has a quick start."]
+        if tables := [table for schema in schemas_of(name) for table in _titled_tables(name, schema)]:
+            parts += ["## Attributes", *tables]
+        parts += ["## Commands", re.sub(r"(?m)^## ", "### ", sections_of(name)).rstrip("\n")]
+    return "\n\n".join([f"# {title}", NOTICE, *parts]) + "\n"
+
+
+def schemas_of(name: str) -> list[str]:
+    """Return the names of an agent's schemas, the main one first."""
+    files = [*SCHEMAS.glob(f"agent-{name}.schema.json"), *sorted(SCHEMAS.glob(f"agent-{name}-*.schema.json"))]
+    return [file.name.removesuffix(".schema.json") for file in files]
+
+
+def _titled_tables(name: str, schema_name: str) -> Iterator[str]:
+    schema = read_schema(schema_name)
+    if schema_name != f"agent-{name}":
+        yield f"### {schema['title']}"
+    yield from _tables(schema)
 
 
 def _tables(schema: dict[str, Any]) -> Iterator[str]:
@@ -49,7 +63,7 @@ def _tables(schema: dict[str, Any]) -> Iterator[str]:
     shared = [name for part in parts for name, found in part.get("properties", {}).items() if _is_shared(found)]
     if shared:
         names = ", ".join(f"`{name}`" for name in dict.fromkeys(shared))
-        yield f"These mean the same [in all agents](index.md#attributes-that-agents-share): {names}."
+        yield f"These mean the same [in all agents](index.md): {names}."
 
 
 def _is_shared(found: dict[str, Any]) -> bool:
@@ -69,11 +83,10 @@ def _rows(properties: dict[str, Any], definitions: dict[str, Any], above: str = 
 
 
 def main() -> None:
-    """Rewrite the pages that are out of date."""
-    for page in PAGES.glob("*.md"):
-        text = page.read_text(encoding="utf-8")
-        if (made := current(text)) != text:
-            page.write_text(made, encoding="utf-8")
+    """Write all pages."""
+    TARGET.mkdir(exist_ok=True)
+    for name in names():
+        (TARGET / f"{name}.md").write_text(text(name), encoding="utf-8")
 
 
 if __name__ == "__main__":

@@ -1,9 +1,9 @@
-"""Agent pages share one outline, and their generated parts match the schemas and commands."""
+"""Agent pages share one outline, and their reference pages match the schemas and commands."""
 
 from __future__ import annotations
 
+import importlib
 import re
-import sys
 from pathlib import Path
 
 import pytest
@@ -12,30 +12,33 @@ from kvnode.data.entry_points import AGENTS, COMMANDS, installed
 
 ROOT = Path(__file__).parents[2]
 PAGES = sorted((ROOT / "docs/agents").glob("*.md"))
-PARTS = {part for page in PAGES for part in re.findall(r"^<!-- (.* of .*) -->$", page.read_text("utf-8"), re.MULTILINE)}
+
+
+@pytest.fixture
+def make_agents(monkeypatch: pytest.MonkeyPatch):
+    monkeypatch.syspath_prepend(ROOT / "docs")
+    return importlib.import_module("make_agents")
 
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: page.stem)
-def test_it_is_current(page: Path, monkeypatch: pytest.MonkeyPatch):
-    monkeypatch.syspath_prepend(ROOT / "docs")
-    monkeypatch.delitem(sys.modules, "make_agents", raising=False)
-    import make_agents
-
-    text = page.read_text(encoding="utf-8")
-    assert make_agents.current(text) == text, "run `make reference`"
+def test_its_reference_is_current_and_linked(page: Path, make_agents):
+    reference = (ROOT / "docs/reference/agents" / page.name).read_text(encoding="utf-8")
+    assert make_agents.text(page.stem) == reference, "run `make reference`"
+    assert f"](../reference/agents/{page.name}" in page.read_text(encoding="utf-8")
 
 
-def test_every_attribute_and_command_is_on_one():
+def test_every_schema_and_command_has_a_page(make_agents):
     schemas = {file.name.removesuffix(".schema.json") for file in (ROOT / "schema").glob("agent-*.schema.json")}
+    documented = {schema for name in make_agents.names() for schema in make_agents.schemas_of(name)}
+    assert schemas - {"agent-binding"} == documented
     entries = [*installed(AGENTS), *installed(COMMANDS)]
     commands = {entry.name for entry in entries if entry.module.startswith("kvagents.")} - {"agent"}
-    assert {f"attributes of {name}" for name in schemas} | {f"commands of {name}" for name in commands} <= PARTS
+    assert commands <= set(make_agents.names())
 
 
 @pytest.mark.parametrize("page", [page for page in PAGES if page.stem != "index"], ids=lambda page: page.stem)
 def test_it_follows_the_common_outline(page: Path):
-    code_or_generated = r"(?ms)^```.*?^```$|^<!-- \w+ of .*?^<!-- end -->$"
-    head, *sections = re.sub(code_or_generated, "...", page.read_text(encoding="utf-8")).split("\n## ")
+    head, *sections = re.sub(r"(?ms)^```.*?^```$", "...", page.read_text(encoding="utf-8")).split("\n## ")
     headings = [section.partition("\n")[0] for section in sections]
     assert re.match(r"# .+\n\n[^#\s]", head), "a page starts with a title and an introduction"
     assert headings[:2] == ["Quick start", "Configuration"]
