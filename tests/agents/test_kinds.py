@@ -89,7 +89,7 @@ def test_a_command_finds_the_devices_that_there_are(kind: str):
 def test_its_page_leads_from_the_device_to_the_tree(kind: str):
     """By steps that a test carries out, see tests/docs/test_examples.py."""
     typed = [step.command for step in steps_of(page_of(kind)) if step.command]
-    run = next(n for n, command in enumerate(typed) if command.startswith(f"kv agent run {kind} "))
+    run = next(n for n, command in enumerate(typed) if command.startswith(("kv up", f"kv agent run {kind} ")))
     assert any(re.match(r"kv (watch|list|get) ", command) for command in typed[run:])
 
 

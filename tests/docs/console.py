@@ -4,6 +4,8 @@ A block holds commands after ``$ `` (a trailing backslash continues the line) an
 the expected output ``...`` stands for any text within a line, and alone on a line for any number of lines. A block
 titled ``terminal 2`` is typed into a second terminal. A program that stays in the foreground (``kv node run``, ``kv
 watch``, an agent) holds its terminal until a line ``^C``; a block without a command shows what it prints meanwhile.
+A command that ends in `` &`` runs in the background until ``kill %1``, or the end of the page. A block of another
+language whose title is a file name, such as ``yaml title="house.yaml"``, is written to that file.
 A command may fail only if the page shows the error: a first line that begins with ``kv: `` or ``error: ``.
 
 The ports of nodes, the web server and simulators are replaced by free ones; home and working folder are new.
@@ -20,6 +22,7 @@ import subprocess
 import threading
 import time
 from dataclasses import dataclass, field
+from itertools import count
 from pathlib import Path
 from typing import Final
 
@@ -29,14 +32,16 @@ WAIT_S: Final = 40.0
 """Timeout for a command to exit or an expected line to appear."""
 RETRY_S: Final = 0.2
 READS: Final = re.compile(
-    r"^kv (series list|get|list|tree|status|dump|gc|conflicts list|node status|errors|agent status)\b"
+    r"^kv (series list|get|list|tree|status|dump|gc|conflicts list|node status|errors|agent status|why|holds)\b"
 )
 """Commands that are retried: nodes that have just started need a moment to find each other."""
 FOREGROUND: Final = re.compile(
-    r"^(\S+=\S+ )*(kv (node run|watch|event watch|agent run|web(?= -|$))|python -m kvagents)\b"
+    r"^(\S+=\S+ )*(kv (up|node run|watch|event watch|agent run|web(?= -|$))|python -m kvagents)\b"
 )
 
 _FENCE: Final = re.compile(r"^( *)```console(?: +title=\"(?P<title>[^\"]*)\")? *$")
+_FILE: Final = re.compile(r"^( *)```(?!console)\w+ +title=\"(?P<title>[\w./-]+\.\w+)\" *$")
+_KILL: Final = re.compile(r"kill( %\d)+")
 _KNX_PORT: Final = "23671"
 _PORT: Final = re.compile(r"\b(275(80|9\d)|21502|21617|21995|23671)\b")
 
@@ -55,8 +60,8 @@ def steps_of(page: Path) -> list[Step]:
     """The steps of a page, in order."""
     steps: list[Step] = []
     lines = iter(enumerate(page.read_text(encoding="utf-8").splitlines(), start=1))
-    for _, line in lines:
-        fence = _FENCE.match(line)
+    for start, line in lines:
+        fence = _FENCE.match(line) or _FILE.match(line)
         if fence is None:
             continue
         block: list[tuple[int, str]] = []
@@ -64,8 +69,16 @@ def steps_of(page: Path) -> list[Step]:
             if inner.strip() == "```":
                 break
             block.append((number, inner.removeprefix(fence[1])))
-        steps += _steps_of_block(block, fence["title"] or "")
+        if fence.re is _FILE:
+            steps.append(Step(start, "editor", _saving(fence["title"], [text for _, text in block]), ()))
+        else:
+            steps += _steps_of_block(block, fence["title"] or "")
     return steps
+
+
+def _saving(name: str, lines: list[str]) -> str:
+    """Return a command that writes a file."""
+    return "\n".join([f"mkdir -p {Path(name).parent} && cat > {name} <<'END-OF-FILE'", *lines, "END-OF-FILE"])
 
 
 def _steps_of_block(block: list[tuple[int, str]], terminal: str) -> list[Step]:
@@ -156,9 +169,9 @@ class Foreground:
             assert found, f"expected {pattern!r}, printed:\n{self._unseen}"
             return found[1]
 
-    def interrupt(self) -> tuple[int, str]:
+    def interrupt(self, number: signal.Signals = signal.SIGINT) -> tuple[int, str]:
         """Ctrl-C; the exit code and what was printed since the last look."""
-        self.process.send_signal(signal.SIGINT)
+        self.process.send_signal(number)
         try:
             code = self.process.wait(WAIT_S)
         except subprocess.TimeoutExpired:
@@ -209,8 +222,12 @@ class Session:
         if program is not None:
             return "the program before still runs in this terminal: end it by ^C"
         command = self._with_ports(step.command)
-        if FOREGROUND.match(command):
-            program = self.running[step.terminal] = Foreground(command, self.home, self._env())
+        if _KILL.fullmatch(command):
+            return self._kill(command.split()[1:])
+        is_job = command.endswith(" &")
+        if is_job or FOREGROUND.match(command):
+            name = next(f"%{n}" for n in count(1) if f"%{n}" not in self.running) if is_job else step.terminal
+            program = self.running[name] = Foreground(command.removesuffix(" &"), self.home, self._env())
             printed = program.expect(expected)
             return None if printed is None else f"expected:\n{_text(expected)}\nprinted:\n{printed}"
         return self._once(command, expected)
@@ -219,6 +236,15 @@ class Session:
         """Kill the programs that are still running."""
         for program in self.running.values():
             program.kill()
+
+    def _kill(self, jobs: list[str]) -> str | None:
+        for job in jobs:
+            if job not in self.running:
+                return f"there is no job {job}"
+            code, printed = self.running.pop(job).interrupt(signal.SIGTERM)
+            if code not in (0, -signal.SIGTERM):
+                return f"exit code {code} of {job}:\n{printed}"
+        return None
 
     def _once(self, command: str, expected: tuple[str, ...]) -> str | None:
         deadline = time.monotonic() + (WAIT_S if READS.match(command) else 0)
@@ -260,7 +286,7 @@ class Session:
         return None
 
     def _env(self) -> dict[str, str]:
-        keep = {key: value for key, value in os.environ.items() if not key.startswith(("KV", "PYTEST"))}
+        keep = {key: value for key, value in os.environ.items() if not key.startswith(("KV", "PYTEST", "XDG_"))}
         return keep | {
             "HOME": str(self.home),
             "XDG_RUNTIME_DIR": str(self.home),

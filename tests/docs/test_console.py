@@ -113,3 +113,26 @@ def test_what_a_program_does_not_print_is_noticed(session: Session, monkeypatch:
         assert "printed:" in (session.run(Step(1, "t", "python -m kvagents", ("two",))) or "")
     finally:
         session.close()
+
+
+def test_files_are_saved_and_jobs_run_in_the_background(session: Session) -> None:
+    page = """\
+```sh title="job/wait.sh"
+echo '$HOME' 27590
+exec sleep 600
+```
+
+```console
+$ bash job/wait.sh &
+$HOME 27590
+$ echo free
+free
+$ kill %1
+```
+"""
+    session.page.write_text(page, encoding="utf-8")
+    try:
+        assert [session.run(step) for step in steps_of(session.page)] == [None] * 4
+        assert session.run(Step(1, "", "kill %1", ())) == "there is no job %1"
+    finally:
+        session.close()

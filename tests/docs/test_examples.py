@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import re
 import sys
+import tempfile
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -47,14 +49,21 @@ def test_nothing_to_type_is_left_out(name: str) -> None:
 NEEDS = {"docs/agents/dbus.md": pytest.mark.needs("dbus-daemon")}
 
 
+@pytest.fixture
+def home() -> Iterator[Path]:
+    """A short path, since ``kv up`` keeps sockets below it."""
+    with tempfile.TemporaryDirectory(prefix="kv-") as folder:
+        yield Path(folder)
+
+
 @pytest.mark.integration
 @pytest.mark.parametrize("name", [pytest.param(name, marks=NEEDS.get(name, ())) for name in PAGES])
-def test_examples(name: str, tmp_path: Path) -> None:
-    kv = tmp_path / ".local/bin/kv"
+def test_examples(name: str, home: Path) -> None:
+    kv = home / ".local/bin/kv"
     kv.parent.mkdir(parents=True)
     kv.write_text(KV, encoding="utf-8")
     kv.chmod(0o755)
-    session = Session(ROOT / name, tmp_path, Path(sys.executable).parent, ROOT)
+    session = Session(ROOT / name, home, Path(sys.executable).parent, ROOT)
     try:
         for step in steps_of(ROOT / name):
             wrong = session.run(step)
