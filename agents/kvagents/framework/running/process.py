@@ -7,12 +7,17 @@ import logging
 import signal
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
+from contextvars import ContextVar
 from typing import Final
 
 import anyio
 from anyio.abc import TaskGroup
 
 log: Final = logging.getLogger(__name__)
+
+HOST: Final[ContextVar[Callable[[str, Callable[[], Awaitable[None]]], None] | None]] = ContextVar("host", default=None)
+"""Set in a process that runs several programs. A program passes it its log level and main function instead of running
+them, and leaves signals to it."""
 
 
 def run_loop(main: Callable[[], Awaitable[None]]) -> None:
@@ -23,6 +28,10 @@ def run_loop(main: Callable[[], Awaitable[None]]) -> None:
 @asynccontextmanager
 async def until_signal() -> AsyncIterator[TaskGroup]:
     """Yield a task group. The end of the block waits for SIGINT or SIGTERM, then cancels the tasks."""
+    if HOST.get() is not None:
+        async with anyio.create_task_group() as tasks:
+            yield tasks
+            await anyio.sleep_forever()
     with anyio.open_signal_receiver(signal.SIGINT, signal.SIGTERM) as signals:
         async with anyio.create_task_group() as tasks:
             yield tasks

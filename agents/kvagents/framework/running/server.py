@@ -10,7 +10,7 @@ import anyio
 
 from kvagents.framework.cli.console import Unreachable
 from kvagents.framework.errors import CannotServe
-from kvagents.framework.running.process import run_loop
+from kvagents.framework.running.process import HOST, run_loop
 from kvagents.framework.running.supervise import first_error
 from kvagents.framework.tree.reporter import Reporter
 from kvnode.client import Client, KvError
@@ -25,6 +25,9 @@ RETRY_S: Final = 1.0
 
 def run_server(name: str, log_level: str, main: Callable[[], Awaitable[None]]) -> int:
     """Run `main` on a new event loop and return the exit status. Raises Unreachable if the server cannot start."""
+    if (host := HOST.get()) is not None:
+        host(log_level, main)
+        return 0
     set_up_logging(log_level, name=name, kind="agent")
     try:
         run_loop(main)
