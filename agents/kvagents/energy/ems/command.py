@@ -92,6 +92,9 @@ COMMANDS: Final = (
             TARIFF,
             click.Option(["--car"], type=click.Choice(CAR_MODES), help="Add a car that charges in this mode."),
             click.Option(
+                ["--car-phases"], type=click.IntRange(1, 3), default=3, show_default=True, help="Phases that it uses."
+            ),
+            click.Option(
                 ["--fault", "faults"],
                 metavar="PATH=KIND@START+LENGTH",
                 multiple=True,

@@ -54,12 +54,21 @@ async def _compute(
 
 
 async def simulate(
-    console: Console, days: int, seed: int, tariff: str, car: str | None, faults: Sequence[str], no_plan: bool
+    console: Console,
+    days: int,
+    seed: int,
+    tariff: str,
+    car: str | None,
+    faults: Sequence[str],
+    no_plan: bool,
+    car_phases: int = 3,
 ) -> int:
     """Run the simulated home."""
     if not no_plan:
         require("schedule")
     plant = Plant(Scenario(seed, days, tariff), has_car=car is not None)
+    if car is not None:
+        plant.cars["car"].phases = car_phases
     try:
         sensors = list(plant.readings())
         parsed = [Fault.parse(text, sensors) for text in faults]
@@ -76,8 +85,12 @@ async def simulate(
         f"{limits} exceeded, {counted(outcome.plans, 'plan')}, {outcome.cost:.2f} EUR",
         *(f"{count} x exceeded: {name}" for name, count in outcome.exceeded.items()),
         *(f"{count} x {state}" for state, count in outcome.safe_states.items()),
-        *([f"{outcome.failed_plans} x no new plan"] if outcome.failed_plans else []),
     ]
+    if outcome.failed_plans:
+        lines.append(f"{outcome.failed_plans} x no new plan")
+    if car is not None:
+        lowest = f", and never left with less than {min(outcome.departures)} %" if outcome.departures else ""
+        lines.append(f"the car took {outcome.car_kwh:g} kWh{lowest}")
     counts = {"exceeded": dict(outcome.exceeded), "safe_states": dict(outcome.safe_states)}
     console.answer(vars(outcome) | counts, "\n".join(lines))
     return 1 if outcome.exceeded else 0

@@ -21,7 +21,8 @@ TAPER_TO_A: Final = 2.0
 class SimulatedCar:
     """A car and its wallbox. It follows an offer after `delay_s`, and rises by `ramp` A per second.
 
-    After `sleeps_after_s` without an offer it falls asleep, and wakes only when an offer is withdrawn.
+    After `sleeps_after_s` without an offer it falls asleep, and wakes only when an offer is withdrawn. The wallbox
+    offers `safe_current` while it has no setpoint.
     """
 
     phases: int = 3
@@ -32,6 +33,8 @@ class SimulatedCar:
     standby: float = 5.0
     sleeps_after_s: float = math.inf
     reports_currents: bool = True
+    safe_current: float = 0.0
+    can_switch_phases: bool = True
     is_plugged: bool = True
     current: float = 0.0
     active_phases: int = 0
@@ -61,9 +64,13 @@ class SimulatedCar:
         elif self.soc > TAPER_FROM:
             allowed = min(allowed, TAPER_TO_A + 3 * (100 - self.soc))
         self.current = min(allowed, self.current + self.ramp * dt_s)
-        self.active_phases = min(self.phases, box_phases)
+        self.active_phases = min(self.phases, box_phases) if self.can_switch_phases else self.phases
         kwh = EFFICIENCY * (self.power - self.standby) / 1000 * dt_s / HOUR_S
         self.soc = clamp(self.soc + 100 * kwh / self.capacity, 0, 100)
+
+    def drive(self, kwh: float) -> None:
+        """Use up energy on the road."""
+        self.soc = max(self.soc - 100 * kwh / self.capacity, 0)
 
     def readings(self) -> dict[str, Any]:
         """Return the readings of the wallbox."""

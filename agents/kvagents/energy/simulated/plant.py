@@ -9,7 +9,7 @@ from random import Random
 from typing import Any, Final
 
 from kvagents.energy.plan import Losses
-from kvagents.energy.simulated.cars import SimulatedCar
+from kvagents.energy.simulated.cars import MIN_CURRENT, SimulatedCar
 from kvagents.energy.simulated.scenario import HOME, Scenario
 from kvagents.energy.times import HOUR_S
 from kvagents.framework.control import clamp
@@ -24,6 +24,7 @@ OWN_RESERVE: Final = 7.0
 REVERT_S: Final = 60.0
 CAR_KWH: Final = 50.0
 CAR_DRIVING_KW: Final = 1.0
+CAR_SLEEPS_AFTER_S: Final = 1800.0
 LOSSES: Final = Losses()
 INVERTER_SETPOINTS: Final = ("battery.set.charge", "battery.set.discharge", "battery.set.power", "grid.set")
 OTHER_SETPOINTS: Final = ("battery.set.relay", "pv.set.limit", "car.set.current", "car.set.phases")
@@ -39,23 +40,28 @@ class Plant:
     """Setpoints and readings are named by their paths below ``home``.
 
     A closed battery protects itself. An open pack has only sensors and a relay, and relies on the ``battery`` agent.
+    `has_car` adds a commuter named ``car``, which is away on working days.
     """
 
     def __init__(self, scenario: Scenario, *, has_car: bool = False, is_open_pack: bool = False) -> None:
         self.scenario: Final = scenario
         self.setpoints: Final[dict[str, Any]] = {}
-        self.soc, self.car_soc, self.temperature = 55.0, 40.0, 20.0
-        self.grid = self.pv = self.battery = self.car = self.current = self.cost = 0.0
+        self.soc, self.temperature = 55.0, 20.0
+        self.grid = self.pv = self.battery = self.current = self.cost = 0.0
         self._random: Final = Random(f"plant {scenario.seed}")
         self.imbalance: Final = [-self._random.uniform(0, 0.5) for _ in range(CELLS)]
         """Each cell's offset from `soc`."""
         self.cars: Final[dict[str, SimulatedCar]] = {}
-        """Cars with real habits, by name. They need steps of a few seconds; `has_car` adds an ideal one instead."""
+        """The cars, by name. They need steps of a few seconds after each change of an offer."""
+        self._commuter: Final = SimulatedCar(
+            capacity=CAR_KWH, sleeps_after_s=CAR_SLEEPS_AFTER_S, safe_current=MIN_CURRENT, is_plugged=has_car
+        )
+        if has_car:
+            self.cars["car"] = self._commuter
         self.feed_max = self.inverter_max = math.inf
         """The inverter clips PV by itself to keep these limits."""
         self._has_car: Final = has_car
         self._is_open_pack: Final = is_open_pack
-        self._is_plugged = False
         self._silent_s = 0.0
 
     def set(self, name: str, value: Any) -> None:
@@ -65,6 +71,20 @@ class Plant:
             self.setpoints[name] = value
         if name in INVERTER_SETPOINTS:
             self._silent_s = 0
+
+    @property
+    def car(self) -> float:
+        """The commuter's charging power."""
+        return self._commuter.power - self._commuter.standby
+
+    @property
+    def car_soc(self) -> float:
+        """The commuter's state of charge."""
+        return self._commuter.soc
+
+    @car_soc.setter
+    def car_soc(self, soc: float) -> None:
+        self._commuter.soc = soc
 
     @property
     def is_connected(self) -> bool:
@@ -77,12 +97,11 @@ class Plant:
             for name in INVERTER_SETPOINTS:
                 self.setpoints.pop(name, None)
         self._silent_s += dt_s
-        scenario, index, hours, given = self.scenario, self.scenario.index(time), dt_s / HOUR_S, self.setpoints.get
-        self._advance_car(time, hours)
-        load, self.pv = scenario.load[index] + self.car, min(scenario.pv[index], given("pv.set.limit", math.inf))
-        for name, car in self.cars.items():
-            car.advance(time, dt_s, given(f"{name}.set.current", 0), given(f"{name}.set.phases", 3))
-            load += car.power
+        scenario, given = self.scenario, self.setpoints.get
+        index, hours = scenario.index(time), dt_s / HOUR_S
+        self._advance_cars(time, dt_s)
+        load = scenario.load[index] + sum(car.power for car in self.cars.values())
+        self.pv = min(scenario.pv[index], given("pv.set.limit", math.inf))
         wish = given("battery.set.power", LOSSES.to_dc(load - given("grid.set", 0)) - self.pv)
         wish = clamp(wish, -given("battery.set.charge", RATING), given("battery.set.discharge", RATING))
         charge, discharge = self._own_limits()
@@ -107,8 +126,6 @@ class Plant:
         else:
             found |= {"battery.power": round(self.battery), "battery.soc": round(clamp(self.soc, 0, 100), 1)}
             found["battery.limit.charge"], found["battery.limit.discharge"] = map(round, self._own_limits())
-        if self._has_car:
-            found |= {"car.power": round(self.car), "car.connected": self._is_plugged, "car.soc": round(self.car_soc)}
         for name, car in self.cars.items():
             found |= {f"{name}.{signal}": value for signal, value in car.readings().items()}
         return found
@@ -128,9 +145,11 @@ class Plant:
             return RATING, RATING
         return RATING * clamp((100 - self.soc) / 2, 0, 1), RATING * clamp((self.soc - OWN_RESERVE) / 2, 0, 1)
 
-    def _advance_car(self, time: float, hours: float) -> None:
-        self._is_plugged = self._has_car and self.scenario.has_car(time)
-        current, phases = self.setpoints.get("car.set.current", 6), self.setpoints.get("car.set.phases", 1)
-        self.car = 230 * current * phases if self._is_plugged and current >= 6 and self.car_soc < 100 else 0
-        kw = 0.9 * self.car / 1000 if self._is_plugged else -CAR_DRIVING_KW
-        self.car_soc = clamp(self.car_soc + 100 * kw * hours / CAR_KWH, 0, 100)
+    def _advance_cars(self, time: float, dt_s: float) -> None:
+        if self._has_car:
+            self._commuter.is_plugged = self.scenario.has_car(time)
+            if not self._commuter.is_plugged:
+                self._commuter.drive(CAR_DRIVING_KW * dt_s / HOUR_S)
+        for name, car in self.cars.items():
+            offer = self.setpoints.get(f"{name}.set.current", car.safe_current)
+            car.advance(time, dt_s, offer, box_phases=self.setpoints.get(f"{name}.set.phases", 3))

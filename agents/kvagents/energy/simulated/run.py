@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections import Counter
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
@@ -12,7 +13,7 @@ from kvagents.energy.simulated.faults import Fault, Sensors
 from kvagents.energy.simulated.plant import INVERTER_SETPOINTS, OTHER_SETPOINTS, Plant
 from kvagents.energy.simulated.scenario import PLACE
 from kvagents.energy.site import Site
-from kvagents.energy.times import QUARTER_S
+from kvagents.energy.times import HOUR_S, QUARTER_S
 from kvagents.framework.control import Image, Sample
 from kvagents.framework.errors import Failed
 from kvnode.client import ABSENT
@@ -20,13 +21,14 @@ from kvnode.core.path import Path
 
 COARSE_S: Final = 60
 FINE_S: Final = 5
-"""The step around the start and end of a fault, and while a limit is exceeded."""
+"""The step around the start and end of a fault, while a limit is exceeded, and while a car follows a new offer."""
+SETTLING_S: Final = 30
 REACTION_S: Final = 15
 """A limit counts as exceeded only after this time, since no controller can anticipate a load step."""
 
 
 @dataclass
-class Outcome:
+class SimulationResult:
     """The cost of a run, and counts of its events."""
 
     cost: float = 0.0
@@ -34,6 +36,12 @@ class Outcome:
     safe_states: Counter[str] = field(default_factory=Counter)
     plans: int = 0
     failed_plans: int = 0
+    car_kwh: float = 0.0
+    departures: list[int] = field(default_factory=list)
+    """The state of charge with which a car left, each time."""
+
+
+Outcome = SimulationResult
 
 
 class Simulation:
@@ -48,7 +56,8 @@ class Simulation:
         self._max_ages: Final = site.max_ages()
         self._values: Final[dict[str, tuple[Any, float]]] = {}
         self._controller: Final = Controller(replace(site, cycle_s=COARSE_S), Image({}), plant.scenario.start)
-        self._outcome: Final = Outcome()
+        self._outcome: Final = SimulationResult()
+        self._offered_at = -math.inf
         self._problems: set[str] = set()
         self._scheduler = None
         if with_plan:  # the solver is an extra
@@ -59,22 +68,31 @@ class Simulation:
             for quarter, totals in self._scenario.history():
                 self._scheduler.record(quarter, totals)
 
-    def run(self, progress: Callable[[float], None] = lambda elapsed_s: None) -> Outcome:
+    def run(self, progress: Callable[[float], None] = lambda elapsed_s: None) -> SimulationResult:
         """Run to the end."""
         plant, start = self._plant, self._scenario.start
         edges = [start + edge for fault in self._sensors.faults for edge in (fault.start_s, fault.end_s)]
-        now, exceeded_s = start, dict[str, int]()
+        now = start
+        exceeded_s: dict[str, int] = {}
         while now < self._scenario.end:
-            plant.advance(now, 0)
+            self._advance(now, 0)
             self._cycle(now)
-            is_fine = exceeded_s or now % COARSE_S or any(abs(now - edge) <= 2 * COARSE_S for edge in edges)
-            dt_s = FINE_S if is_fine else COARSE_S
-            plant.advance(now, dt_s)
+            is_near_fault = any(abs(now - edge) <= 2 * COARSE_S for edge in edges)
+            is_settling = now - self._offered_at < SETTLING_S
+            dt_s = FINE_S if exceeded_s or is_near_fault or is_settling or now % COARSE_S else COARSE_S
+            self._advance(now, dt_s)
             exceeded_s = {name: exceeded_s.get(name, -dt_s) + dt_s for name in plant.exceeded()}
             self._outcome.exceeded.update(name for name, lasted_s in exceeded_s.items() if lasted_s == REACTION_S)
             now += dt_s
             progress(now - start)
-        return replace(self._outcome, cost=round(plant.cost, 2))
+        return replace(self._outcome, cost=round(plant.cost, 2), car_kwh=round(self._outcome.car_kwh, 1))
+
+    def _advance(self, now: float, dt_s: float) -> None:
+        plugged = [car for car in self._plant.cars.values() if car.is_plugged]
+        self._plant.advance(now, dt_s)
+        self._outcome.car_kwh += sum(car.power for car in plugged) / 1000 * dt_s / HOUR_S
+        if now > self._scenario.start:
+            self._outcome.departures += [int(car.soc) for car in plugged if not car.is_plugged]
 
     def _image(self, now: float) -> Image:
         samples = {name: Sample(value, now - at) for name, (value, at) in self._values.items() if value is not ABSENT}
@@ -86,6 +104,8 @@ class Simulation:
         decision = self._controller.step(self._image(now), now, now)
         given = {path: value for order in decision.orders for path, value in order.setpoints.items()}
         for name, path in self._setpoints.items():
+            if name.startswith("car.") and given.get(path) != self._plant.setpoints.get(name):
+                self._offered_at = now
             self._plant.set(name, given.get(path))
         problems = {order.part.name: order for order in decision.orders if order.problem}
         self._outcome.safe_states.update(

@@ -82,6 +82,7 @@ def test_simulate(ems):
     outcome = ems("simulate --days 1 --car pv --fault home.battery.limit.charge=nan@2h+5min --format json").json
     assert (outcome["exceeded"], outcome["plans"]) == ({}, 96)
     assert outcome["safe_states"] == {"blocked: home.battery.limit.charge is implausible": 1}
+    assert (outcome["car_kwh"] < 1, outcome["departures"]) == (True, [40])  # a night in January
 
 
 def test_backtest_of_recorded_days_skips_a_gap(ems, monkeypatch):
