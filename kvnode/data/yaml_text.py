@@ -9,13 +9,14 @@ from __future__ import annotations
 import math
 import re
 from collections.abc import Iterator
+from contextlib import contextmanager
 from datetime import UTC, datetime
 from typing import Any, Final
 
 from ruamel.yaml import YAML
 from ruamel.yaml.constructor import SafeConstructor
 from ruamel.yaml.error import MarkedYAMLError, YAMLError
-from ruamel.yaml.nodes import ScalarNode
+from ruamel.yaml.nodes import Node, ScalarNode
 
 from kvnode.codec.values import MAX_VALUE_BYTES, from_json, to_json
 
@@ -25,7 +26,19 @@ _HAS_ZONE: Final = re.compile(r".*:\d\d(\.\d*)?\s*([Zz]|[+-]\d\d?(:?\d\d)?)", re
 
 
 class YamlTextError(ValueError):
-    """Invalid YAML, or YAML with an unsupported value. The one-line message includes the location."""
+    """Invalid YAML, or YAML with an unsupported value. The one-line message includes the location.
+
+    `line` counts from 1, and is 0 if it is unknown.
+    """
+
+    def __init__(self, problem: str, line: int = 0) -> None:
+        super().__init__(f"line {line}: {problem}" if line else problem)
+        self.problem = problem
+        self.line = line
+
+    def place(self, file: object) -> str:
+        """Name the file and the line, without quoting any of the content."""
+        return f"{file}, line {self.line}" if self.line else str(file)
 
 
 class _Constructor(SafeConstructor):
@@ -63,18 +76,52 @@ def documents(text: str) -> Iterator[Any]:
 
 def native_documents(text: str) -> Iterator[Any]:
     """Parse each document with its times, bytes and keys as Python objects. Raises ValueError, RecursionError."""
-    reader = YAML(typ="safe", pure=True)
-    reader.Constructor = _Constructor
-    try:
-        for document in reader.load_all(text):
+    with _parser(_Constructor) as parser:
+        for document in parser.load_all(text):
             _count(document, {})
             yield document
+
+
+def load(text: str, constructor: type[SafeConstructor] = SafeConstructor, *, allow_duplicate_keys: bool = False) -> Any:
+    """Parse a file of one document, in which dates and ``1_000`` are not text. Raises only :class:`YamlTextError`."""
+    with _parser(constructor) as parser:
+        parser.allow_duplicate_keys = allow_duplicate_keys
+        try:
+            document = parser.load(text)
+        except (ValueError, TypeError, KeyError):  # a scalar that does not fit its tag, or a map as a key
+            raise YamlTextError("not valid YAML") from None
+        except RecursionError:
+            raise YamlTextError("nested too deeply") from None
+    _count(document, {})
+    return document
+
+
+def compose(text: str) -> Node | None:
+    """Parse a file of one document to nodes, with tags and line numbers. Raises YamlTextError, RecursionError."""
+    with _parser(SafeConstructor) as parser:
+        root: Node | None = parser.compose(text)
+    return root
+
+
+def compose_all(text: str) -> list[Node]:
+    """Parse each document to nodes. Raises YamlTextError, RecursionError."""
+    with _parser(SafeConstructor) as parser:
+        return list(parser.compose_all(text))
+
+
+@contextmanager
+def _parser(constructor: type[SafeConstructor]) -> Iterator[YAML]:
+    """Provide a parser, and turn its errors into one line."""
+    parser = YAML(typ="safe", pure=True)
+    parser.Constructor = constructor
+    try:
+        yield parser
     except MarkedYAMLError as err:
         mark = err.problem_mark or err.context_mark
-        where = "" if mark is None else f"line {mark.line + 1}: "
-        raise YamlTextError(f"{where}{err.problem or err.context}") from None
+        problem = " ".join(str(err.problem or err.context).split())
+        raise YamlTextError(problem, 0 if mark is None else mark.line + 1) from None
     except YAMLError as err:
-        raise YamlTextError(str(err)) from None
+        raise YamlTextError(" ".join(str(err).split())) from None
 
 
 def _count(value: Any, counts: dict[int, int | None]) -> int:

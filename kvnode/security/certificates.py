@@ -9,9 +9,10 @@ possession is proven in the handshake.
 from __future__ import annotations
 
 import os
+import platform
 import ssl
 import tempfile
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from datetime import UTC, datetime
 from functools import cache
 from typing import TYPE_CHECKING, Any, Final
@@ -21,6 +22,7 @@ from .keys import PrivateKey, point_of
 if TYPE_CHECKING:
     from cryptography.x509 import Certificate
 
+LOCAL_DOMAINS: Final = ("local", "lan", "home.arpa")
 _FIRST: Final = datetime(1950, 1, 1, tzinfo=UTC)  # boards boot in 1970
 _LAST: Final = datetime(9999, 12, 31, 23, 59, 59, tzinfo=UTC)
 _ANYBODY: Final = "anybody"
@@ -52,6 +54,14 @@ def dialler(key: PrivateKey | None = None) -> ssl.SSLContext:
     if key is not None:
         _show(context, key, _certificate("kvnode", key, issuer=_issuer_key()))
     return context
+
+
+def for_this_host(addresses: Iterable[str] = ()) -> tuple[bytes, bytes]:
+    """Create a key and a self-signed certificate, both PEM, for the names of this host and these addresses."""
+    key, host = PrivateKey.generate(), platform.node() or "kvnode"
+    label = host.partition(".")[0]
+    names = dict.fromkeys((host, *(f"{label}.{domain}" for domain in LOCAL_DOMAINS), "localhost", *addresses))
+    return key.pem(), self_signed(key, [name for name in names if name.isascii()])
 
 
 def self_signed(key: PrivateKey, hosts: Sequence[str]) -> bytes:

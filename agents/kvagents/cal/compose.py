@@ -2,37 +2,27 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
-from datetime import UTC, date, datetime, time, timedelta
+from datetime import UTC, date, datetime, timedelta
 
 import icalendar
 
 from kvagents.cal.events import DAY
 from kvagents.framework.errors import shown
-from kvnode.data.times import parse_duration
+from kvnode.data.typed_times import typed_time
 
 
 def parse_start(text: str, now: datetime) -> date:
     """Parse a date, or a time in the zone of `now`. A bare time of day means its next occurrence."""
-    given = " ".join(text.upper().split())
-    for word, day in (("TODAY", now.date()), ("TOMORROW", now.date() + DAY)):
-        given = given.replace(word, day.isoformat())
-    given = re.sub(r"(?<![^ T])(\d:\d\d)", r"0\1", given)
     try:
-        if given == "NOW" or given.startswith("IN "):
-            seconds = 0 if given == "NOW" else parse_duration(given[3:].lower())
-            return (now.astimezone(UTC) + timedelta(seconds=seconds)).replace(microsecond=0).astimezone(now.tzinfo)
-        if re.fullmatch(r"\d\d:\d\d", given):
-            found = datetime.combine(now.date(), time.fromisoformat(given), now.tzinfo)
-            return found if found + timedelta(minutes=1) > now else found + DAY
-        if ":" not in given:
-            return date.fromisoformat(given)
-        found = datetime.fromisoformat(given)
-        return found.astimezone(now.tzinfo) if found.tzinfo else found.replace(tzinfo=now.tzinfo)
-    except (ValueError, OverflowError):
+        found = typed_time(text, now, now.tzinfo, looks_ahead=True)
+    except ValueError:
         forms = "2027-01-12, '2027-01-12 09:30', 'tomorrow 09:30', 09:30, 'in 10min' or now"
         raise ValueError(f"{shown(text)} is not a time; use {forms}") from None
+    is_relative = text.lower().split()[0] in ("now", "in")
+    if is_relative:
+        return found.replace(microsecond=0)
+    return found if ":" in text else found.date()
 
 
 def compose(

@@ -103,16 +103,12 @@ def named(name: str) -> Description:
 
 def read_yaml(text: str, name: str) -> Any:
     """Parse a YAML file. Raises :class:`DescriptionError`."""
-    from ruamel.yaml import YAML
-    from ruamel.yaml.error import MarkedYAMLError, YAMLError
+    from kvnode.data import yaml_text
 
     try:
-        return YAML(typ="safe", pure=True).load(text)
-    except YAMLError as error:
-        mark = error.problem_mark if isinstance(error, MarkedYAMLError) else None
-        where = f", line {mark.line + 1}" if mark is not None else ""
-        what = error.problem if isinstance(error, MarkedYAMLError) else "not valid"
-        raise DescriptionError(f"{name}{where}: {what}") from None
+        return yaml_text.load(text)
+    except yaml_text.YamlTextError as error:
+        raise DescriptionError(f"{error.place(name)}: {error.problem}") from None
 
 
 def describe(data: Any, name: str, *, above: tuple[str, ...] = ()) -> Description:

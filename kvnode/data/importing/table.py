@@ -10,13 +10,14 @@ from contextlib import suppress
 from typing import Any, Final, NamedTuple
 
 from kvnode.core.path import Path
+from kvnode.data import csv_text
 from kvnode.data.importing.result import Imported
 from kvnode.data.scalars import plain_scalar
 from kvnode.data.value_text import parse_json
 
-_DELIMITERS: Final = "\t;,|"
+_HEADLESS_DELIMITERS: Final = "\t;,|"
+"""In order of preference: in ``a.b;1,5``, the comma is a decimal mark."""
 _PATH_HEADINGS: Final = ("path", "key", "topic")
-_TITLE_LINES: Final = 50
 _OCTET: Final = r"(?:25[0-5]|2[0-4]\d|1?\d?\d)"
 _IPV4: Final = re.compile(rf"(?<![^./])(?<!:\.){_OCTET}(?:\.{_OCTET}){{3}}(?![^./])")
 _FORMULA_GUARD: Final = re.compile(r"^'(?='*[-=+@])")
@@ -49,7 +50,7 @@ def read_csv(data: bytes, into: Imported) -> None:
     text = into.decode(data)
     csv.field_size_limit(max(csv.field_size_limit(), len(text)))
     lines = io.StringIO(text).readlines()
-    layout = _layout(lines[:_TITLE_LINES])
+    layout = _layout(lines)
     with into.records() as skip:
         rows = _rows(lines, layout, skip)
         separator = into.options.separator or _separator(rows)
@@ -69,34 +70,27 @@ def read_csv(data: bytes, into: Imported) -> None:
 
 def _layout(lines: list[str]) -> _Layout:
     """Find the header below any title. Without a header there must be exactly two columns."""
-    headless = None
-    for number, line in enumerate(lines):
-        for delimiter in _DELIMITERS:
-            cells = [
-                one.strip().lower() for one in next(csv.reader([line], delimiter=delimiter, skipinitialspace=True))
-            ]
-            path = next((cells.index(name) for name in _PATH_HEADINGS if name in cells), None)
-            if path is not None and "value" in cells:
-                return _Layout(delimiter, number + 1, path, cells.index("value"), len(cells))
-            if not headless and len(cells) == 2 and all(cells):
-                headless = cells[0], _Layout(delimiter)
-    if headless and re.search("[./:]", headless[0]):  # a path, not an unknown heading
-        return headless[1]
+    pairs = []
+    for number, delimiter, titles in csv_text.header_candidates(lines):
+        cells = [title.lower() for title in titles]
+        path = next((cells.index(name) for name in _PATH_HEADINGS if name in cells), None)
+        if path is not None and "value" in cells:
+            return _Layout(delimiter, number, path, cells.index("value"), len(cells))
+        if len(cells) == 2 and all(cells):
+            pairs.append((number, _HEADLESS_DELIMITERS.index(delimiter), cells[0]))
+    if pairs:
+        _, choice, first = min(pairs)
+        if re.search("[./:]", first):  # a path, not an unknown heading
+            return _Layout(_HEADLESS_DELIMITERS[choice])
     raise ValueError("found no header with the columns path and value; add the line path,value")
 
 
 def _rows(lines: list[str], layout: _Layout, skip: Callable[[str, str], None]) -> list[_Row]:
-    reader = csv.reader([*lines[layout.first_line :], "\n", "\0"], delimiter=layout.delimiter, skipinitialspace=True)
-    rows, end = [], layout.first_line
-    for raw in reader:
-        line, end = end + 1, layout.first_line + reader.line_num
-        if raw == ["\0"]:
-            continue
-        if raw and raw[-1].endswith("\n\0"):  # the cell swallowed the end marker
-            raise ValueError(f"line {line}: a quote is never closed")
+    rows = []
+    for line, raw in csv_text.rows(lines, layout.delimiter, layout.first_line):
         cells = [_FORMULA_GUARD.sub("", one.strip()) for one in raw] + [""] * layout.width
         path, value = cells[layout.path], cells[layout.value]
-        if not any(cells) or cells[0].startswith("# ") or (path.lower() in _PATH_HEADINGS and value.lower() == "value"):
+        if cells[0].startswith("# ") or (path.lower() in _PATH_HEADINGS and value.lower() == "value"):
             continue
         if any(cells[layout.width :]):
             skip(f"line {line}", f"too many columns; quote values that contain {layout.delimiter!r}")

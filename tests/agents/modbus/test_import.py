@@ -121,7 +121,7 @@ def test_a_hub_of_home_assistant_reads_a_device(kv_here, tmp_path, encoding):
         ("render: 'type: mbmd'", "in evcc's driver mbmd"),
         ("render: '{{ range .x }}{{ end }}'", "range }} is not supported"),
         ("render: '{{ if semver .x }}{{ end }}'", "semver .x }} is not supported"),
-        ("render: '{type: custom, power: &a {source: cached, value: *a}}'", "too many"),
+        ("render: '{type: custom, power: &a {source: cached, value: *a}}'", "a value that contains it"),
     ],
 )
 def test_other_files_are_refused_with_the_cause(text, message):

@@ -7,13 +7,13 @@ import io
 import re
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from itertools import islice
 from typing import Any, Final
 
 from kvagents.inv import fields
 from kvagents.inv.fields import HOSTS, NETS, VLANS, InventoryError
 from kvagents.inv.formats.merge import Merge
 from kvagents.inv.model import Inventory, Vlan, host_numbers
+from kvnode.data import csv_text
 
 Row = defaultdict[str, str]
 DEFAULT_ROLE: Final = "host"
@@ -159,19 +159,19 @@ def _row(headings: Sequence[str], cells: Sequence[str]) -> Row:
 
 
 def _parse(file: str, text: str) -> tuple[Reader, list[tuple[int, Row]]]:
-    problem = 'the headings are not those of a NetBox table; in NetBox, choose Export, then "All Data"'
-    for delimiter in ",;\t|":
-        rows = csv.reader(io.StringIO(text, newline=None), delimiter=delimiter, skipinitialspace=True)
-        try:
-            for first in islice(rows, MAX_TITLE_ROWS):
-                words = [re.sub(r"\W+", "_", cell.lower()).strip("_") for cell in first]
-                headings = [_HEADINGS.get(word, word) for word in words]
-                if reader := next((one for needed, one in _TYPES if needed <= set(headings)), None):
-                    found = [(rows.line_num, _row(headings, cells)) for cells in rows if cells != first]
-                    return reader, [(line, row) for line, row in found if row]
-        except csv.Error as error:
-            problem = f"line {rows.line_num}: {error}"
-    raise InventoryError(f"{file}: {problem}")
+    lines = io.StringIO(text, newline=None).readlines()
+    try:
+        for number, delimiter, titles in csv_text.header_candidates(lines, MAX_TITLE_ROWS):
+            words = [re.sub(r"\W+", "_", title.lower()).strip("_") for title in titles]
+            headings = [_HEADINGS.get(word, word) for word in words]
+            if reader := next((one for needed, one in _TYPES if needed <= set(headings)), None):
+                rows = csv_text.rows(lines, delimiter, number)
+                found = [(line, _row(headings, cells)) for line, cells in rows if cells != titles]
+                return reader, [(line, row) for line, row in found if row]
+    except ValueError as error:
+        raise InventoryError(f"{file}: {error}") from None
+    advice = 'in NetBox, choose Export, then "All Data"'
+    raise InventoryError(f"{file}: the headings are not those of a NetBox table; {advice}")
 
 
 def read(merge: Merge, files: Mapping[str, str]) -> None:

@@ -10,9 +10,9 @@ from typing import Any
 from ruamel.yaml import YAML
 from ruamel.yaml.comments import CommentedMap
 from ruamel.yaml.constructor import SafeConstructor
-from ruamel.yaml.error import MarkedYAMLError, YAMLError
 
 from kvagents.modbus.descriptions import DescriptionError, describe
+from kvnode.data import yaml_text
 
 
 class Unconvertible(ValueError):
@@ -41,15 +41,10 @@ _Constructor.add_multi_constructor(
 
 def load(text: str, name: str) -> Any:
     """Parse YAML as leniently as the programs that it was written for. Raises :class:`DescriptionError`."""
-    reader = YAML(typ="safe", pure=True)
-    reader.Constructor, reader.allow_duplicate_keys = _Constructor, True
     try:
-        return reader.load(text)
-    except MarkedYAMLError as error:
-        where = "" if error.problem_mark is None else f", line {error.problem_mark.line + 1}"
-        raise DescriptionError(f"{name}{where}: {error.problem}") from None
-    except (YAMLError, ValueError, TypeError, RecursionError):
-        raise DescriptionError(f"{name}: not valid YAML") from None
+        return yaml_text.load(text, _Constructor, allow_duplicate_keys=True)
+    except yaml_text.YamlTextError as error:
+        raise DescriptionError(f"{error.place(name)}: {error.problem}") from None
 
 
 def number(given: Mapping[str, Any], key: str, default: float | None = None) -> Any:

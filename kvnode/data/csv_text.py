@@ -1,0 +1,51 @@
+"""CSV as people and spreadsheets save it: with any usual delimiter, and with title lines and blank rows. Pure."""
+
+from __future__ import annotations
+
+import csv
+from collections.abc import Iterable, Iterator
+from itertools import chain, islice
+from typing import Final
+
+DELIMITERS: Final = ",;\t|"
+MAX_TITLE_LINES: Final = 50
+_END: Final = "\0"
+"""A line that is appended to the text. It ends up inside a cell if that cell's quote is never closed."""
+
+
+def header_candidates(lines: Iterable[str], most_lines: int = MAX_TITLE_LINES) -> Iterator[tuple[int, str, list[str]]]:
+    """Yield each way to read one of the first lines as the header: its number from 1, a delimiter, and the cells.
+
+    For each line, the delimiter that it contains most often comes first.
+    """
+    for number, line in enumerate(islice(lines, most_lines), 1):
+        for delimiter in sorted(DELIMITERS, key=line.count, reverse=True):
+            try:
+                cells = next(csv.reader([line], delimiter=delimiter, skipinitialspace=True), [])
+            except csv.Error as error:
+                raise ValueError(f"line {number}: {error}") from None
+            yield number, delimiter, [cell.strip() for cell in cells]
+
+
+def rows(lines: Iterable[str], delimiter: str, after: int = 0) -> Iterator[tuple[int, list[str]]]:
+    """Yield the first line number and the cells of each row below line `after`, except blank rows. Raises ValueError.
+
+    Cells are stripped, unless a leading apostrophe marks them as literal text.
+    """
+    reader = csv.reader(chain(islice(lines, after, None), ("\n", _END)), delimiter=delimiter, skipinitialspace=True)
+    line = after + 1
+    try:
+        for raw in reader:
+            if raw and raw[-1].endswith(f"\n{_END}"):
+                raise ValueError(f"line {line}: a quote is never closed")
+            cells = [cell if cell.startswith("'") else cell.strip() for cell in raw]
+            if any(cells) and cells != [_END]:
+                yield line, cells
+            line = after + reader.line_num + 1
+    except csv.Error as error:
+        raise ValueError(f"line {line}: {error}") from None
+
+
+def inert(text: str) -> str:
+    """Put an apostrophe before text that a spreadsheet would take for a formula, or would change."""
+    return f"'{text}" if text.startswith(tuple("=+-@'\t\r ")) else text
