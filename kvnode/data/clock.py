@@ -17,6 +17,7 @@ All times are in seconds.
 
 from __future__ import annotations
 
+import asyncio
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -24,6 +25,7 @@ from contextvars import ContextVar
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import Final
+from weakref import WeakKeyDictionary
 
 import anyio
 
@@ -40,6 +42,14 @@ LOOK_S: Final = 1.0
 CLOCK: Final = "clock"
 """The error code for work that waits for the clock."""
 _NOISE_S: Final = 0.1
+
+
+def loop_time() -> float:
+    """Read the event loop's clock. Unlike ``anyio.current_time``, this is cheap, and works in asyncio's callbacks."""
+    try:
+        return asyncio.get_running_loop().time()
+    except RuntimeError:
+        return anyio.current_time()
 
 
 def _system_wall() -> float:
@@ -118,6 +128,30 @@ class StepDetector:
             self.settles_at, self.doubt_s = steady + self._settle_s, max(ahead, 0.0)
 
 
+class _Lookout:
+    """Cancels `scopes` whenever `read` returns something new. One timer of asyncio's loop serves all of them."""
+
+    def __init__(self, read: Callable[[], object]) -> None:
+        self._read: Final = read
+        self._seen: object = None
+        self._is_running = False
+        self.scopes: Final[dict[anyio.CancelScope, None]] = {}
+
+    def start(self) -> None:
+        if not self._is_running:
+            self._is_running, self._seen = True, self._read()
+            asyncio.get_running_loop().call_later(LOOK_S, self._look)
+
+    def _look(self) -> None:
+        seen, self._seen = self._seen, self._read()
+        if seen != self._seen:
+            for scope in list(self.scopes):
+                scope.cancel()
+        self._is_running = bool(self.scopes)
+        if self._is_running:
+            asyncio.get_running_loop().call_later(LOOK_S, self._look)
+
+
 @dataclass(frozen=True, slots=True)
 class Clock:
     """The clocks of one machine.
@@ -131,10 +165,13 @@ class Clock:
     suspended: Callable[[], float] = lambda: 0.0
     uptime: Callable[[], float] | None = None
     _steps: list[StepDetector] = field(default_factory=list, init=False, repr=False, compare=False)
+    _lookouts: WeakKeyDictionary[object, _Lookout] = field(
+        default_factory=WeakKeyDictionary, init=False, repr=False, compare=False
+    )
 
     def steady(self) -> float:
         """Return the steady time, which starts at an arbitrary value. This needs a running event loop."""
-        return anyio.current_time() + self.suspended()
+        return loop_time() + self.suspended()
 
     def now(self) -> datetime:
         """Return the wall time, in UTC."""
@@ -143,18 +180,45 @@ class Clock:
     async def sleep(self, seconds: float) -> None:
         """Wait on the steady clock. A wait that runs out during a suspension ends within :data:`LOOK_S` of waking."""
         end = self.steady() + seconds
-        while (left := end - self.steady()) > LOOK_S:  # noqa: ASYNC110  # waking from suspension sets no event
-            await anyio.sleep(LOOK_S)
+        while (left := end - self.steady()) > LOOK_S:
+            with self._interrupted(left - LOOK_S / 2):
+                await anyio.sleep_forever()
         await anyio.sleep(max(left, 0))
 
     async def wait(self, event: anyio.Event, seconds: float) -> None:
         """Wait for `event`, for `seconds` of steady time, or for a step of the wall clock, whichever comes first."""
         end, stepped = self.steady() + seconds, self.stepped()
         while True:
-            with anyio.move_on_after(min(end - self.steady(), LOOK_S)):
+            with self._interrupted(end - self.steady()):
                 await event.wait()
             if event.is_set() or self.steady() >= end or self.stepped() != stepped:
                 return
+
+    @contextmanager
+    def _interrupted(self, seconds: float) -> Iterator[None]:
+        """End the block after `seconds` at the latest, and within :data:`LOOK_S` of a step or a suspension."""
+        lookout = self._lookout()
+        if lookout is None:
+            with anyio.move_on_after(min(seconds, LOOK_S)):
+                yield
+            return
+        with anyio.CancelScope(deadline=loop_time() + seconds) as scope:
+            lookout.start()
+            lookout.scopes[scope] = None
+            try:
+                yield
+            finally:
+                del lookout.scopes[scope]
+
+    def _lookout(self) -> _Lookout | None:
+        """Return the lookout of the running event loop, or None unless that is asyncio's."""
+        try:
+            loop = asyncio.get_running_loop()
+        except RuntimeError:
+            return None
+        if loop not in self._lookouts:
+            self._lookouts[loop] = _Lookout(lambda: (self.stepped(), self.suspended()))
+        return self._lookouts[loop]
 
     def stepped(self) -> float:
         """Return the sum of the wall clock's steps. The difference of two results is how far it was set in between."""
@@ -194,6 +258,9 @@ class _Current(Clock):
 
     def _look(self) -> tuple[float, StepDetector]:
         return _current.get()._look()
+
+    def _lookout(self) -> _Lookout | None:
+        return _current.get()._lookout()
 
 
 _HARDWARE: Final = (

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from datetime import UTC, datetime
 
 import anyio
@@ -118,3 +119,24 @@ async def test_a_wait_ends_at_a_step_and_after_a_suspension() -> None:
                 tasks.start_soon(machine.clock.wait, anyio.Event(), DAY_S)
                 await anyio.wait_all_tasks_blocked()
                 change(DAY_S)
+
+
+@pytest.mark.anyio
+@pytest.mark.parametrize("anyio_backend", ["asyncio"])
+async def test_waiting_tasks_share_one_look_at_the_clock(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("kvnode.data.clock.LOOK_S", 0.001)
+    readings, enough = [], anyio.Event()
+
+    def wall() -> float:
+        readings.append(asyncio.current_task())
+        if len(readings) > 150:
+            enough.set()
+        return START_S
+
+    clock = Clock(wall)
+    async with anyio.create_task_group() as tasks:
+        for _ in range(100):
+            tasks.start_soon(clock.wait, anyio.Event(), DAY_S)
+        await enough.wait()
+        tasks.cancel_scope.cancel()
+    assert sum(task is not None for task in readings) == 101
