@@ -75,17 +75,45 @@ def short(key: object) -> str:
 
 _encode: Final = msgspec.msgpack.Encoder().encode
 _AS_IS: Final = frozenset({type(None), bool})
+_QUICK_BYTES: Final = 1 << 16
 _NAN: Final = float("nan")
 
 
 def pack(value: Any, *, canonical: bool = False) -> bytes:
     """Encode `value`. Raises :class:`ValueTypeError` or :class:`ValueTooLarge`; see the module docstring."""
-    if type(value) is not str or not value.isascii():  # ASCII text, the most common value, needs no conversion
+    if type(value) in (dict, list) or _room_after((value,), _QUICK_BYTES, 0) < 0:
         value = _Packer(canonical).plain(value, 0)
     packed = _encode(value)
     if len(packed) > MAX_VALUE_BYTES:
         raise _too_large()
     return packed
+
+
+def _room_after(values: Iterable[Any], room: int, depth: int) -> int:
+    """Subtract the rough size of `values` from `room`. The result is negative if any needs a :class:`_Packer`."""
+    for value in values:
+        kind = type(value)
+        room -= 1
+        if kind is str and value.isascii():
+            room -= len(value)
+        elif kind is dict and depth < MAX_DEPTH:
+            for key in value:
+                if type(key) is not str or not key.isascii():
+                    return -1
+                room -= len(key)
+            room = _room_after(value.values(), room, depth + 1)
+        elif kind is list and depth < MAX_DEPTH:
+            room = _room_after(value, room, depth + 1)
+        elif not (
+            kind in _AS_IS
+            or (kind is float and value == value)
+            or (kind is int and _MIN_INT <= value <= _MAX_INT)
+            or (kind is datetime and value.tzinfo is UTC)
+        ):
+            return -1
+        if room < 0:
+            break
+    return room
 
 
 def _too_large() -> ValueTooLarge:
@@ -120,6 +148,9 @@ class _Packer:
             return value if value.isascii() else _checked_text(value)
         if kind is bytes:
             self.spend(len(value))
+            return value
+        if depth == 1 and not self.canonical and (room := _room_after((value,), _QUICK_BYTES, depth)) >= 0:
+            self.spend(_QUICK_BYTES - room - 1)
             return value
         if kind is dict:
             return self.plain_map(value, depth + 1)

@@ -74,7 +74,7 @@ class Path(tuple[Element, ...]):
             return elements
         if isinstance(elements, (str, bytes)):
             raise PathError("a path is built from its elements; use Path.parse() for the text form")
-        self = super().__new__(cls, elements)
+        self = tuple.__new__(cls, elements)
         _check(self)
         return self
 
@@ -89,7 +89,7 @@ class Path(tuple[Element, ...]):
         return cls(_parse_element(e, text) for e in _split(text))
 
     def __str__(self) -> str:
-        return ".".join(_format_element(e) for e in self) if self else ":"
+        return ".".join(map(_format_element, self)) if self else ":"
 
     def __repr__(self) -> str:
         return f"Path({str(self)!r})"
@@ -102,7 +102,7 @@ class Path(tuple[Element, ...]):
     @property
     def parent(self) -> Path:
         """The path one level up; the root's parent is the root."""
-        return Path(self[:-1])
+        return tuple.__new__(Path, self[:-1])
 
     def is_below(self, other: tuple[Element, ...]) -> bool:
         """Return whether this path is `other` or lies below it."""
@@ -129,7 +129,7 @@ def _check(path: tuple[Element, ...]) -> None:
                 raise PathError(f"the integer {element} does not fit 64 bits")
             size += 9
         elif type(element) is str:
-            size += _check_text(element)
+            size += len(element) + 2 if element.isascii() and "\0" not in element else _check_text(element)
         else:
             raise PathError(f"a path element is text or an integer, not {type(element).__name__}")
     if size > MAX_KEY_BYTES:
@@ -137,13 +137,10 @@ def _check(path: tuple[Element, ...]) -> None:
 
 
 def _check_text(element: str) -> int:
-    if element.isascii():
-        size = len(element)
-    else:
-        try:
-            size = len(element.encode())
-        except UnicodeEncodeError:
-            raise PathError(f"the element {element!r} is not valid Unicode text") from None
+    try:
+        size = len(element.encode())
+    except UnicodeEncodeError:
+        raise PathError(f"the element {element!r} is not valid Unicode text") from None
     if "\0" in element:
         raise PathError(f"the element {element!r} contains a NUL character")
     return size + 2
@@ -215,6 +212,7 @@ def _unescape(piece: str, text: str) -> str:
     return "".join(out)
 
 
+@lru_cache(maxsize=1024)
 def _format_element(element: Element) -> str:
     if isinstance(element, int):
         return f":{element}"
