@@ -174,6 +174,11 @@ def serves_all(node: ServerHello) -> bool:
 # -- shared rules --------------------------------------------------------------------------------------------
 
 
+def wire_level(ack: str) -> tuple[str, bool]:
+    """Return the fields `ack` and `lazy` of a batch at this ack level."""
+    return ("memory", True) if ack == "lazy" else (ack, False)
+
+
 def cost_of(rows: int, payload_bytes: int) -> int:
     """Return a stream message's cost in credits, from its row count and payload size."""
     return rows + (payload_bytes >> 10)

@@ -114,13 +114,19 @@ class Op(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class Batch(Message, frozen=True, array_like=True, tag=67):
-    """Apply these writes atomically. `ack` is an ack level in its text form. Answer: Wrote."""
+    """Apply these writes atomically. `ack` is an ack level in its text form. Answer: Wrote.
+
+    `lazy` turns the level ``memory`` into ``lazy``, in a way that older nodes ignore. With `quiet`, only a failure is
+    answered, except by older nodes.
+    """
 
     id: int
     ops: tuple[Op, ...]
     ack: str
     timeout_ms: int
     author: str | None = None
+    lazy: bool = False
+    quiet: bool = False
 
 
 class Tree(Message, frozen=True, array_like=True, tag=68):
@@ -145,6 +151,7 @@ class Watch(Message, frozen=True, array_like=True, tag=69):
 
     `context` describes what the client has already seen, on any node; the node waits up to `wait_ms` to catch up with
     it. If `mirrored`, the client holds all of those readings and needs only newer changes. `keys` omits the values.
+    With `batch_ms`, the node holds changes back for up to that time, and sends them together.
     """
 
     id: int
@@ -157,15 +164,17 @@ class Watch(Message, frozen=True, array_like=True, tag=69):
     mirrored: bool = False
     wait_ms: int = 10_000
     keys: bool = False
+    batch_ms: int = 0
 
 
 class SendEvent(Message, frozen=True, array_like=True, tag=70):
-    """Send an unstored message to listeners on all nodes. Answer: Done."""
+    """Send an unstored message to listeners on all nodes. Answer: Done, unless `quiet` (see :class:`Batch`)."""
 
     id: int
     path: Elements
     value: bytes
     author: str | None = None
+    quiet: bool = False
 
 
 class Events(Message, frozen=True, array_like=True, tag=71):

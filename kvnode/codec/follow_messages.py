@@ -57,6 +57,7 @@ class Follow(Message, frozen=True, array_like=True, tag=107):
     context: Ranges | None = None
     mirrored: bool = False
     wait_ms: int = 10_000
+    batch_ms: int = 0
 
 
 class Changes(Message, frozen=True, array_like=True, tag=108):

@@ -57,13 +57,14 @@ _Wire = (
     | m.Check
     | m.MoreLinks
     | m.AckAsk
+    | m.Receipt
     | m.Ping
     | m.Pong
     | m.PingReq
     | m.PingAck
     | m.TrustNews
 )
-_TAGS: Final = frozenset([*range(1, 17), *range(20, 25)])
+_TAGS: Final = frozenset([*range(1, 17), 18, *range(20, 25)])
 
 _PAIR: Final = b"\x92"
 """The MessagePack header of a two-element array."""

@@ -15,11 +15,12 @@ class TrustGet(Message, frozen=True, array_like=True, tag=109):
     """Read the cluster's trust set.
 
     Done: a map with "hash" (nil if the cluster is not secured) and "statements" (a list, omitted if the hash equals
-    `known`).
+    `known`). If there is nothing new, the node first waits up to `wait_ms` for a change. Older nodes do not wait.
     """
 
     id: int
     known: bytes = b""
+    wait_ms: int = 0
 
 
 class TrustPut(Message, frozen=True, array_like=True, tag=110):

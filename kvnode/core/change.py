@@ -14,7 +14,8 @@ class Change(msgspec.Struct, frozen=True, gc=False):
     `value` is one encoded MessagePack object, or None to delete. `expect` makes the write a compare-and-set: it holds
     the dots of the live values that the client read (empty for "no value"), or None to write unconditionally. `expiry`
     is in milliseconds since 1970 UTC. `ttl_ms` makes the value a lease held by the writing node. `if_changed` skips the
-    write if this is already the only value. `key` is the path's key, computed if omitted.
+    write if this is already the only value. `key` is the path's key, computed if omitted. A `lazy` value may
+    wait for the disk (R12).
     """
 
     path: Path
@@ -26,3 +27,4 @@ class Change(msgspec.Struct, frozen=True, gc=False):
     ttl_ms: int | None = None
     if_changed: bool = False
     key: bytes = b""
+    lazy: bool = False

@@ -44,6 +44,7 @@ ALL: Final = frozenset(
         "doubt",
         "restored-store",
         "volatile-over-durable",
+        "lost-reading",
         "cas-refused",
         "event-duplicate",
         "event-dropped",

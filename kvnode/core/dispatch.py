@@ -33,11 +33,13 @@ from .messages import (
     PathTell,
     PrintAsk,
     PrintTell,
+    Receipt,
     Versions,
 )
 from .partial_replica import PartialReplica
 from .path import Pattern
 from .peer_state import PeerState
+from .receipts import Receipts
 from .reconcile import Reconciler
 from .state import State
 from .sync import Sync, size_of
@@ -53,6 +55,7 @@ class Parts(NamedTuple):
     forget: GarbageCollector
     identity: Identity
     events: Events
+    receipts: Receipts
 
 
 class Cut(Protocol):
@@ -75,6 +78,7 @@ class Inbound:
         self._settle: Final = parts.settle
         self._forget: Final = parts.forget
         self._identity: Final = parts.identity
+        self._receipts: Final = parts.receipts
         whole = state.view is None
         self._hear: Final = (
             intake.take_all if whole else PartialReplica(state, links, parts.settle, intake.take).hear_all
@@ -86,6 +90,7 @@ class Inbound:
             Ack: self._on_ack,
             MoreLinks: parts.acks.on_more_links,
             AckAsk: parts.acks.on_ask,
+            Receipt: parts.receipts.on_receipt,
             End: parts.sync.on_end,
             Event: parts.events.receive,
             Check: self._on_check,
@@ -179,7 +184,9 @@ class Inbound:
                 return
             versions, link.part, link.part_bytes = link.part, [], 0
         self._hear(link, versions, now)
+        self._receipts.received(link, versions, now)
         if message.prompt:
+            self._state.store_now()
             self._sync.hurry()
             self._acks.hurry(link, now)
             self._state.hurried = True

@@ -98,7 +98,7 @@ class Persist(msgspec.Struct, frozen=True, gc=False):
 
     It carries records by path key, replacement known ticks by incarnation, and quarantined versions by number; in each,
     None removes the item. It also carries small identity values and history rows. Confirm with ``persisted(token)``; a
-    token implies all lower tokens.
+    token implies all lower tokens. `dense` means that it holds gathered lazy writes, which are worth compressing.
     """
 
     token: int
@@ -107,6 +107,7 @@ class Persist(msgspec.Struct, frozen=True, gc=False):
     meta: Mapping[str, bytes] = msgspec.field(default_factory=dict)
     quarantine: Mapping[int, bytes | None] = msgspec.field(default_factory=dict)
     past: Sequence[Past] = ()
+    dense: bool = False
 
 
 class Send(msgspec.Struct, frozen=True, gc=False):

@@ -53,7 +53,8 @@ class Body(msgspec.Struct, array_like=True, frozen=True):
     `value` is one MessagePack object and `stamp` a hybrid clock reading (see hlc.py). `author` is free text naming the
     writing agent or user; `principal` is the authenticated one (None if there is none). `expiry` is in milliseconds
     since 1970 UTC, or None. `written_ms` is the writer's clock time if `stamp` does not reflect it: a write's stamp
-    exceeds those it replaces, even if they came from a clock that was far ahead.
+    exceeds those it replaces, even if they came from a clock that was far ahead. `lazy` marks a reading,
+    which every node may store late (R12).
     """
 
     path: Annotated[tuple[str | int, ...], msgspec.Meta(min_length=1)]
@@ -65,6 +66,7 @@ class Body(msgspec.Struct, array_like=True, frozen=True):
     expiry: _Milliseconds | None = None
     lease: Lease | None = None
     written_ms: _Milliseconds | None = None
+    lazy: bool = False
 
     @property
     def time_ms(self) -> int:
@@ -89,7 +91,7 @@ def _exact(body: object) -> bytes:
 
 
 class Extra(msgspec.Struct, frozen=True, gc=False):
-    """The optional fields of a version. Versions without any share :data:`PLAIN`.
+    """The optional fields of a version. Versions without any share :data:`PLAIN`, or :data:`LAZY` if they are lazy.
 
     `vector` holds the highest tick at this path, per incarnation, that this version supersedes; its own dot is
     not repeated there. It may hold an earlier tick of its own incarnation only implicitly: an incarnation's
@@ -103,16 +105,20 @@ class Extra(msgspec.Struct, frozen=True, gc=False):
     kind: int
     expiry: int | None
     until: int | None
+    lazy: bool = False
 
 
 PLAIN: Final = Extra(NO_VECTOR, b"", VALUE, None, None)
+LAZY: Final = Extra(NO_VECTOR, b"", VALUE, None, None, lazy=True)
 
 
-def extra_of(vector: Mapping[Incarnation, int], sig: bytes, kind: int, expiry: int | None, until: int | None) -> Extra:
-    """Return the Extra for these fields, or PLAIN for a plain value."""
+def extra_of(
+    vector: Mapping[Incarnation, int], sig: bytes, kind: int, expiry: int | None, until: int | None, lazy: bool = False
+) -> Extra:
+    """Return the Extra for these fields, or a shared one for a plain value."""
     if vector or sig or kind != VALUE or expiry is not None or until is not None:
-        return Extra(vector or NO_VECTOR, sig, kind, expiry, until)
-    return PLAIN
+        return Extra(vector or NO_VECTOR, sig, kind, expiry, until, lazy)
+    return LAZY if lazy else PLAIN
 
 
 class Version(msgspec.Struct, eq=False, gc=False):
@@ -138,7 +144,7 @@ class Version(msgspec.Struct, eq=False, gc=False):
         if key is None:
             key = path_key(body.path)
         encoded = _exact(body)
-        extra = extra_of(vector, sig, body.kind, body.expiry, _until(body))
+        extra = extra_of(vector, sig, body.kind, body.expiry, _until(body), body.lazy)
         return cls(inc, tick, key, encoded, body.stamp, extra)
 
     @classmethod
@@ -159,11 +165,14 @@ class Version(msgspec.Struct, eq=False, gc=False):
         value, expiry = change.value, change.expiry
         kind, raw = (TOMBSTONE, NIL) if value is None else (VALUE, msgspec.Raw(value))
         fields = (change.path, stamp, kind, raw, change.author, change.principal, expiry, lease)
-        body = _exact(fields if written_ms is None else (*fields, written_ms))
+        if change.lazy:
+            body = _exact((*fields, written_ms, True))
+        else:
+            body = _exact(fields if written_ms is None else (*fields, written_ms))
         until = None
         if lease is not None:
             until = (wall_ms(stamp) if written_ms is None else written_ms) + lease.ttl_ms
-        return cls(dot.inc, dot.tick, key, body, stamp, extra_of(vector, b"", kind, expiry, until))
+        return cls(dot.inc, dot.tick, key, body, stamp, extra_of(vector, b"", kind, expiry, until, change.lazy))
 
     @classmethod
     def received(
@@ -176,7 +185,7 @@ class Version(msgspec.Struct, eq=False, gc=False):
         if not 0 < tick <= MAX_TICK or (vector and not 0 < min(vector.values()) <= max(vector.values()) <= MAX_TICK):
             raise ValueError(f"{inc}:{tick} has a number out of bounds")
         until = None if head.lease is None else _until(head)
-        extra = extra_of(vector, sig, head.kind, head.expiry, until)
+        extra = extra_of(vector, sig, head.kind, head.expiry, until, head.lazy)
         return cls(inc, tick, checked_key(head.path), body, head.stamp, extra)
 
     @property
@@ -219,6 +228,11 @@ class Version(msgspec.Struct, eq=False, gc=False):
         """True if this version is a delete."""
         return self.extra.kind != VALUE
 
+    @property
+    def is_lazy(self) -> bool:
+        """True if this version may wait for the disk (R12)."""
+        return self.extra.lazy
+
     def is_gone(self, now_ms: int) -> bool:
         """Return whether this version reads as deleted: it is a tombstone or has expired."""
         extra = self.extra
@@ -245,7 +259,7 @@ class Version(msgspec.Struct, eq=False, gc=False):
         """Return this version without its vector, for use once it is stable."""
         extra = self.extra
         return msgspec.structs.replace(
-            self, extra=extra_of(NO_VECTOR, extra.sig, extra.kind, extra.expiry, extra.until)
+            self, extra=extra_of(NO_VECTOR, extra.sig, extra.kind, extra.expiry, extra.until, extra.lazy)
         )
 
     @property

@@ -25,6 +25,8 @@ class GarbageCollector:
         self._acks: Final = acks
         self._processes: Final = acks.processes
         self._floors: dict[Incarnation, Ticks] = {}
+        self._earlier: dict[bytes, Version] = {}
+        """For a lazy version with a vector, the first one seen at its path with the same incarnation and vector."""
         self.due: int | None = None
         self._left = 0
         self.blocked: dict[bytes, None] = {}
@@ -52,7 +54,9 @@ class GarbageCollector:
         batch = list(islice(unsettled, min(self._left, self._state.limits.forget_batch)))
         for key in batch:
             del unsettled[key]
-            if not self._settle(key, now):
+            if self._settle(key, now):
+                self._earlier.pop(key, None)
+            else:
                 unsettled[key] = None  # requeue at the end, so that the next batch has other paths
         self._left -= len(batch)
         if self._left > 0 and batch:
@@ -75,6 +79,19 @@ class GarbageCollector:
             return False
         return all(self._floor(inc).covers(1, tick) for inc, tick in version.vector.items())
 
+    def _outlived_its_vector(self, version: Version) -> bool:
+        """Return whether a lazy version inherited its vector from one that has become stable since.
+
+        A reading may be replaced sooner than it is stored, every time. It would then never be stable itself.
+        """
+        if not version.is_lazy:
+            return False
+        earlier = self._earlier.get(version.key)
+        if earlier is None or earlier.inc != version.inc or earlier.vector != version.vector:
+            self._earlier[version.key] = version
+            return False
+        return self.is_stable(earlier)
+
     def _settle(self, key: bytes, now: Now) -> bool:
         """Strip and forget versions at one path. Return whether the path needs no further work."""
         state = self._state
@@ -84,7 +101,9 @@ class GarbageCollector:
             return True
         # An expiry is decided by each node's own clock: wait until it has passed on all of them.
         gone_by = now.trusted - state.limits.max_skew_ms
-        new: Siblings = tuple(v.stripped() if v.vector and self.is_stable(v) else v for v in siblings)
+        new: Siblings = tuple(
+            v.stripped() if v.vector and (self.is_stable(v) or self._outlived_its_vector(v)) else v for v in siblings
+        )
         new = self._forget(new, gone_by)
         self._note_blocked(key, new, gone_by)
         if [(v.dot, len(v.vector)) for v in new] != [(v.dot, len(v.vector)) for v in siblings]:

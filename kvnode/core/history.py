@@ -97,6 +97,11 @@ class Recorder:
                 by = next((other.dot for other in new if other.covers(version)), None)
                 self._new.append(past_of(version, by, keep, now_ms))
 
+    @property
+    def waiting(self) -> int:
+        """The number of rows that :meth:`take` would return."""
+        return len(self._new)
+
     def take(self) -> tuple[Past, ...]:
         """Return the rows recorded since the last call."""
         if not self._new:

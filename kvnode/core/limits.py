@@ -21,6 +21,12 @@ class Limits:
     """The longest author or principal."""
     max_batch_changes: int = 10_000
     """Maximum number of changes in an atomic batch."""
+    max_lazy_ms: int = 30_000
+    """Lazy writes are on disk within this time. A tenth of it is left for the commit."""
+    max_lazy_rows: int = 5_000
+    """Lazy writes are stored sooner if this many entries and history rows are waiting."""
+    max_lazy_bytes: int = 1 << 23
+    """Lazy writes are stored sooner if their bodies, including replaced ones, add up to this size."""
     chunk_bytes: int = 1 << 16
     """Approximate size of the messages in a session."""
     window_bytes: int = 1 << 19

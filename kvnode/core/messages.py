@@ -224,6 +224,12 @@ class AckAsk(Message, frozen=True, array_like=True, tag=16):
     ticks: Mapping[Incarnation, int]
 
 
+class Receipt(Message, frozen=True, array_like=True, tag=18):
+    """The ticks that the sender knows of these incarnations, on disk or not. Sent after receiving lazy writes."""
+
+    known: Ranges
+
+
 class Ping(Message, frozen=True, array_like=True, tag=20):
     """Liveness probe of a link, answered by :class:`Pong` with the same number."""
 

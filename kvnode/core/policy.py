@@ -61,7 +61,12 @@ def live(siblings: Siblings, now_ms: int) -> Siblings:
 
 
 def in_conflict(siblings: Siblings) -> bool:
-    """Return whether the siblings conflict. A durable tombstone under volatile values is not a conflict (R7)."""
+    """Return whether the siblings conflict.
+
+    A durable tombstone under volatile values does not count (R7), nor does a lazy write that its node lost (R12).
+    """
+    if len(siblings) > 1:
+        siblings = tuple(v for v in siblings if not was_lost(v, siblings))
     if len(siblings) < 2:
         return False
     counted = [v for v in siblings if not (v.is_tombstone and not is_volatile(v.inc))]
@@ -69,6 +74,12 @@ def in_conflict(siblings: Siblings) -> bool:
     if durable_tombstones and counted and all(is_volatile(v.inc) for v in counted):
         return len(counted) > 1
     return any(not v.is_tombstone for v in siblings)
+
+
+def was_lost(version: Version, siblings: Siblings) -> bool:
+    """Return whether this is a lazy write beside a newer one by the same node, which must have lost it in a crash."""
+    name = name_of(version.inc)
+    return version.is_lazy and any(name_of(v.inc) == name and v.order > version.order for v in siblings)
 
 
 def read(siblings: Siblings, policy: Policy, now_ms: int, unpack: Unpack) -> Reading | None:

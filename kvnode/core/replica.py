@@ -7,7 +7,7 @@ is the time to call :meth:`Replica.wake`.
 Its components are `state` (the data), `sync` (digests, sessions, relay), `acks`, `settle` (reconciliation), `forget`
 (garbage collection), `identity` (incarnations and records) and `events`. Peer messages enter through :mod:`.dispatch`.
 Input is checked by :mod:`.handshake`, :mod:`.apply_remote` and, for local writes, :mod:`.validation`. Comments cite the
-rules R1 to R11 of docs/internals/rules.md.
+rules R1 to R12 of docs/internals/rules.md.
 """
 
 from __future__ import annotations
@@ -15,7 +15,9 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from typing import Final
 
-from . import coverage
+import msgspec
+
+from . import coverage, lost_readings
 from .acks import Acks
 from .apply_remote import RemoteChanges
 from .dispatch import Inbound, Parts
@@ -29,6 +31,7 @@ from .messages import LEAF, MORE_LINKS, PROTOCOL_MAX, PROTOCOL_MIN, Event, Hello
 from .path import Path, Pattern, path_key
 from .peer_state import PeerState
 from .policy import Policy
+from .receipts import Receipts
 from .reconcile import Reconciler
 from .state import State
 from .sync import Sync
@@ -71,7 +74,8 @@ class Replica:
         self.settle: Final = Reconciler(self.state, self.links, self._send, intake.take, self.sync.dropped)
         self.forget: Final = GarbageCollector(self.state, self.acks)
         self.events: Final = Events(self.state, self.links, self._send)
-        parts = Parts(self.acks, self.sync, self.settle, self.forget, self.identity, self.events)
+        self._receipts: Final = Receipts(self.state, self.links, self._send, self.sync.lazy)
+        parts = Parts(self.acks, self.sync, self.settle, self.forget, self.identity, self.events, self._receipts)
         self._inbound: Final = Inbound(self.state, self.links, parts, intake, self.cluster, self._cut)
         self._made: list[Version] = []
         """Local writes since the last :meth:`take_effects`, which offers them to peers as one batch."""
@@ -172,6 +176,8 @@ class Replica:
         (version,) = siblings
         if version.is_tombstone or version.expiry is not None or bytes(version.details.value) != change.value:
             return None
+        if version.is_lazy and not change.lazy:
+            return None  # this writer wants more than was promised for that version
         return Wrote(version.dot, version.stamp, unchanged=True)
 
     def _write(self, change: Change, now: Now) -> Wrote:
@@ -187,12 +193,14 @@ class Replica:
                 coverage.hit("volatile-over-durable")
                 durable = tuple(v for v in over if not is_volatile(v.inc))
                 self._add_own(key, Change(change.path, None, change.author), inc, durable, now)
-            inc = volatile_twin(inc)
+            inc, change = volatile_twin(inc), msgspec.structs.replace(change, lazy=False)
             over = tuple(v for v in state.tree.get(key) if is_volatile(v.inc))  # R7
         return self._add_own(key, change, inc, over, now)
 
-    def _add_own(self, key: bytes, change: Change, inc: Incarnation, over: Siblings, now: Now) -> Wrote:
-        """Write over these siblings."""
+    def _add_own(
+        self, key: bytes, change: Change, inc: Incarnation, over: Siblings, now: Now, written_ms: int | None = None
+    ) -> Wrote:
+        """Write over these siblings. `written_ms` is the time of the write that this one repeats."""
         state = self.state
         tick = state.counters.get(inc, 0) + 1
         state.counters[inc] = tick
@@ -204,11 +212,28 @@ class Replica:
             vector = vector_over(over, inc) or NO_VECTOR
         stamp = state.clock.tick(now.wall, above)
         lease = None if change.ttl_ms is None else Lease(state.name, change.ttl_ms)
-        written_ms = None if stamp <= state.clock.last else max(now.wall, 0)  # lifted above a clock that is far ahead
+        if written_ms is None and stamp > state.clock.last:  # lifted above a clock that is far ahead
+            written_ms = max(now.wall, 0)
         version = Version.written(dot, vector, key, change, stamp, lease, written_ms)
         state.add(key, version)
         self._made.append(version)
         return Wrote(dot, stamp)
+
+    def _replace_lost(self, now: Now) -> None:
+        """Repeat this run's writes over the lazy ones of earlier runs that have come back (R12)."""
+        state = self.state
+        if self.name in self.acks.processes.suspects:
+            return  # the other run may be a clone, which would do the same
+        keys, state.beside_lazy = state.beside_lazy, {}
+        for key in keys:
+            found = lost_readings.overtaken(state.tree.get(key), state.inc)
+            if found is None:
+                continue
+            coverage.hit("lost-reading")
+            own, lost = found
+            for version in lost:
+                state.withdraw(key, version)
+            self._add_own(key, lost_readings.change_of(own), own.inc, (own, *lost), now, own.details.time_ms)
 
     def _write_own(self, change: Change, now: Now) -> None:
         """Write this node's own record. The identity component does its own checks."""
@@ -328,6 +353,7 @@ class Replica:
         """Run any work that is due."""
         self.follow_clock(now)
         self.sync.wake(now)
+        self._receipts.wake(now)
         voided = self.forget.wake(now)
         self.sync.dirty_others(voided, None, now)
         if self.forget.newly_blocked:
@@ -360,8 +386,12 @@ class Replica:
         due = self.identity.due  # called in every turn of the driver, so avoid building lists
         if self.forget.due is not None and self.forget.due < due:
             due = self.forget.due
+        if self.state.store_at is not None and self.state.store_at < due:
+            due = self.state.store_at
         if self.links:
             due = min(due, self.acks.beat_at)
+            if self._receipts.due is not None and self._receipts.due < due:
+                due = self._receipts.due
             for link in self.links.values():
                 due = self.sync.due(link, min(due, link.check_at))
                 if link.ack_at is not None and link.ack_at < due:
@@ -373,6 +403,8 @@ class Replica:
 
     def take_effects(self) -> list[Effect]:
         """Return the pending effects in order; see :mod:`.effects`."""
+        if self.state.beside_lazy:
+            self._replace_lost(self._last)
         if self.state.nodes_changed:
             self.identity.look(self._last)
             if self.state.behind and not self.state.members - {self.name}:
@@ -389,7 +421,7 @@ class Replica:
             self._prompt = False
             self.sync.hurry()
         self.sync.flush()
-        return self.state.take()
+        return self.state.take(self._last)
 
     def _send(self, link: PeerState, message: Message) -> None:
         self.state.send(link.id, link.seq_out, message)

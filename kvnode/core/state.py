@@ -16,7 +16,7 @@ from . import coverage, system
 from .deadlines import Deadlines
 from .dot_index import DotIndex
 from .effects import Close, Deliver, Effect, LinkId, Loaded, Notify, Now, Persist, Report, Send
-from .entry import PLAIN, VALUE, Siblings, Version, encode_one, encode_record, fingerprint, merge
+from .entry import LAZY, PLAIN, VALUE, Siblings, Version, encode_one, encode_record, fingerprint, merge
 from .history import Recorder
 from .hlc import Clock, wall_ms
 from .limits import Limits
@@ -36,6 +36,14 @@ class State:
 
     `name` is the node name, `session` is random per process, and `view` is None for a full replica.
     """
+
+    hurried = False
+    """True if a writer on a peer is waiting for its changes to become durable here."""
+    store_at: int | None = None
+    """The time at which the waiting lazy writes must be stored, or None if there are none (R12)."""
+    _pressing = False
+    """True if the next :meth:`take` must store everything that has changed."""
+    _lazy_bytes = 0
 
     def __init__(
         self,
@@ -89,8 +97,8 @@ class State:
         self._marks_changed = False
         self.volatile_grown: dict[Incarnation, None] = {}
         """Volatile incarnations with new ticks to acknowledge. These count as durable once they are held (R7)."""
-        self.hurried = False
-        """True if a writer on a peer is waiting for its changes to become durable here."""
+        self.beside_lazy: dict[bytes, None] = {}
+        """Keys at which a lazy version has got siblings; see lost_readings.py."""
         self._token = 0
         self._pending: deque[tuple[int, dict[Incarnation, Ticks | None], frozenset[Incarnation]]] = deque()
         self._sends: list[Send | Close] = []
@@ -112,12 +120,16 @@ class State:
             self.index(key, version)
         if not new:
             self.unsettled.pop(key, None)
+        if len(new) > 1 and any(v.is_lazy for v in new):
+            self.beside_lazy[key] = None
         if len(new) > 1 and in_conflict(new):
             self.conflicts[key] = None
         elif self.conflicts:
             self.conflicts.pop(key, None)
         if _differs_on_disk(old, new):
             self._rows[key] = None
+            if len(new) != 1 or not new[0].is_lazy:
+                self._pressing = True
             if old and self.history.keeps:
                 self.history.replaced(old, new, wall_ms(self.clock.last) - self._doubt)
         if key.startswith(SYSTEM_KEY):
@@ -162,7 +174,7 @@ class State:
             places = self.live[version.inc] = DotIndex()
         places.set(version.tick, key)
         extra = version.extra
-        if extra is PLAIN:
+        if extra is PLAIN or extra is LAZY:
             return
         if extra.kind != VALUE:
             self.tombstones += 1
@@ -180,6 +192,10 @@ class State:
         durable = not is_volatile(inc)
         if durable:
             self.known_changed[inc] = None
+            if version.extra.lazy:
+                self._lazy_bytes += len(version.body)
+            else:
+                self._pressing = True
         else:
             self.durable.add(inc, version.tick)
             self.volatile_grown[inc] = None
@@ -229,6 +245,7 @@ class State:
             self.volatile_grown[inc] = None
         else:
             self.known_changed[inc] = None
+            self._pressing = True
         return True
 
     def holds(self, dot: tuple[Incarnation, int], key: bytes) -> bool:
@@ -381,19 +398,41 @@ class State:
         """The token of the transaction that will store the pending changes."""
         return self._token + 1
 
-    def take(self) -> list[Effect]:
-        """Return all effects since the last call, in durability order."""
+    def withdraw(self, key: bytes, version: Version) -> None:
+        """Drop the queued notifications that show this version, because it is about to be replaced."""
+        self._notes = [n for n in self._notes if not (isinstance(n, Notify) and n.key == key and version in n.siblings)]
+
+    def store_now(self) -> None:
+        """Make the next :meth:`take` store the lazy writes that are waiting."""
+        self._pressing = True
+
+    def is_waiting(self, key: bytes) -> bool:
+        """Return whether this entry has a change that has not been handed to the store."""
+        return key in self._rows
+
+    def take(self, now: Now | None = None) -> list[Effect]:
+        """Return all effects since the last call, in durability order. Lazy writes can wait only if `now` is given."""
         out: list[Effect] = []
-        if self._to_persist():
+        if self._to_persist(now):
             out.append(self._persist())
         out += self._sends
         out += self._notes
         self._sends, self._notes = [], []
         return out
 
-    def _to_persist(self) -> bool:
-        changed = self._rows or self.known_changed or self._marks_changed or self.doubted_changed
-        return bool(changed) or self.quarantine.changed
+    def _to_persist(self, now: Now | None) -> bool:
+        """Return whether a transaction is due. Lazy writes wait, but any transaction includes them all (R12)."""
+        pressing, self._pressing = self._pressing, False
+        if self._marks_changed or self.doubted_changed or self.quarantine.changed:
+            return True
+        if not (self._rows or self.known_changed):
+            return False
+        limits = self.limits
+        if pressing or now is None or self._lazy_bytes >= limits.max_lazy_bytes:
+            return True
+        if self.store_at is None:
+            self.store_at = now.mono + limits.max_lazy_ms * 9 // 10
+        return now.mono >= self.store_at or len(self._rows) + self.history.waiting >= limits.max_lazy_rows
 
     def _persist(self) -> Persist:
         self._token += 1
@@ -407,11 +446,13 @@ class State:
         if self.view_changed:
             meta[VIEW_META], self.view_changed = encode_view(self.view), False
         self._rows, self.known_changed, self._marks_changed, self.doubted_changed = {}, {}, False, False
-        return Persist(self._token, rows, known, meta, self.quarantine.take_changed(), self.history.take())
+        dense, self.store_at, self._lazy_bytes = self.store_at is not None, None, 0
+        return Persist(self._token, rows, known, meta, self.quarantine.take_changed(), self.history.take(), dense)
 
     def rewrite(self, key: bytes) -> None:
         """Store this entry again because its stored record is damaged."""
         self._rows[key] = None
+        self._pressing = True
 
     def record(self, key: bytes) -> bytes | None:
         """Return an entry's stored record as of the completion of all pending writes, or None if it has none."""

@@ -107,6 +107,8 @@ class Waiting:
 
     def _is_reached(self, write: PendingWrite) -> bool:
         level = write.level
+        if level is acks.LAZY:
+            return True
         if level is acks.DISK and len(write.wrote) == 1:  # fast path for the common case
             return self._replica.durable_here(write.wrote[0].dot)
         return all(acks.missing(level, wrote.dot, self._replica) is None for wrote in reversed(write.wrote))

@@ -3,6 +3,7 @@
 =========== ==================================================================
 level       answered when
 =========== ==================================================================
+``lazy``    this node has the change, and all nodes may take their time to store it
 ``memory``  this node has the change
 ``disk``    it is durable here (the default)
 ``peer:N``  it is durable at N other members, whatever this node's own disk says
@@ -40,20 +41,21 @@ class AckLevel(NamedTuple):
         return f"peer:{self.peers}" if self.kind == "peer" else self.kind
 
 
+LAZY: Final = AckLevel("lazy")
 MEMORY: Final = AckLevel("memory")
 DISK: Final = AckLevel("disk")
 ALL: Final = AckLevel("all")
-_PLAIN: Final = {level.kind: level for level in (MEMORY, DISK, ALL)}
+_PLAIN: Final = {level.kind: level for level in (LAZY, MEMORY, DISK, ALL)}
 
 
 def parse_ack(text: str) -> AckLevel:
-    """Parse ``memory``, ``disk``, ``peer:N`` or ``all``. Raises ValueError."""
+    """Parse ``lazy``, ``memory``, ``disk``, ``peer:N`` or ``all``. Raises ValueError."""
     if text in _PLAIN:
         return _PLAIN[text]
     kind, _, count = text.partition(":")
     if kind == "peer" and len(count) <= 4 and count.isascii() and count.isdigit() and 1 <= int(count) <= MAX_PEERS:
         return AckLevel("peer", int(count))
-    raise ValueError(f"{text!r} is not an ack level; use memory, disk, peer:N (N from 1 to {MAX_PEERS}) or all")
+    raise ValueError(f"{text!r} is not an ack level; use lazy, memory, disk, peer:N (N from 1 to {MAX_PEERS}) or all")
 
 
 class Acknowledged(Protocol):
@@ -78,7 +80,7 @@ def missing(level: AckLevel, dot: Dot, replica: Acknowledged) -> Set[str] | None
 
     For ``peer:N``, these are all the members that still could.
     """
-    if level.kind == "memory":
+    if level.kind in ("lazy", "memory"):
         return None
     own = set() if replica.durable_here(dot) else {replica.name}
     if level.kind == "disk":

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Sequence
-from typing import Any, Final, TypeVar
+from typing import Any, BinaryIO, Final, TypeVar
 
 import anyio
 from anyio.abc import TaskStatus
@@ -127,6 +127,7 @@ class Driver:
                     await self._turns.run()
                     self._turn()
                 finally:
+                    self._store_lazy()
                     self._stopping = True
                     self.store.end()
                     tasks.cancel_scope.cancel()
@@ -139,6 +140,23 @@ class Driver:
         self._stopping = True
         if self._turns is not None:
             self._turns.end()
+
+    def _store_lazy(self) -> None:
+        """Hand the lazy writes that are waiting to the store."""
+        if self.replica.state.store_at is not None:
+            self.replica.state.store_now()
+            self._outlet.carry_out(self.replica.take_effects(), self._clock())
+
+    async def backup(self) -> BinaryIO:
+        """Return a copy of the store, including lazy writes. Raises StoreError, Stopping."""
+        self._store_lazy()
+        return await self.store.backup()
+
+    async def past(self, low: bytes, high: bytes, limit: int) -> list[tuple[bytes, bytes]]:
+        """Return history rows, including those of lazy writes. Raises StoreError, Stopping."""
+        if self.replica.state.history.waiting:
+            self._store_lazy()
+        return await self.store.past(low, high, limit)
 
     async def _write_shielded(self) -> None:
         with anyio.CancelScope(shield=True):
@@ -347,6 +365,13 @@ class Driver:
         result: T = call.result
         return result
 
+    def post(self, handler: Callable[..., None], *args: Any) -> bool:
+        """Call `handler` with the time and `args` in the next turn, unless the driver is stopping."""
+        if self._stopping:
+            return False
+        self._post(handler, *args)
+        return True
+
     def _run_call(self, now: Now, call: PendingCall) -> None:
         try:
             call.result = call.do(self.replica, now)
@@ -365,7 +390,7 @@ class Driver:
 
     def status(self) -> dict[str, Any]:
         """Return the state of the node as plain data; see :mod:`.status`."""
-        found = status_of(self.replica, self.store, self.reports, self.peer_rows())
+        found = status_of(self.replica, self.store, self.reports, self.peer_rows(), self.wall_ms())
         return found | {"counters": self.counters | {"log_lines_dropped": dropped_lines()}}
 
     # -- links -----------------------------------------------------------------------------------------------

@@ -46,6 +46,7 @@ def load_replica(
         max_value_bytes=config.limits.max_value_bytes,
         max_batch_changes=config.limits.max_batch_changes,
         max_skew_ms=config.limits.max_skew_ms,
+        max_lazy_ms=config.limits.max_lazy_ms,
     )
     loaded = store.load()
     if loaded.doubts:

@@ -29,8 +29,13 @@ class PeerRow:
     skew_ms: int | None = None
 
 
-def status_of(replica: Replica, store: Writer, reports: Reports, peers: Sequence[PeerRow]) -> dict[str, Any]:
-    """Return the full status. Members neither dialled nor accepted are listed as ``unlinked``."""
+def status_of(
+    replica: Replica, store: Writer, reports: Reports, peers: Sequence[PeerRow], wall_ms: int | None = None
+) -> dict[str, Any]:
+    """Return the full status. Members neither dialled nor accepted are listed as ``unlinked``.
+
+    Given the time, lazy writes that a reachable peer need not have stored yet count as `gathered`, not as `lag`.
+    """
     listed = {row.name for row in peers}
     reachable = replica.reachable()
     rows = [_peer(replica, row, reachable) for row in peers]
@@ -38,6 +43,9 @@ def status_of(replica: Replica, store: Writer, reports: Reports, peers: Sequence
     if state.view is None:  # a partial replica hears nothing about distant members
         for name in sorted(replica.members() - listed - {replica.name}):
             rows.append(_peer(replica, PeerRow(name, "", "unlinked"), reachable))
+    for row in rows:
+        if wall_ms is not None and row["lag"] and row["reachable"] and _is_gathering(replica, row["name"], wall_ms):
+            row["gathered"], row["lag"] = row["lag"], 0
     return {
         "node": replica.name,
         "session": f"{replica.session:016x}",
@@ -83,6 +91,26 @@ def lag(replica: Replica, name: str) -> int | None:
     """Count the changes known here that node `name` is not known to hold durably. Return None if unknown."""
     held = replica.acks.processes.current(name)
     return None if held is None or held.partial else _missing(replica.known, held.known)
+
+
+def _is_gathering(replica: Replica, name: str, wall_ms: int) -> bool:
+    """Return whether the only versions that are not on the disk of node `name` are lazy ones that are not yet due."""
+    held = replica.acks.processes.current(name)
+    if held is None or not held.known.map:
+        return False
+    limits, count = replica.limits, 0
+    for inc, places in replica.state.live.items():
+        missing = replica.known[inc] - held.known[inc]
+        if is_volatile(inc) or not missing:
+            continue
+        for tick in missing if len(missing) < places.count else (tick for tick in places if tick in missing):
+            key = places.get(tick)
+            for version in () if key is None else replica.tree.get(key):
+                if version.dot == (inc, tick):
+                    count += 1
+                    if not version.is_lazy or version.details.time_ms + limits.max_lazy_ms < wall_ms:
+                        return False
+    return count > 0
 
 
 def _missing(known: Known, held: Known) -> int:

@@ -204,7 +204,7 @@ class Writer:
             return
         self._pending, self._urgent = [], False
         try:
-            self._pace.held_up(self._timed(batch, dense=False))
+            self._pace.held_up(self._timed(batch, dense=_is_dense(batch)))
         except StoreError as err:
             self._failed(batch, err)
             self._commit_soon()
@@ -340,7 +340,7 @@ class Writer:
 
     async def _store_all(self, batch: Sequence[Persist]) -> None:
         """Commit, on the thread if it may block. Raises StoreError."""
-        dense = self._pace.is_slow
+        dense = self._pace.is_slow or _is_dense(batch)
         if not self._store.blocking:
             self._store.commit(batch, dense=dense)
         elif self._store.is_brief(batch):
@@ -360,7 +360,11 @@ class Writer:
             self._failing(why)
 
 
+def _is_dense(batch: Sequence[Persist]) -> bool:
+    return any([persist.dense for persist in batch])  # noqa: C419  # faster than a generator
+
+
 def merged(batch: Sequence[Persist]) -> Persist:
     """Merge a sequence of transactions into one with the same effect on the store."""
     whole = Batch(batch)
-    return Persist(batch[-1].token, whole.rows, whole.known, whole.meta, whole.quarantine, whole.past)
+    return Persist(batch[-1].token, whole.rows, whole.known, whole.meta, whole.quarantine, whole.past, _is_dense(batch))

@@ -1,4 +1,4 @@
-"""Slow client requests other than writes: events, retiring, loading and maintenance."""
+"""Client requests other than writes: events, retiring, loading and maintenance."""
 
 from __future__ import annotations
 
@@ -11,9 +11,9 @@ from anyio.abc import TaskGroup
 from kvnode.codec import client_messages as p
 from kvnode.core.effects import Now, Refused
 from kvnode.core.entry import decode_record
-from kvnode.core.replica import Replica
+from kvnode.core.path import Path
 from kvnode.node.driver import Driver
-from kvnode.node.errors import NodeError, RefusedError
+from kvnode.node.errors import NodeError, RefusedError, Stopping
 
 from .admin import Answer, Inspector
 from .limits import ClientLimits
@@ -76,19 +76,18 @@ class ClientCalls:
     def _send_event(self, request: p.SendEvent) -> None:
         path = checked_path(request.path)
         check_value(request.value)
+        if not self._driver.post(self._send_checked_event, request, path):
+            self._send(failure(request.id, Stopping()))
+
+    def _send_checked_event(self, now: Now, request: p.SendEvent, path: Path) -> None:
         author = self._author if request.author is None else request.author
-
-        def send_here(replica: Replica, now: Now) -> None:
-            event = replica.send_event(path, request.value, author, now, self._principal)
-            if isinstance(event, Refused):
-                raise RefusedError(event)
-            self._senders[event.seq] = self
-
-        async def send() -> p.Message:
-            await self._driver.call(send_here)
-            return p.Done(request.id)
-
-        self._later(request.id, send)
+        event = self._driver.replica.send_event(path, request.value, author, now, self._principal)
+        if isinstance(event, Refused):
+            self._send(failure(request.id, RefusedError(event)))
+            return
+        self._senders[event.seq] = self
+        if not request.quiet:
+            self._send(p.Done(request.id))
 
     def _retire(self, request: p.Retire) -> None:
         async def retire() -> p.Message:

@@ -164,7 +164,7 @@ class ChangesStream(Stream):
             start, end = (row_key(low), rows_end(low)) if high is None else (low, high + b"\xff")
             step = FEW_ROWS
             at, past, reaches = b"", list[Version](), False
-            while rows := await self._driver.store.past(start, end, step):
+            while rows := await self._driver.past(start, end, step):
                 for row, record in rows:
                     key, place = parts_of(row)
                     if key != at:

@@ -207,6 +207,11 @@ class FollowStream(Stream):
     # -- output ----------------------------------------------------------------------------------------------
 
     @property
+    def backlog(self) -> int:
+        """The number of items that are waiting to be sent."""
+        return len(self._queue) + len(self._newest)
+
+    @property
     def ready(self) -> bool:
         """True if there is something to send."""
         if self._begin is not None:
@@ -336,7 +341,7 @@ class Followers:
                 touched[stream] = None
         for stream in touched:
             stream.end_turn()
-            stream.wake()
+            (stream.hold or stream.wake)()
 
     def deliver(self, row: EventRow, sender: object = None) -> None:
         """Dispatch an event that `sender` sent to this node."""

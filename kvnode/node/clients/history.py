@@ -41,7 +41,7 @@ class Recall:
         for _ in range(TRIES):
             siblings = replica.tree.get(key)
             try:
-                rows = await self._driver.store.past(low, high, limit + 1)
+                rows = await self._driver.past(low, high, limit + 1)
             except StoreError as err:
                 raise RequestError("store_unavailable", str(err)) from None
             if replica.tree.holds(key, siblings):

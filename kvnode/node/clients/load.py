@@ -24,6 +24,7 @@ def take_in(replica: Replica, records: Sequence[Siblings], now: Now) -> int:
                 replica.state.clock.observe(version.stamp, now.wall)
                 replica.state.add(version.key, version)
                 new.append(version)
+    replica.state.store_now()
     replica.sync.offer(new, None, now)
     return len(new)
 

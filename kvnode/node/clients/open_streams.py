@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from contextlib import suppress
+from functools import partial
 from typing import Any, Final
 
 import anyio
@@ -21,8 +22,22 @@ from .gate import Gate
 from .rows import Scope
 from .shared import Shared
 from .streams import BackupStream, Cursor, DumpStream, Emit, EventStream, Stream, TreeStream
-from .validation import RequestError, behind, checked_known, checked_path, checked_patterns, checked_scope, obtainable
+from .validation import (
+    RequestError,
+    behind,
+    checked_known,
+    checked_path,
+    checked_patterns,
+    checked_scope,
+    is_lost,
+    obtainable,
+)
 from .watch import WatchStream
+
+MAX_BATCH_MS: Final = 60_000
+"""The longest time for which a stream's changes are held back."""
+BATCH_ROWS: Final = 1_000
+"""A batch is sent early once it has this many changes."""
 
 
 class OpenStreams:
@@ -45,6 +60,8 @@ class OpenStreams:
         self._owner: Final = owner
         self._streams: Final[dict[int, Stream]] = {}
         self._dirty: dict[Stream, None] = {}
+        self._held: Final[set[Stream]] = set()
+        """The streams whose batch is waiting for its time."""
         self._pump: Final = callback(self._produce)
         self._output_full = anyio.Event()
         self.handlers: Final[Mapping[type[p.Message], Callable[[Any], None]]] = {
@@ -127,6 +144,19 @@ class OpenStreams:
             self._dirty[stream] = None
             self._pump.ask()
 
+    def _hold(self, stream: WatchStream | FollowStream, seconds: float) -> None:
+        """Send a stream's changes after a delay, or now if there are many."""
+        if stream.backlog >= BATCH_ROWS:
+            self._touch(stream)
+        elif stream not in self._held:
+            self._held.add(stream)
+            self._tasks.start_soon(self._release, stream, seconds)
+
+    async def _release(self, stream: Stream, seconds: float) -> None:
+        await anyio.sleep(seconds)
+        self._held.discard(stream)
+        self._touch(stream)
+
     def end(self, id: int) -> None:
         """Remove a finished or cancelled stream."""
         stream = self._streams.pop(id, None)
@@ -153,7 +183,7 @@ class OpenStreams:
         self._open(DumpStream(request.id, request.credits, cursor, self._driver.replica))
 
     def _backup(self, request: p.Backup) -> None:
-        stream = BackupStream(request.id, request.credits, self._driver.store.backup)
+        stream = BackupStream(request.id, request.credits, self._driver.backup)
         self._open(stream)
         self._tasks.start_soon(stream.begin)
 
@@ -221,6 +251,8 @@ class OpenStreams:
     def _begin(self, stream: WatchStream | FollowStream, request: p.Watch | Follow, context: Known | None) -> None:
         """Start the initial pass once this node has caught up with the client's context."""
         replica = self._driver.replica
+        if request.batch_ms > 0:
+            stream.hold = partial(self._hold, stream, min(request.batch_ms, MAX_BATCH_MS) / 1000)
         if self._gate.view is not None:
             context = None  # a filtered stream always starts with a full snapshot
         if context is None and replica.is_current:
@@ -229,6 +261,8 @@ class OpenStreams:
 
         async def begin_later() -> None:
             wait_s = min(max(request.wait_ms, 0), self._limits.wait_ms) / 1000
+            if context is not None and is_lost(obtainable(context, replica), replica):
+                wait_s = 0
             deadline = anyio.current_time() + wait_s
             knows = context is None or await self._driver.wait_known(obtainable(context, replica), wait_s)
             current = await self._driver.wait_current(max(deadline - anyio.current_time(), 0))

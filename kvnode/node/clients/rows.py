@@ -10,7 +10,7 @@ import msgspec
 from kvnode.codec.client import encode_part
 from kvnode.codec.client_messages import CONFLICT, CUT, EXPIRED, KEYS, STALE, Got
 from kvnode.codec.values import ValueCodecError, pack, unpack
-from kvnode.core.entry import NIL, PLAIN, VALUE, Siblings, Version
+from kvnode.core.entry import LAZY, NIL, PLAIN, VALUE, Siblings, Version
 from kvnode.core.path import Path, Pattern, key_range_end, path_key
 from kvnode.core.policy import Policy, in_conflict, live, read
 from kvnode.core.ticks import Known
@@ -114,13 +114,13 @@ class RowEncoder:
 
     def reads(self, siblings: Siblings) -> bool:
         """Return whether the entry currently has a value."""
-        if len(siblings) == 1 and siblings[0].extra is PLAIN:
+        if len(siblings) == 1 and (siblings[0].extra is PLAIN or siblings[0].extra is LAZY):
             return True
         return bool(self.live_dots(siblings))
 
     def live_dots(self, siblings: Siblings) -> Sequence[tuple[str, int]]:
         """Return the dots of the versions that currently hold a value."""
-        if len(siblings) == 1 and siblings[0].extra is PLAIN:
+        if len(siblings) == 1 and (siblings[0].extra is PLAIN or siblings[0].extra is LAZY):
             return ((siblings[0].inc, siblings[0].tick),)
         now = self._wall_ms()
         return [(v.inc, v.tick) for v in siblings if not v.is_gone(now)]

@@ -135,7 +135,7 @@ class ClientServer:
                 key, siblings = change.key, change.siblings
                 for watch in watches.of(key, siblings):
                     watch.notify(key, siblings)
-                    watch.wake()
+                    (watch.hold or watch.wake)()
         if len(self.followers):
             self.followers.notify(changes)
 

@@ -136,6 +136,7 @@ class ClientSession:
             self._gate.rights = Rights(())
             self._connection.close("the login was withdrawn")
             return
+        self._trust.changed()
         rights = self._shared.membership.rights(self._caller)
         if rights.operator != self._gate.rights.operator:
             self._connection.close("the user's rights have changed")  # an operator's streams are unfiltered

@@ -48,6 +48,8 @@ class Stream(ABC):
         """Whether its last message has been emitted."""
         self.wake: Callable[[], None] = _nothing
         """Call this when the stream may have become ready."""
+        self.hold: Callable[[], None] | None = None
+        """If the client wants batches, call this instead of `wake` after a change."""
 
     def grant(self, credits: int) -> None:
         """Add credits granted by the client."""

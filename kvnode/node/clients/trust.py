@@ -23,6 +23,8 @@ from .validation import RequestError
 
 POLL_S: Final = 20.0
 """How long one request waits for a newcomer."""
+MAX_WAIT_MS: Final = 600_000
+"""The longest wait for a change of the trust set."""
 
 Answer = Callable[[Any], Awaitable[Any]]
 
@@ -35,6 +37,7 @@ class TrustCalls:
         self._caller: Final = caller
         self._knocks: Final[deque[tuple[int, Knock]]] = deque(maxlen=64)
         self._knocked = anyio.Event()
+        self._changed = anyio.Event()
         self._end: Callable[[], None] | None = None
         self.answers: Final[Mapping[type[Message], Answer]] = {
             t.TrustGet: self._get,
@@ -50,7 +53,16 @@ class TrustCalls:
         if self._end is not None:
             self._end()
 
+    def changed(self) -> None:
+        """Answer the requests that wait for a change of the trust set."""
+        self._changed.set()
+        self._changed = anyio.Event()
+
     async def _get(self, request: t.TrustGet) -> Any:
+        identity = self._membership.identity
+        if request.wait_ms > 0 and request.known == (b"" if identity is None else identity.trust.hash):
+            with anyio.move_on_after(min(request.wait_ms, MAX_WAIT_MS) / 1000):
+                await self._changed.wait()
         identity = self._membership.identity
         if identity is None:
             return {"hash": None}

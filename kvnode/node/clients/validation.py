@@ -36,6 +36,14 @@ def obtainable(context: Known, replica: Replica) -> Known:
     return Known({inc: ticks for inc, ticks in context.map.items() if not is_over(inc)})
 
 
+def is_lost(context: Known, replica: Replica) -> bool:
+    """Return whether a context has writes that this node lost in a crash, and no other member could supply (R12)."""
+    name = replica.name
+    if replica.members() != {name} or replica.state.view is not None:
+        return False
+    return any(name_of(inc) == name and replica.known[inc] for inc in lacking(context, replica.known).map)
+
+
 def lacking(wanted: Known, known: Known) -> Known:
     """Return the part of `wanted` that is not in `known`."""
     missing = {inc: ticks - known[inc] for inc, ticks in wanted.map.items()}
@@ -114,8 +122,13 @@ def check_value(value: bytes) -> None:
         raise RequestError("bad_value", str(err)) from None
 
 
-def checked_changes(ops: Sequence[p.Op], author: str, principal: str | None = None) -> list[Change]:
-    """Validate the writes of a batch. `principal` is the authenticated writer. Raises RequestError."""
+def checked_changes(
+    ops: Sequence[p.Op], author: str, principal: str | None = None, *, lazy: bool = False
+) -> list[Change]:
+    """Validate the writes of a batch. `principal` is the authenticated writer. Deletes are never `lazy`.
+
+    Raises RequestError.
+    """
     changes: list[Change] = []
     for op in ops:
         value = op.value
@@ -123,5 +136,8 @@ def checked_changes(ops: Sequence[p.Op], author: str, principal: str | None = No
             check_value(value)
         expect = None if op.expect is None else frozenset([Dot(*dot) for dot in op.expect])
         path, key = _checked(op.path)
-        changes.append(Change(path, value, author, expect, op.expiry, principal, op.ttl_ms, op.if_changed, key))
+        is_lazy = lazy and value is not None
+        changes.append(
+            Change(path, value, author, expect, op.expiry, principal, op.ttl_ms, op.if_changed, key, is_lazy)
+        )
     return changes

@@ -109,6 +109,11 @@ class WatchStream(Stream):
     # -- output ----------------------------------------------------------------------------------------------
 
     @property
+    def backlog(self) -> int:
+        """The number of items that are waiting to be sent."""
+        return len(self._queue) + len(self._newest)
+
+    @property
     def ready(self) -> bool:
         """True if there is something to send."""
         if self._begin is not None:

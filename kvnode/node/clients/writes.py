@@ -10,7 +10,7 @@ from kvnode.core.effects import Change
 from kvnode.core.path import Path
 from kvnode.data.budget import Budget
 from kvnode.data.value_types import MAX_STEPS
-from kvnode.node.acks import parse_ack
+from kvnode.node.acks import LAZY, MEMORY, parse_ack
 from kvnode.node.driver import Driver
 from kvnode.node.errors import RefusedError
 from kvnode.node.pending import PendingWrite
@@ -69,17 +69,20 @@ class ClientWrites:
         if id in self._waiting:
             raise RequestError("bad_request", f"the id {id} is in use")
         author = self._author if request.author is None else request.author
-        changes = checked_changes(request.ops, author, self._principal)
-        if not changes:
-            raise RequestError("bad_request", "the batch is empty")
         try:
             level = parse_ack(request.ack)
         except ValueError as err:
             raise RequestError("bad_request", str(err)) from None
+        if request.lazy and level is MEMORY:
+            level = LAZY
+        changes = checked_changes(request.ops, author, self._principal, lazy=level is LAZY)
+        if not changes:
+            raise RequestError("bad_request", "the batch is empty")
         if self._types is not None and self._types.concerns(changes) and not self._fit(self._types, id, changes):
             return
         due = mono + min(max(request.timeout_ms, 0), self._timeout_ms)
-        write = self._waiting[id] = PendingWrite(changes, level, due, self._answer, id)
+        done = self._answer_quietly if request.quiet else self._answer
+        write = self._waiting[id] = PendingWrite(changes, level, due, done, id)
         self._driver.submit(write)
 
     def _fit(self, types: TypeGuard, id: int, changes: list[Change]) -> bool:
@@ -99,9 +102,16 @@ class ClientWrites:
             self._driver.abandon(write)
 
     def close(self) -> None:
-        """Clean up after the client has disconnected."""
-        for id in list(self._waiting):
-            self.cancel(id)
+        """Clean up after the client has disconnected. Quiet writes still take effect: it had no answer to wait for."""
+        for id, write in list(self._waiting.items()):
+            if write.done != self._answer_quietly:
+                self.cancel(id)
+
+    def _answer_quietly(self, write: PendingWrite) -> None:
+        if write.error is None:
+            del self._waiting[write.id]
+        else:
+            self._answer(write)
 
     def _answer(self, write: PendingWrite) -> None:
         id = write.id

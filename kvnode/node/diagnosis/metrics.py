@@ -90,7 +90,7 @@ def metrics_of(status: Mapping[str, Any]) -> list[Metric]:
     counters = status["counters"]
     store, peers = status["store"], [row for row in status["peers"] if row["name"]]
     linked = {row["name"]: False for row in peers} | {row["name"]: True for row in peers if row["state"] == "linked"}
-    lags = {row["name"]: row["lag"] for row in peers if row["lag"] is not None}
+    lags = {row["name"]: row["lag"] + row.get("gathered", 0) for row in peers if row["lag"] is not None}
     equal = {row["name"]: row["equal_at"] / 1000 for row in peers if row["equal_at"] is not None}
     diverged = {row["name"]: False for row in peers} | {row["name"]: True for row in peers if row["diverged"]}
     history = status["history"]

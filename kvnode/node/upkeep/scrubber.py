@@ -128,6 +128,8 @@ def suspects(replica: Replica, low: bytes, end: bytes, rows: Mapping[bytes, byte
 
 def fault_of(replica: Replica, key: bytes, record: Stored) -> Fault:
     """Compare a stored record with what memory would store."""
+    if replica.state.is_waiting(key):
+        return "sound"  # a lazy write is about to replace the record
     wanted = replica.state.record(key)
     if record == (MISSING if wanted is None else wanted):
         return "sound"

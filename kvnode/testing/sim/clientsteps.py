@@ -33,6 +33,9 @@ def propose(world: World, label: str, changes: list[Change], level: str) -> None
         world.log("unavailable", label)
         return
 
+    if level == "lazy":
+        changes = [msgspec.structs.replace(change, lazy=change.value is not None) for change in changes]
+
     def call(replica: Replica, now: Now) -> None:
         _propose(world, process, replica, changes, level, now)
 
@@ -84,6 +87,9 @@ def _note_write(
     key, dot = change.path.key, wrote.dot
     over = [d for d in before[key] if is_volatile(d.inc) or not is_volatile(dot.inc)]
     write = Write(dot, key, process.label, process.run, frozenset(), change.value is None, world.now, change.expiry)
+    write.lazy = change.lazy and not write.volatile
+    if write.lazy:
+        process.readings.wrote(key)
     world.ledger.record(write, over)
     world.log("wrote", process.label, str(change.path), str(dot), wrote.stamp)
     before[key] = (*(d for d in before[key] if d not in over), dot)

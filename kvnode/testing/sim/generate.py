@@ -26,7 +26,8 @@ class Config:
     """The parameters for generating plans. Ranges are inclusive.
 
     If `nodes` is None, clusters usually have 2 to 6 nodes, and rarely up to 30. `only` restricts the kinds of faults.
-    `partial` is the percentage chance that a node after the first two is a partial replica.
+    `partial` is the percentage chance that a node after the first two is a partial replica, and `lazy` that a
+    node also makes a series of lazy writes.
     """
 
     nodes: Span | None = None
@@ -36,6 +37,7 @@ class Config:
     codec: bool = True
     only: frozenset[str] | None = None
     partial: int = 8
+    lazy: int = 25
 
 
 def generate(seed: int, config: Config | None = None) -> Plan:
@@ -54,6 +56,7 @@ def generate(seed: int, config: Config | None = None) -> Plan:
     kinds = _kinds(rng, config)
     for kind in kinds:
         steps += FAULTS[kind](draw)
+    steps += _readings(replace(draw, rng=Random(f"kvnode readings {seed}")), config)
     order = sorted(range(len(steps)), key=lambda i: (steps[i].at, i))
     limits = rng.choice(("tiny", "tiny", "small", "default"))
     return Plan(seed, hosts, edges, tuple(steps[i] for i in order), limits, config.codec, kinds)
@@ -163,6 +166,24 @@ def _operation(draw: Draw, at: int, host: str, path: str) -> Step:
     if kind == "expire":
         return Step(at, kind, (host, path, level, rng.choice((200, 2000, 15_000))))
     return Step(at, kind, (host, path) if kind == "event" else (host, path, level))
+
+
+def _readings(draw: Draw, config: Config) -> list[Step]:
+    """Return the lazy writes of some plans. Their node may crash, and write again before it is linked."""
+    rng, steps = draw.rng, list[Step]()
+    if rng.random() >= config.lazy / 100:
+        return steps
+    name, at = draw.name(), draw.at()
+    paths = ["p.r", "q.r", draw.path()]
+    for _ in range(rng.randint(3, 15)):
+        at += rng.choice((5, 300, 900))
+        steps.append(Step(at, "write", (name, rng.choice(paths), "lazy")))
+        if rng.random() < 0.25 and config.faults[1] and (config.only is None or "crash" in config.only):
+            kind, level = rng.choice((("write", "lazy"), ("write", "lazy"), ("write", "disk"), ("delete", "disk")))
+            steps.append(Step(at + 100, "crash", (name, 50)))
+            steps.append(Step(at + 151, kind, (name, steps[-2].args[1], level)))
+            at += 200
+    return steps
 
 
 def _watchers(draw: Draw) -> list[Step]:

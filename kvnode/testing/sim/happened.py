@@ -30,6 +30,8 @@ ALL: Final = frozenset(
         # Processes and disks.
         "transactions lost in a crash",
         "unsynced transactions survived a crash",
+        "readings lost in a crash",
+        "lost reading came back",
         "transaction torn",
         "bits flipped",
         "commit refused by a full disk",

@@ -16,6 +16,7 @@ from kvnode.core.replica import Replica
 from .disk import Disk, Image
 from .laws import check_known
 from .net import Connection
+from .readings import Readings
 from .releases import Dialect
 
 if TYPE_CHECKING:
@@ -100,6 +101,7 @@ class Process:
         self._mono_0: Final = snapshot.mono_0 if snapshot is not None else rng.randrange(1_000_000)
         self._dialects: dict[LinkId, Dialect] = {}
         self.replica: Final = snapshot.replica if snapshot is not None else self._load()
+        self.readings: Final = Readings(self)
         world.watch.started(self)
         if snapshot is not None:
             self._go_on()
@@ -164,6 +166,11 @@ class Process:
         for call in waiting:
             call()
 
+    def store_lazy(self) -> None:
+        """Stage the lazy writes that are waiting, as a node does when it stops."""
+        if self.replica.state.store_at is not None:
+            self._feed(lambda replica, now: replica.state.store_now())
+
     def end(self, *, silently: bool = False) -> None:
         """End the process. If `silently`, its peers notice only after a long timeout."""
         self.alive = False
@@ -216,7 +223,10 @@ class Process:
     # -- effects ---------------------------------------------------------------------------------------------
 
     def _carry_out(self) -> None:
-        for effect in self.replica.take_effects():
+        self.readings.before_effects()
+        effects = self.replica.take_effects()
+        self.readings.after_effects()
+        for effect in effects:
             self._do(effect)
             if not self.alive:
                 return
@@ -233,6 +243,7 @@ class Process:
                 self._close(effect)
             case Notify():
                 self.world.watch.notified(self, effect)
+                self.readings.notified(effect.key, effect.siblings)
             case Deliver():
                 self.world.watch.delivered(self, effect)
             case Report():
@@ -269,6 +280,7 @@ class Process:
     def _persist(self, effect: Persist) -> None:
         self.world.log("stage", self.label, effect.token, len(effect.rows), len(effect.known))
         self.world.watch.staged(self, effect)
+        self.readings.staged(effect)
         self.host.disk.stage(effect)
         self._sync_later()
 

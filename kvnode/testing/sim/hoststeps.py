@@ -55,11 +55,17 @@ def _vanish(world: World, label: str, down: int) -> None:
         world.start_later(host, down)
 
 
+def _shut_down(world: World, host: Host) -> None:
+    if host.process is not None:
+        host.process.store_lazy()
+    world.crash(host, 0 if host.failing else len(host.disk.staged))
+
+
 def _stop(world: World, label: str, down: int) -> None:
     """Stop a host cleanly, syncing everything unless its disk is failing."""
     host = world.running(label)
     if host is not None:
-        world.crash(host, 0 if host.failing else len(host.disk.staged))
+        _shut_down(world, host)
         world.start_later(host, down)
 
 
@@ -226,7 +232,7 @@ def _release(world: World, label: str, release: int, down: int) -> None:
         return
     host.release = release if release != TOO_NEW or world.plan.codec else 0
     if host.process is not None:
-        world.crash(host, 0 if host.failing else len(host.disk.staged))
+        _shut_down(world, host)
         world.start_later(host, down)
 
 

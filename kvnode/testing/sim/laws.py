@@ -46,7 +46,7 @@ def unsettled(world: World) -> list[tuple[str, str]]:
     for process in world.processes():
         if process.host.view is not None:
             out += _partial(process, full, world.wall(latest=True))
-        if process.host.disk.staged:
+        if process.host.disk.staged or process.replica.state.store_at is not None:
             out.append(("quiet", f"{process.label} has unsynced transactions"))
         if process.host.view is None and not _lone_in_doubt(process, full):
             out += _leftovers(world, process)
@@ -157,6 +157,7 @@ def check(world: World) -> None:
     for process in world.processes():
         world.watch.check_mirror(process)
         check_known(world, process, final=True)
+        process.readings.check()
     for watcher in world.watchers.values():
         watcher.check()
     _check_writes(world)

@@ -36,6 +36,7 @@ class Write:
     excused: bool = False
     aware: frozenset[Dot] = frozenset()
     successors: list[Dot] = field(default_factory=list)
+    lazy: bool = False
 
     @property
     def volatile(self) -> bool:

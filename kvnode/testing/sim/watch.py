@@ -140,7 +140,7 @@ class Watch:
         for dot in host.disk.take_fresh():
             if dot in self._ledger.writes:
                 self._ledger.writes[dot].durable = True
-        if host.process is not None:
+        if host.process is not None and host.process.replica.state.store_at is None:
             self._ledger.process_synced((host.label, host.runs))
 
     def sent(self, process: Process, effect: Send) -> None:
@@ -196,7 +196,7 @@ class Watch:
         """Record a write whose client waits for this ack level."""
         known = process.replica.known.map
         write.aware = frozenset(d for d in self._ledger.by_key.get(write.key, ()) if has(known, d)) - {write.dot}
-        if level == "memory":
+        if level in ("lazy", "memory"):
             write.levels.add(level)
         else:
             self.view(process).pending.append(Pending(write.dot, level))

@@ -63,6 +63,7 @@ def is_quiet(statuses: Sequence[dict[str, Any]]) -> bool:
     return all(
         status["current"]
         and set(status["members"]) >= names
-        and {peer["name"] for peer in status["peers"] if peer["lag"] == 0} >= names - {status["node"]}
+        and {peer["name"] for peer in status["peers"] if peer["lag"] == 0 and not peer.get("gathered")}
+        >= names - {status["node"]}
         for status in statuses
     )

@@ -46,6 +46,7 @@ ALL: list[m.Message] = [
     m.Event("A", 1, 2, PATH, b"\x01", "me", "anna"),
     m.Check(1, 2, True),
     m.AckAsk({"A~0123456789abcdef": 7}),
+    m.Receipt({"A~0123456789abcdef": (1, 8)}),
     m.MoreLinks((("B", 1), ("C", 2**64 - 1))),
     m.Ping(1),
     m.Pong(1),
@@ -115,6 +116,7 @@ def test_tags_are_as_documented() -> None:
         "Check": 14,
         "MoreLinks": 15,
         "AckAsk": 16,
+        "Receipt": 18,
         "Ping": 20,
         "Pong": 21,
         "PingReq": 22,
@@ -133,7 +135,7 @@ def test_an_incarnation_travels_once_a_message() -> None:
 
 
 def test_a_body_is_carried_verbatim_with_fields_that_nobody_knows() -> None:
-    body = msgpack.packb([["x"], 5, 0, 42, "me", None, None, None, None, {"from": "the future"}])
+    body = msgpack.packb([["x"], 5, 0, 42, "me", None, None, None, None, False, {"from": "the future"}])
     wire = msgpack.packb([3, [6, [A], [[0, 1, {}, body, b""]], False, False, "more"]])
     message = decode(wire).message
     assert isinstance(message, m.Versions)

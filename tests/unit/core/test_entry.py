@@ -61,7 +61,7 @@ def test_deletes_and_expiry() -> None:
 
 
 def test_fields_that_a_later_release_added_are_kept() -> None:
-    raw = msgspec.msgpack.encode([list(PATH), 5, 0, "value", "me", None, None, None, None, "field of the future"])
+    raw = msgspec.msgpack.encode([list(PATH), 5, 0, "value", "me", None, None, None, None, False, "field of the future"])
     got = Version.received(A, 1, {}, raw, b"")
     assert got.details.author == "me"
     (back,) = decode_record(encode_record((got,)))
@@ -73,7 +73,7 @@ def test_a_value_is_no_deeper_than_everybody_can_read_it(deep: int) -> None:
     value: Any = 1
     for _ in range(deep):
         value = [value]
-    none = [None] * 4
+    none = [None, None, None, None, False]
     for rest in ([value, "me"], [value], [1, "me", *none, value], [value, "me", *none, "future"]):
         body = msgspec.msgpack.encode([list(PATH), 5, 0, *rest])
         if deep > MAX_DEPTH:

@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import Final
 
 from kvnode.client.resume import Mirror
-from kvnode.core import partial_replica, replica, restore, state
+from kvnode.core import partial_replica, policy, replica, restore, state
 from kvnode.core.acks import Acks
 from kvnode.core.events import Events
 from kvnode.core.gc import GarbageCollector
@@ -24,7 +24,7 @@ from kvnode.node.clients.watch import WatchStream
 from kvnode.node.driver import Driver
 
 from ..generate import Config
-from . import forgetting, knowing, merging, serving, settling
+from . import forgetting, gathering, knowing, merging, serving, settling
 from .hunting import Mutant, Run, races, seeds, trace
 from .planting import Patch
 
@@ -38,6 +38,9 @@ def _dense(kinds: str, faults: tuple[int, int] = (3, 5), operations: tuple[int, 
 _QUICK: Final = seeds(60)
 """Seeds that the simulation in CI runs, too."""
 _MANY: Final = (100, 140)
+_READINGS: Final = seeds(
+    30, Config(nodes=(2, 3), operations=(0, 3), faults=(0, 1), only=frozenset({"crash"}), lazy=100)
+)
 _CLONES: Final = Config(nodes=(3, 3), operations=(60, 90), faults=(2, 3), span_ms=15_000, only=frozenset({"clone"}))
 
 MUTANTS: Final = (
@@ -86,6 +89,11 @@ MUTANTS: Final = (
         (Patch(Sync, "_guards", knowing.guard_by_the_digest),),
         trace("believed-though-not-durable.txt"),
     ),
+    # Lazy writes.
+    Mutant("lost-reading-stays", (Patch(Replica, "_replace_lost", gathering.replace_nothing),), _READINGS),
+    Mutant("lost-reading-conflicts", (Patch(policy, "was_lost", gathering.nothing_was_lost),), _READINGS),
+    Mutant("readings-stored-late", (Patch(State, "_to_persist", gathering.wait_for_a_pause),), _READINGS),
+    Mutant("readings-known-not-stored", (Patch(State, "_persist", gathering.persist_without_the_lazy),), _READINGS),
     # What its peers are believed to know.
     Mutant("digest-misses-an-incarnation", (Patch(Known, "hash", knowing.hash_without_the_oldest),), _QUICK),
     Mutant("estimate-united", (Patch(Sync, "resolved", knowing.resolved_on_top),), _QUICK),

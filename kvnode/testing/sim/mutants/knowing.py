@@ -42,6 +42,7 @@ def add_and_persist_volatile(self: State, key: bytes, version: Version) -> bool:
     """The known ticks of volatile changes are stored like all others; the values are not."""
     added = _add(self, key, version)
     self.known_changed[version.inc] = None
+    self.store_now()
     return added
 
 
