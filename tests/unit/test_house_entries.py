@@ -25,15 +25,15 @@ from kvagents.mqtt.tree.large import LargeMessages, is_head
 from kvagents.notify.agent import Notify
 from kvagents.notify.outbox import Outbox
 from kvagents.rules.state import Progress, State, Want
-from kvnode.client import connect
+from kvnode.client import Reading, connect
 from kvnode.core.path import Path
+from kvnode.core.ticks import Dot
 from kvnode.data.holds import Decision, Intent, Mark, SafetyHold
 from kvnode.data.points import Points
 from kvnode.data.sources import PartOf, Quality
 from kvnode.data.value_text import parse_json
 from kvnode.testing.processes import NodeProcess
 from tests.agents.rules.house import House
-from tests.unit.kvagents.fake_kv import FakeKv
 
 P = Path.parse
 FOLDER = FilePath(__file__).parents[1] / "fixtures" / "house-entries"
@@ -172,13 +172,11 @@ def test_a_broken_heating_runs_on_its_stored_configuration():
     assert {part.name for part in plant.parts} == {"buffer", "pump", "rooms", "water"}
 
 
-@pytest.mark.anyio
-async def test_a_retained_message_in_parts():
+def test_a_retained_message_in_parts():
     messages, head = LargeMessages(), VALUES[P("mqtt.gateway.devices")]
     parts = below(P("@.mqtt.parts"))
-    tree = FakeKv({str(path): value for path, value in parts.items()})
-    for path in parts:
-        messages.take_part(await tree.get(path), 0)
+    for path, value in parts.items():
+        messages.take_part(Reading(path, value, Dot("a~0", 1), 0, "", None, None), 0)
     assert is_head(head)
     assert messages.payload(head) == b"0123456789abcdef" * 70_000
 

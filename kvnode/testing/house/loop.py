@@ -24,6 +24,8 @@ THREAD_WAIT_S: Final = 10.0
 MAX_TURNS: Final = 50_000
 """The turns that the loop may take while its clock stands still."""
 _THREAD_LOOK_S: Final = 0.0005
+_LOOK_EVERY: Final = 4
+"""While callbacks are ready, the sockets are polled once in this many turns."""
 _TICK_S: Final = 1e-9
 
 _Ready = list[tuple[selectors.SelectorKey, int]]
@@ -48,7 +50,7 @@ class _Selector(selectors.DefaultSelector):
             self._turns = 0
             raise Stuck(f"the house is busy without end, {loop.now:.1f} s after its start")
         if timeout == 0 and loop.has_work:
-            return self._passing()
+            return [] if self._turns % _LOOK_EVERY else self._passing()
         patience_ends = time.monotonic() + THREAD_WAIT_S
         while True:
             is_working = self._thread_is_working()  # first, so that the result of one that has just ended is seen
@@ -72,6 +74,8 @@ class _Selector(selectors.DefaultSelector):
         return ready
 
     def _thread_is_working(self) -> bool:
+        if threading.active_count() == 1:
+            return False
         workers: list[Any] = [one for one in threading.enumerate() if getattr(one, "loop", None) is self._loop]
         return any(worker.queue.unfinished_tasks for worker in workers)
 

@@ -9,13 +9,12 @@ from anyio import sleep_until
 
 from kvagents.cal.agent import Cal
 from kvagents.framework.planning.config import Config
-from kvagents.framework.running.agent import Agent
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
-from kvnode.data.clock import Clock, running_on
+from kvnode.data.clock import SYSTEM, Clock, running_on
 from tests.agents.cal.samples import alarm, source
-from tests.support import virtual_tree
-from tests.support.virtual_tree import Tree, anyio_backend, running, wall
+from tests.support import virtual_node
+from tests.support.virtual_node import VirtualNode, anyio_backend, running, wall
 
 __all__ = ["anyio_backend"]
 pytestmark = pytest.mark.anyio
@@ -27,7 +26,7 @@ PILLS = "DTSTART:20260301T120100Z" + alarm()
 
 @pytest.fixture
 async def tree():
-    made = Tree({"agent.cal.house": {"zone": "Europe/Berlin", "steps": STEPS}, ENTRY: {}})
+    made = VirtualNode({"agent.cal.house": {"zone": "Europe/Berlin", "steps": STEPS}, ENTRY: {}})
     made.put(f"{BASE}.source.a", source(PILLS))
     return made
 
@@ -36,7 +35,7 @@ async def tree():
 def set_clock(monkeypatch):
     def set_to(utc):
         start = datetime.fromisoformat(f"2026-{utc}Z") - timedelta(seconds=anyio.current_time())
-        monkeypatch.setattr(virtual_tree, "T0", start)
+        monkeypatch.setattr(virtual_node, "T0", start)
 
     return set_to
 
@@ -154,7 +153,7 @@ async def test_an_alarm_rings_up_to_an_hour_late(tree, set_clock, back, state):
         assert tree.error("cal.house.family.alarm") is None
         set_clock("03-10T12:00")
         await sleep_until(80)
-    assert [path[-1] for path in tree.entries if path[0] == "home" and "source" not in path] == ["now", "next"]
+    assert [path[-1] for path in tree.entries if path[0] == "home" and "source" not in path] == ["next", "now"]
 
 
 @pytest.mark.parametrize(("day", "hour"), [("03-29", 1), ("10-25", 0)])
@@ -191,11 +190,8 @@ async def test_matches_follow_overlapping_events_and_keep_a_manual_override(tree
 @asynccontextmanager
 async def running_by(clock, tree):
     with running_on(clock):
-        async with anyio.create_task_group() as tasks:
-            tasks.start_soon(Agent(Cal(), "house", tree).run)
-            await anyio.sleep(5)
+        async with running(Cal(), tree, wait_s=5, wall=SYSTEM.now):
             yield
-            tasks.cancel_scope.cancel()
 
 
 @pytest.mark.parametrize("days", [3, 3650, -3, -20_000])

@@ -1,11 +1,5 @@
 """Async tests of the energy agents run in virtual time, unless they choose another backend."""
 
-from typing import Any
+from tests.support.virtual_node import anyio_backend
 
-import pytest
-import trio.testing
-
-
-@pytest.fixture
-def anyio_backend() -> Any:
-    return "trio", {"clock": trio.testing.MockClock(autojump_threshold=0)}
+__all__ = ["anyio_backend"]

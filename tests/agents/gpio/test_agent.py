@@ -9,36 +9,18 @@ from typing import Any
 
 import anyio
 import pytest
-import trio.testing
 from anyio.streams.stapled import StapledObjectStream
 
 from kvagents.gpio import agent as module
 from kvagents.gpio.agent import Gpio
 from kvagents.gpio.remote import RemoteChip, RemoteLine
 from kvagents.gpio.simulated import NAMES, SimulatedChip, serve
-from kvnode.core.path import Path
-from tests.support.virtual_agent import running_agent, wall
-from tests.unit.kvagents.fake_kv import FakeKv
+from tests.support.virtual_node import VirtualNode, anyio_backend, running_agent
 
+__all__ = ["anyio_backend"]
 pytestmark = pytest.mark.anyio
 
 BUTTON, RELAY, METER = (NAMES.index(name) for name in ("button", "relay", "meter"))
-
-
-@pytest.fixture
-def anyio_backend() -> Any:
-    return "trio", {"clock": trio.testing.MockClock(autojump_threshold=0)}
-
-
-class Tree(FakeKv):
-    """With events."""
-
-    def __init__(self, entries: dict[str, Any]) -> None:
-        super().__init__(entries, wall=wall)
-        self.sent: list[tuple[str, Any]] = []
-
-    async def send(self, path: Path, value: Any) -> None:
-        self.sent.append((str(path), value))
 
 
 @pytest.fixture
@@ -65,8 +47,8 @@ def chip(monkeypatch: pytest.MonkeyPatch) -> SimulatedChip:
 running = partial(running_agent, Gpio)
 
 
-def tree(**line: Any) -> Tree:
-    return Tree({"agent.gpio.t": {"chip": "c", **line}})
+def tree(**line: Any) -> VirtualNode:
+    return VirtualNode({"agent.gpio.t": {"chip": "c", **line}})
 
 
 async def test_a_oneshot_ends_by_itself_and_is_prolonged_or_cancelled(chip: SimulatedChip):

@@ -18,7 +18,7 @@ from kvagents.job import runner
 from kvagents.job.agent import Job
 from kvagents.job.record import Outcome, Record
 from kvnode.core.path import Path
-from tests.support.virtual_tree import Tree, anyio_backend, running
+from tests.support.virtual_node import VirtualNode, anyio_backend, running
 
 __all__ = ["anyio_backend"]
 pytestmark = pytest.mark.anyio
@@ -31,7 +31,7 @@ class Hosts:
 
     def __init__(self, folder: FilePath, monkeypatch: pytest.MonkeyPatch) -> None:
         self._folder, self._patch = folder, monkeypatch
-        self.tree = Tree()
+        self.tree = VirtualNode()
         self.runs: list[tuple[str, int]] = []
         self.inputs: list[bytes] = []
         self.outcome, self.takes_s = Outcome(None, 0, "noise\n42\n"), 0.0
@@ -47,14 +47,14 @@ class Hosts:
     def job(self, **attributes: Any) -> None:
         self.tree.put(ENTRY, {"program": "task", "zone": "UTC", **attributes})
 
-    def agent(self, host: str, tree: Tree | None = None, *, crash: bool = False, programs: str = "") -> Any:
+    def agent(self, host: str, tree: VirtualNode | None = None, *, crash: bool = False, programs: str = "") -> Any:
         self._patch.setattr(platform, "node", lambda: host)
         machine = Machine(self._folder / host, options={"programs": self._folder / programs})
         return running(Job(), tree or self.tree, crash=crash, machine=machine)
 
 
 @pytest.fixture
-def hosts(script: Callable[..., FilePath], monkeypatch: pytest.MonkeyPatch) -> Hosts:
+async def hosts(script: Callable[..., FilePath], monkeypatch: pytest.MonkeyPatch) -> Hosts:
     return Hosts(script("").parent, monkeypatch)
 
 
@@ -88,7 +88,7 @@ async def test_another_host_continues_the_schedule(hosts: Hosts, crash: bool, in
 
 async def test_after_a_partition_one_host_keeps_the_service(hosts: Hosts):
     hosts.job(service=True)
-    hosts.takes_s, there = 1e6, Tree()
+    hosts.takes_s, there = 1e6, VirtualNode()
     hosts.tree.join(there)
     async with hosts.agent("a"), hosts.agent("b", there):
         hosts.tree.cut()

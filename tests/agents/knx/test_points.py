@@ -9,7 +9,6 @@ from typing import Any
 
 import anyio
 import pytest
-import trio.testing
 from xknx.telegram import GroupAddress, Telegram
 from xknx.telegram.apci import GroupValueRead, GroupValueResponse, GroupValueWrite
 
@@ -17,9 +16,9 @@ from kvagents.knx import agent
 from kvagents.knx.bus import Connection
 from kvagents.knx.config import Bus
 from kvagents.knx.datapoints import Datapoint
-from tests.support.virtual_agent import running_agent, wall
-from tests.unit.kvagents.fake_kv import FakeKv
+from tests.support.virtual_node import VirtualNode, anyio_backend, running_agent
 
+__all__ = ["anyio_backend"]
 pytestmark = pytest.mark.anyio
 running = partial(running_agent, agent.Knx)
 ERROR = "@.errors.knx.t.x"
@@ -42,11 +41,6 @@ class Wire:
 
 
 @pytest.fixture
-def anyio_backend() -> Any:
-    return "trio", {"clock": trio.testing.MockClock(autojump_threshold=0)}
-
-
-@pytest.fixture
 def wire(monkeypatch: pytest.MonkeyPatch) -> Wire:
     made: Any = Wire()
 
@@ -62,15 +56,15 @@ def wire(monkeypatch: pytest.MonkeyPatch) -> Wire:
     return made
 
 
-def point(dpt: str, **entry: Any) -> FakeKv:
-    return FakeKv({"agent.knx.t": {"routing": True}, "agent.knx.t.x": {"address": "1/0/1", "dpt": dpt, **entry}}, wall)
+def point(dpt: str, **entry: Any) -> VirtualNode:
+    return VirtualNode({"agent.knx.t": {"routing": True}, "agent.knx.t.x": {"address": "1/0/1", "dpt": dpt, **entry}})
 
 
 def write(dpt: str, value: Any) -> GroupValueWrite:
     return GroupValueWrite(Datapoint(dpt).encode(value))
 
 
-async def command(kv: FakeKv, value: Any) -> None:
+async def command(kv: VirtualNode, value: Any) -> None:
     kv.put("set", value)
     await anyio.sleep(0.1)
 
@@ -154,7 +148,7 @@ BLIND = {"cover": {"move": "2/0/1", "stop": "2/1/1", "position": "2/2/1", "posit
 
 @pytest.mark.parametrize("stopped", ["at the wall", "in the tree", "not"])
 async def test_a_position_is_not_sent_again_to_a_blind_that_was_stopped(wire: Wire, stopped: str):
-    kv = FakeKv({"agent.knx.t": {"routing": True, "dest": "home", "src": True}, "agent.knx.t.blind": BLIND}, wall)
+    kv = VirtualNode({"agent.knx.t": {"routing": True, "dest": "home", "src": True}, "agent.knx.t.blind": BLIND})
     async with running(kv):
         kv.put("home.blind.position.set", 0)
         await anyio.sleep(1)

@@ -13,7 +13,6 @@ from hypothesis import strategies as st
 
 from kvagents.framework.errors import Failed
 from kvagents.framework.planning.config import Config, Plan
-from kvagents.framework.running.agent import Agent
 from kvagents.framework.running.machine import Machine
 from kvagents.framework.toolbox.http_client import parse_allowed
 from kvagents.notify import agent
@@ -21,9 +20,9 @@ from kvagents.notify.message import MAX_TEXT_BYTES, PRIORITIES, Deferred, Messag
 from kvagents.notify.outbox import BURST, MAX_QUEUE, Outbox
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
-from kvnode.data.clock import Clock, running_on
+from kvnode.data.clock import SYSTEM, Clock, running_on
 from kvnode.data.errors import Acknowledgement, ErrorRecord, Severity
-from tests.support.virtual_tree import T0, Tree, anyio_backend, running, wall
+from tests.support.virtual_node import T0, VirtualNode, anyio_backend, running, wall
 
 __all__ = ["anyio_backend"]
 pytestmark = pytest.mark.anyio
@@ -36,7 +35,7 @@ class Phone:
     """Stands in for the network."""
 
     def __init__(self) -> None:
-        self.tree = Tree()
+        self.tree = VirtualNode()
         self.got: list[Message] = []
         self.failure: Failed | None = None
 
@@ -62,7 +61,7 @@ class Phone:
 
 
 @pytest.fixture
-def phone(monkeypatch: pytest.MonkeyPatch) -> Phone:
+async def phone(monkeypatch: pytest.MonkeyPatch) -> Phone:
     made = Phone()
     monkeypatch.setattr(agent, "deliver", made.deliver)
     return made
@@ -191,9 +190,7 @@ async def test_a_step_of_the_clock_neither_drops_nor_delays(phone: Phone, days: 
     phone.tree.put(ENTRY, PHONE)
     machine = Machine(FilePath("unused"), options={"allow": parse_allowed("push.invalid")})
     with running_on(clock):
-        async with anyio.create_task_group() as tasks:
-            tasks.start_soon(Agent(agent.Notify(), "house", phone.tree, machine=machine).run)
-            await anyio.sleep(5)
+        async with running(agent.Notify(), phone.tree, wait_s=5, machine=machine, wall=SYSTEM.now):
             await phone.tree.send("home.notify", "Smoke")
             phone.error("pump")
             await anyio.sleep(5)
@@ -201,7 +198,6 @@ async def test_a_step_of_the_clock_neither_drops_nor_delays(phone: Phone, days: 
             await anyio.sleep(20)
             phone.failure = None
             assert await phone.after(70) == ["Smoke", "Error pump: down"]
-            tasks.cancel_scope.cancel()
 
 
 async def test_overlapping_patterns_deliver_once_and_a_deleted_channel_leaves_nothing(phone: Phone):

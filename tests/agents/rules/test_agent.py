@@ -16,7 +16,7 @@ from kvagents.rules.agent import Rules
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
 from kvnode.data.sources import Source
-from tests.support.virtual_tree import Tree, anyio_backend, running
+from tests.support.virtual_node import VirtualNode, anyio_backend, running
 
 __all__ = ["anyio_backend"]
 pytestmark = pytest.mark.anyio
@@ -25,7 +25,7 @@ RULE = "agent.rules.house.one"
 FOLLOW = {"in": "home", "while": "motion", "do": {"lamp": True}, "else": {"lamp": False}}
 
 
-async def change(tree: Tree, path: str, value: Any, then_s: float = 1) -> None:
+async def change(tree: VirtualNode, path: str, value: Any, then_s: float = 1) -> None:
     tree.put(path, value)
     await anyio.sleep(then_s)
 
@@ -33,7 +33,7 @@ async def change(tree: Tree, path: str, value: Any, then_s: float = 1) -> None:
 @pytest.mark.parametrize("crash", [False, True])
 @pytest.mark.parametrize("first", [[{"valve": True}], []])
 async def test_an_interrupted_valve_closes_and_stays_closed(crash: bool, first: list[Any]):
-    tree = Tree({RULE: {"in": "home", "when": "go", "do": [*first, "20 min", {"valve": False}]}, "home.go": 0})
+    tree = VirtualNode({RULE: {"in": "home", "when": "go", "do": [*first, "2 min", {"valve": False}]}, "home.go": 0})
     async with running(Rules(), tree, crash=crash):
         await change(tree, "home.go", 1)
     for _ in range(2):
@@ -41,12 +41,12 @@ async def test_an_interrupted_valve_closes_and_stays_closed(crash: bool, first: 
             await anyio.sleep(20)
     assert tree.written("home.valve") == [True, False] * len(first)
     async with running(Rules(), tree):
-        await anyio.sleep(1200)
+        await anyio.sleep(120)
     assert tree.written("home.valve") == [True] * len(first) + [False]
 
 
 async def test_after_a_partition_one_instance_corrects_what_the_other_wrote():
-    here, there = Tree({RULE: FOLLOW, "home.motion": False}), Tree()
+    here, there = VirtualNode({RULE: FOLLOW, "home.motion": False}), VirtualNode()
     here.join(there)
     async with running(Rules(), here, process=Process("a", 1)), running(Rules(), there, process=Process("b", 1)):
         here.cut()
@@ -66,7 +66,7 @@ async def test_after_a_partition_one_instance_corrects_what_the_other_wrote():
 
 @pytest.mark.parametrize(("author", "lamp"), [("rules/house.one", True), ("person", False)])
 async def test_a_late_command_of_another_instance_is_corrected_but_not_a_persons(author: str, lamp: bool):
-    tree = Tree({RULE: FOLLOW, "home.motion": True})
+    tree = VirtualNode({RULE: FOLLOW, "home.motion": True})
     async with running(Rules(), tree):
         tree.author = author
         await change(tree, "home.lamp", False, 20)
@@ -75,7 +75,7 @@ async def test_a_late_command_of_another_instance_is_corrected_but_not_a_persons
 
 async def test_alone_stops_on_an_isolated_node_while_other_rules_continue():
     pump = {"in": "home", "while": "motion", "alone": True, "do": {"pump": True}, "else": {"pump": False}}
-    here, there = Tree({RULE: pump, "agent.rules.house.two": FOLLOW, "home.motion": True}), Tree()
+    here, there = VirtualNode({RULE: pump, "agent.rules.house.two": FOLLOW, "home.motion": True}), VirtualNode()
     here.join(there)
     async with running(Rules(), here):
         assert here.at("home.pump") is True
@@ -89,7 +89,7 @@ async def test_alone_stops_on_an_isolated_node_while_other_rules_continue():
 
 
 async def test_a_refused_event_is_reported_and_not_retried():
-    tree = Tree({RULE: {"when": "home.go", "do": {"event": {"home.notify": {"expr": "value"}}}}, "home.go": 0})
+    tree = VirtualNode({RULE: {"when": "home.go", "do": {"event": {"home.notify": {"expr": "value"}}}}, "home.go": 0})
     tree.refuses.add(Path.parse("home.notify"))
     async with running(Rules(), tree):
         await change(tree, "home.go", 1, 10)
@@ -102,7 +102,7 @@ async def test_a_refused_event_is_reported_and_not_retried():
 async def test_an_event_at_a_buttons_path_counts_once():
     source = Source("gpio/x", Path.parse("agent.gpio.x"), kind="button").value()
     button = {"home.go": "short", "@.sources.home.go": source, "@.status.agent.gpio.x": {"state": "running"}}
-    tree = Tree({RULE: {"when": "home.go", "do": {"home.lamp": 1}}, **button})
+    tree = VirtualNode({RULE: {"when": "home.go", "do": {"home.lamp": 1}}, **button})
     async with running(Rules(), tree):
         await tree.send("home.go", "short")
         await anyio.sleep(20)
@@ -111,14 +111,16 @@ async def test_an_event_at_a_buttons_path_counts_once():
 
 async def test_deleting_a_rule_drops_what_it_had_postponed():
     other = {"when": "home.go", "do": {"home.x": 1}}
-    tree = Tree({RULE: FOLLOW | {"hands": 20}, "agent.rules.house.two": other, "home.lamp": False, "home.motion": True})
+    tree = VirtualNode(
+        {RULE: FOLLOW | {"hands": 20}, "agent.rules.house.two": other, "home.lamp": False, "home.motion": True}
+    )
     async with running(Rules(), tree):
         await change(tree, RULE, ABSENT, 30)
     assert (tree.at("home.lamp"), tree.at("@.rules.house.one"), tree.at("@.errors.rules.house")) == (False, None, None)
 
 
 async def test_a_deleted_value_leaves_its_group():
-    tree = Tree({RULE: FOLLOW | {"use": {"motion": "any people.+"}}, "people.a": True, "people.b": False})
+    tree = VirtualNode({RULE: FOLLOW | {"use": {"motion": "any people.+"}}, "people.a": True, "people.b": False})
     async with running(Rules(), tree):
         await change(tree, "people.a", ABSENT)
         assert (tree.written("home.lamp"), tree.error("rules.house.one")) == ([True, False], None)
@@ -126,7 +128,7 @@ async def test_a_deleted_value_leaves_its_group():
 
 async def test_after_an_outage_only_the_latest_command_is_written():
     rules = {f"{RULE}{n}": {"at": f"12:00:{n}0", "zone": "UTC", "do": {"home.lamp": n}} for n in (2, 1)}
-    tree = Tree(rules)
+    tree = VirtualNode(rules)
     async with running(Rules(), tree):
         tree.away = True
         await anyio.sleep(30)
@@ -146,7 +148,7 @@ async def test_a_rule_that_fails_to_start_leaves_no_subscription(monkeypatch: py
     monkeypatch.setattr(Link, "subscribe", counting)
     monkeypatch.setattr("kvagents.rules.house.MAX_MEMBERS", 1)
     rule = {"when": "home.go", "use": {"anyone": "any people.+"}, "if": "anyone", "do": {"home.lamp": True}}
-    tree = Tree({RULE: rule, "people.a": True, "people.b": True})
+    tree = VirtualNode({RULE: rule, "people.a": True, "people.b": True})
     async with running(Rules(), tree):
         await anyio.sleep(20)
         assert "matches 2 values" in tree.error("rules.house.one")
@@ -156,7 +158,7 @@ async def test_a_rule_that_fails_to_start_leaves_no_subscription(monkeypatch: py
 @pytest.mark.parametrize(("time", "written"), [("12:01", []), ("12:09", []), ("12:11", [1])])
 async def test_an_edited_time_applies_from_the_edit_on(time: str, written: list[int]):
     rule = {"at": "18:00", "late": "5 min", "do": {"home.blind": 1}}
-    tree = Tree({"agent.rules.house": {"zone": "UTC"}, RULE: rule})
+    tree = VirtualNode({"agent.rules.house": {"zone": "UTC"}, RULE: rule})
     async with running(Rules(), tree):
         await anyio.sleep(600)
         await change(tree, RULE, rule | {"at": time}, 100)
@@ -168,7 +170,7 @@ async def test_an_edited_time_applies_from_the_edit_on(time: str, written: list[
 async def test_a_lower_rank_returns_when_a_rule_is_deleted_but_not_when_it_is_edited(is_running: bool):
     alarm = {"in": "home", "while": "smoke", "rank": 9, "do": {"lamp": 100}}
     lower = FOLLOW | {"do": {"lamp": 30}}
-    tree = Tree({RULE: alarm, "agent.rules.house.two": lower, "home.motion": True, "home.smoke": False})
+    tree = VirtualNode({RULE: alarm, "agent.rules.house.two": lower, "home.motion": True, "home.smoke": False})
     async with running(Rules(), tree):
         await change(tree, "home.smoke", True)
         await change(tree, RULE, alarm | {"rank": 8}, 10)
@@ -190,7 +192,7 @@ async def test_a_lower_rank_returns_when_a_rule_is_deleted_but_not_when_it_is_ed
 )
 async def test_an_edit_while_the_agent_is_stopped_makes_up_only_for_times_that_it_kept(edit: dict, written: list[int]):
     rule = {"at": ["12:08", "13:09"], "zone": "UTC", "late": "5 min", "do": {"home.blind": 1}}
-    tree = Tree({RULE: rule})
+    tree = VirtualNode({RULE: rule})
     async with running(Rules(), tree):
         pass
     await anyio.sleep(600)
@@ -202,7 +204,7 @@ async def test_an_edit_while_the_agent_is_stopped_makes_up_only_for_times_that_i
 
 async def test_an_edit_of_many_rules_looks_for_deleted_ones_only_once(monkeypatch: pytest.MonkeyPatch):
     group = "agent.rules.house.lamps"
-    tree = Tree({RULE: FOLLOW, **{f"{group}.r{n}": FOLLOW | {"in": f"room{n}"} for n in range(10)}})
+    tree = VirtualNode({RULE: FOLLOW, **{f"{group}.r{n}": FOLLOW | {"in": f"room{n}"} for n in range(10)}})
     async with running(Rules(), tree):
         await anyio.sleep(10)
         monkeypatch.setattr(house, "values_below", reads := AsyncMock(wraps=house.values_below))
@@ -213,17 +215,17 @@ async def test_an_edit_of_many_rules_looks_for_deleted_ones_only_once(monkeypatc
 @pytest.mark.parametrize("above", ["house", "house.group"])
 @pytest.mark.parametrize("stray", [{"rank": 1}, {"if": "false"}, {"linger": 5}, {"when": "home.go"}])
 async def test_rules_run_below_a_faulty_group_and_its_error_stays_open(above: str, stray: dict[str, Any]):
-    tree = Tree({f"agent.rules.{above}": stray, "agent.rules.house.group.one": FOLLOW, "home.motion": False})
-    async with running(Rules(), tree):
+    tree = VirtualNode({f"agent.rules.{above}": stray, "agent.rules.house.group.one": FOLLOW, "home.motion": False})
+    async with running(Rules(), tree), tree.connect() as kv:
         await change(tree, "home.motion", True, 20)
         assert tree.at("home.lamp") is True
-        assert await open_errors(tree, "rules")
+        assert await open_errors(kv, "rules")
         await change(tree, f"agent.rules.{above}", {})
-        assert not await open_errors(tree, "rules")
+        assert not await open_errors(kv, "rules")
 
 
 async def test_an_error_of_the_instance_that_lost_a_partition_does_not_stay():
-    tree = Tree({RULE: FOLLOW, "home.motion": False, f"{RULE}_typo": {"whlie": "motion"}})
+    tree = VirtualNode({RULE: FOLLOW, "home.motion": False, f"{RULE}_typo": {"whlie": "motion"}})
     async with running(Rules(), tree):
         await anyio.sleep(20)
         own = tree.at("@.errors.rules.house.one_typo")

@@ -11,8 +11,7 @@ import pytest
 
 from kvagents.rules.agent import Rules
 from kvnode.client import ABSENT
-from kvnode.core.entry import Lease
-from tests.support.virtual_tree import Tree, anyio_backend, running
+from tests.support.virtual_node import VirtualNode, anyio_backend, running
 from tests.unit.kvagents.framework.driving.test_outcomes import Planned
 
 __all__ = ["anyio_backend"]
@@ -45,24 +44,24 @@ class Blind(Planned):
         await anyio.sleep(2)
 
 
-def house(**more: Any) -> Tree:
+def house(**more: Any) -> VirtualNode:
     rules = {"agent.rules.house.shade": SHADE, "agent.rules.house.storm": STORM}
     blind = {"agent.pump.house": {"dest": "home.blind", "src": True, "stale_after": None, **more}}
-    return Tree(rules | blind | {"home.sunny": False, "home.windy": False})
+    return VirtualNode(rules | blind | {"home.sunny": False, "home.windy": False})
 
 
 @asynccontextmanager
-async def all_running(tree: Tree, blind: Blind) -> AsyncIterator[None]:
+async def all_running(tree: VirtualNode, blind: Blind) -> AsyncIterator[None]:
     async with running(blind, tree), running(Rules(), tree):
         await say(tree, "home.sunny", True)
         assert blind.raw == 80
         yield
 
 
-async def say(tree: Tree, path: str, value: Any, author: str = "eva", lease: Lease | None = None) -> Any:
+async def say(tree: VirtualNode, path: str, value: Any, author: str = "eva", lease_s: float | None = None) -> Any:
     """Write, and return the outcome that the write had first."""
     tree.author, seen = author, len(tree.writes)
-    tree.put(path, value, lease)
+    tree.put(path, value, lease_s=lease_s)
     dot = None if value is ABSENT else str((await tree.get(path)).dot)
     await anyio.sleep(2)
     lasts = (record.get("last", {}) for place, record in tree.writes[seen:] if str(place) == RECORD)
@@ -75,7 +74,7 @@ async def test_a_wish_is_reached_after_any_outage():
         async with running(blind, tree):
             await say(tree, "home.sunny", True)
         await say(tree, "home.sunny", False)
-        await anyio.sleep(5000)
+        await anyio.sleep(700)
         async with running(blind, tree):
             await anyio.sleep(2)
             assert blind.done == [80, 10]
@@ -118,7 +117,7 @@ async def test_a_choice_lasts_until_the_next_edge_or_a_release(at_the_wall):
             (lambda: say(tree, "home.sunny", False), 10),
         ):
             await (blind.move(55) if at_the_wall else say(tree, SRC, 55))
-            await anyio.sleep(600)
+            await anyio.sleep(150)
             assert blind.raw == 55
             await end()
             assert blind.raw == position
@@ -168,12 +167,12 @@ async def test_a_hand_hold_outlasts_rules_controllers_and_restarts():
     async with running(Rules(), tree):
         async with running(blind, tree):
             await say(tree, "home.sunny", True)
-            assert (await say(tree, SRC, 55, "eva [hold 1000]"))["outcome"] == "done"
+            assert (await say(tree, SRC, 55, "eva [hold 200]"))["outcome"] == "done"
             assert (await say(tree, SRC, 5, "pid/house"))["message"] == "it is held by eva"
             await say(tree, "home.sunny", False)
-            await anyio.sleep(400)
+            await anyio.sleep(80)
         async with running(blind, tree):
-            await anyio.sleep(550)
+            await anyio.sleep(70)
             assert blind.done == [80, 55]
             await anyio.sleep(60)
             assert blind.done == [80, 55, 10]
@@ -190,9 +189,9 @@ async def test_the_wish_returns_when_a_hold_ends():
 async def test_a_hand_hold_suspends_renewals_and_the_end_of_a_lease():
     tree, blind = house(fail_safe=0, renew_within=30), Blind()
     async with running(blind, tree):
-        await say(tree, SRC, 5, "pid/house", Lease("n", 5000))
+        await say(tree, SRC, 5, "pid/house", lease_s=5)
         await say(tree, SRC, 55, "eva [hold 100]")
-        await say(tree, SRC, 6, "pid/house", Lease("n", 5000))
+        await say(tree, SRC, 6, "pid/house", lease_s=5)
         await say(tree, SRC, ABSENT, "pid/house")
         await anyio.sleep(80)
         assert blind.done == [5, 55]
@@ -258,7 +257,7 @@ async def test_a_hold_that_nobody_enforces_is_an_error_and_goes_with_its_rule():
 
 
 async def test_on_a_plain_value_a_safety_rule_ranks_first():
-    tree = Tree({"agent.rules.house.shade": SHADE | {"rank": 9}, "agent.rules.house.storm": STORM})
+    tree = VirtualNode({"agent.rules.house.shade": SHADE | {"rank": 9}, "agent.rules.house.storm": STORM})
     async with running(Rules(), tree):
         for path, value in (("home.windy", True), ("home.sunny", True), ("home.windy", False)):
             await say(tree, path, value)

@@ -2,19 +2,15 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator
 from contextlib import aclosing
-from typing import Any
 
 import anyio
 import pytest
-import trio.testing
 
 from kvagents.wago import bus
 from tests.agents.wago.counterparts import Rack
+from tests.support.virtual_node import anyio_backend
 
-
-@pytest.fixture
-def anyio_backend() -> Any:
-    return "trio", {"clock": trio.testing.MockClock(autojump_threshold=0)}
+__all__ = ["anyio_backend"]
 
 
 @pytest.fixture

@@ -13,8 +13,7 @@ from kvagents.wago.bus import connect
 from kvagents.wago.protocol import Channel
 from kvagents.wago.simulated.daemon import INPUT, Daemon
 from tests.agents.wago.counterparts import Rack
-from tests.support.virtual_agent import running_agent, wall
-from tests.unit.kvagents.fake_kv import FakeKv
+from tests.support.virtual_node import VirtualNode, running_agent
 
 pytestmark = [pytest.mark.anyio, pytest.mark.usefixtures("rack")]
 either_polarity = pytest.mark.parametrize("low", [False, True])
@@ -24,15 +23,15 @@ IN, OUT = Channel(1, 2), Channel(2, 4)
 ENTRY, ERRORS = "agent.wago.t.x", "@.errors.wago.t"
 
 
-def sensor(**entry: Any) -> FakeKv:
-    return FakeKv({"agent.wago.t": {"host": "rack"}, ENTRY: {"card": 1, "channel": 2, "dest": "v", **entry}}, wall)
+def sensor(**entry: Any) -> VirtualNode:
+    return VirtualNode({"agent.wago.t": {"host": "rack"}, ENTRY: {"card": 1, "channel": 2, "dest": "v", **entry}})
 
 
-def actuator(mode: str, **entry: Any) -> FakeKv:
+def actuator(mode: str, **entry: Any) -> VirtualNode:
     return sensor(card=2, channel=4, mode=mode, src="set", state="is", **entry)
 
 
-async def command(kv: FakeKv, value: Any, wait_s: float = 0.1) -> None:
+async def command(kv: VirtualNode, value: Any, wait_s: float = 0.1) -> None:
     kv.put("set", value)
     await sleep(wait_s)
 
@@ -266,7 +265,7 @@ async def test_a_full_rail_shares_one_connection(rack: Rack, monkeypatch: pytest
     )  # virtual time does not wait for threads
     rack.daemon = Daemon([(INPUT, 8)] * 64)
     points = {f"agent.wago.t.c{card}_{n}": {"card": card, "channel": n} for card, n in rack.daemon.levels}
-    async with running(kv := FakeKv({"agent.wago.t": {"host": "rack", "dest": "v"}, **points}, wall)):
+    async with running(kv := VirtualNode({"agent.wago.t": {"host": "rack", "dest": "v"}, **points})):
         for card, n in rack.daemon.levels:
             rack.set((card, n), (card + n) % 3 == 0)
         await sleep(2)
@@ -277,7 +276,7 @@ async def test_a_full_rail_shares_one_connection(rack: Rack, monkeypatch: pytest
 @pytest.mark.parametrize("poll", [0.001, 0.01, 0.0104, 60])
 async def test_a_counter_works_with_any_poll(rack: Rack, poll: float):
     entry = {"host": "rack", "poll": poll, "card": IN[0], "channel": IN[1], "mode": "count", "dest": "v"}
-    async with running(kv := FakeKv({"agent.wago.t": entry}, wall)):
+    async with running(kv := VirtualNode({"agent.wago.t": entry})):
         await pulse(rack, 3)
         await sleep(poll + 5)
         assert (kv.at("v"), rack.daemon.poll_s) == (3, round(poll, 3))

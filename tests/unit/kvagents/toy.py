@@ -1,11 +1,10 @@
-"""An agent for tests of the framework, and running it on a tree in memory, in virtual time."""
+"""An agent for tests of the framework, and running it in virtual time."""
 
 from __future__ import annotations
 
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
-from datetime import timedelta
 from typing import Any
 
 import anyio
@@ -14,7 +13,8 @@ from kvagents.framework.link import Link
 from kvagents.framework.planning.config import Config, Plan, Problem
 from kvagents.framework.running.agent import Agent, AgentKind
 from kvnode.core.path import Path
-from tests.unit.kvagents.fake_kv import T0, FakeKv
+from tests.support import virtual_node
+from tests.support.virtual_node import VirtualNode
 
 
 @dataclass
@@ -72,16 +72,7 @@ class Toy(AgentKind[str]):
 
 
 @asynccontextmanager
-async def running(kv: FakeKv, toy: Toy, name: str = "t", **options: Any) -> AsyncIterator[Agent[str]]:
-    toy.zero = began = anyio.current_time()
-
-    def wall() -> Any:
-        return T0 + timedelta(seconds=anyio.current_time() - began)
-
-    agent = Agent(toy, name, kv, wall=wall, random=lambda: 0.0, **options)
-    async with anyio.create_task_group() as tasks:
-        tasks.start_soon(agent.run)
+async def running(kv: VirtualNode, toy: Toy, name: str = "t", **options: Any) -> AsyncIterator[Agent[str]]:
+    toy.zero = anyio.current_time()
+    async with virtual_node.running(toy, kv, name, wait_s=0, **options) as agent:
         yield agent
-        tasks.cancel_scope.cancel()
-    if not kv.away:
-        await agent.farewell(kv)

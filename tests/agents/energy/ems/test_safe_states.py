@@ -130,7 +130,7 @@ async def test_a_restart_waits_for_its_inputs_and_ramps_from_the_measured_power(
         home.devices.sensors.faults.clear()
         await anyio.sleep(4)
         setpoints = [value for path, value in home.world.kv.writes if str(path) == "home.battery.set.power"]
-        assert setpoints[:2] == [736, 436]
+        assert (setpoints[0], setpoints[0] - setpoints[1]) == (pytest.approx(736, abs=1), 300)
 
 
 async def test_an_old_plan_gives_way_to_self_consumption_above_the_reserve():

@@ -5,11 +5,9 @@ from __future__ import annotations
 import platform
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
-from typing import Any
 
 import anyio
 import pytest
-import trio.testing
 
 from kvagents.framework.claims.buses import local_bus, network_bus
 from kvagents.framework.claims.claim import Claim, Terms
@@ -17,9 +15,10 @@ from kvagents.framework.claims.keeper import Process
 from kvagents.framework.running.connection import Connection
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
-from tests.unit.kvagents.fake_kv import FakeKv
+from tests.support.virtual_node import VirtualNode, on_trio
 from tests.unit.kvagents.toy import Toy, running
 
+__all__ = ["on_trio"]
 pytestmark = pytest.mark.anyio
 
 ONE, TWO = Process("one", 1), Process("two", 1)
@@ -27,13 +26,8 @@ BUS = "@.buses.bus.x"
 UNSAFE = Terms(lease_s=30, two_holders="unsafe")
 
 
-@pytest.fixture
-def anyio_backend() -> Any:
-    return "trio", {"clock": trio.testing.MockClock(autojump_threshold=0)}
-
-
-def tree() -> FakeKv:
-    return FakeKv(
+def tree() -> VirtualNode:
+    return VirtualNode(
         {"agent.toy.t.a": {"says": "bus x"}, "agent.toy.u.b": {"says": "bus x"}, "agent.toy.u.c": {"says": "hi"}}
     )
 
@@ -94,7 +88,7 @@ async def test_bindings_that_share_a_connection_have_one_record_while_they_stand
 
 
 async def test_bindings_of_one_agent_share_a_bus_and_give_it_up_with_the_last():
-    kv, toy = FakeKv({"agent.toy.t.a": {"says": "bus x"}, "agent.toy.t.b": {"says": "bus x"}}), Toy()
+    kv, toy = VirtualNode({"agent.toy.t.a": {"says": "bus x"}, "agent.toy.t.b": {"says": "bus x"}}), Toy()
     async with running(kv, toy):
         await anyio.sleep(1)
         assert runs(toy, "a")

@@ -12,15 +12,15 @@ from typing import Any
 import anyio
 import anyio.lowlevel
 import pytest
-import trio.testing
 
 from kvagents.framework.claims.claim import Claim, Terms
 from kvagents.framework.claims.keeper import Process
-from kvagents.framework.running.agent import Agent
 from kvnode.client import ABSENT
-from tests.unit.kvagents.fake_kv import T0, FakeKv
+from kvnode.client.session import Session
+from tests.support.virtual_node import T0, RunningAgent, VirtualNode, on_trio
 from tests.unit.kvagents.toy import Toy, running
 
+__all__ = ["on_trio"]
 pytestmark = pytest.mark.anyio
 
 CLAIM = "@.claims.toy.t"
@@ -28,35 +28,14 @@ HERE, THERE = Process("here", 1), Process("there", 1)
 UNSAFE = Terms(lease_s=30, two_holders="unsafe")
 
 
-@pytest.fixture
-def anyio_backend() -> Any:
-    return "trio", {"clock": trio.testing.MockClock(autojump_threshold=0)}
+def tree() -> VirtualNode:
+    return VirtualNode({"agent.toy.t.a": {"says": "hi"}})
 
 
-def tree() -> FakeKv:
-    return FakeKv({"agent.toy.t.a": {"says": "hi"}})
-
-
-class Instance:
-    """An agent that can be started, ended in order, and killed."""
-
-    def __init__(self, kv: FakeKv, process: Process, **options: Any) -> None:
+class Instance(RunningAgent):
+    def __init__(self, kv: VirtualNode, process: Process, **options: Any) -> None:
         self.toy = Toy()
-        self.agent = Agent(self.toy, "t", kv, wall=lambda: T0, random=lambda: 0.0, process=process, **options)
-        self._kv = kv
-        self._scope = anyio.CancelScope()
-
-    async def run(self) -> None:
-        with self._scope:
-            await self.agent.run()
-
-    def kill(self) -> None:
-        self._scope.cancel()
-
-    async def stop(self) -> None:
-        self._scope.cancel()
-        await anyio.lowlevel.checkpoint()
-        await self.agent.farewell(self._kv)
+        super().__init__(self.toy, kv, "t", process=process, **options)
 
     @property
     def drives(self) -> bool:
@@ -66,7 +45,7 @@ class Instance:
 
 
 @asynccontextmanager
-async def two(kv: FakeKv, **options: Any) -> AsyncIterator[tuple[Instance, Instance]]:
+async def two(kv: VirtualNode, **options: Any) -> AsyncIterator[tuple[Instance, Instance]]:
     """The first drives, the second stands by."""
     one, other = Instance(kv, HERE, **options), Instance(kv, THERE, **options)
     async with anyio.create_task_group() as tasks:
@@ -109,7 +88,7 @@ async def test_the_second_takes_over_at_once_when_the_first_ends():
 async def test_the_second_takes_over_within_a_lease_when_the_first_is_killed():
     kv = tree()
     async with two(kv) as (one, other):
-        one.kill()
+        await one.kill()
         await anyio.sleep(28)
         assert not other.drives
         await anyio.sleep(3)
@@ -119,7 +98,7 @@ async def test_the_second_takes_over_within_a_lease_when_the_first_is_killed():
 async def test_a_process_that_is_known_to_be_dead_is_not_waited_for():
     kv = tree()
     async with two(kv) as (one, _):
-        one.kill()
+        await one.kill()
         again = Instance(kv, HERE)
         async with anyio.create_task_group() as tasks:
             tasks.start_soon(again.run)
@@ -159,11 +138,7 @@ async def test_without_a_node_the_holder_goes_on_only_where_two_do_no_harm(terms
 async def test_a_node_that_does_not_answer_does_not_keep_the_holder_driving(monkeypatch: pytest.MonkeyPatch):
     kv = tree()
     async with two(kv, terms=UNSAFE) as (one, _):
-
-        async def hang() -> None:
-            await anyio.sleep_forever()
-
-        monkeypatch.setattr(kv, "_round_trip", hang)
+        monkeypatch.setattr(Session, "take", lambda *_: None)
         await anyio.sleep(30.5)
         assert not one.drives
 

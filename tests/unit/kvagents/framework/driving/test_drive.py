@@ -2,38 +2,31 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass, field
-from datetime import datetime, timedelta
 from typing import Any, ClassVar
 
 import anyio
 import pytest
-import trio.testing
 
 from kvagents.framework.driving.drive import Feed, drive
 from kvagents.framework.errors import Failed
 from kvagents.framework.link import Link
 from kvagents.framework.planning.attributes import Input, Output, read_input, read_output
 from kvagents.framework.planning.config import Config, Plan
-from kvagents.framework.running.agent import Agent, AgentKind
-from kvnode.client import ABSENT, Uptodate
+from kvagents.framework.running.agent import AgentKind
+from kvnode.client import ABSENT, Client
 from kvnode.client.errors import refused
-from kvnode.core.entry import Lease
-from kvnode.core.path import Path, Pattern
-from tests.unit.kvagents.fake_kv import T0, FakeKv
+from kvnode.client.follow import FollowStream
+from kvnode.core.path import Path
+from tests.support.virtual_node import VirtualNode, on_trio, running_agent, wall
 
+__all__ = ["on_trio"]
 pytestmark = pytest.mark.anyio
 
 ERROR = "@.errors.pump.t"
 COMMAND_ERROR = f"{ERROR}.command"
 PUMP = {"src": "set", "state": "is", "fail_safe": "off", "table": {"0": "off", "1": "on"}}
-
-
-@pytest.fixture
-def anyio_backend() -> Any:
-    return "trio", {"clock": trio.testing.MockClock(autojump_threshold=0)}
 
 
 @dataclass
@@ -82,23 +75,23 @@ class Pump(AgentKind[tuple[Input | None, Output | None]]):
         return self.raw
 
 
-def wall() -> datetime:
-    return T0 + timedelta(seconds=anyio.current_time())
+def tree(entries: dict[str, Any]) -> VirtualNode:
+    return VirtualNode(entries)
 
 
-def tree(entries: dict[str, Any]) -> FakeKv:
-    return FakeKv(entries, wall=wall)
+def running(kv: VirtualNode, pump: Pump) -> AbstractAsyncContextManager[Any]:
+    return running_agent(lambda: pump, kv)
 
 
-@asynccontextmanager
-async def running(kv: FakeKv, pump: Pump) -> AsyncIterator[None]:
-    async with anyio.create_task_group() as tasks:
-        agent = Agent(pump, "t", kv, wall=wall, random=lambda: 0.0)
-        tasks.start_soon(agent.run)
-        await anyio.sleep(0.5)
-        yield
-        tasks.cancel_scope.cancel()
-    await agent.farewell(kv)
+async def strand(kv: VirtualNode, value: str, lease_s: float) -> VirtualNode:
+    """Give a command at another node, which is then cut off. So its lease runs out, but nobody deletes it."""
+    far = VirtualNode()
+    far.join(kv)
+    await anyio.sleep(0.1)
+    far.put("set", value, lease_s=lease_s)
+    await anyio.sleep(0.1)
+    far.cut()
+    return far
 
 
 async def test_a_command_is_carried_out_and_read_back():
@@ -136,12 +129,12 @@ async def test_a_stale_command_is_reported_and_not_carried_out_until_it_is_given
 @pytest.mark.parametrize("restore", [False, True])
 async def test_a_command_whose_lease_had_ended_is_not_carried_out(restore: bool):
     kv, pump = tree({"agent.pump.t": {**PUMP, "restore": restore}}), Pump()
-    kv.put("set", "on", Lease("n", 5000))
-    kv.expire("set")
+    await strand(kv, "on", 5)
+    await anyio.sleep(6)
     async with running(kv, pump):
         assert pump.done == []
         assert kv.at(COMMAND_ERROR)["message"] == "set: a command whose lease has ended is not carried out"
-        kv.put("set", "on", Lease("n", 5000))
+        kv.put("set", "on", lease_s=5)
         await anyio.sleep(0.1)
         assert pump.done == [1]
 
@@ -150,25 +143,27 @@ async def test_a_command_whose_lease_had_ended_is_not_carried_out(restore: bool)
 async def test_when_the_lease_of_a_command_ends_the_output_is_made_safe(how: str):
     kv, pump = tree({"agent.pump.t": PUMP}), Pump()
     async with running(kv, pump):
-        kv.put("set", "on", Lease("n", 5000))
+        kv.put("set", "on", lease_s=5)
         await anyio.sleep(0.1)
-        kv.put("set", "on", Lease("n", 5000))
+        if how == "expired":
+            await strand(kv, "on", 5)
+        else:
+            kv.put("set", "on", lease_s=5)
         await anyio.sleep(4)
         assert pump.done[-1] == 1
-        if how == "expired":
-            kv.expire("set")
-            await anyio.sleep(0.1)
+        await anyio.sleep(1.5)
+        assert (pump.done[-1], kv.at("set")) == (0, "on" if how == "expired" else None)
         kv.put("set", ABSENT)
         await anyio.sleep(0.1)
         assert (pump.done[-1], pump.done.count(0), kv.at("is"), kv.at(COMMAND_ERROR)) == (0, 1, "off", None)
 
 
-@pytest.mark.parametrize("lease", [Lease("n", 5000), None])
-async def test_a_command_that_goes_while_the_binding_has_failed(lease: Lease | None):
+@pytest.mark.parametrize("lease", [5, None])
+async def test_a_command_that_goes_while_the_binding_has_failed(lease: float | None):
     """With its lease the output is made safe when the device is back; without one deleting it changes nothing."""
     kv, pump = tree({"agent.pump.t": PUMP}), Pump()
     async with running(kv, pump):
-        kv.put("set", "on", *([lease] if lease else []))
+        kv.put("set", "on", lease_s=lease)
         await anyio.sleep(0.5)
         pump.go()
         await anyio.sleep(2)
@@ -317,7 +312,7 @@ async def test_renewals_are_recorded_only_where_a_command_must_not_run_twice(mor
     async with running(kv, pump):
         kv.writes.clear()
         for _ in range(5):
-            kv.put("set", "on", Lease("n", 5000))
+            kv.put("set", "on", lease_s=5)
             await anyio.sleep(1)
         assert pump.done == [1] * 5
     assert sum(str(path) == "@.commands.pump.t.set" for path, _ in kv.writes) == records
@@ -327,10 +322,8 @@ async def test_renewals_are_recorded_only_where_a_command_must_not_run_twice(mor
 async def test_a_lease_that_was_renewed_after_a_crash_still_ends_safely(expires_before_the_start: bool):
     kv, pump = tree({"agent.pump.t": PUMP, "@.commands.pump.t.set": {"time": wall()}}), Pump(raw=1)
     await anyio.sleep(10)
-    kv.put("set", "on", Lease("n", 100_000))
-    await anyio.sleep(90)
-    if expires_before_the_start:
-        kv.expire("set")
+    await strand(kv, "on", 100)
+    await anyio.sleep(101 if expires_before_the_start else 90)
     async with running(kv, pump):
         if not expires_before_the_start:
             kv.put("set", ABSENT)
@@ -345,8 +338,8 @@ async def test_a_lease_that_arrives_expired_does_not_undo_a_plain_command():
         await anyio.sleep(1)
         pump.go()
         await anyio.sleep(1)
-        kv.put("set", "on", Lease("n", 5000))
-        kv.expire("set")
+        await strand(kv, "on", 0.2)
+        await anyio.sleep(0.5)
         pump.come_back()
         await anyio.sleep(10)
         assert (pump.raw, kv.at(COMMAND_ERROR)["code"]) == (1, "stale_command")
@@ -376,7 +369,7 @@ async def test_a_binding_that_restarts_does_not_renew_its_command():
 async def test_a_leased_value_does_not_stay_because_the_next_command_failed(lease_ends_first: bool):
     kv, pump = tree({"agent.pump.t": PUMP}), Pump()
     async with running(kv, pump):
-        kv.put("set", "on", Lease("n", 30000))
+        kv.put("set", "on", lease_s=30)
         await anyio.sleep(1)
         pump.broken = True
         if lease_ends_first:
@@ -405,11 +398,11 @@ async def test_an_output_obeys_after_the_node_came_back_before_the_device():
         assert pump.done == [1]
 
 
-@pytest.mark.parametrize(("ttl_ms", "done"), [(20_000, [1, 0]), (600_000, [1, 0, 1])])
-async def test_after_an_outage_a_lease_is_restored_only_if_it_may_still_run(ttl_ms: int, done: list[int]):
+@pytest.mark.parametrize(("ttl_s", "done"), [(20, [1, 0]), (600, [1, 0, 1])])
+async def test_after_an_outage_a_lease_is_restored_only_if_it_may_still_run(ttl_s: int, done: list[int]):
     kv, pump = tree({"agent.pump.t": {**PUMP, "restore": True}}), Pump()
     async with running(kv, pump):
-        kv.put("set", "on", Lease("n", ttl_ms))
+        kv.put("set", "on", lease_s=ttl_s)
         await anyio.sleep(1)
         kv.away = True
         await anyio.sleep(35)
@@ -418,55 +411,35 @@ async def test_after_an_outage_a_lease_is_restored_only_if_it_may_still_run(ttl_
         assert pump.done == done
 
 
-class Lagging(FakeKv):
-    """Has a shared stream, which delivers nothing until :meth:`catch_up`."""
-
-    @asynccontextmanager
-    async def follow(self, patterns: list[Pattern]) -> AsyncIterator[Lagging]:
-        self._added, self._ready = list(patterns), anyio.Event()
-        yield self
-
-    def add(self, *patterns: Pattern) -> None:
-        self._added += patterns
-
-    async def catch_up(self) -> None:
-        async with self.watch(Path(("set",))) as items:
-            self._missed = [await anext(items)]
-        if self._added:
-            self._missed.append(Uptodate(tuple(pattern.text for pattern in self._added)))
-        self._added = []
-        self._ready.set()
-        await anyio.sleep(5)
-
-    async def take(self) -> list[Any]:
-        await self._ready.wait()
-        self._ready = anyio.Event()
-        return self._missed
-
-
 @pytest.mark.parametrize(("is_replaced", "done"), [(True, [1, 0, 0]), (False, [1, 0, 1])])
-async def test_after_an_outage_restore_waits_for_the_missed_commands(is_replaced: bool, done: list[int]):
-    kv, pump = Lagging({"agent.pump.t": {**PUMP, "restore": True}, "set": "on"}, wall=wall), Pump()
+async def test_after_an_outage_restore_waits_for_the_missed_commands(
+    is_replaced: bool, done: list[int], monkeypatch: pytest.MonkeyPatch
+):
+    held: list[Any] = []
+    kv, pump = tree({"agent.pump.t": {**PUMP, "restore": True}, "set": "on"}), Pump()
     async with running(kv, pump):
-        await kv.catch_up()
         kv.away = True
         await anyio.sleep(35)
         if is_replaced:
             kv.put("set", "off")
-        kv.away = False
-        await anyio.sleep(5)
+        with monkeypatch.context() as lagging:
+            lagging.setattr(FollowStream, "feed", lambda *message: held.append(message))
+            kv.away = False
+            await anyio.sleep(5)
         assert pump.done == [1, 0]
-        await kv.catch_up()
+        for message in held:
+            FollowStream.feed(*message)
+        await anyio.sleep(5)
         assert pump.done == done
 
 
-async def test_an_output_works_without_the_right_to_read_its_state():
-    class WriteOnly(FakeKv):
-        async def get(self, path: Any) -> Any:
-            if str(path) == "is":
-                raise refused("denied", "you may not read is")
-            return await super().get(path)
+async def test_an_output_works_without_the_right_to_read_its_state(monkeypatch: pytest.MonkeyPatch):
+    async def get(client: Client, path: Any, get: Any = Client.get) -> Any:
+        if str(path) == "is":
+            raise refused("denied", "you may not read is")
+        return await get(client, path)
 
-    kv, pump = WriteOnly({"agent.pump.t": PUMP, "set": "on"}, wall=wall), Pump()
+    monkeypatch.setattr(Client, "get", get)
+    kv, pump = tree({"agent.pump.t": PUMP, "set": "on"}), Pump()
     async with running(kv, pump):
         assert (pump.done, kv.at("is")) == ([1], "on")

@@ -14,18 +14,18 @@ from kvagents.framework.planning.config import Config, Plan, Problem
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
 from kvnode.data.points import Points
-from tests.unit.kvagents.fake_kv import FakeKv
+from tests.support.virtual_node import VirtualNode
 from tests.unit.kvagents.framework.driving.test_drive import (
     COMMAND_ERROR,
     ERROR,
     Pump,
-    anyio_backend,
+    on_trio,
     running,
     tree,
     wall,
 )
 
-__all__ = ["anyio_backend"]
+__all__ = ["on_trio"]
 pytestmark = pytest.mark.anyio
 
 ENTRY = "agent.pump.t"
@@ -45,13 +45,13 @@ class Planned(Pump):
         return spec
 
 
-def agents_tree(entry: dict[str, Any]) -> FakeKv:
+def agents_tree(entry: dict[str, Any]) -> VirtualNode:
     kv = tree({ENTRY: entry})
     kv.author = "pump/t"
     return kv
 
 
-async def verdict(kv: FakeKv, path: str = "pump") -> str:
+async def verdict(kv: VirtualNode, path: str = "pump") -> str:
     await anyio.sleep(0.5)
     points = Points()
     for place, value in kv.entries.items():
@@ -59,7 +59,7 @@ async def verdict(kv: FakeKv, path: str = "pump") -> str:
     return str(points.judge(Path.parse(path), None if kv.at(path) is None else await kv.get(path), wall()))
 
 
-async def command(kv: FakeKv, value: Any, src: str = "pump.set") -> dict[str, Any]:
+async def command(kv: VirtualNode, value: Any, src: str = "pump.set") -> dict[str, Any]:
     kv.put(src, value)
     await anyio.sleep(0.1)
     last = kv.at(f"@.commands.pump.t.{src}")["last"]

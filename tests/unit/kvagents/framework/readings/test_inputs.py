@@ -7,7 +7,6 @@ from typing import Any
 
 import anyio
 import pytest
-import trio.testing
 
 from kvagents.framework.link import Link
 from kvagents.framework.planning.config import Config, Plan
@@ -16,17 +15,13 @@ from kvagents.framework.running.agent import AgentKind
 from kvnode.core.path import Path
 from kvnode.data.errors import ErrorBook
 from kvnode.data.sources import Freshness, Source, freshness, is_troubled
-from tests.unit.kvagents.fake_kv import T0, FakeKv
+from tests.support.virtual_node import T0, VirtualNode, on_trio
 from tests.unit.kvagents.toy import running
 
+__all__ = ["on_trio"]
 pytestmark = pytest.mark.anyio
 
 CONFIG = Path.parse("agent.meter.house.grid")
-
-
-@pytest.fixture
-def anyio_backend() -> Any:
-    return "trio", {"clock": trio.testing.MockClock(autojump_threshold=0)}
 
 
 class Controller(AgentKind[str]):
@@ -52,7 +47,7 @@ def status(state: str, seconds: float) -> dict[str, Any]:
 
 
 async def test_a_value_is_judged_by_its_age_its_agent_and_the_connection():
-    kv, kind = FakeKv({"agent.control.t": {}, "grid": 500}), Controller()
+    kv, kind = VirtualNode({"agent.control.t": {}, "grid": 500}), Controller()
     kv.put("@.sources.grid", Source("meter/house", CONFIG, 100.0).value())
     kv.put("@.status.agent.meter.house", status("running", 0))
     async with running(kv, kind):  # type: ignore[arg-type]
@@ -78,7 +73,7 @@ async def test_a_value_is_judged_by_its_age_its_agent_and_the_connection():
 
 
 async def test_what_changes_while_the_controller_is_busy_is_not_missed():
-    kv, kind = FakeKv({"agent.control.t": {}, "grid": 500}), Controller()
+    kv, kind = VirtualNode({"agent.control.t": {}, "grid": 500}), Controller()
     async with running(kv, kind):  # type: ignore[arg-type]
         await anyio.sleep(1)
         assert kind.inputs is not None

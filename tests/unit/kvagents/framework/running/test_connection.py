@@ -10,7 +10,6 @@ from unittest.mock import patch
 
 import anyio
 import pytest
-import trio.testing
 
 from kvagents.framework.driving.drive import drive
 from kvagents.framework.driving.output_control import Control
@@ -22,16 +21,12 @@ from kvagents.framework.running.agent import AgentKind
 from kvagents.framework.running.connection import Connection, Lost
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
-from tests.unit.kvagents.fake_kv import FakeKv
+from tests.support.virtual_node import VirtualNode, on_trio
 from tests.unit.kvagents.framework.driving.test_drive import tree
 from tests.unit.kvagents.toy import running
 
+__all__ = ["on_trio"]
 pytestmark = pytest.mark.anyio
-
-
-@pytest.fixture
-def anyio_backend() -> Any:
-    return "trio", {"clock": trio.testing.MockClock(autojump_threshold=0)}
 
 
 @dataclass
@@ -86,7 +81,7 @@ class Lamps(AgentKind[tuple[str, Output]]):
         await drive(link, spec[1], light)
 
 
-def house(lamps: int = 3, **more: Any) -> FakeKv:
+def house(lamps: int = 3, **more: Any) -> VirtualNode:
     entries = {f"agent.lamps.t.l{n}": {"src": f"set.l{n}", "state": f"is.l{n}", **more} for n in range(lamps)}
     return tree({"agent.lamps.t": {"host": "gw"}, **entries})
 

@@ -2,74 +2,51 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
 from typing import Any
 
 import anyio
 import pytest
-import trio.testing
 
 from kvagents.framework.running.supervise import Watcher
 from kvagents.framework.tree.follower import LINGER_S, Follower
-from kvnode.core.path import Path, Pattern
-from tests.unit.kvagents.fake_kv import FakeKv
+from kvnode.client import Client
+from kvnode.core.path import Path
+from tests.support.virtual_node import VirtualNode, on_trio
 
+__all__ = ["on_trio"]
 pytestmark = pytest.mark.anyio
 
 A, B = Path(("a",)), Path(("b",))
 
 
-@pytest.fixture
-def anyio_backend() -> Any:
-    return "trio", {"clock": trio.testing.MockClock(autojump_threshold=0)}
-
-
-class Streaming(FakeKv):
-    """Records the patterns of its stream, which stays silent."""
-
-    @asynccontextmanager
-    async def follow(self, patterns: list[Pattern]) -> AsyncIterator[Streaming]:
-        self.followed = {pattern.text for pattern in patterns}
-        yield self
-
-    def add(self, *patterns: Pattern) -> None:
-        self.followed |= {pattern.text for pattern in patterns}
-
-    def remove(self, *patterns: Pattern) -> None:
-        self.followed -= {pattern.text for pattern in patterns}
-
-    async def take(self) -> None:
-        await anyio.sleep_forever()
-
-
 async def test_a_new_path_does_not_wait_for_an_unused_one_to_be_dropped():
-    kv, heard = Streaming({}), list[Any]()
-    follower = Follower(kv, Watcher())
-    end = follower.subscribe(A, heard.append, config=A)
-    async with anyio.create_task_group() as tasks:
+    node, heard = VirtualNode({"b": 1}), list[Any]()
+    async with node.connect() as kv, anyio.create_task_group() as tasks:
+        follower = Follower(kv, Watcher())
+        end = follower.subscribe(A, lambda item: None, config=A)
         tasks.start_soon(follower.run)
-        await anyio.wait_all_tasks_blocked()
+        await anyio.sleep(0.01)
         end()
-        await anyio.wait_all_tasks_blocked()
+        await anyio.sleep(0.01)
         follower.subscribe(B, heard.append, config=B)
-        await anyio.wait_all_tasks_blocked()
-        assert kv.followed == {"a", "b"}
+        await anyio.sleep(0.01)
+        assert (heard[0].value, (await kv.status())["clients"]["followed"]) == (1, 2)
         await anyio.sleep(2 * LINGER_S)
-        assert kv.followed == {"b"}
+        assert (await kv.status())["clients"]["followed"] == 1
         tasks.cancel_scope.cancel()
 
 
-async def test_a_subscription_from_before_the_fallback_to_single_streams_can_end():
-    kv, heard = FakeKv({}), list[Any]()
-    follower = Follower(kv, Watcher())
-    end = follower.subscribe(A, heard.append, config=A)
-    async with anyio.create_task_group() as tasks:
+async def test_a_subscription_from_before_the_fallback_to_single_streams_can_end(monkeypatch: pytest.MonkeyPatch):
+    monkeypatch.delattr(Client, "follow")
+    node, heard = VirtualNode(), list[Any]()
+    async with node.connect() as kv, anyio.create_task_group() as tasks:
+        follower = Follower(kv, Watcher())
+        end = follower.subscribe(A, heard.append, config=A)
         tasks.start_soon(follower.run)
         await anyio.sleep(1)
         assert len(heard) == 1
         end()
-        kv.put("a", 1)
+        node.put("a", 1)
         await anyio.sleep(1)
         assert len(heard) == 1
         tasks.cancel_scope.cancel()

@@ -7,8 +7,10 @@ import pytest
 from kvagents.framework.cli.overview import AgentState
 from kvagents.framework.planning.config import Config, Problem
 from kvagents.framework.tree.reporter import Reporter
+from kvnode.client import Client
+from kvnode.client.session import Session
 from kvnode.core.path import Path
-from tests.unit.kvagents.fake_kv import T0, FakeKv
+from tests.support.virtual_node import T0
 
 ROOT = Path(("agent", "pump", "t"))
 
@@ -16,7 +18,7 @@ ROOT = Path(("agent", "pump", "t"))
 @pytest.mark.anyio
 @pytest.mark.parametrize("was_lost", [False, True])
 async def test_a_working_connection_does_not_resolve_a_problem_of_its_entry(was_lost: bool):
-    reporter, config = Reporter(FakeKv({}), "pump", "t", ROOT, wall=lambda: T0), Config(ROOT, {ROOT: {}})
+    reporter, config = Reporter(Client(Session()), "pump", "t", ROOT, wall=lambda: T0), Config(ROOT, {ROOT: {}})
     problem = Problem(ROOT, "is missing", "dest")
     reporter.tell_problems([problem], config)
     if was_lost:

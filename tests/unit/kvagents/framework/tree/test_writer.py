@@ -8,39 +8,32 @@ from typing import Any
 
 import anyio
 import pytest
-import trio.testing
 
 from kvagents.framework.tree.writer import Writer, write_all
-from kvnode.client import ABSENT, KvError
+from kvnode.client import ABSENT, Client, KvError
 from kvnode.core.path import Path
-from tests.unit.kvagents.fake_kv import FakeKv
+from tests.support.virtual_node import VirtualNode, on_trio
 
+__all__ = ["on_trio"]
 pytestmark = pytest.mark.anyio
 
 
-@pytest.fixture
-def anyio_backend() -> Any:
-    return "trio", {"clock": trio.testing.MockClock(autojump_threshold=0)}
-
-
-class Plain(FakeKv):
-    """A tree that has only the calls of the protocol Kv."""
-
-    batch: Any = None
-
-
 @asynccontextmanager
-async def running(kv: FakeKv) -> AsyncIterator[Writer]:
-    writer = Writer(kv)
-    async with anyio.create_task_group() as tasks:
+async def running(kv: VirtualNode) -> AsyncIterator[Writer]:
+    async with kv.connect() as client, anyio.create_task_group() as tasks:
+        writer = Writer(client)
         tasks.start_soon(writer.run)
         yield writer
         tasks.cancel_scope.cancel()
 
 
-@pytest.mark.parametrize("made", [FakeKv, Plain])
-async def test_of_values_told_while_no_node_is_there_the_newest_of_each_path_is_written(made: type[FakeKv]):
-    kv = made()
+@pytest.mark.parametrize("has_batches", [True, False])
+async def test_of_values_told_while_no_node_is_there_the_newest_of_each_path_is_written(
+    has_batches: bool, monkeypatch: pytest.MonkeyPatch
+):
+    if not has_batches:  # the protocol Kv does not ask for them
+        monkeypatch.delattr(Client, "batch")
+    kv = VirtualNode()
     async with running(kv) as writer:
         kv.away = True
         for value in range(5):
@@ -57,7 +50,7 @@ async def test_of_values_told_while_no_node_is_there_the_newest_of_each_path_is_
 
 
 async def test_a_thousand_values_are_a_few_writes():
-    kv = FakeKv()
+    kv = VirtualNode()
     async with running(kv) as writer:
         for number in range(1000):
             writer.tell(Path(("v", number)), number)
@@ -67,7 +60,7 @@ async def test_a_thousand_values_are_a_few_writes():
 
 
 async def test_what_is_refused_is_told_and_the_others_are_written():
-    kv = FakeKv()
+    kv = VirtualNode()
     bad = {Path(("v", number)) for number in (3, 4, 77)}
     kv.refuses |= bad
     refused: list[KvError] = []
@@ -78,17 +71,18 @@ async def test_what_is_refused_is_told_and_the_others_are_written():
         assert writer.waiting == 0
     assert len(kv.entries) == 97
     assert [error.code for error in refused] == ["reserved"] * 3
-    assert set(await write_all(kv, dict.fromkeys([*bad, Path(("v", 5))], 0))) == bad
+    async with kv.connect() as client:
+        assert set(await write_all(client, dict.fromkeys([*bad, Path(("v", 5))], 0))) == bad
 
 
-async def test_what_is_told_during_a_write_is_not_lost():
-    class Slow(FakeKv):
-        async def batch(self, *args: Any, **options: Any) -> Any:
-            done = await super().batch(*args, **options)
-            await anyio.sleep(1)
-            return done
+async def test_what_is_told_during_a_write_is_not_lost(monkeypatch: pytest.MonkeyPatch):
+    async def slowly(*args: Any, batch: Any = Client.batch, **options: Any) -> Any:
+        done = await batch(*args, **options)
+        await anyio.sleep(1)
+        return done
 
-    kv = Slow()
+    monkeypatch.setattr(Client, "batch", slowly)
+    kv = VirtualNode()
     async with running(kv) as writer:
         writer.tell(Path(("a",)), 1)
         await anyio.sleep(0.5)
@@ -99,7 +93,7 @@ async def test_what_is_told_during_a_write_is_not_lost():
 
 @pytest.mark.parametrize(("away_s", "found"), [(50, True), (70, None)])
 async def test_a_value_that_has_waited_too_long_is_dropped(away_s: float, found: bool | None):
-    kv = FakeKv()
+    kv = VirtualNode()
     async with running(kv) as writer:
         kv.away = True
         writer.tell(Path(("press",)), True, good_s=60)
