@@ -16,8 +16,10 @@ applying    read the tree, and write the changes in one batch
 replay      run changed rules on the recorded past
 hosts       the programs of a host, and where their files are
 supervisor  run programs as child processes
+compact     run those that touch no hardware in one process
 founding    give a host its keys and secrets
-running     bring a host up
+running     prepare a host
+foreground  start its programs in order
 units       run programs as systemd services instead
 standin     replace devices for a simulation
 renaming    rewrite a path in files and entries

@@ -1,27 +1,34 @@
-"""Brings a host up: in the foreground, as a simulation, or as systemd services."""
+"""Prepares a host to run: in the foreground, as a simulation, or as systemd services."""
 
 from __future__ import annotations
 
 import asyncio
 import os
-import socket
 import sys
 import tempfile
 from collections.abc import Callable
-from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import partial
-from importlib import import_module
 from pathlib import Path as FilePath
 from typing import Final
 
 from kvhouse import applying, founding, standin, units
 from kvhouse.checks import check
 from kvhouse.compiling import Host, House
+from kvhouse.foreground import (
+    Request,
+    Startup,
+    announce,
+    drop_service_variables,
+    listens,
+    reporting,
+    share_modules,
+    start_apart,
+)
 from kvhouse.hosts import LOOPBACK, WILDCARDS, Layout, Lineup, choose_host, lineup
-from kvhouse.supervisor import Program, Supervisor, kv
+from kvhouse.supervisor import Supervisor
 from kvnode.cli.address import is_served
-from kvnode.cli.errors import CliError, Exit, complain, explain, unwrap, usage
+from kvnode.cli.errors import CliError, Exit, complain, usage
 from kvnode.cli.key_files import admin_folder
 from kvnode.cli.ports import free_port
 from kvnode.cli.session import open_session
@@ -30,21 +37,8 @@ from kvnode.client import Address
 from kvnode.data.private_files import make_private_folder
 from kvnode.store.sqlite import FILE_NAME
 
-NODE_STAGE, SERVER_STAGE, AGENT_STAGE = range(3)
 PATIENCE_S: Final = 60.0
 MAX_SOCKET_BYTES: Final = 103
-_SHARED: Final = ("kvagents.framework.cli.agent_commands", "kvnode.security.greeting", "anyio._backends._asyncio")
-"""Most programs need these modules. Importing them before the fork saves memory and time."""
-
-
-@dataclass(frozen=True)
-class Request:
-    """The arguments of ``kv up``."""
-
-    folder: FilePath
-    host: str | None = None
-    invitation: FilePath | None = None
-    free_ports: bool = False
 
 
 def _prepare(request: Request, *, user: bool) -> tuple[House, Host, Layout, Lineup]:
@@ -97,95 +91,39 @@ async def _apply_first(house: House, host: Host, folder: FilePath, node: FilePat
             complain(f"the tree is left as it is ({error}); see kv plan {folder}")
 
 
-def _reporting(work: Callable[[], object]) -> int:
-    """Run a step in a child process, which reports errors as ``kv`` does."""
-    try:
-        work()
-    except Exception as error:
-        code, text = explain(unwrap(error))
-        complain(text)
-        return code
-    return Exit.OK
-
-
-def _listens(address: Address) -> bool:
-    with suppress(OSError), socket.create_connection((_local(address.host), address.port), 1):
-        return True
-    return False
-
-
-def _local(host: str) -> str:
-    return LOOPBACK if host in WILDCARDS else host
+def _local(address: Address) -> tuple[str, int]:
+    return LOOPBACK if address.host in WILDCARDS else address.host, address.port
 
 
 def _refuse_if_taken(layout: Layout, programs: Lineup) -> None:
     if is_served(layout.socket):
         raise CliError(f"{layout.name} is up already, at unix:{layout.socket}", Exit.REFUSED)
     for name, address in programs.listeners.items():
-        if _listens(address):
+        if listens(_local(address)):
             how = f'stop it, set {name}: {{listen: "HOST:PORT"}} under hosts, or add --free-ports'
             raise CliError(f"another program listens on {address}; {how}", Exit.REFUSED)
 
 
-def _announce(layout: Layout, programs: Lineup) -> None:
-    link = admin_folder() / founding.LINK_FILE
-    if layout.places.user and layout.runtime is None:
-        complain(f"for other commands: export KV_NODE=unix:{layout.socket}")
-    if link.exists() and not sys.stdout.isatty():
-        complain(f"the login link is in {link}")
-    sys.stdout.write(f"{programs.up_line(layout.name)}\n")
-    if link.exists() and sys.stdout.isatty():
-        sys.stdout.write(f"log in at {link.read_text(encoding='utf-8').strip()}\n")
-    sys.stdout.flush()
+def _startup(layout: Layout, programs: Lineup) -> Startup:
+    is_hidden = layout.places.user and layout.runtime is None
+    return Startup(
+        programs.node,
+        str(layout.socket),
+        {name: one.words for name, one in programs.servers.items()},
+        {f"{one.kind}/{one.name}": one.words for one in programs.agents.values()},
+        {name: _local(address) for name, address in programs.listeners.items()},
+        f"for other commands: export KV_NODE=unix:{layout.socket}" if is_hidden else "",
+        programs.up_line(layout.name),
+        str(admin_folder() / founding.LINK_FILE),
+    )
 
 
-def _serve(
-    supervisor: Supervisor,
-    layout: Layout,
-    programs: Lineup,
-    apply: Callable[[], object],
-    agents: dict[str, Callable[[], int]],
-) -> int:
-    """Start the node, apply the house, and start the rest. Returns the exit code of the apply."""
-    node = supervisor.start(Program("node", kv(programs.node), NODE_STAGE))
-    supervisor.wait_until(node, partial(is_served, layout.socket))
-    if code := supervisor.run_once("apply", partial(_reporting, apply)):
-        return code
-    servers = [supervisor.start(Program(name, kv(one.words), SERVER_STAGE)) for name, one in programs.servers.items()]
-    for name, main in agents.items():
-        supervisor.start(Program(name, main, AGENT_STAGE))
-    for server in servers:
-        supervisor.wait_until(server, partial(_listens, programs.listeners[server.name]))
-    return Exit.OK
-
-
-def _share_modules() -> None:
-    for name in _SHARED:
-        import_module(name)
-    for name in ("STATE_DIRECTORY", "NOTIFY_SOCKET", "WATCHDOG_USEC", "KVNODE_INSECURE"):  # not meant for children
-        os.environ.pop(name, None)
-
-
-def run(request: Request) -> int:
-    """Run a host until a signal stops it. Raises CliError."""
+def set_up(request: Request) -> tuple[Startup, Callable[[], None]]:
+    """Prepare a host for the foreground. Returns its programs, and what to call once its node is up."""
     house, host, layout, programs = _prepare(request, user=True)
     _refuse_if_taken(layout, programs)
-    _share_modules()
-    agents = {f"{one.kind}/{one.name}": kv(one.words) for one in programs.agents.values()}
-    with Supervisor() as supervisor:
-        provide = partial(_provide, request, house, host, layout, programs)
-        code = supervisor.run_once("keys", partial(_reporting, provide)) or _serve(
-            supervisor,
-            layout,
-            programs,
-            lambda: asyncio.run(_apply_first(house, host, request.folder, layout.socket)),
-            agents,
-        )
-        if code:
-            return code
-        _announce(layout, programs)
-        supervisor.keep_running()
-    return Exit.OK
+    _provide(request, house, host, layout, programs)
+    return _startup(layout, programs), lambda: asyncio.run(_apply_first(house, host, request.folder, layout.socket))
 
 
 def simulate(request: Request) -> int:
@@ -195,7 +133,8 @@ def simulate(request: Request) -> int:
     host = Host(choose_host(house, request.host).name if request.host else next(iter(house.hosts)))
     host.agents = dict.fromkeys(house.agents)
     usual = Layout.of(host.name, os.environ)
-    _share_modules()
+    drop_service_variables()
+    share_modules()
     with tempfile.TemporaryDirectory(prefix="kv-") as scratch, Supervisor() as supervisor:
         os.environ.update(XDG_STATE_HOME=scratch, XDG_CONFIG_HOME=scratch)
         for name in [name for name in os.environ if name.startswith("KVNODE_")]:  # such as peers
@@ -212,10 +151,13 @@ def simulate(request: Request) -> int:
         def apply() -> None:
             asyncio.run(_apply_first(house, host, request.folder, layout.socket))
 
-        if code := _serve(supervisor, layout, programs, apply, agents):
+        startup = _startup(layout, programs)
+        if code := start_apart(
+            supervisor, startup, partial(supervisor.run_once, "apply", partial(reporting, apply)), agents
+        ):
             return code
         complain("this is a simulation: no device is opened, no message is sent, and nothing is kept")
-        _announce(layout, programs)
+        announce(startup)
         supervisor.keep_running()
     return Exit.OK
 
@@ -238,6 +180,7 @@ def install(request: Request, *, user: bool, start: bool, dry_run: bool) -> int:
     for line in units.install(layout.places, wanted, apply, start=start):
         sys.stdout.write(f"{line}\n")
     if start:
-        units.wait_for({name: partial(_listens, address) for name, address in programs.listeners.items()}, PATIENCE_S)
-        _announce(layout, programs)
+        startup = _startup(layout, programs)
+        units.wait_for({name: partial(listens, address) for name, address in startup.listeners.items()}, PATIENCE_S)
+        announce(startup)
     return Exit.OK

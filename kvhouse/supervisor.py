@@ -54,6 +54,11 @@ class Program:
     """How its last run ended: its exit code, or minus the number of a signal."""
 
 
+def next_pause_s(last_s: float, ran_s: float) -> float:
+    """Return the pause before a program is restarted, given the last pause and how long it then ran."""
+    return FIRST_PAUSE_S if ran_s > LONGEST_PAUSE_S else min(max(last_s * 2, FIRST_PAUSE_S), LONGEST_PAUSE_S)
+
+
 def kv(words: Sequence[str]) -> Callable[[], int]:
     """Return the main function of a ``kv`` command."""
     return partial(kv_main, list(words))
@@ -100,11 +105,28 @@ class Supervisor:
 
     def run_once(self, name: str, main: Callable[[], int]) -> int:
         """Run a function in a child, and return its exit code. Raises Stopped."""
-        program = self.start(Program(name, main, sys.maxsize))
+        return self.finish(self.start(Program(name, main, sys.maxsize)))
+
+    def finish(self, program: Program) -> int:
+        """Wait for a program that is not to be restarted, and return its exit code. Raises Stopped."""
         while program.pid is not None:
             self._wait(None)
         self._programs.remove(program)
-        return program.status or 0
+        status = program.status or 0
+        if status < 0:
+            complain(f"{program.name} was ended by signal {-status}")
+        return Exit.FAILED if status < 0 else status
+
+    def receive(self, line: socket.socket) -> bytes:
+        """Read from a child until it ends or stops sending. Raises Stopped."""
+        received = b""
+        while True:
+            if line not in select.select([line, self._woken], [], [])[0]:
+                self._wait(0)
+            elif part := line.recv(1 << 16):
+                received += part
+            else:
+                return received
 
     def wait_until(self, program: Program, is_ready: Callable[[], bool]) -> None:
         """Wait for a program to be ready. Raises CliError if it ends first, or Stopped."""
@@ -127,8 +149,7 @@ class Supervisor:
             self._wait(max(min(dues), 0) if dues else None)
 
     def _schedule(self, program: Program, now: float) -> None:
-        has_worked = now - program.started > LONGEST_PAUSE_S
-        program.pause_s = FIRST_PAUSE_S if has_worked else min(max(program.pause_s * 2, FIRST_PAUSE_S), LONGEST_PAUSE_S)
+        program.pause_s = next_pause_s(program.pause_s, now - program.started)
         program.due = now + program.pause_s
         status = program.status or 0
         how = f"was ended by signal {-status}" if status < 0 else f"exited with {status}"

@@ -23,6 +23,7 @@ from kvnode.cli.errors import usage
     examples=(
         "kv up house",
         "kv up house --simulate",
+        "kv up house --compact",
         "sudo kv up house --install",
         "sudo kv up house --install --host cellar --invitation cellar.invitation",
     ),
@@ -31,6 +32,7 @@ from kvnode.cli.errors import usage
 @click.option("--host", metavar="NAME", help="The host to run (default: the sole one, or this machine's name).")
 @click.option("--invitation", type=FOLDER, metavar="FILE", help="Join with this file from kv cluster invite.")
 @click.option("--free-ports", is_flag=True, help="Listen on free ports of 127.0.0.1.")
+@click.option("--compact", is_flag=True, help="Save memory: run all that touches no hardware in one process.")
 @click.option("--simulate", is_flag=True, help="Run all agents in a scratch folder, with stand-ins for their devices.")
 @click.option("--install", is_flag=True, help="Install systemd services instead, and remove those no longer wanted.")
 @click.option(
@@ -48,16 +50,23 @@ async def up(
     user: bool | None,
     start: bool,
     dry_run: bool,
+    compact: bool = False,
 ) -> AfterLoop:
     """See the help text above."""
-    from kvhouse import running
+    from kvhouse import foreground
 
     if simulate and (install or invitation):
         raise usage("--simulate cannot be combined with --install or --invitation")
+    if compact and (simulate or install):
+        raise usage("--compact cannot be combined with --simulate or --install")
     if not install and (user is not None or dry_run or not start):
         raise usage("--user, --system, --no-start and --dry-run need --install")
-    request = running.Request(folder, host, invitation, free_ports)
+    request = foreground.Request(folder, host, invitation, free_ports, compact)
+    if not (install or simulate):
+        return AfterLoop(partial(foreground.run, request))
+    from kvhouse import running
+
     if install:
         user = os.geteuid() != 0 if user is None else user
         return AfterLoop(partial(running.install, request, user=user, start=start, dry_run=dry_run))
-    return AfterLoop(partial(running.simulate if simulate else running.run, request))
+    return AfterLoop(partial(running.simulate, request))

@@ -93,6 +93,20 @@ def test_a_new_house_runs_secured_and_is_restored_on_an_empty_host(root: Path) -
         wait_for(lambda: "home.hall.ceiling" in second.kv("series", "list", code=None), "the series")
 
 
+def test_a_compact_house_shares_one_process_but_not_with_hardware(root: Path) -> None:
+    machine, house = Machine(root / "a", "house"), root / "house"
+    machine.kv("init", house)
+    (house / "pump.yaml").write_text(f"agents: {{gpio: {{chip: 'sim:127.0.0.1:{free_port()}'}}}}\n")
+    with machine.up(house, "--free-ports", "--compact"):
+        assert machine.child("rules/house") is machine.child("web") is None
+        apart = machine.child("gpio/house")
+        assert apart is not None
+        os.kill(machine.child("house"), signal.SIGKILL)
+        wait_for(lambda: machine.kv("set", "home.hall.motion", "true", code=None), "the restart")
+        machine.until("home.hall.lamp", "true")
+        assert machine.child("gpio/house") == apart
+
+
 def test_a_simulated_house_is_changed_exported_and_renamed(root: Path) -> None:
     machine, house = Machine(root / "a", "attic"), root / "house"
     house.mkdir()

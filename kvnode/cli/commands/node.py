@@ -15,7 +15,7 @@ from kvnode.cli.session import session
 from kvnode.cli.settings import settings_of
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Sequence
 
     from kvnode.node.config.load import Settings
 
@@ -138,7 +138,7 @@ async def run(
     ctx: click.Context, /, config: FilePath | None, show_config: bool, insecure: bool, **options: Any
 ) -> AfterLoop | None:
     """See the help text above."""
-    settings = _load(config, options | {"insecure": insecure or None})
+    settings = _load(options | {"config": config, "insecure": insecure})
     if show_config:
         _show(Output(settings_of(ctx).format), settings)
         return None
@@ -146,12 +146,18 @@ async def run(
     return AfterLoop(lambda: _serve(settings))
 
 
-def _load(file: FilePath | None, options: dict[str, Any]) -> Settings:
+async def settings_for(arguments: Sequence[str]) -> Settings:
+    """Return the settings of ``kv node run`` with these arguments. Raises CliError or UsageError."""
+    async with await run.make_context("kv node run", list(arguments)) as ctx:
+        return _load(ctx.params)
+
+
+def _load(options: dict[str, Any]) -> Settings:
     from kvnode.node.config.load import ConfigError, load
 
-    flags = {key: options[option] for key, option in SETTINGS.items()}
+    flags = {key: options[option] for key, option in SETTINGS.items()} | {"insecure": options["insecure"] or None}
     try:
-        return load(file, flags=flags)
+        return load(options["config"], flags=flags)
     except ConfigError as exc:
         raise CliError("the configuration is invalid", Exit.USAGE, lines=exc.lines) from None
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Sequence
 from datetime import UTC, datetime
+from functools import partial
 from importlib.metadata import EntryPoint
 from typing import Any, Final
 
@@ -19,6 +20,7 @@ from kvagents.framework.cli.take import take
 from kvagents.framework.planning.config import Config, Problem
 from kvagents.framework.running import registry
 from kvagents.framework.running.agent import ROOT, AgentKind
+from kvagents.framework.running.process import HOST
 from kvagents.framework.running.run import machine_of, options_of, run_until_signal
 from kvagents.framework.tree.reads import values_below
 from kvnode.core.path import ROOT as TREE
@@ -35,8 +37,12 @@ def _run_command(kind: AgentKind[Any]) -> click.Command:
         nodes = given.pop("node") or ([general] if general else [])
         try:
             overrides, machine = options_of(kind, given), machine_of(kind, agent_name, given)
+            main = partial(run_until_signal, kind, agent_name, nodes, overrides, machine=machine)
+            if (host := HOST.get()) is not None:
+                host(log_level, main)
+                return
             set_up_logging(log_level, name=f"{kind.kind}/{agent_name}", kind="agent")
-            await run_until_signal(kind, agent_name, nodes, overrides, machine=machine)
+            await main()
         except ValueError as error:
             raise click.UsageError(str(error)) from None
 

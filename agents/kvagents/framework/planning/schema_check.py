@@ -9,8 +9,8 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterable, Mapping
-from functools import cache
-from typing import Any, Final
+from functools import cache, cached_property
+from typing import TYPE_CHECKING, Any, Final
 
 from kvagents.framework.errors import shown
 from kvagents.framework.planning.config import Config, Problem
@@ -18,6 +18,9 @@ from kvnode.core.path import Path
 from kvnode.data.conforms import conforms, without_annotations
 from kvnode.data.schemas import read_schema
 from kvnode.data.spelling import did_you_mean
+
+if TYPE_CHECKING:
+    from jsonschema.protocols import Validator
 
 _SCALARS: Final = frozenset({str, int, float, bool})
 _LENGTH_RULES: Final = frozenset({"type", "minLength", "maxLength"})
@@ -27,14 +30,16 @@ class Checker:
     """A configuration validator for a schema, given directly or by built-in name (``agent-onewire``)."""
 
     def __init__(self, schema: str | Mapping[str, Any]) -> None:
-        # Importing jsonschema takes a tenth of a second, which programs that only list agents need not spend.
-        from jsonschema import Draft202012Validator
-
         self._schema = resolved(read_schema(schema) if isinstance(schema, str) else schema)
-        self._validator = Draft202012Validator(self._schema)
         self._rules = {key: without_annotations(found) for key, found in self._schema["properties"].items()}
         self._free_texts = {key for key, rule in self._rules.items() if rule.keys() <= _LENGTH_RULES}
         """The attributes for which only the length of a text matters."""
+
+    @cached_property
+    def _validator(self) -> Validator:
+        from jsonschema import Draft202012Validator  # costs time and memory, and most valid entries never need it
+
+        return Draft202012Validator(self._schema)
 
     def problems(self, config: Config) -> list[Problem]:
         """Return the problems of all entries, in path order."""

@@ -1,0 +1,77 @@
+"""Programs that share a process fail, restart and log apart."""
+
+from __future__ import annotations
+
+import json
+import logging
+
+import anyio
+import pytest
+import trio.testing
+
+from kvhouse.compact import Guest, guest_of, log_apart, running
+from kvnode.cli.errors import CliError
+from kvnode.data.logs import set_up_logging
+
+log = logging.getLogger("kvagents.guest")
+
+
+def test_a_failing_program_is_restarted_alone_with_growing_pauses(capsys: pytest.CaptureFixture[str]) -> None:
+    starts: dict[str, list[float]] = {"sound": [], "faulty": []}
+    stopped = []
+
+    def program(name: str) -> Guest:
+        async def main() -> None:
+            starts[name].append(anyio.current_time() - began)
+            if name == "faulty" and len(starts[name]) < 4:
+                raise KeyError("a bug")
+            try:
+                await anyio.sleep_forever()
+            finally:
+                stopped.append(name)
+
+        return Guest(name, main)
+
+    async def host() -> None:
+        nonlocal began
+        began = anyio.current_time()
+        async with running([program("sound"), program("faulty")]):
+            await anyio.sleep(100)
+            assert not stopped
+
+    began = 0.0
+    trio.run(host, clock=trio.testing.MockClock(autojump_threshold=0))
+    assert starts == {"sound": [0], "faulty": [0, 1, 3, 7]}
+    assert sorted(stopped) == ["faulty", "sound"]
+    assert "faulty has ended; restarting it in 4 s" in capsys.readouterr().err
+
+
+def test_each_program_logs_under_its_own_name_and_level(capsys: pytest.CaptureFixture[str]) -> None:
+    async def main() -> None:
+        log.debug("detail")
+        log.warning("trouble")
+        await anyio.sleep_forever()
+
+    async def host() -> None:
+        async with running(guests):
+            await anyio.wait_all_tasks_blocked()
+            log.debug("detail")
+            log.info("ready")
+
+    guests = [Guest("rules/house", main, "debug"), Guest("web", main, "warning")]
+    log_apart(set_up_logging("info", name="attic"), "info", guests)
+    anyio.run(host)
+    lines = [json.loads(line) for line in capsys.readouterr().err.splitlines()]
+    assert [(line.get("agent") or line["node"], line["message"]) for line in lines] == [
+        ("rules/house", "detail"),
+        ("rules/house", "trouble"),
+        ("web", "trouble"),
+        ("attic", "ready"),
+    ]
+
+
+def test_a_wrong_option_stops_the_start(capsys: pytest.CaptureFixture[str]) -> None:
+    assert guest_of("web", ["web", "--log-level=error"]).log_level == "error"
+    with pytest.raises(CliError, match="the web cannot start"):
+        guest_of("web", ["web", "--keyfile=key.pem"])
+    assert "--keyfile needs --certfile" in capsys.readouterr().err
