@@ -13,6 +13,7 @@ from pymodbus.exceptions import NoSuchIdException
 from pymodbus.server import ModbusSerialServer, ModbusTcpServer
 from pymodbus.simulator import DataType, SimData, SimDevice
 
+from kvagents.modbus.serve import shut_down
 from kvnode.testing.processes import free_port
 
 SIZE = 1024
@@ -105,7 +106,7 @@ class Server:
         await server.serve_forever(background=True)
         ready.set()
         await self._stop.wait()
-        await server.shutdown()
+        await shut_down(server)
 
     def stop(self) -> None:
         if self._thread is not None:
