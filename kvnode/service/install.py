@@ -1,7 +1,7 @@
 """Service installation, shared by ``kv node install``, ``kv agent install`` and similar commands.
 
-The files to write and commands to run are first collected in a :class:`Plan`, which ``--dry-run`` prints, and then
-applied.
+The files to write and commands to run are first collected in an :class:`InstallPlan`, which ``--dry-run`` prints, and
+then applied.
 """
 
 from __future__ import annotations
@@ -69,7 +69,7 @@ class Places:
 
 
 @dataclass(frozen=True, slots=True)
-class Plan:
+class InstallPlan:
     """The files (path and text) to write, then the commands to run. `hints` are shown to the user."""
 
     files: Sequence[tuple[FilePath, str]]
@@ -89,6 +89,9 @@ class Plan:
         return "\n".join([*(f"wrote {path}" for path, _ in self.files), *(f"next: {hint}" for hint in self.hints)])
 
 
+Plan = InstallPlan  # its former name
+
+
 def is_below_home(program: str, code: Sequence[FilePath]) -> bool:
     """Return whether a program or its dependencies are in a home directory."""
     return any(path.is_relative_to(home) for path in (FilePath(program), *code) for home in HOMES)
@@ -105,14 +108,14 @@ def check_readable(config: FilePath | None, needed: Sequence[FilePath] | None = 
         raise ServiceError(f"the service could not start, because {why}; {way_out}, or add --user", USAGE)
 
 
-def carry_out(plan: Plan, places: Places, *, start: bool, words: Sequence[str] = ("node", "install")) -> None:
+def carry_out(plan: InstallPlan, places: Places, *, start: bool, words: Sequence[str] = ("node", "install")) -> None:
     """Write the files and notify systemd. `words` is the invoking command, used in hints. Raises ServiceError."""
     write(plan, places, words)
     if start or RUNNING.is_dir():
         run(plan.commands)
 
 
-def check_writable(plan: Plan, places: Places, words: Sequence[str]) -> None:
+def check_writable(plan: InstallPlan, places: Places, words: Sequence[str]) -> None:
     """Raise ServiceError for the usual reasons for which :func:`write` would fail, without writing."""
     for path, text in plan.files:
         folder = next(parent for parent in path.parents if parent.exists())
@@ -128,7 +131,7 @@ def _is_kept(path: FilePath, text: str, places: Places) -> bool:
     return True
 
 
-def write(plan: Plan, places: Places, words: Sequence[str]) -> None:
+def write(plan: InstallPlan, places: Places, words: Sequence[str]) -> None:
     """Write the files, so that the service can read them whatever the umask is; an existing configuration is kept."""
     for path, text in plan.files:
         if _is_kept(path, text, places):

@@ -57,7 +57,7 @@ _NODE: Final = (
 
 
 @dataclass(frozen=True, slots=True)
-class Device:
+class DeviceClass:
     """A class of devices: patterns for their names in /proc/devices, and the group that may open them.
 
     systemd looks names up when the service starts, and misses drivers that load later. Drivers with a fixed number are
@@ -70,14 +70,17 @@ class Device:
     modules: Sequence[str] = ()
 
 
+Device = DeviceClass  # its former name
+
+
 DEVICES: Final = {
-    "serial": Device(
+    "serial": DeviceClass(
         ("ttyUSB", "ttyACM", "ttyAMA", "ttyS", "ttySC", "tty*"),
         "dialout",
         majors=(166, 188, 204),  # ttyACM, ttyUSB, and the UARTs of many boards
         modules=("sc16is7xx",),  # ttySC, the UART on most RS-485 hats
     ),
-    "gpio": Device(("gpiochip",), "gpio"),
+    "gpio": DeviceClass(("gpiochip",), "gpio"),
 }
 """The device classes that an agent can request."""
 

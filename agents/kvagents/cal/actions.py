@@ -14,7 +14,7 @@ import asyncclick as click
 
 from kvagents.cal import ics
 from kvagents.cal.agent import Cal
-from kvagents.cal.caldav import Server
+from kvagents.cal.caldav import CalDavAccount
 from kvagents.cal.compose import compose, parse_start
 from kvagents.cal.config import Calendar
 from kvagents.cal.events import DAY, Event, effective, expand, localized
@@ -111,7 +111,7 @@ async def scan(console: Console, url: str, user: str | None, secrets: FilePath |
         machine = _Prompted(FilePath(), None, options, host, ask_secret(f"Password for {host}") if user else "")
     try:
         async with HttpClient(machine) as http:
-            found = await Server(http, url, user).calendars()
+            found = await CalDavAccount(http, url, user).calendars()
     except Failed as error:
         raise Unreachable(error.message.replace("start the agent with", "add")) from None
     rows = [((name, where), {"calendar": name, "url": where}) for where, name in found.items()]

@@ -38,7 +38,7 @@ class Multistatus(NamedTuple):
     token: str
 
 
-class Server:
+class CalDavAccount:
     """A CalDAV account. All methods raise Failed."""
 
     def __init__(self, http: HttpClient, url: str, user: str | None) -> None:
@@ -102,6 +102,9 @@ class Server:
         raise Failed("no_calendar", f"there is no calendar {shown(name)}; the server has {known}")
 
 
+Server = CalDavAccount  # its former name
+
+
 def _basename(url: str) -> str:
     return unquote(url.rstrip("/").rpartition("/")[2])
 
@@ -122,7 +125,7 @@ def _calendars(found: Multistatus) -> dict[str, str]:
 class Collection:
     """One calendar on a server. Call :meth:`pull` before and after changing it."""
 
-    def __init__(self, server: Server, url: str) -> None:
+    def __init__(self, server: CalDavAccount, url: str) -> None:
         self._server, self._url = server, url.rstrip("/") + "/"
         self._token = ""
         self._etags: dict[str, str] = {}

@@ -18,7 +18,7 @@ from kvagents.framework.planning.convert import AttributeProblem
 from kvagents.framework.planning.schema_check import Checker
 from kvagents.framework.planning.time_attributes import read_place, read_seconds
 from kvagents.framework.toolbox.http_client import Origin
-from kvagents.framework.toolbox.steps import Step, read_steps
+from kvagents.framework.toolbox.steps import AlarmStep, read_steps
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
 
@@ -61,7 +61,7 @@ class Calendar:
     interval_s: float = CALDAV_INTERVAL_S
     days: int = DEFAULT_DAYS
     alarm_s: float | None = None
-    steps: tuple[Step, ...] = ()
+    steps: tuple[AlarmStep, ...] = ()
     matches: tuple[Match, ...] = ()
 
     @property

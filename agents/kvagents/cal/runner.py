@@ -15,7 +15,7 @@ from kvagents.cal.sync import Sync
 from kvagents.framework.errors import Failed
 from kvagents.framework.link import Link
 from kvagents.framework.toolbox.alarms import KEEP, Alarms
-from kvagents.framework.toolbox.mirror import Mirror
+from kvagents.framework.toolbox.mirror import SubtreeMirror
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
 from kvnode.data.clock import CLOCK, SYSTEM
@@ -33,7 +33,7 @@ class Runner:
 
     def __init__(self, link: Link, calendar: Calendar) -> None:
         self._link, self._calendar = link, calendar
-        self._tree = Mirror(link)
+        self._tree = SubtreeMirror(link)
         self._alarms = Alarms(link, calendar.dest, calendar.steps, self._tree.wake)
         self._sync = Sync(link, calendar)
         self._part = link.path / ("event",)

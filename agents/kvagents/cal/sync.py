@@ -10,12 +10,12 @@ from typing import Any, Final
 import anyio
 
 from kvagents.cal import ics
-from kvagents.cal.caldav import Collection, Server
+from kvagents.cal.caldav import CalDavAccount, Collection
 from kvagents.cal.config import Calendar
 from kvagents.framework.errors import Failed, shown
 from kvagents.framework.link import Link
 from kvagents.framework.toolbox.http_client import HttpClient, HttpError
-from kvagents.framework.toolbox.mirror import Mirror
+from kvagents.framework.toolbox.mirror import SubtreeMirror
 from kvnode.client import ABSENT
 from kvnode.data.errors import Severity
 
@@ -31,7 +31,7 @@ class Sync:
 
     def __init__(self, link: Link, calendar: Calendar) -> None:
         self._link, self._calendar = link, calendar
-        self._tree = Mirror(link)
+        self._tree = SubtreeMirror(link)
         self._collection: Collection | None = None
         self._validators: dict[str, str] = {}
         self._sources: dict[str, str] = {}
@@ -101,7 +101,7 @@ class Sync:
             await self._pull_feed(http, url)
         else:
             if self._collection is None:
-                self._collection = await Server(http, url, self._calendar.user).open(self._calendar.name)
+                self._collection = await CalDavAccount(http, url, self._calendar.user).open(self._calendar.name)
             self._sources = await self._collection.pull()
             uploaded = await self._push(self._collection)
         while not await self._tree.write(self._changes(uploaded)):

@@ -8,7 +8,7 @@ from typing import Any, ClassVar, NamedTuple
 
 from kvagents.dbus.access import VICTRON, Address, parse_allowed, require
 from kvagents.dbus.bus import connect
-from kvagents.dbus.config import Binding, Device, Item, Member, Mirror, plan
+from kvagents.dbus.config import Binding, ExportedDevice, GxItem, ItemGlobs, Member, plan
 from kvagents.dbus.members import run_member
 from kvagents.dbus.venus import Venus
 from kvagents.dbus.venus_dbus import DbusVenus
@@ -71,7 +71,7 @@ class Dbus(AgentKind[Binding]):
 
     def connection(self, spec: Binding) -> Connection | None:
         """Share one connection per bus, except for published devices, which each open their own."""
-        if isinstance(spec, Device):
+        if isinstance(spec, ExportedDevice):
             return None
         return Connection(spec.origin, _Endpoint(spec.address, not isinstance(spec, Member)))
 
@@ -90,13 +90,13 @@ class Dbus(AgentKind[Binding]):
             case Member():
                 require(allowed, spec.service, spec.name if spec.output or spec.role == "call" else None)
                 await run_member(spec, link)
-            case Item():
+            case GxItem():
                 if spec.output and not spec.address.host:
                     require(allowed, VICTRON, spec.name)
                 await run_item(spec, link)
-            case Device():
+            case ExportedDevice():
                 if not spec.address.host:
                     require(allowed, VICTRON, "publish")
                 await run_device(spec, link)
-            case Mirror():
+            case ItemGlobs():
                 await run_mirror(spec, link)

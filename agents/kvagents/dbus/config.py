@@ -49,7 +49,7 @@ class Binding:
 
 
 @dataclass(frozen=True, slots=True)
-class Mirror(Binding):
+class ItemGlobs(Binding):
     """All items of a GX device that match one of `globs`."""
 
     dest: Path
@@ -57,8 +57,11 @@ class Mirror(Binding):
     volatile: bool
 
 
+Mirror = ItemGlobs  # its former name
+
+
 @dataclass(frozen=True, slots=True)
-class Item(Binding):
+class GxItem(Binding):
     """One item of a GX device."""
 
     name: str
@@ -66,8 +69,11 @@ class Item(Binding):
     output: Output | None
 
 
+Item = GxItem  # its former name
+
+
 @dataclass(frozen=True, slots=True)
-class Device(Binding):
+class ExportedDevice(Binding):
     """Values of the tree, published as a device on a GX device."""
 
     type: str
@@ -76,6 +82,9 @@ class Device(Binding):
     instance: int
     values: Mapping[str, Path]
     constants: Mapping[str, Any]
+
+
+Device = ExportedDevice  # its former name
 
 
 @dataclass(frozen=True, slots=True)
@@ -97,9 +106,9 @@ class Member(Binding):
 def plan(config: Config, checker: Checker) -> Plan[Binding]:
     """One binding for each entry that has a role, and one for each mirror."""
     found = plan_bindings(config, checker, _read, HINT)
-    mirrors = [spec for spec in found.bindings.values() if isinstance(spec, Mirror)]
+    mirrors = [spec for spec in found.bindings.values() if isinstance(spec, ItemGlobs)]
     # A mirror gets a path beside the other bindings of its bus, so that its errors do not mark their values as lost.
-    bindings = {path / ("*",) if isinstance(spec, Mirror) else path: spec for path, spec in found.bindings.items()}
+    bindings = {path / ("*",) if isinstance(spec, ItemGlobs) else path: spec for path, spec in found.bindings.items()}
     return Plan(bindings, found.problems, tuple(f"{Pattern.exact(m.dest).text}.#" for m in mirrors if m.volatile))
 
 
@@ -133,7 +142,7 @@ def _read(config: Config, path: Path) -> Binding | None:
         raise AttributeProblem(role, "needs dest" if role == "signal" else "needs dest or src")
     if role == "item":
         name = _checked("item", attributes["item"].strip("/"), ITEM.fullmatch, "vebus/276/Mode")
-        return Item(origin, address, name, input, output)
+        return GxItem(origin, address, name, input, output)
     return Member(origin, address, role, *_target(attributes, role), *_call(attributes), input, output)
 
 
@@ -143,15 +152,15 @@ def _is_mirror(config: Config, path: Path) -> bool:
     return bool(own.get("mirror", by_default)) and own.keys().isdisjoint(_ROLES)
 
 
-def _mirror(config: Config, path: Path, origin: Path, address: Address) -> Mirror:
+def _mirror(config: Config, path: Path, origin: Path, address: Address) -> ItemGlobs:
     dest, globs = read_path(config, path, "dest"), config.own(path).get("mirror")
     if dest is None or len(dest) < 2:
         raise AttributeProblem("dest", "a mirror needs its own subtree, such as home.victron; or set mirror to false")
     volatile = config.inherited(path).get("volatile", True)
-    return Mirror(origin, address, dest, tuple(globs) if isinstance(globs, list) else ("*",), volatile)
+    return ItemGlobs(origin, address, dest, tuple(globs) if isinstance(globs, list) else ("*",), volatile)
 
 
-def _device(attributes: Mapping[str, Any], path: Path, origin: Path, address: Address) -> Device:
+def _device(attributes: Mapping[str, Any], path: Path, origin: Path, address: Address) -> ExportedDevice:
     def items(key: str) -> dict[str, Any]:
         given = attributes.get(key, {}).items()
         return {_checked(key, f"/{str(at).strip('/')}", is_object_path_valid, "/Ac/Power"): it for at, it in given}
@@ -163,7 +172,7 @@ def _device(attributes: Mapping[str, Any], path: Path, origin: Path, address: Ad
     unique = f"{OWN_PREFIX}{re.sub(r'[^A-Za-z0-9]', '_', str(path[-1]))[:32]}_{zlib.crc32(str(path).encode()):08x}"
     name = attributes.get("name", str(path[-1]))
     instance = int(attributes.get("instance", DEFAULT_INSTANCE))
-    return Device(origin, address, device_type, unique, name, instance, values, items("constants"))
+    return ExportedDevice(origin, address, device_type, unique, name, instance, values, items("constants"))
 
 
 def default_object(service: str) -> str:

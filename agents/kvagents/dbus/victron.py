@@ -11,7 +11,7 @@ import anyio
 
 from kvagents.dbus.access import VICTRON
 from kvagents.dbus.bus import Bus, connect
-from kvagents.dbus.config import Device, Item, Mirror
+from kvagents.dbus.config import ExportedDevice, GxItem, ItemGlobs
 from kvagents.dbus.export import BUS_ITEM, Export
 from kvagents.dbus.values import to_arguments
 from kvagents.dbus.venus import Venus, kind_of
@@ -31,7 +31,7 @@ FRESHNESS_CHECK_S: Final = 1.0
 _NO_PRODUCT_ID: Final = 0xFFFF
 
 
-async def run_mirror(spec: Mirror, link: Link) -> None:
+async def run_mirror(spec: ItemGlobs, link: Link) -> None:
     """Keep the subtree equal to the device's valid items."""
     venus: Venus = link.shared
     written: dict[str, Any] = {}
@@ -73,7 +73,7 @@ async def _delete_leftovers(dest: Path, link: Link, written: dict[str, Any]) -> 
         pass  # repeated when a node is back
 
 
-async def run_item(spec: Item, link: Link) -> None:
+async def run_item(spec: GxItem, link: Link) -> None:
     """Read one item, set it, or both."""
     venus: Venus = link.shared
     feed = Feed(link, spec.input) if spec.input else None
@@ -97,7 +97,7 @@ async def run_item(spec: Item, link: Link) -> None:
             await drive(link, spec.output, partial(venus.set, spec.name), read=read)
 
 
-async def run_device(spec: Device, link: Link) -> None:
+async def run_device(spec: ExportedDevice, link: Link) -> None:
     """Publish values of the tree. Stale ones become invalid, so the GX does not regulate on a frozen meter."""
     async with link.inputs(spec.values) as inputs, connect(spec.address) as bus:
         has_node = True
@@ -129,7 +129,7 @@ async def run_device(spec: Device, link: Link) -> None:
                 refresh(has_node)
 
 
-async def _reserve_instance(bus: Bus, spec: Device) -> int:
+async def _reserve_instance(bus: Bus, spec: ExportedDevice) -> int:
     """The GX device's settings service assigns a free instance number, and remembers it."""
     setting = f"Devices/{spec.id}_{spec.type}/ClassAndVrmInstance"
     arguments = to_arguments("ssvsvv", ["", setting, f"{spec.type}:{spec.instance}", "s", 0, 0])

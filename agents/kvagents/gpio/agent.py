@@ -17,7 +17,7 @@ from kvagents.framework.readings.counter import Totals
 from kvagents.framework.running.agent import AgentKind, Option
 from kvagents.framework.running.connection import Connection
 from kvagents.gpio.backends import open_chip
-from kvagents.gpio.chip import Chip, Line, find, translating_errors
+from kvagents.gpio.chip import Chip, GpioLine, find, translating_errors
 from kvagents.gpio.config import Pin, read_pin
 from kvagents.gpio.sensing import count, press, read
 from kvagents.gpio.switching import Timed, write
@@ -70,7 +70,7 @@ class Gpio(AgentKind[Pin]):
                 link.up()
                 await self._work(requested, spec, link)
 
-    async def _work(self, line: Line, spec: Pin, link: Link) -> None:
+    async def _work(self, line: GpioLine, spec: Pin, link: Link) -> None:
         if spec.mode == "read":
             await read(line, spec, link)
         elif spec.mode == "button":

@@ -27,7 +27,7 @@ class LineInfo:
 
 
 @dataclass(frozen=True, slots=True)
-class Settings:
+class LineSettings:
     """The settings for a line request. An output keeps its direction and level until it is first set."""
 
     is_output: bool = False
@@ -37,6 +37,9 @@ class Settings:
     bias: str | None = None
     drive: str = "push-pull"
     debounce_s: float = 0.0
+
+
+Settings = LineSettings  # its former name
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,7 +54,7 @@ class Edge:
     number: int
 
 
-class Line(Protocol):
+class GpioLine(Protocol):
     """A line held by this process."""
 
     async def get(self) -> bool:
@@ -67,6 +70,9 @@ class Line(Protocol):
         ...
 
 
+Line = GpioLine  # its former name
+
+
 class Chip(Protocol):
     """An open chip. All its methods raise OSError."""
 
@@ -74,7 +80,7 @@ class Chip(Protocol):
         """List all lines."""
         ...
 
-    def request(self, line: int, settings: Settings, user: str) -> AbstractAsyncContextManager[Line]:
+    def request(self, line: int, settings: LineSettings, user: str) -> AbstractAsyncContextManager[GpioLine]:
         """Hold a line exclusively for the duration of the block."""
         ...
 

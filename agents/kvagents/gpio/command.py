@@ -11,7 +11,7 @@ import asyncclick as click
 from kvagents.framework.cli.console import AgentGroup, DurationParam, Unreachable, command, console_of
 
 if TYPE_CHECKING:
-    from kvagents.gpio.chip import Chip, Edge, Line, LineInfo, Settings
+    from kvagents.gpio.chip import Chip, Edge, GpioLine, LineInfo, LineSettings
 
 USER: Final = "kv gpio"
 
@@ -39,7 +39,9 @@ async def _opened(name: str) -> AsyncGenerator[Chip]:
 
 
 @asynccontextmanager
-async def _requested(opened: Chip, chip: str, line: str, settings: Settings) -> AsyncGenerator[tuple[LineInfo, Line]]:
+async def _requested(
+    opened: Chip, chip: str, line: str, settings: LineSettings
+) -> AsyncGenerator[tuple[LineInfo, GpioLine]]:
     """Find a line by number or name, and hold it for the duration of the block."""
     from kvagents.gpio.chip import find, translating_errors
 
@@ -49,10 +51,10 @@ async def _requested(opened: Chip, chip: str, line: str, settings: Settings) -> 
             yield found, requested
 
 
-def _settings(given: dict[str, Any], *, is_output: bool = False, edges: str = "both") -> Settings:
-    from kvagents.gpio.chip import Settings
+def _settings(given: dict[str, Any], *, is_output: bool = False, edges: str = "both") -> LineSettings:
+    from kvagents.gpio.chip import LineSettings
 
-    return Settings(is_output, edges, active_low=given["active_low"], bias=given.get("bias"))
+    return LineSettings(is_output, edges, active_low=given["active_low"], bias=given.get("bias"))
 
 
 async def _list(ctx: click.Context, chip: tuple[str, ...]) -> None:

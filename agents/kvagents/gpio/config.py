@@ -10,7 +10,7 @@ from kvagents.framework.planning.attributes import Input, Output, read_input, re
 from kvagents.framework.planning.config import Config
 from kvagents.framework.planning.convert import IDENTITY, AttributeProblem
 from kvagents.framework.readings.counter import check_reversible, read_rate
-from kvagents.gpio.chip import Settings
+from kvagents.gpio.chip import LineSettings
 from kvnode.core.path import Path
 
 OUTPUTS: Final = ("write", "oneshot", "pulse", "pwm")
@@ -38,7 +38,7 @@ class Pin:
     chip_path: Path
     line: int | str
     mode: str
-    settings: Settings
+    settings: LineSettings
     times: Times
     input: Input | None = None
     rate: Input | None = None
@@ -88,9 +88,9 @@ def _as_point(output: Output, dest: Path | None, *, is_switch: bool) -> Output:
     return replace(output, state=output.state or dest, kind="switch" if is_plain else output.kind)
 
 
-def read_settings(attributes: Mapping[str, Any], mode: str) -> Settings:
+def read_settings(attributes: Mapping[str, Any], mode: str) -> LineSettings:
     """Parse the settings for requesting the line."""
-    return Settings(
+    return LineSettings(
         is_output=mode in OUTPUTS,
         edges=attributes.get("edges", "rising") if mode == "count" else "both",
         active_low=attributes.get("active_low", False),

@@ -12,7 +12,7 @@ from typing import Any, Final
 import anyio
 
 from kvagents.framework.errors import Failed
-from kvagents.gpio.chip import Edge, LineInfo, Settings
+from kvagents.gpio.chip import Edge, LineInfo, LineSettings
 
 try:
     import gpiod
@@ -82,7 +82,7 @@ class KernelChip:
         ]
 
     @asynccontextmanager
-    async def request(self, line: int, settings: Settings, user: str) -> AsyncGenerator[KernelLine]:
+    async def request(self, line: int, settings: LineSettings, user: str) -> AsyncGenerator[KernelLine]:
         """Request a line."""
         given = gpiod.LineSettings(active_low=settings.active_low)
         if not settings.is_output and (settings.edges != "none" or settings.bias is not None):
@@ -103,7 +103,7 @@ class KernelChip:
 class KernelLine:
     """A line held by this process."""
 
-    def __init__(self, request: Any, line: int, settings: Settings) -> None:
+    def __init__(self, request: Any, line: int, settings: LineSettings) -> None:
         self._request = request
         self._line = line
         self._settings = settings

@@ -13,7 +13,7 @@ from kvagents.framework.link import Link
 from kvagents.framework.readings.counter import Counter, Counting, Totals
 from kvagents.framework.readings.feed import Feed
 from kvagents.gpio.button import Presses
-from kvagents.gpio.chip import Line
+from kvagents.gpio.chip import GpioLine
 from kvagents.gpio.config import Pin
 from kvnode.client import KvError
 
@@ -21,7 +21,7 @@ LAST_EDGES_S: Final = 0.05
 """How long to wait for buffered edges when a counter stops."""
 
 
-async def read(line: Line, pin: Pin, link: Link) -> None:
+async def read(line: GpioLine, pin: Pin, link: Link) -> None:
     """Report the level, now and on every change."""
     assert pin.input is not None
     feed = Feed(link, pin.input)
@@ -31,7 +31,7 @@ async def read(line: Line, pin: Pin, link: Link) -> None:
             feed.tell(edge.is_active)
 
 
-async def press(line: Line, pin: Pin, link: Link) -> None:
+async def press(line: GpioLine, pin: Pin, link: Link) -> None:
     """Report button gestures. They are events: without a node they are lost, not acted on hours later."""
     assert pin.input is not None
     presses = Presses(pin.times.long, pin.times.gap)
@@ -66,7 +66,7 @@ async def _report_gesture(pin: Pin, link: Link, what: str) -> None:
         link.works(pin.path)
 
 
-async def count(line: Line, pin: Pin, link: Link, totals: Totals) -> None:
+async def count(line: GpioLine, pin: Pin, link: Link, totals: Totals) -> None:
     """Count edges by their sequence numbers, which include those that the kernel had to drop."""
     assert pin.input is not None
     counter = Counter(link, Counting(pin.input, pin.rate, pin.output, pin.times.interval, pin.times.idle), totals)

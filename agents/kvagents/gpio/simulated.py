@@ -22,7 +22,7 @@ from anyio.streams.buffered import BufferedByteReceiveStream
 
 from kvagents.framework.cli.simulator import announce, run_simulator, simulator_parser
 from kvagents.framework.running.process import until_signal
-from kvagents.gpio.chip import Settings
+from kvagents.gpio.chip import LineSettings
 from kvagents.gpio.remote import BROKEN, MAX_LINE
 
 NAMES: Final = ("button", "contact", "relay", "meter", "valve", "", "", "")
@@ -40,7 +40,7 @@ class _Line:
     is_output: bool = False
     owner: Hear | None = None
     user: str = ""
-    settings: Settings = field(default_factory=Settings)
+    settings: LineSettings = field(default_factory=LineSettings)
     edges: int = 0
     changes: int = 0
 
@@ -115,7 +115,7 @@ class SimulatedChip:
         if asked["do"] == "pull":
             return self.pull(number, asked["level"])
         if asked["do"] == "request":
-            return self._request(line, owner, Settings(**asked["settings"]), asked["user"])
+            return self._request(line, owner, LineSettings(**asked["settings"]), asked["user"])
         if line.owner is not owner:
             raise OSError(errno.EPERM, f"line {number} was not requested")
         if asked["do"] == "release":
@@ -128,7 +128,7 @@ class SimulatedChip:
                 self.pull(self._wires[number], line.level)
         return None
 
-    def _request(self, line: _Line, owner: Hear, settings: Settings, user: str) -> None:
+    def _request(self, line: _Line, owner: Hear, settings: LineSettings, user: str) -> None:
         if line.owner is not None:
             raise OSError(errno.EBUSY, "Device or resource busy")
         line.owner, line.user, line.settings, line.edges = owner, user, settings, 0

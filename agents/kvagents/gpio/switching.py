@@ -11,7 +11,7 @@ from kvagents.framework.driving.drive import drive
 from kvagents.framework.driving.output_policy import NOTHING
 from kvagents.framework.errors import Failed, shown
 from kvagents.framework.link import Link
-from kvagents.gpio.chip import Line, translating_errors
+from kvagents.gpio.chip import GpioLine, translating_errors
 from kvagents.gpio.config import Pin
 from kvagents.gpio.pattern import OFF, Pattern, share
 
@@ -19,7 +19,7 @@ LAST_ACT_S: Final = 1.0
 """The time limit for switching off on exit."""
 
 
-async def write(line: Line, pin: Pin, link: Link) -> None:
+async def write(line: GpioLine, pin: Pin, link: Link) -> None:
     """Make the line follow the value in the tree."""
     assert pin.output is not None
 
@@ -45,7 +45,7 @@ class Timed:
     means permanently on is kept.
     """
 
-    def __init__(self, line: Line, pin: Pin, link: Link) -> None:
+    def __init__(self, line: GpioLine, pin: Pin, link: Link) -> None:
         assert pin.output is not None
         self._line: Final = line
         self._pin: Final = pin

@@ -36,7 +36,7 @@ def subcommand(
 
 async def apply(
     ctx: click.Context, edit: Callable[[Draft], store.T], *, dry_run: bool = False
-) -> store.Outcome[store.T]:
+) -> store.EditResult[store.T]:
     """Apply an edit, and print the warnings it causes."""
     async with console_of(ctx).session() as session:
         with session.limit(EXTRA_S):

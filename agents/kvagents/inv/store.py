@@ -29,7 +29,7 @@ class Snapshot:
         }
 
 
-class Outcome(NamedTuple, Generic[T]):
+class EditResult(NamedTuple, Generic[T]):
     """The return value of an edit, the inventory after it, its new warnings, and its writes."""
 
     result: T
@@ -38,18 +38,21 @@ class Outcome(NamedTuple, Generic[T]):
     writes: list[Put | Del]
 
 
+Outcome = EditResult  # its former name
+
+
 async def load(kv: FullKv) -> Snapshot:
     """Read all entries."""
     async with kv.tree(INV) as rows:
         return Snapshot([row async for row in rows])
 
 
-async def change(kv: FullKv, edit: Callable[[Draft], T], *, dry_run: bool = False) -> Outcome[T]:
+async def change(kv: FullKv, edit: Callable[[Draft], T], *, dry_run: bool = False) -> EditResult[T]:
     """Apply `edit`. If another client wrote one of the same entries meanwhile, start over."""
     for _ in range(ATTEMPTS):
         snapshot = await load(kv)
         draft = Draft(snapshot.inventory, snapshot.conflicts)
-        outcome = Outcome(edit(draft), *draft.finish(), [])
+        outcome = EditResult(edit(draft), *draft.finish(), [])
         for path in draft.changed():
             expect = snapshot.readings[path].dots if path in snapshot.readings else ABSENT
             write = Put(path, draft.entries[path], expect) if path in draft.entries else Del(path, expect)

@@ -20,7 +20,7 @@ from kvagents.framework.running.connection import Connection
 from kvagents.framework.running.machine import Machine
 from kvagents.modbus.bus import open_master
 from kvagents.modbus.clients import tls_context
-from kvagents.modbus.config import DEFAULT_PORT, Line, Point
+from kvagents.modbus.config import DEFAULT_PORT, ModbusLine, ModbusPoint
 from kvagents.modbus.flash import FlashBudget
 from kvagents.modbus.group_config import Group
 from kvagents.modbus.groups import GroupDriver
@@ -83,7 +83,7 @@ class Modbus(AgentKind[Spec]):
         """The values of a point or a group. A served unit shows values of the tree, and provides none."""
         if isinstance(spec, Group):
             return [spec.contested, *(input for input, _ in spec.values)]
-        return (spec.input, spec.output) if isinstance(spec, Point) else ()
+        return (spec.input, spec.output) if isinstance(spec, ModbusPoint) else ()
 
     def bus(self, spec: Spec) -> Path | None:
         """Return the line to claim. A served unit needs no claim, because its port is local."""
@@ -98,7 +98,7 @@ class Modbus(AgentKind[Spec]):
 
     def open_with(self, connection: Connection, machine: Machine) -> AbstractAsyncContextManager[Any]:
         """Open a line and start polling it, or listen for other masters."""
-        if isinstance(line := connection.spec, Line):
+        if isinstance(line := connection.spec, ModbusLine):
             tls = tls_context(machine.secret(line.host or "")) if line.framing == "tls" else None
             return self._lines.use(line, lambda line: open_master(line, tls))
         return _listen(machine)

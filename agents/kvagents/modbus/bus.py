@@ -38,7 +38,7 @@ from pymodbus.pdu.register_message import (
 from kvagents.framework.errors import Failed
 from kvagents.framework.running.connection import Lost
 from kvagents.modbus.clients import connect_client, end_when_unheard, make_client
-from kvagents.modbus.config import Line
+from kvagents.modbus.config import ModbusLine
 from kvagents.modbus.late import Late, shape
 from kvagents.modbus.registers import TABLE_OF_FUNCTION, Table
 
@@ -111,7 +111,7 @@ class NoAnswer(Failed):
 class Master:
     """A master that sends one request at a time. Raises :class:`Refused`, :class:`NoAnswer` and :class:`Lost`."""
 
-    def __init__(self, line: Line, connect: Connect) -> None:
+    def __init__(self, line: ModbusLine, connect: Connect) -> None:
         self._line: Final = line
         self._connect: Final = connect
         self._client: ModbusBaseClient | None = None
@@ -331,7 +331,7 @@ def _name(request: ModbusPDU) -> str:
 
 
 @asynccontextmanager
-async def open_master(line: Line, tls: ssl.SSLContext | None = None) -> AsyncGenerator[Master]:
+async def open_master(line: ModbusLine, tls: ssl.SSLContext | None = None) -> AsyncGenerator[Master]:
     """Connect. Raises :class:`Lost` when that is not possible."""
     master = Master(line, partial(make_client, line, tls))
     try:

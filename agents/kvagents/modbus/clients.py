@@ -18,7 +18,7 @@ from pymodbus.transport import CommParams, CommType
 from kvagents.framework.errors import Failed
 from kvagents.framework.running.connection import Lost
 from kvagents.framework.toolbox.tls import client_context
-from kvagents.modbus.config import Line
+from kvagents.modbus.config import ModbusLine
 
 if sys.platform == "win32":
     _SettingsError = ValueError
@@ -36,7 +36,7 @@ _PORT_ERRORS: Final[Mapping[int | None, str]] = {
 
 
 def make_client(
-    line: Line, tls: ssl.SSLContext | None, hear: Callable[[], None], lose: Callable[[], None]
+    line: ModbusLine, tls: ssl.SSLContext | None, hear: Callable[[], None], lose: Callable[[], None]
 ) -> ModbusBaseClient:
     """Create a client that calls `hear` when bytes arrive and `lose` when the connection is lost."""
 
@@ -69,7 +69,7 @@ def make_client(
 class _TlsClient(AsyncModbusTcpClient):
     """A TLS client with TCP framing. The library's own TLS client mistakes each received chunk for a whole frame."""
 
-    def __init__(self, line: Line, tls: ssl.SSLContext, common: dict[str, Any]) -> None:
+    def __init__(self, line: ModbusLine, tls: ssl.SSLContext, common: dict[str, Any]) -> None:
         self.comm_params = CommParams(
             comm_type=CommType.TLS,
             host=line.host or "",
@@ -94,7 +94,7 @@ def tls_context(files: Mapping[str, Any]) -> ssl.SSLContext:
     return context
 
 
-async def connect_client(client: ModbusBaseClient, line: Line) -> None:
+async def connect_client(client: ModbusBaseClient, line: ModbusLine) -> None:
     """Connect, or raise :class:`Lost`. The library hides the cause of a failure, so this wraps its connect call."""
     reason, create = "the connection timed out", client.ctx.call_create
 
@@ -111,7 +111,7 @@ async def connect_client(client: ModbusBaseClient, line: Line) -> None:
         raise Lost("unreachable", f"{line}: {reason}")
 
 
-def _port_reason(error: Exception, line: Line) -> str:
+def _port_reason(error: Exception, line: ModbusLine) -> str:
     """Explain why a serial port cannot be opened."""
     if isinstance(error, OSError):
         return _PORT_ERRORS.get(error.errno) or _reason(error)

@@ -33,7 +33,7 @@ FRAME_GAP_MARGIN_S: Final = 0.003
 
 
 @dataclass(frozen=True, slots=True)
-class Line:
+class ModbusLine:
     """Connection parameters: a TCP port with its `framing` (``tcp``, ``rtu`` or ``tls``), or a serial line."""
 
     host: str | None = None
@@ -56,6 +56,9 @@ class Line:
         return self.serial or join_host(self.host or "", self.tcp_port)
 
 
+Line = ModbusLine  # its former name
+
+
 @dataclass(frozen=True, slots=True)
 class Expect:
     """A register that must hold one of these values, or else the device is not the one described."""
@@ -65,7 +68,7 @@ class Expect:
 
 
 @dataclass(frozen=True, slots=True)
-class Point:
+class ModbusPoint:
     """One value of a device: its location, polling interval and mapping to the tree.
 
     `line_path` and `unit_path` are the entries that configure the connection and the unit. The register `factor` holds
@@ -77,7 +80,7 @@ class Point:
     """
 
     path: Path
-    line: Line
+    line: ModbusLine
     line_path: Path
     unit_path: Path
     register: Register
@@ -101,7 +104,10 @@ class Point:
         return Cell(self.register, self.factor, self.missing)
 
 
-def read_point(config: Config, path: Path) -> Point | None:
+Point = ModbusPoint  # its former name
+
+
+def read_point(config: Config, path: Path) -> ModbusPoint | None:
     """Parse the effective attributes at `path` as a point, or return None if they do not describe one."""
     attributes = config.inherited(path)
     if "register" not in attributes and "sunspec" not in attributes:
@@ -118,7 +124,7 @@ def read_point(config: Config, path: Path) -> Point | None:
         input, output = input and replace(input, details=details), replace(output, details=details)
     givers = [giver for key in ("unit_id", "device") if (giver := config.above(path, key)) is not None]
     factor = attributes.get("scale_register")
-    return Point(
+    return ModbusPoint(
         path=path,
         line=line,
         line_path=line_path,
@@ -196,7 +202,7 @@ def read_register(attributes: Mapping[str, Any]) -> Register:
     return found
 
 
-def read_line(config: Config, path: Path) -> tuple[Path, Line]:
+def read_line(config: Config, path: Path) -> tuple[Path, ModbusLine]:
     """Return the nearest entry with ``host`` or ``port``, and the connection that it configures."""
     givers = [(giver, key) for key in ("host", "port") if (giver := config.above(path, key)) is not None]
     if not givers:
@@ -211,7 +217,7 @@ def read_line(config: Config, path: Path) -> tuple[Path, Line]:
         baud = attributes.get("baud", DEFAULT_BAUD)
         if "timeout" not in attributes:
             timeout_s *= max(1, SLOW_BAUD / baud)
-        return giver, Line(
+        return giver, ModbusLine(
             serial=attributes["port"],
             framing="rtu",
             baud=baud,
@@ -226,6 +232,6 @@ def read_line(config: Config, path: Path) -> tuple[Path, Line]:
         host, port = split_host(attributes["host"], DEFAULT_TLS_PORT if framing == "tls" else DEFAULT_PORT)
     except ValueError as error:
         raise AttributeProblem("host", str(error)) from None
-    return giver, Line(
+    return giver, ModbusLine(
         host=host, tcp_port=port, framing=framing, timeout_s=timeout_s, pause_s=pause_s, connect_delay_s=delay_s
     )

@@ -14,7 +14,7 @@ from kvagents.framework.planning.attributes import Input, Output, read_input, re
 from kvagents.framework.planning.config import Config
 from kvagents.framework.planning.convert import AttributeProblem
 from kvagents.framework.planning.expression import Expression, ExpressionError
-from kvagents.modbus.config import Line, read_line, read_missing, read_register, read_sunspec
+from kvagents.modbus.config import ModbusLine, read_line, read_missing, read_register, read_sunspec
 from kvagents.modbus.reads import DEFAULT_GAP, MAX_REGISTERS, Limits
 from kvagents.modbus.registers import Register
 from kvagents.modbus.sunspec import Name
@@ -33,7 +33,7 @@ class Group:
     """A group of the description of one device; ``schema/modbus-device.schema.json`` explains the parts."""
 
     line_path: Path
-    line: Line
+    line: ModbusLine
     limits: Limits
     interval_s: float
     read: Mapping[str, Register]

@@ -12,7 +12,7 @@ import anyio
 from kvagents.framework.errors import Failed, shown
 from kvagents.modbus.bus import ADDRESSES, Master, NoAnswer, Refused
 from kvagents.modbus.cells import Cell
-from kvagents.modbus.config import Expect, Point
+from kvagents.modbus.config import Expect, ModbusPoint
 from kvagents.modbus.registers import Register, Table
 from kvagents.modbus.sunspec import BASES, MARKER, MAX_MODELS, Model, Name, find
 
@@ -82,7 +82,7 @@ class Layouts:
         self._known: Final[dict[int | Register, tuple[float, Any]]] = {}
         """The chain of each unit, and the value of each expected register, with the time until which it is valid."""
 
-    async def locate(self, point: Point) -> Point:
+    async def locate(self, point: ModbusPoint) -> ModbusPoint:
         """Return the point with its actual registers. Raises :class:`Failed`, in particular :class:`WrongDevice`."""
         if point.expect is not None:
             await self._check(point.expect)

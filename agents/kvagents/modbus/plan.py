@@ -14,7 +14,7 @@ from kvagents.framework.planning.attributes import Output, plan_bindings
 from kvagents.framework.planning.config import Config, Plan, Problem
 from kvagents.framework.planning.convert import AttributeProblem
 from kvagents.framework.planning.schema_check import Checker
-from kvagents.modbus.config import Line, Point, read_point
+from kvagents.modbus.config import ModbusLine, ModbusPoint, read_point
 from kvagents.modbus.descriptions import Description
 from kvagents.modbus.devices_below import device_parts, find_devices, unless_given
 from kvagents.modbus.group_config import Group, read_group
@@ -23,7 +23,7 @@ from kvagents.modbus.upkeep import UPKEEP, Upkeep, read_upkeep
 from kvnode.core.path import Path, Pattern
 from kvnode.data.sources import PartOf
 
-Spec = Point | Served | Group | Upkeep
+Spec = ModbusPoint | Served | Group | Upkeep
 
 HINT: Final = '{"host": "meter.lan", "register": 0, "dest": "home.meter.voltage"}'
 DEVICE_TYPES: Final = {"meter": "meter", "wallbox": "charger"}
@@ -41,7 +41,7 @@ def read_plan(config: Config, checker: Checker) -> Plan[Spec]:
         if path in entries:
             entries[path] = {**unless_given(device.line, config, path), **config.own(path)}
     own = Config(config.root, entries) if served or devices else config
-    found: Plan[Point] = plan_bindings(own, checker, read_point, HINT) if entries or not served else Plan({})
+    found: Plan[ModbusPoint] = plan_bindings(own, checker, read_point, HINT) if entries or not served else Plan({})
     bindings: dict[Path, Spec] = dict(found.bindings)
     problems += found.problems
     commanded: set[Path] = set()
@@ -65,7 +65,7 @@ def read_plan(config: Config, checker: Checker) -> Plan[Spec]:
     return Plan(bindings, tuple(dict.fromkeys(problems)), tuple(Pattern.exact(one.dest).text for one in fast))
 
 
-def _as_part(point: Point, top: Path, device: Description) -> Point:
+def _as_part(point: ModbusPoint, top: Path, device: Description) -> ModbusPoint:
     """Name the device that a point of the description at `top` belongs to, unless its value was sent elsewhere."""
     point = replace(point, device_path=top)
     flow = point.input or point.output
@@ -83,7 +83,7 @@ def _as_part(point: Point, top: Path, device: Description) -> Point:
 def _share_lines(bindings: Mapping[Path, Spec]) -> dict[Path, Spec]:
     """Give entries on one line their longest waiting times, so that they can share it (:mod:`.shared`)."""
     users = {path: spec for path, spec in bindings.items() if not isinstance(spec, Served)}
-    alike: dict[Line, set[Line]] = {}
+    alike: dict[ModbusLine, set[ModbusLine]] = {}
     for line in {id(spec.line): spec.line for spec in users.values()}.values():
         host = line.host and line.host.lower()
         alike.setdefault(replace(line, host=host, timeout_s=0, pause_s=0, connect_delay_s=0), set()).add(line)

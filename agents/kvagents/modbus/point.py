@@ -10,7 +10,7 @@ from kvagents.framework.driving.drive import drive
 from kvagents.framework.errors import Failed
 from kvagents.framework.link import Link
 from kvagents.framework.running.connection import Lost
-from kvagents.modbus.config import Point
+from kvagents.modbus.config import ModbusPoint
 from kvagents.modbus.flash import FlashBudget
 from kvagents.modbus.layout import RETRY_S, VALID_S, WrongDevice
 from kvagents.modbus.poll import Poller
@@ -18,7 +18,7 @@ from kvagents.modbus.writes import read_back
 from kvnode.core.path import Path
 
 
-async def run_point(point: Point, poller: Poller, link: Link, budget: FlashBudget | None) -> None:
+async def run_point(point: ModbusPoint, poller: Poller, link: Link, budget: FlashBudget | None) -> None:
     """Serve a point until cancelled. One that depends on the device's layout starts again when that changes."""
     if point.expect is None and not point.sunspec:
         await _serve(point, poller, link, budget)
@@ -30,7 +30,7 @@ async def run_point(point: Point, poller: Poller, link: Link, budget: FlashBudge
             tasks.cancel_scope.cancel()
 
 
-async def _serve(point: Point, poller: Poller, link: Link, budget: FlashBudget | None) -> None:
+async def _serve(point: ModbusPoint, poller: Poller, link: Link, budget: FlashBudget | None) -> None:
     with poller.reading(point, link):
         if point.output is None:
             await anyio.sleep_forever()
@@ -40,7 +40,7 @@ async def _serve(point: Point, poller: Poller, link: Link, budget: FlashBudget |
             await drive(link, point.output, partial(poller.set, point, budget=budget), read=read)
 
 
-async def _locate(point: Point, poller: Poller, link: Link) -> Point:
+async def _locate(point: ModbusPoint, poller: Poller, link: Link) -> ModbusPoint:
     """Wait until the device fits. The points of a description share one error, which only required ones may close."""
     reported: Path | None = None
     while True:
@@ -61,7 +61,7 @@ async def _locate(point: Point, poller: Poller, link: Link) -> Point:
             return located
 
 
-async def _wait_for_change(point: Point, located: Point, poller: Poller) -> None:
+async def _wait_for_change(point: ModbusPoint, located: ModbusPoint, poller: Poller) -> None:
     while True:
         await anyio.sleep(VALID_S)
         try:

@@ -17,10 +17,10 @@ from kvagents.framework.readings.feed import Feed
 from kvagents.framework.readings.polling import Schedule
 from kvagents.framework.running.retry import DEFAULT_POLICY, RetryPolicy
 from kvagents.modbus.bus import Master, NoAnswer, Refused
-from kvagents.modbus.config import Point
+from kvagents.modbus.config import ModbusPoint
 from kvagents.modbus.flash import FlashBudget
 from kvagents.modbus.layout import Layouts
-from kvagents.modbus.reads import Limits, Reads, Request
+from kvagents.modbus.reads import Limits, ReadRequest, Reads
 from kvagents.modbus.registers import Register
 from kvagents.modbus.silence import Unit
 from kvagents.modbus.writes import overlap, write_point
@@ -40,7 +40,7 @@ TRIES: Final = 3
 class Reader:
     """A polled point, with the registers read so far in the current round."""
 
-    point: Point
+    point: ModbusPoint
     link: Link
     feed: Feed
     words: dict[Register, Sequence[int]] = field(default_factory=dict)
@@ -101,7 +101,7 @@ class Reader:
                 self.link.tell(input.dest, ABSENT, config=input.path)
 
 
-def value_of(point: Point, words: dict[Register, Sequence[int]]) -> Any:
+def value_of(point: ModbusPoint, words: dict[Register, Sequence[int]]) -> Any:
     """Decode these registers. Return None if the device has no such value."""
     return point.cell.value(words)
 
@@ -128,7 +128,7 @@ class Poller:
         return self._master
 
     @contextmanager
-    def reading(self, point: Point, link: Link) -> Iterator[None]:
+    def reading(self, point: ModbusPoint, link: Link) -> Iterator[None]:
         """Poll this point for the duration of the block."""
         if point.input is None:
             yield
@@ -154,7 +154,7 @@ class Poller:
                 await self._changed.wait()
                 await anyio.sleep(GATHER_S)
 
-    async def locate(self, point: Point) -> Point:
+    async def locate(self, point: ModbusPoint) -> ModbusPoint:
         """Find a point in its device. Nothing may be polled yet, so this too replaces a dead connection."""
         try:
             return await self.layouts.locate(point)
@@ -164,7 +164,7 @@ class Poller:
                     await self._master.renew()
             raise
 
-    async def set(self, point: Point, raw: Any, budget: FlashBudget | None = None) -> Any:
+    async def set(self, point: ModbusPoint, raw: Any, budget: FlashBudget | None = None) -> Any:
         """Write a point and return the value read back. Raises :class:`Failed`."""
         try:
             return await write_point(self._master, point, raw, budget)
@@ -200,9 +200,9 @@ class Poller:
             self._answered(unit, request, began)
             self._take(_served(self._of_unit(number), request), request, words, began)
 
-    def _choose(self, unit: Unit, readers: list[Reader]) -> Request:
+    def _choose(self, unit: Unit, readers: list[Reader]) -> ReadRequest:
         if unit.unanswered:
-            return Request(
+            return ReadRequest(
                 (unit.choose([reader.needed[0] for reader in self._of_unit(readers[0].point.register.unit)]),)
             )
         limits = Limits(
@@ -218,7 +218,7 @@ class Poller:
 
     # -- outcomes ----------------------------------------------------------------------------------------------
 
-    def _answered(self, unit: Unit, request: Request, began: float) -> None:
+    def _answered(self, unit: Unit, request: ReadRequest, began: float) -> None:
         """Record that the unit is alive."""
         self._unanswered = 0
         unit.answered(request, anyio.current_time() - began)
@@ -226,7 +226,7 @@ class Poller:
             if self._readers:
                 next(iter(self._readers.values())).link.works(path)
 
-    def _take(self, readers: list[Reader], request: Request, words: Sequence[int], began: float) -> None:
+    def _take(self, readers: list[Reader], request: ReadRequest, words: Sequence[int], began: float) -> None:
         for reader in readers:
             for register in reader.wanted:
                 if register in request.registers:
@@ -270,7 +270,7 @@ class Poller:
         for reader in given_up:
             reader.link.failed(reader.point.path, error.code, error.message)
 
-    def _no_answer(self, unit: Unit, request: Request, error: Failed, began: float) -> None:
+    def _no_answer(self, unit: Unit, request: ReadRequest, error: Failed, began: float) -> None:
         """Handle a missing reply: a frame was lost, a register is never answered, or the unit is off."""
         self._unanswered += isinstance(error, NoAnswer)
         unit.no_answer(request)
@@ -287,6 +287,6 @@ class Poller:
             reader.link.failed(path, error.code, f"unit {request.unit} at {reader.point.line}: {message}")
 
 
-def _served(readers: list[Reader], request: Request) -> list[Reader]:
+def _served(readers: list[Reader], request: ReadRequest) -> list[Reader]:
     """Return the readers that have a register in the request."""
     return [reader for reader in readers if any(register in request.registers for register in reader.wanted)]

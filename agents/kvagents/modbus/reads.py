@@ -37,7 +37,7 @@ class Limits:
 
 
 @dataclass(frozen=True, slots=True)
-class Request:
+class ReadRequest:
     """A read request, defined by the wanted registers in address order."""
 
     registers: tuple[Register, ...]
@@ -68,15 +68,18 @@ class Request:
         return answer[first : first + register.size]
 
 
+Request = ReadRequest  # its former name
+
+
 class Reads:
     """Plans the requests of one connection, and remembers where they must be split."""
 
     def __init__(self) -> None:
         self._borders: Final[dict[tuple[int, Table], list[int]]] = {}
 
-    def plan(self, registers: Iterable[Register], limits: Limits) -> list[Request]:
+    def plan(self, registers: Iterable[Register], limits: Limits) -> list[ReadRequest]:
         """Cover these registers with as few requests as the limits allow."""
-        requests: list[Request] = []
+        requests: list[ReadRequest] = []
         wanted = sorted(set(registers), key=lambda r: (r.unit, r.table.value, r.address, r.end, r.type, r.order))
         for (unit, table), group in groupby(wanted, key=lambda r: (r.unit, r.table)):
             borders = self._borders.get((unit, table), [])
@@ -88,7 +91,7 @@ class Reads:
         for table in Table:
             self._borders.pop((unit, table), None)
 
-    def split(self, request: Request) -> int | None:
+    def split(self, request: ReadRequest) -> int | None:
         """Split a request from now on, after a failure that one of its registers may have caused.
 
         Returns the first address of the second part, or None if the request cannot be split.
@@ -114,7 +117,7 @@ def _ends(registers: Sequence[Register]) -> list[int]:
     return ends
 
 
-def _joined(registers: list[Register], borders: Sequence[int], size: int, gap: int) -> list[Request]:
+def _joined(registers: list[Register], borders: Sequence[int], size: int, gap: int) -> list[ReadRequest]:
     """Merge the sorted registers of one table into requests. Overlapping ones stay together if they fit."""
     parts: list[list[Register]] = [[registers[0]]]
     first, end = registers[0].address, registers[0].end
@@ -126,7 +129,7 @@ def _joined(registers: list[Register], borders: Sequence[int], size: int, gap: i
         else:
             parts.append([register])
             first, end = register.address, register.end
-    return [Request(tuple(part)) for part in parts]
+    return [ReadRequest(tuple(part)) for part in parts]
 
 
 def _is_between(borders: Sequence[int], end: int, address: int) -> bool:

@@ -16,7 +16,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
-from kvagents.modbus.reads import Request
+from kvagents.modbus.reads import ReadRequest
 from kvagents.modbus.registers import Register, Table
 
 SILENT_AFTER: Final = 3
@@ -35,7 +35,7 @@ class Unit:
 
     unanswered: int = 0
     """The number of consecutive unanswered requests."""
-    last_lost: Request | None = None
+    last_lost: ReadRequest | None = None
     """The most recent unanswered request."""
     quickest_s: float | None = None
     lost: dict[Place, int] = field(default_factory=dict)
@@ -54,25 +54,25 @@ class Unit:
         others = [register for register in registers if register not in lost] or registers
         return others[self.unanswered % len(others)]
 
-    def is_at_fault(self, request: Request) -> bool:
+    def is_at_fault(self, request: ReadRequest) -> bool:
         """Return True if this request should be split before a retry: it alone is unanswered, or slow."""
         place = request.table, request.address
         return max(self.lost.get(place, 0), self.slow.get(place, 0)) >= AT_FAULT_AFTER
 
-    def parted(self, request: Request, second: int) -> None:
+    def parted(self, request: ReadRequest, second: int) -> None:
         """Record that a request was split, with the second part starting at address `second`."""
         for counts in (self.lost, self.slow):
             if counts.pop((request.table, request.address), 0) >= AT_FAULT_AFTER:
                 counts |= {(request.table, address): AT_FAULT_AFTER - 1 for address in (request.address, second)}
 
-    def no_answer(self, request: Request) -> None:
+    def no_answer(self, request: ReadRequest) -> None:
         """Record that a request went unanswered."""
         self.unanswered += 1
         self.last_lost = request
         place = request.table, request.address
         self.lost[place] = self.lost.get(place, 0) + 1
 
-    def answered(self, request: Request, took_s: float) -> None:
+    def answered(self, request: ReadRequest, took_s: float) -> None:
         """Record a reply to a request, which may be a refusal."""
         self.unanswered = 0
         place = request.table, request.address

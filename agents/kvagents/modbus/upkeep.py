@@ -14,7 +14,7 @@ from kvagents.framework.planning.config import Config
 from kvagents.framework.planning.convert import AttributeProblem
 from kvagents.framework.running.connection import Lost
 from kvagents.modbus.bus import Master, NoAnswer
-from kvagents.modbus.config import Line, read_line, read_register
+from kvagents.modbus.config import ModbusLine, read_line, read_register
 from kvagents.modbus.descriptions import Description
 from kvagents.modbus.registers import Register, ValueProblem
 from kvagents.modbus.writes import write_words
@@ -40,7 +40,7 @@ class Upkeep:
     """The chores of one device."""
 
     line_path: Path
-    line: Line
+    line: ModbusLine
     chores: tuple[Chore, ...]
 
 

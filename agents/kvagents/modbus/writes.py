@@ -12,7 +12,7 @@ from kvagents.framework.errors import Failed, shown
 from kvagents.framework.planning.expression import Expression, ExpressionError
 from kvagents.modbus.bus import Master
 from kvagents.modbus.cells import Cell, Words
-from kvagents.modbus.config import Point
+from kvagents.modbus.config import ModbusPoint
 from kvagents.modbus.flash import FlashBudget
 from kvagents.modbus.once import read_cells, words_of
 from kvagents.modbus.reads import Limits
@@ -29,7 +29,7 @@ def overlap(one: Register, other: Register) -> bool:
     return same and one.address < other.end and other.address < one.end
 
 
-async def write_point(master: Master, point: Point, raw: Any, budget: FlashBudget | None = None) -> Any:
+async def write_point(master: Master, point: ModbusPoint, raw: Any, budget: FlashBudget | None = None) -> Any:
     """Write a converted command to a point. Return the value read back, or None if it is not readable.
 
     Raises :class:`Failed`.
@@ -59,7 +59,7 @@ async def write_point(master: Master, point: Point, raw: Any, budget: FlashBudge
     return raw if found == expected else found  # rounding does not count as a mismatch
 
 
-def _several(point: Point, raw: Any) -> list[tuple[Register, list[int]]]:
+def _several(point: ModbusPoint, raw: Any) -> list[tuple[Register, list[int]]]:
     """Work out all writes of a command before the first is sent. An expression that yields None skips its register."""
     values = [(register, evaluate(expression, {"value": raw})) for register, expression in point.writes]
     return [(register, register.encode(value)) for register, value in values if value is not None]
@@ -86,7 +86,7 @@ async def write_words(master: Master, register: Register, words: Sequence[int]) 
     await write(register.unit, register.table, register.address, words)
 
 
-async def read_back(master: Master, point: Point) -> Any:
+async def read_back(master: Master, point: ModbusPoint) -> Any:
     """Read the present value of a point. Raises :class:`Failed`."""
     return point.cell.value(await _read(master, point.cell, point.limits))
 
@@ -96,14 +96,14 @@ async def _read(master: Master, cell: Cell, limits: Limits = NO_LIMITS) -> Words
     return words_of(cell, answers)
 
 
-def _is_fail_safe(point: Point, raw: Any) -> bool:
+def _is_fail_safe(point: ModbusPoint, raw: Any) -> bool:
     output = point.output
     if output is None or output.rules.fail_safe is NOTHING:
         return False
     return bool(raw == output.converter.to_device(output.rules.fail_safe))
 
 
-def _check_range(point: Point, raw: Any) -> None:
+def _check_range(point: ModbusPoint, raw: Any) -> None:
     low, high = point.range
     if (low is None and high is None) or point.output is None:
         return

@@ -25,7 +25,7 @@ from kvagents.framework.toolbox.http_client import ALLOW, HttpClient
 from kvagents.framework.tree.kv import WatchItem
 from kvagents.notify.config import Channel, read_channel
 from kvagents.notify.delivery import check_allowed, deliver
-from kvagents.notify.message import STATES, Deferred, Message, Paused, Rejected
+from kvagents.notify.message import STATES, Deferred, Notification, Paused, Rejected
 from kvagents.notify.outbox import Outbox, Parcel
 from kvagents.notify.troubles import WATCHED, Troubles
 from kvnode.client import ABSENT, Change, Client, EventItem, KvError, Uptodate
@@ -124,7 +124,7 @@ class _Sender:
         self._heard.append((sender, event.seq))
         self._outbox.hear(sender, event.seq)
         unfollowed_s = SYSTEM.stepped() - self._stepped  # the next round adds this to the whole queue
-        self._outbox.add(Message.of(event.value, self._link.wall() - timedelta(seconds=event.age + unfollowed_s)))
+        self._outbox.add(Notification.of(event.value, self._link.wall() - timedelta(seconds=event.age + unfollowed_s)))
         self._wake.set()
 
     def _follow_clock(self) -> None:
@@ -228,6 +228,6 @@ class _Sender:
             self._link.works(self._link.path)
 
     async def _test(self, arguments: Mapping[str, Any]) -> AsyncIterator[bool]:
-        await self._deliver(Message(self._link.wall(), f"The channel {Path(self._link.path[2:])} works.", "Test"))
+        await self._deliver(Notification(self._link.wall(), f"The channel {Path(self._link.path[2:])} works.", "Test"))
         self._works()
         yield True

@@ -12,7 +12,7 @@ from kvagents.framework.toolbox.http_client import ALLOW, HttpClient, HttpError,
 from kvagents.notify import services
 from kvagents.notify.config import Mail, Ntfy, Service, Target, Webhook
 from kvagents.notify.mail import send_mail
-from kvagents.notify.message import Message, Rejected
+from kvagents.notify.message import Notification, Rejected
 from kvnode.data.times import rfc3339
 
 _BAD_MESSAGE: Final = (400, 413, 422)
@@ -25,7 +25,7 @@ def check_allowed(target: Target, machine: Machine) -> None:
         raise Failed("not_allowed", f"{server} is not allowed: start the agent with --allow {server}")
 
 
-async def deliver(target: Target, message: Message, machine: Machine, http: HttpClient) -> None:
+async def deliver(target: Target, message: Notification, machine: Machine, http: HttpClient) -> None:
     """Try once to deliver a message. Raises :class:`Failed`, or :class:`Rejected` if it must not be retried."""
     check_allowed(target, machine)
     try:
@@ -46,7 +46,7 @@ async def deliver(target: Target, message: Message, machine: Machine, http: Http
         raise
 
 
-def _body(target: Webhook, message: Message) -> dict[str, Any]:
+def _body(target: Webhook, message: Notification) -> dict[str, Any]:
     if target.field is not None:
         return {target.field: f"{message.title}\n{message.text}".strip()}
     return {

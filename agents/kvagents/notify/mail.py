@@ -13,14 +13,14 @@ from typing import Any, Final
 from kvagents.framework.errors import Failed
 from kvagents.framework.toolbox.tls import client_context
 from kvagents.notify.config import Mail
-from kvagents.notify.message import Deferred, Message, Rejected, headline
+from kvagents.notify.message import Deferred, Notification, Rejected, headline
 
 TIMEOUT_S: Final = 30.0
 PERMANENT: Final = 500
 """Reply codes from here on mean that a retry is pointless."""
 
 
-def compose(mail: Mail, message: Message) -> EmailMessage:
+def compose(mail: Mail, message: Notification) -> EmailMessage:
     """A plain-text mail in 7 bits, which every server accepts."""
     email = EmailMessage(SMTP.clone(cte_type="7bit"))
     # The library would decode an encoded word in the subject, line breaks included.
@@ -35,7 +35,7 @@ def compose(mail: Mail, message: Message) -> EmailMessage:
     return email
 
 
-def send_mail(mail: Mail, message: Message, secret: Mapping[str, Any]) -> None:
+def send_mail(mail: Mail, message: Notification, secret: Mapping[str, Any]) -> None:
     """Send a message. Raises :class:`Failed`, :class:`Deferred`, or :class:`Rejected` if a retry is pointless."""
     server = mail.server
     if "password" in secret and mail.security == "none":

@@ -42,7 +42,7 @@ class Paused(Failed):
 
 
 @dataclass(frozen=True, slots=True)
-class Message:
+class Notification:
     """A notification, independent of how it is delivered."""
 
     time: datetime
@@ -70,6 +70,9 @@ class Message:
     def is_urgent(self) -> bool:
         """Urgent messages are sent during quiet hours too."""
         return self.priority == "urgent"
+
+
+Message = Notification  # its former name
 
 
 def shortened(text: str, max_bytes: int) -> str:

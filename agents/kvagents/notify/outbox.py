@@ -15,7 +15,7 @@ from typing import Any, Final
 import msgspec
 
 from kvagents.notify.config import Channel
-from kvagents.notify.message import PRIORITIES, Message, shortened
+from kvagents.notify.message import PRIORITIES, Notification, shortened
 from kvagents.notify.troubles import Trouble
 from kvnode.data.errors import Severity
 from kvnode.data.plural import counted
@@ -38,12 +38,12 @@ LATE: Final = timedelta(minutes=1)
 class Ledger:
     """The channel's entry below ``@.notify``. `reported` has the severity at which each trouble was reported."""
 
-    queue: list[Message] = field(default_factory=list)
+    queue: list[Notification] = field(default_factory=list)
     reported: dict[str, int] = field(default_factory=dict)
     sent: int = 0
     dropped: int = 0
-    last: Message | None = None
-    deferred: list[Message] = field(default_factory=list)
+    last: Notification | None = None
+    deferred: list[Notification] = field(default_factory=list)
     """Mail that some recipients still lack."""
     heard: dict[str, int] = field(default_factory=dict)
     """The number of the last event from each run of a node."""
@@ -54,20 +54,23 @@ class Ledger:
 
 
 @dataclass(frozen=True, slots=True)
-class Item:
+class Pending:
     """An event, or a change of the trouble `key`. A `severity` of 0 means that it is resolved."""
 
-    message: Message
+    message: Notification
     key: str | None = None
     severity: int = 0
+
+
+Item = Pending  # its former name
 
 
 @dataclass(frozen=True, slots=True)
 class Parcel:
     """One message to send, and the items that it covers."""
 
-    message: Message
-    items: Sequence[Item]
+    message: Notification
+    items: Sequence[Pending]
 
 
 class Outbox:
@@ -88,7 +91,7 @@ class Outbox:
         """The ledger, for the tree."""
         return msgspec.to_builtins(self.ledger, builtin_types=(datetime,))
 
-    def add(self, message: Message) -> None:
+    def add(self, message: Notification) -> None:
         """Queue an event. A full queue drops the oldest message of the lowest priority."""
         queue = self.ledger.queue
         queue.append(message)
@@ -113,7 +116,7 @@ class Outbox:
             self.ledger.alive = local.date().isoformat()
             count = sum(one.is_open and one.severity >= Severity.ERROR for one in troubles.values())
             errors = f" Open errors: {count}." if channel.severity is not None else ""
-            self.add(Message(now, f"The house is running.{errors}", "Sign of life", "low"))
+            self.add(Notification(now, f"The house is running.{errors}", "Sign of life", "low"))
 
     def shift(self, step: timedelta) -> None:
         """Follow a step of the clock, so that all ages stay as they are."""
@@ -123,7 +126,7 @@ class Outbox:
             for at, time in enumerate(list(times)):
                 times[at] = time + step
 
-    def defer(self, message: Message, recipients: tuple[str, ...]) -> None:
+    def defer(self, message: Notification, recipients: tuple[str, ...]) -> None:
         """Keep a mail for the recipients that the server has put off."""
         self.ledger.deferred.append(replace(message, to=recipients))
         if len(self.ledger.deferred) > MAX_QUEUE:
@@ -134,7 +137,7 @@ class Outbox:
         """Return the parcel to send now, if any. It stays due until :meth:`done` is called."""
         self._expire(troubles, now, is_clock_sure)
         channel = self._channel
-        events, news = list(map(Item, self.ledger.queue)), list(self._news(troubles, now))
+        events, news = list(map(Pending, self.ledger.queue)), list(self._news(troubles, now))
         events_sent, troubles_sent = (
             [time for time in times if abs(now - time) < WINDOW] for times in (self._events_sent, self._troubles_sent)
         )
@@ -168,7 +171,7 @@ class Outbox:
             ledger.dropped += len(parcel.items)
 
     def _expire(self, troubles: Mapping[str, Trouble], now: datetime, is_clock_sure: bool) -> None:
-        def is_fresh(message: Message) -> bool:
+        def is_fresh(message: Notification) -> bool:
             is_unknown = message in self._inherited and not is_clock_sure
             return is_unknown or (now - message.time).total_seconds() <= self._channel.max_age_s
 
@@ -187,7 +190,7 @@ class Outbox:
     def _is_over(self, trouble: Trouble, now: datetime) -> bool:
         return not trouble.is_open and self._has_lasted(trouble, now)
 
-    def _news(self, troubles: Mapping[str, Trouble], now: datetime) -> Iterator[Item]:
+    def _news(self, troubles: Mapping[str, Trouble], now: datetime) -> Iterator[Pending]:
         if (lowest := self._channel.severity) is None:
             return
         for key, trouble in troubles.items():
@@ -195,14 +198,14 @@ class Outbox:
             is_critical = severity is Severity.CRITICAL
             is_news = trouble.is_open and not trouble.is_muted and severity >= lowest and severity > known
             if is_news and (is_critical or self._has_lasted(trouble, now)):
-                message = Message(
+                message = Notification(
                     trouble.since, trouble.text, str(severity).title(), "urgent" if is_critical else "default"
                 )
-                yield Item(message, key, int(severity))
+                yield Pending(message, key, int(severity))
             elif known and self._is_over(trouble, now):
-                yield Item(Message(trouble.since, trouble.text, "Resolved", "low"), key)
+                yield Pending(Notification(trouble.since, trouble.text, "Resolved", "low"), key)
 
-    def _summary(self, items: Sequence[Item], now: datetime) -> Parcel:
+    def _summary(self, items: Sequence[Pending], now: datetime) -> Parcel:
         """Put all troubles into one message, which names as many as fit, the worst first."""
         if len(items) <= MAX_SINGLE:
             return self._parcel(items, now)
@@ -219,9 +222,9 @@ class Outbox:
         counts = [counted(len(items) - resolved, "error")] if resolved < len(items) else []
         counts += [f"{resolved} resolved"] if resolved else []
         priority = max((item.message for item in items), key=_rank).priority
-        return Parcel(Message(now, "\n".join(lines), ", ".join(counts), priority), items)
+        return Parcel(Notification(now, "\n".join(lines), ", ".join(counts), priority), items)
 
-    def _parcel(self, items: Sequence[Item], now: datetime) -> Parcel:
+    def _parcel(self, items: Sequence[Pending], now: datetime) -> Parcel:
         lines: list[str] = []
         size = 0
         for item in items if len(items) > MAX_SINGLE else ():
@@ -234,12 +237,12 @@ class Outbox:
             return Parcel(replace(items[0].message, text=self._dated(items[0].message, now)), items[:1])
         items = items[: len(lines)]
         priority = max((item.message for item in items), key=_rank).priority
-        return Parcel(Message(now, "\n".join(lines), f"{len(lines)} messages", priority), items)
+        return Parcel(Notification(now, "\n".join(lines), f"{len(lines)} messages", priority), items)
 
-    def _dated(self, message: Message, now: datetime) -> str:
+    def _dated(self, message: Notification, now: datetime) -> str:
         date = f" ({self._channel.place.local(message.time):%d %b %H:%M %Z})" if now - message.time > LATE else ""
         return shortened(message.text, self._channel.max_text_bytes - len(date)) + date
 
 
-def _rank(message: Message) -> int:
+def _rank(message: Notification) -> int:
     return PRIORITIES.index(message.priority) if message.priority in PRIORITIES else 0

@@ -7,7 +7,7 @@ Design constraints:
   time limit. Its own factory ``proxy()`` makes calls without one, so the persistent proxy is built directly.
 * A cancelled call is not abandoned (a thread that still uses the connection would break the next call): its
   socket is shut down instead, which ends it at once.
-* An owserver that is asked to stop waits for persistent connections to end, so a :class:`Session` lasts for one
+* An owserver that is asked to stop waits for persistent connections to end, so a :class:`OwserverSession` lasts for one
   poll and is closed after it. A session that finds its connection cut (the server was restarted) calls again once.
 * Paths name the bus (``/bus.0/uncached/28.67452301EF00/...``): a device that is gone then gives an error at once,
   without a search of all buses. The buses of a chained owserver are nested
@@ -96,7 +96,7 @@ class _Proxy(protocol._PersistentProxy):  # type: ignore[misc]  # pyownet ships 
                 self.live.socket.shutdown(socket.SHUT_RDWR)
 
 
-class Session:
+class OwserverSession:
     """Calls to one owserver over one connection. Methods raise :class:`ServerError` and :class:`DeviceError`."""
 
     def __init__(self, proxy: _Proxy, where: str, timeout_s: float) -> None:
@@ -198,9 +198,12 @@ class Session:
         self._proxy.close_connection()
 
 
+Session = OwserverSession  # its former name
+
+
 @asynccontextmanager
-async def open_session(host: str, port: int, *, timeout_s: float = CALL_TIMEOUT_S) -> AsyncIterator[Session]:
-    """A :class:`Session` with the owserver at `host` and `port`; the connection is made by the first call.
+async def open_session(host: str, port: int, *, timeout_s: float = CALL_TIMEOUT_S) -> AsyncIterator[OwserverSession]:
+    """A :class:`OwserverSession` with the owserver at `host` and `port`; the connection is made by the first call.
 
     Raises :class:`ServerError` when the name cannot be resolved.
     """
@@ -209,7 +212,7 @@ async def open_session(host: str, port: int, *, timeout_s: float = CALL_TIMEOUT_
         found = [_socket_address(ip, port) for ip in await resolve(host)]
     except OSError as error:
         raise ServerError("unreachable", f"{where}: the name {host!r} cannot be resolved ({error})") from None
-    session = Session(await _first_that_answers(found, where), where, timeout_s)
+    session = OwserverSession(await _first_that_answers(found, where), where, timeout_s)
     try:
         yield session
     finally:

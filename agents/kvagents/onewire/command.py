@@ -12,7 +12,7 @@ from kvagents.framework.planning.config import Config
 from kvagents.framework.running.agent import ROOT
 from kvagents.framework.tree.reads import reading_at, values_below
 from kvagents.onewire.agent import OneWire
-from kvagents.onewire.bus import DeviceError, ServerError, Session, open_session
+from kvagents.onewire.bus import DeviceError, OwserverSession, ServerError, open_session
 from kvagents.onewire.config import DEFAULT_PORT, DEFAULT_SERVER, parse_server
 from kvagents.onewire.model import Family, ReadingError, Rom, RomError, family_of
 from kvagents.onewire.scratchpad import chip_of
@@ -54,7 +54,7 @@ async def _scan(ctx: click.Context, server: str, dest: Path | None) -> None:
     console_of(ctx).show(("DEVICE", "BUS", "TYPE", "READS", "SETS", "ENTRY"), rows, empty="no devices")
 
 
-async def _type(rom: Rom, bus: str, session: Session) -> str:
+async def _type(rom: Rom, bus: str, session: OwserverSession) -> str:
     """Return the chip's name. In one family, chips can be distinguished only by their memory."""
     family = family_of(rom)
     if family is not None and any(quantity.in_memory for quantity in family.quantities):

@@ -49,7 +49,7 @@ _ALMOST_ID: Final = re.compile(r"[0-9A-Fa-f]{2}\.[0-9A-Fa-f.]*")
 
 
 @dataclass(frozen=True, slots=True)
-class Settings:
+class DeviceSettings:
     """How a device is read and set up, and when its value is written.
 
     `low` and `high` are alarm limits in whole degrees, `set_alarm` is the condition of a switch's alarm.
@@ -71,7 +71,10 @@ class Settings:
         return None if math.isinf(self.stale_after_s) else self.stale_after_s
 
 
-DEFAULT_SETTINGS: Final = Settings()
+Settings = DeviceSettings  # its former name
+
+
+DEFAULT_SETTINGS: Final = DeviceSettings()
 
 Key = tuple[Rom, str]
 """Identifies a reading by its device and the name of its quantity."""
@@ -84,7 +87,7 @@ class DevicePlan:
     path: Path
     rom: Rom
     dest: Path | None
-    settings: Settings
+    settings: DeviceSettings
     quantity: Quantity = TEMPERATURE
     converter: Converter = IDENTITY
     output: Output | None = None
@@ -125,7 +128,7 @@ class ServerPlan:
     rescan_s: float = DEFAULT_RESCAN_S
     devices: tuple[DevicePlan, ...] = ()
     base: Path | None = None
-    settings: Settings = DEFAULT_SETTINGS
+    settings: DeviceSettings = DEFAULT_SETTINGS
     left_out: frozenset[Rom] = frozenset()
     alarm_s: float | None = None
 
@@ -344,8 +347,8 @@ class _Planner:
         return named
 
 
-def _settings(attributes: dict[str, Any]) -> Settings:
-    return Settings(
+def _settings(attributes: dict[str, Any]) -> DeviceSettings:
+    return DeviceSettings(
         interval_s=attributes.get("interval", DEFAULT_INTERVAL_S),
         precision=attributes.get("precision"),
         filter=read_filter(attributes),

@@ -16,10 +16,10 @@ from kvagents.framework.errors import Failed, shown
 from kvagents.framework.link import Link
 from kvagents.framework.readings.feed import Feed
 from kvagents.onewire.bindings import Polled, Reads
-from kvagents.onewire.bus import ONLY_READ, READ_ONLY, DeviceError, Session, open_session
+from kvagents.onewire.bus import ONLY_READ, READ_ONLY, DeviceError, OwserverSession, open_session
 from kvagents.onewire.config import DevicePlan, Key
 from kvagents.onewire.model import ReadingError, Rom, family_of, parse_value
-from kvagents.onewire.poll import MAX_DEVICES, Device, Failure, Outcome, Poller
+from kvagents.onewire.poll import MAX_DEVICES, Failure, PolledDevice, Poller, PollResult
 from kvnode.data.errors import Severity
 
 log = logging.getLogger(__name__)
@@ -121,7 +121,7 @@ class Owserver:
 
     # -- polling -----------------------------------------------------------------------------------------------
 
-    def _session(self) -> AbstractAsyncContextManager[Session]:
+    def _session(self) -> AbstractAsyncContextManager[OwserverSession]:
         return open_session(self._polled.host, self._polled.port)
 
     async def _poll(self) -> None:
@@ -136,7 +136,7 @@ class Owserver:
             with anyio.move_on_after(max(self._poller.next_due - anyio.current_time(), 0.0)):
                 await self._wake.wait()
 
-    async def _cycle(self, session: Session) -> list[tuple[Feed, Any]]:
+    async def _cycle(self, session: OwserverSession) -> list[tuple[Feed, Any]]:
         """Search, convert and read what is due."""
         if self._poller.search_is_due(anyio.current_time()):
             await self._search(session)
@@ -168,11 +168,11 @@ class Owserver:
         if reader is not None:
             reader.link.failed(failure.path, failure.code, failure.message)
 
-    async def _search(self, session: Session) -> None:
+    async def _search(self, session: OwserverSession) -> None:
         self._poller.searched(await session.scan(), anyio.current_time())
         self._add_found()
 
-    async def _search_alarms(self, session: Session) -> dict[Rom, str]:
+    async def _search_alarms(self, session: OwserverSession) -> dict[Rom, str]:
         """Run the alarm search if it is due, and return the devices found with their buses."""
         found: dict[Rom, str] = {}
         if self._poller.alarm_is_due(anyio.current_time()):
@@ -184,7 +184,7 @@ class Owserver:
             self._poller.alarmed(found, anyio.current_time())
         return found
 
-    async def _set_up(self, rom: Rom, session: Session) -> None:
+    async def _set_up(self, rom: Rom, session: OwserverSession) -> None:
         """Query a new device's power mode, and set its precision and alarms where they differ."""
         devices = [device for key, device in self._poller.devices.items() if key[0] == rom]
         if not devices:  # removed while another device was being set up
@@ -206,11 +206,11 @@ class Owserver:
         else:
             reader.link.works(where)
 
-    async def _read(self, device: Device, session: Session) -> Any:
+    async def _read(self, device: PolledDevice, session: OwserverSession) -> Any:
         """Read one quantity. Return None on failure, which does not affect the others."""
         rom, bus, began = device.plan.rom, self._poller.where[device.plan.rom], anyio.current_time()
         took = partial(self._poller.took, device)
-        outcome = Outcome(measure_again=self._poller.measures_alone(device))
+        outcome = PollResult(measure_again=self._poller.measures_alone(device))
         try:
             if not outcome.measure_again:
                 outcome = took(await session.read(bus, rom, device.attribute), began, anyio.current_time())
@@ -220,13 +220,15 @@ class Owserver:
                     raw = await session.read(bus, rom, device.attribute)
                 outcome = took(raw, began, anyio.current_time(), measured=True)
         except DeviceError as error:
-            outcome = Outcome(failure=self._poller.failed(device, "no_answer", str(error), began, anyio.current_time()))
+            outcome = PollResult(
+                failure=self._poller.failed(device, "no_answer", str(error), began, anyio.current_time())
+            )
         if outcome.failure is not None:
             self._report(outcome.failure)
         return outcome.reading
 
 
-async def _convert(bus: str, session: Session) -> bool:
+async def _convert(bus: str, session: OwserverSession) -> bool:
     """Start a conversion in all thermometers of a bus. False if owserver refuses: then each measures by itself."""
     try:
         await session.convert(bus)
@@ -236,7 +238,7 @@ async def _convert(bus: str, session: Session) -> bool:
     return True
 
 
-async def _set(bus: str, rom: Rom, name: str, value: str, session: Session) -> bool:
+async def _set(bus: str, rom: Rom, name: str, value: str, session: OwserverSession) -> bool:
     """Set an attribute only if it differs, to limit EEPROM wear. Return False if owserver refuses."""
     try:
         if (await session.read(bus, rom, name)).strip() != value.encode():
@@ -248,7 +250,7 @@ async def _set(bus: str, rom: Rom, name: str, value: str, session: Session) -> b
     return True
 
 
-async def _end_alarm(rom: Rom, bus: str, session: Session) -> None:
+async def _end_alarm(rom: Rom, bus: str, session: OwserverSession) -> None:
     """Clear a switch's latches once its values have been read."""
     family = family_of(rom)
     if family is None or family.latch is None:

@@ -37,7 +37,7 @@ MAX_DEVICES: Final = 1000
 
 
 @dataclass(eq=False)
-class Device:
+class PolledDevice:
     """The polling state of one quantity of one device."""
 
     plan: DevicePlan
@@ -73,6 +73,9 @@ class Device:
         return {name: str(value) for name, value, has_it in given if has_it and value is not None}
 
 
+Device = PolledDevice  # its former name
+
+
 @dataclass(frozen=True, slots=True)
 class Failure:
     """A device failure, to be recorded at `path`."""
@@ -87,7 +90,7 @@ class Failure:
 class Cycle:
     """The work due in one cycle."""
 
-    devices: tuple[Device, ...] = ()
+    devices: tuple[PolledDevice, ...] = ()
     buses: tuple[str, ...] = ()
     """The buses on which to start a conversion."""
     conversion_s: float = 0.0
@@ -96,12 +99,15 @@ class Cycle:
 
 
 @dataclass(frozen=True, slots=True)
-class Outcome:
+class PollResult:
     """The interpretation of a reply: a reading, or one of the alternatives."""
 
     reading: Any = None
     failure: Failure | None = None
     measure_again: bool = False
+
+
+Outcome = PollResult  # its former name
 
 
 class Poller:
@@ -110,7 +116,7 @@ class Poller:
     def __init__(
         self, polled: Polled, now: float, random: Callable[[], float], policy: RetryPolicy = DEFAULT_POLICY
     ) -> None:
-        self.devices: dict[Key, Device] = {}
+        self.devices: dict[Key, PolledDevice] = {}
         self.where: Mapping[Rom, str] = {}
         """The bus of each device that the last search found."""
         self.unpowered: set[Rom] = set()
@@ -131,7 +137,7 @@ class Poller:
 
     def add(self, plan: DevicePlan) -> None:
         """Start polling a quantity."""
-        self.devices[plan.key] = Device(plan)
+        self.devices[plan.key] = PolledDevice(plan)
         self._schedule.drop(plan.key)
         self._schedule.add(plan.key, plan.settings.interval_s)
         self.fresh.add(plan.rom)
@@ -181,7 +187,7 @@ class Poller:
         due = dict.fromkeys(rom for rom, _ in self._schedule.due(now))
         return [rom for rom in due if rom in self.fresh and rom in self.where]
 
-    def measures_alone(self, device: Device) -> bool:
+    def measures_alone(self, device: PolledDevice) -> bool:
         """Return True if a thermometer needs an individual conversion."""
         rom, bus = device.plan.rom, self.where[device.plan.rom]
         return device.converts and (rom in self.unpowered or bus in self.refusing or is_behind_hub(bus))
@@ -200,7 +206,9 @@ class Poller:
         devices = tuple(device for device in present if device not in later)
         return Cycle(devices, tuple(buses), conversion_s, tuple(failures))
 
-    def took(self, device: Device, raw: bytes, began: float, ended: float, *, measured: bool = False) -> Outcome:
+    def took(
+        self, device: PolledDevice, raw: bytes, began: float, ended: float, *, measured: bool = False
+    ) -> PollResult:
         """Evaluate a device's reply. `measured` is True after an individual conversion."""
         quantity = device.plan.quantity
         try:
@@ -209,25 +217,25 @@ class Poller:
             else:
                 value = parse_value(quantity.what, raw)
         except ReadingError as error:
-            return Outcome(failure=self.failed(device, "bad_reading", str(error), began, ended))
+            return PollResult(failure=self.failed(device, "bad_reading", str(error), began, ended))
         has_power_on_value = device.converts and not (quantity.in_memory and chip_of(raw) == MAX31850)
         if has_power_on_value and is_power_on_value(value, device.believed):
             if not measured:
-                return Outcome(measure_again=True)
+                return PollResult(measure_again=True)
             message = "the sensor answers 85 degC, its power-on value: it cannot measure, perhaps for lack of power"
-            return Outcome(failure=self.failed(device, "power_on_value", message, began, ended))
+            return PollResult(failure=self.failed(device, "power_on_value", message, began, ended))
         device.believed = value
         self._schedule.worked(self._key_if_current(device), began, ended)
-        return Outcome(reading=value)
+        return PollResult(reading=value)
 
-    def failed(self, device: Device, code: str, message: str, began: float, ended: float) -> Failure:
+    def failed(self, device: PolledDevice, code: str, message: str, began: float, ended: float) -> Failure:
         """Record a failure and schedule a retry."""
         self._schedule.failed(self._key_if_current(device), began, ended)
         if device.plan.rom in self.where:
             self._search_due = min(self._search_due, ended + SEARCH_AGAIN_S)
         return Failure(device.plan.key, device.plan.path, code, f"{device.plan.rom}: {message}")
 
-    def _key_if_current(self, device: Device) -> list[Key]:
+    def _key_if_current(self, device: PolledDevice) -> list[Key]:
         """Return the device's key, unless it was dropped or replaced during the read."""
         key = device.plan.key
         return [key] if self.devices.get(key) is device else []

@@ -19,7 +19,7 @@ from kvagents.framework.tree.questions import Question
 from kvagents.satellite.config import TCP, Board
 from kvagents.satellite.online import UPDATE, Online
 from kvagents.satellite.places import CONSOLES, status_of
-from kvagents.satellite.session import HELLO_TIMEOUT_S, Ended, Line, Session
+from kvagents.satellite.session import HELLO_TIMEOUT_S, BoardSession, ByteStream, Ended
 from kvnode.client import ABSENT, KvError
 from kvnode.core.path import Path
 from kvnode.transport.serial_port import PortError
@@ -42,7 +42,7 @@ class Binding:
         self._current = anyio.CancelScope()
         self._dial_problem = ""
         self._text_in, self._text_out = anyio.create_memory_object_stream[str](CONSOLE_BACKLOG)
-        self._dialed_in, self._dialed_out = anyio.create_memory_object_stream[tuple[Session, anyio.Event]]()
+        self._dialed_in, self._dialed_out = anyio.create_memory_object_stream[tuple[BoardSession, anyio.Event]]()
 
     async def run(self) -> None:
         """Run until cancelled, or until the port disappears."""
@@ -83,16 +83,16 @@ class Binding:
             self._report(state="offline")
             await anyio.sleep(HELLO_TIMEOUT_S if isinstance(error, Failed) else 0.05)
 
-    async def _open(self, line: Line, baud: int) -> Session:
+    async def _open(self, line: ByteStream, baud: int) -> BoardSession:
         name = self._board.name
         key = self._link.machine.secret(name).get("key")
         if (key is not None or self._board.port == TCP) and not re.fullmatch("[0-9a-fA-F]{64}", str(key)):
             raise Failed("secrets", f"the secrets file has no valid key for {name}; kv satellite install creates one")
-        session = Session(line, baud, bytes.fromhex(str(key)) if key else None, self._console)
+        session = BoardSession(line, baud, bytes.fromhex(str(key)) if key else None, self._console)
         await session.open()
         return session
 
-    async def _admit(self, line: Line) -> None:
+    async def _admit(self, line: ByteStream) -> None:
         """Accept a TCP connection. It replaces the current session only after proving that it holds the key."""
         try:
             session, done = await self._open(line, 0), anyio.Event()
@@ -117,7 +117,7 @@ class Binding:
         finally:
             done.set()
 
-    async def _serve(self, session: Session) -> None:
+    async def _serve(self, session: BoardSession) -> None:
         # The line is shielded so that outputs can still be made safe while the agent stops.
         line_scope = anyio.CancelScope(shield=True)
 

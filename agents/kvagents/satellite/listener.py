@@ -11,14 +11,14 @@ import anyio
 from anyio.abc import TaskGroup
 
 from kvagents.framework.errors import Failed
-from kvagents.satellite.session import HELLO_TIMEOUT_S, Ended, Line
+from kvagents.satellite.session import HELLO_TIMEOUT_S, ByteStream, Ended
 from kvnode.transport.address import parse_address
 
 PORT: Final = 27585
 MAX_CONNECTIONS: Final = 256
 MAX_NAME_BYTES: Final = 100
 
-Handlers = dict[str, Callable[[Line], Awaitable[None]]]
+Handlers = dict[str, Callable[[ByteStream], Awaitable[None]]]
 """Connection handlers by board name. A connection stays open until its handler returns."""
 
 

@@ -16,16 +16,16 @@ from kvagents.framework.readings.counter import stored_count
 from kvagents.framework.readings.feed import Feed
 from kvagents.satellite.config import Board, Channel, output_value
 from kvagents.satellite.layout import Wiring
-from kvagents.satellite.session import Session
+from kvagents.satellite.session import BoardSession
 from kvsat.board.protocol import (
     MSG_SET,
 )
 
 
-class Mirror:
+class ChannelMirror:
     """Matches entries to `running` channels by their wiring, so unchanged ones keep working after a rollback."""
 
-    def __init__(self, link: Link, board: Board, session: Session, running: Sequence[Wiring]) -> None:
+    def __init__(self, link: Link, board: Board, session: BoardSession, running: Sequence[Wiring]) -> None:
         self._link: Final = link
         self._session: Final = session
         self._channels: Final[dict[int, Channel]] = {}
@@ -101,3 +101,6 @@ class Mirror:
             self._feeds[index].tell(value)
         else:
             self._link.works(channel.path)
+
+
+Mirror = ChannelMirror  # its former name

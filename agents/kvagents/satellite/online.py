@@ -15,8 +15,8 @@ from kvagents.framework.tree.questions import Question
 from kvagents.satellite.config import BUSES, Board
 from kvagents.satellite.image import firmware, version
 from kvagents.satellite.layout import Wiring, decode
-from kvagents.satellite.mirror import Mirror
-from kvagents.satellite.session import Session
+from kvagents.satellite.mirror import ChannelMirror
+from kvagents.satellite.session import BoardSession
 from kvagents.satellite.transfer import CHUNK_BYTES, read_config, stage
 from kvnode.data.errors import Severity
 from kvsat.board.protocol import (
@@ -35,7 +35,7 @@ SETTLE_S: Final = 0.2
 class Online:
     """One session with `board`. `report` takes fields for its status entry."""
 
-    def __init__(self, link: Link, board: Board, session: Session, report: Callable[..., None]) -> None:
+    def __init__(self, link: Link, board: Board, session: BoardSession, report: Callable[..., None]) -> None:
         self._link: Final = link
         self._board: Final = board
         self._session: Final = session
@@ -60,7 +60,7 @@ class Online:
         async with anyio.create_task_group() as tasks:
             if self._state in ("run", "trial"):
                 link.works(board.path)
-                mirror = Mirror(link, board, self._session, self._running)
+                mirror = ChannelMirror(link, board, self._session, self._running)
                 tasks.start_soon(mirror.run)
             elif self._state != "restarting":
                 link.failed(board.path, "crashed", f"in {hello.state} mode after repeated crashes: {hello.reason}")
@@ -142,7 +142,7 @@ class Online:
                 self._state = "run"
                 self._report(state=self._state)
 
-    async def _ping(self, mirror: Mirror | None) -> None:
+    async def _ping(self, mirror: ChannelMirror | None) -> None:
         sent = anyio.current_time()
         while True:
             for _ in range(round(HEAP_EVERY_S / self._board.ping_s)):

@@ -29,7 +29,7 @@ class Ended(Exception):
     """The session is over, for the reason given."""
 
 
-class Line(Protocol):
+class ByteStream(Protocol):
     """A byte stream that never blocks."""
 
     async def readable(self) -> None:
@@ -42,12 +42,15 @@ class Line(Protocol):
         """Write or buffer `data`. Return whether the buffer is empty."""
 
 
-class Session:
+Line = ByteStream  # its former name
+
+
+class BoardSession:
     """Call :meth:`open`, then keep :meth:`run` going. Both raise :class:`Ended`, as does :meth:`call`."""
 
     hello: Hello
 
-    def __init__(self, line: Line, baud: int, key: bytes | None, on_text: Callable[[str], None]) -> None:
+    def __init__(self, line: ByteStream, baud: int, key: bytes | None, on_text: Callable[[str], None]) -> None:
         self.values: Final[dict[int, float | str]] = {}
         self.on_value: Callable[[int], None] = lambda channel: None
         self._on_text: Final = on_text
@@ -118,3 +121,6 @@ class Session:
                 self._replied.set()
             case Log():
                 self._on_text(message.text)
+
+
+Session = BoardSession  # its former name

@@ -6,7 +6,7 @@ import hashlib
 from typing import Final
 
 from kvagents.framework.errors import Failed
-from kvagents.satellite.session import Session
+from kvagents.satellite.session import BoardSession
 from kvsat.board.protocol import (
     MSG_CONTROL,
     MSG_WRITE,
@@ -16,7 +16,7 @@ CHUNK_BYTES: Final = 128
 MAX_CONFIG_BYTES: Final = 64 * 1024
 
 
-async def stage(session: Session, name: str, data: bytes) -> bool:
+async def stage(session: BoardSession, name: str, data: bytes) -> bool:
     """Stage and verify a file. Return False if the board had it already."""
     digest = hashlib.sha256(data).hexdigest()
     if await session.call(MSG_CONTROL, "keep", name, digest):
@@ -28,7 +28,7 @@ async def stage(session: Session, name: str, data: bytes) -> bool:
     return True
 
 
-async def read_config(session: Session) -> bytes:
+async def read_config(session: BoardSession) -> bytes:
     """Fetch the configuration that the board runs, or as much of it as is readable."""
     data = b""
     while len(data) < MAX_CONFIG_BYTES and session.hello.config:

@@ -19,8 +19,8 @@ from kvagents.framework.readings.counter import Counter, Totals
 from kvagents.framework.readings.feed import Feed
 from kvagents.framework.running.agent import AgentKind, Option
 from kvagents.framework.running.connection import Connection
-from kvagents.wago.bus import Controller, connect
-from kvagents.wago.config import Host, Metering, Point, Reading, read_point
+from kvagents.wago.bus import ControllerLink, connect
+from kvagents.wago.config import ControllerConfig, LevelInput, Metering, WagoPoint, read_point
 from kvagents.wago.outputs import Switch
 from kvagents.wago.protocol import PORT, parse_host
 from kvnode.core.path import Path
@@ -28,7 +28,7 @@ from kvnode.core.path import Path
 HINT = '{"host": "wago.lan"}, and below it {"card": 1, "channel": 2, "mode": "read", "dest": "home.door"}'
 
 
-class Wago(AgentKind[Point]):
+class Wago(AgentKind[WagoPoint]):
     """Agent kind ``wago``. A binding is a channel; the channels of a controller share one connection."""
 
     kind: ClassVar[str] = "wago"
@@ -42,38 +42,38 @@ class Wago(AgentKind[Point]):
     def __init__(self) -> None:
         self._totals = Totals()
 
-    def plan(self, config: Config) -> Plan[Point]:
+    def plan(self, config: Config) -> Plan[WagoPoint]:
         """One binding for each configured channel."""
         return plan_bindings(config, checker_for("agent-wago"), read_point, HINT)
 
-    def flows(self, spec: Point) -> Iterable[Input | Output | None]:
+    def flows(self, spec: WagoPoint) -> Iterable[Input | Output | None]:
         """The channel's value, and a counter's rate."""
         job = spec.job
         if isinstance(job, Metering):
             return job.counting.total, job.counting.rate, job.counting.preset
-        return (job.input,) if isinstance(job, Reading) else (job.input, job.output)
+        return (job.input,) if isinstance(job, LevelInput) else (job.input, job.output)
 
-    def bus(self, spec: Point) -> Path:
+    def bus(self, spec: WagoPoint) -> Path:
         """The controller, which one agent drives at a time."""
         return network_bus(spec.host.address.host, spec.host.address.port)
 
-    def connection(self, spec: Point) -> Connection:
+    def connection(self, spec: WagoPoint) -> Connection:
         """The connection to the channel's controller."""
         return Connection(spec.host.path, spec.host)
 
-    def open(self, connection: Connection) -> AbstractAsyncContextManager[Controller]:
+    def open(self, connection: Connection) -> AbstractAsyncContextManager[ControllerLink]:
         """Connect to a controller."""
         host = connection.spec
-        assert isinstance(host, Host)
+        assert isinstance(host, ControllerConfig)
         return connect(str(host.address), poll_s=host.poll_s, ping_s=host.ping_s)
 
-    async def run(self, path: Path, spec: Point, link: Link) -> None:
+    async def run(self, path: Path, spec: WagoPoint, link: Link) -> None:
         """Serve one channel."""
-        controller: Controller = link.shared
+        controller: ControllerLink = link.shared
         job = spec.job
-        controller.check(spec.channel, "input" if isinstance(job, (Reading, Metering)) else "output")
+        controller.check(spec.channel, "input" if isinstance(job, (LevelInput, Metering)) else "output")
         link.up()
-        if isinstance(job, Reading):
+        if isinstance(job, LevelInput):
             feed = Feed(link, job.input)
             await controller.levels(spec.channel, lambda level: feed.tell(level != spec.active_low))
         elif isinstance(job, Metering):

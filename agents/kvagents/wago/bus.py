@@ -76,7 +76,7 @@ class _Request:
     reply: Reply | None = None
 
 
-class Controller:
+class ControllerLink:
     """An open connection; see :func:`connect`. Methods raise :class:`Failed` if the daemon refuses a command."""
 
     def __init__(self, stream: ByteStream, name: str, timeout_s: float) -> None:
@@ -267,6 +267,9 @@ class Controller:
             raise first_error(group) from None
 
 
+Controller = ControllerLink  # its former name
+
+
 async def dial(host: str) -> ByteStream:
     """Open a TCP connection to ``HOST[:PORT]``."""
     address = parse_host(host)
@@ -276,7 +279,7 @@ async def dial(host: str) -> ByteStream:
 @asynccontextmanager
 async def connect(
     host: str, *, poll_s: float | None = None, ping_s: float = PING_S, timeout_s: float = TIMEOUT_S
-) -> AsyncGenerator[Controller]:
+) -> AsyncGenerator[ControllerLink]:
     """Connect to a controller. If the connection fails, the block is cancelled and :class:`Lost` is raised.
 
     `poll_s` sets how often the controller samples its inputs, for all of its clients.
@@ -291,7 +294,7 @@ async def connect(
         number = getattr(cause, "errno", None) or 0
         reason = os.strerror(number) if number > 0 else getattr(cause, "strerror", None) or cause
         raise Lost("unreachable", f"cannot connect to {host}: {reason}") from None
-    controller = Controller(stream, host, timeout_s)
+    controller = ControllerLink(stream, host, timeout_s)
     async with stream, controller.running(ping_s):
         if poll_s is not None:
             await controller.ask(f"d {seconds(poll_s)}")

@@ -16,7 +16,7 @@ from kvagents.framework.errors import Failed
 from kvagents.wago.protocol import PORT, Card, Channel, parse_host
 
 if TYPE_CHECKING:
-    from kvagents.wago.bus import Controller
+    from kvagents.wago.bus import ControllerLink
 
 
 class ChannelParam(click.ParamType[Channel]):
@@ -33,7 +33,7 @@ class ChannelParam(click.ParamType[Channel]):
 
 
 @asynccontextmanager
-async def _connected(ctx: click.Context, host: str, poll_s: float | None = None) -> AsyncGenerator[Controller]:
+async def _connected(ctx: click.Context, host: str, poll_s: float | None = None) -> AsyncGenerator[ControllerLink]:
     from kvagents.framework.running.connection import Lost
     from kvagents.wago.bus import connect
 

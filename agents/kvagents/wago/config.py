@@ -17,7 +17,7 @@ OUTPUT_MODES: Final = ("write", "oneshot", "pulse")
 
 
 @dataclass(frozen=True, slots=True)
-class Host:
+class ControllerConfig:
     """A controller, as configured at `path`."""
 
     path: Path
@@ -26,11 +26,17 @@ class Host:
     ping_s: float
 
 
+Host = ControllerConfig  # its former name
+
+
 @dataclass(frozen=True, slots=True)
-class Reading:
+class LevelInput:
     """Report an input's level."""
 
     input: Input
+
+
+Reading = LevelInput  # its former name
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,16 +59,19 @@ class Switching:
 
 
 @dataclass(frozen=True, slots=True)
-class Point:
+class WagoPoint:
     """A channel and what to do with it."""
 
-    host: Host
+    host: ControllerConfig
     channel: Channel
     active_low: bool
-    job: Reading | Metering | Switching
+    job: LevelInput | Metering | Switching
 
 
-def read_point(config: Config, path: Path) -> Point | None:
+Point = WagoPoint  # its former name
+
+
+def read_point(config: Config, path: Path) -> WagoPoint | None:
     """The binding at `path`; None if the entry only passes attributes down."""
     attributes, host = config.inherited(path), _read_host(config, path)
     if "channel" not in attributes:
@@ -72,10 +81,10 @@ def read_point(config: Config, path: Path) -> Point | None:
     if "card" not in attributes:
         raise AttributeProblem("channel", f"a channel needs card; `kv wago list {host.address}` shows the cards")
     channel = Channel(int(attributes["card"]), int(attributes["channel"]))
-    return Point(host, channel, attributes.get("active_low", False), _read_job(config, path))
+    return WagoPoint(host, channel, attributes.get("active_low", False), _read_job(config, path))
 
 
-def _read_host(config: Config, path: Path) -> Host | None:
+def _read_host(config: Config, path: Path) -> ControllerConfig | None:
     host_path = config.above(path, "host")
     if host_path is None:
         return None
@@ -87,10 +96,10 @@ def _read_host(config: Config, path: Path) -> Host | None:
         address = parse_host(attributes["host"])
     except ValueError as error:
         raise AttributeProblem("host", str(error)) from None
-    return Host(host_path, address, attributes.get("poll", 0.02), attributes.get("ping", 5.0))
+    return ControllerConfig(host_path, address, attributes.get("poll", 0.02), attributes.get("ping", 5.0))
 
 
-def _read_job(config: Config, path: Path) -> Reading | Metering | Switching:
+def _read_job(config: Config, path: Path) -> LevelInput | Metering | Switching:
     attributes = config.inherited(path)
     mode, input = attributes.get("mode", "read"), read_input(config, path, speaks=True)
     if mode in OUTPUT_MODES:
@@ -101,7 +110,7 @@ def _read_job(config: Config, path: Path) -> Reading | Metering | Switching:
     if input is None:
         raise AttributeProblem("mode", f"{mode} needs dest, the path that the value goes to")
     if mode == "read":
-        return Reading(input)
+        return LevelInput(input)
     check_reversible(input.converter)
     rising, falling = ("-", "+") if attributes.get("active_low") else ("+", "-")
     edges = {"rising": rising, "falling": falling, "both": "*"}[attributes.get("edges", "rising")]

@@ -12,8 +12,8 @@ from kvagents.framework.driving.drive import LAST_ACT_S, Feed, drive
 from kvagents.framework.errors import Failed, shown
 from kvagents.framework.link import Link
 from kvagents.framework.planning.convert import IDENTITY
-from kvagents.wago.bus import Controller, Monitor
-from kvagents.wago.config import Point, Switching
+from kvagents.wago.bus import ControllerLink, Monitor
+from kvagents.wago.config import Switching, WagoPoint
 from kvagents.wago.protocol import MAX_TIME_S
 
 
@@ -31,7 +31,7 @@ def timing(job: Switching, command: Any) -> tuple[float, ...]:
 class Switch:
     """Drives one output and reports its state. A pulsing output counts as on."""
 
-    def __init__(self, controller: Controller, point: Point, job: Switching, link: Link) -> None:
+    def __init__(self, controller: ControllerLink, point: WagoPoint, job: Switching, link: Link) -> None:
         self._controller: Final = controller
         self._point: Final = point
         self._job: Final = job

@@ -6,7 +6,7 @@ import pytest
 
 from kvagents.cal import ics
 from kvagents.cal.agent import Cal
-from kvagents.cal.caldav import Collection, Server
+from kvagents.cal.caldav import CalDavAccount, Collection
 from kvagents.framework.errors import Failed
 from kvagents.framework.running.machine import Machine
 from kvagents.framework.testing.http_server import LocalServer, Response
@@ -41,8 +41,8 @@ def test_scan_finds_the_calendar(dav, kv_here):
 async def test_sync_survives_a_concurrent_edit_and_an_expired_token(dav):
     async with HttpClient(dav.machine) as http:
         with pytest.raises(Failed, match="the server has 'Family'"):
-            await Server(http, dav.url, "me").open("Work")
-        family = await Server(http, dav.url, "me").open("family")
+            await CalDavAccount(http, dav.url, "me").open("Work")
+        family = await CalDavAccount(http, dav.url, "me").open("family")
         dav.put("a b@ü.ics", source(START + alarm(), "a"))
         await family.store("../b", source(START, "../b"))
         assert (await family.pull()).keys() >= {"a", "../b"}
@@ -120,6 +120,6 @@ async def test_servers_that_page_their_changes_or_have_no_reports(tmp_path, has_
 
     with LocalServer(answer) as server:
         async with HttpClient(Machine(tmp_path, options={"allow": parse_allowed(server.host)})) as http:
-            collection = Collection(Server(http, server.url, None), server.url)
+            collection = Collection(CalDavAccount(http, server.url, None), server.url)
             assert list(await collection.pull()) == list(await collection.pull()) == ["a", "b"]
         assert [request.method for request in server.requests].count("GET") == 2

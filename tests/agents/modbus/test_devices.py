@@ -10,7 +10,7 @@ import pytest
 
 from kvagents.framework.planning.config import Config
 from kvagents.framework.planning.schema_check import Checker
-from kvagents.modbus.config import Point
+from kvagents.modbus.config import ModbusPoint
 from kvagents.modbus.descriptions import DescriptionError, describe, known, named, read_yaml
 from kvagents.modbus.plan import read_plan
 from kvagents.modbus.poll import value_of
@@ -194,11 +194,13 @@ VECTORS = [
 ]
 
 
-def points_of(device: Any, **more: Any) -> dict[str, Point]:
+def points_of(device: Any, **more: Any) -> dict[str, ModbusPoint]:
     entry = {"host": "device.lan", "device": device, "dest": "home", **more}
     plan = read_plan(Config(HERE, {HERE: entry}), CHECKER)
     assert not plan.problems, str(plan.problems[0])
-    return {str(Path(path[len(HERE) :])): point for path, point in plan.bindings.items() if isinstance(point, Point)}
+    return {
+        str(Path(path[len(HERE) :])): point for path, point in plan.bindings.items() if isinstance(point, ModbusPoint)
+    }
 
 
 @pytest.mark.parametrize("vector", VECTORS, ids=lambda vector: vector.device)

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kvagents.modbus.reads import Limits, Reads, Request
+from kvagents.modbus.reads import Limits, ReadRequest, Reads
 from kvagents.modbus.registers import Register, Table
 
 TABLES = st.sampled_from(Table)
@@ -28,7 +28,7 @@ def at(*places: int, table: Table = Table.HOLDING) -> list[Register]:
     return [Register(1, table, place) for place in places]
 
 
-def addresses(requests: list[Request]) -> list[tuple[int, int]]:
+def addresses(requests: list[ReadRequest]) -> list[tuple[int, int]]:
     return [(request.address, request.count) for request in requests]
 
 
@@ -54,7 +54,9 @@ def test_no_two_requests_could_be_one(wanted: list[Register], limits: Limits):
             assert other.address - (one.address + one.count) > gap or together > size
 
 
-def carry_out(reads: Reads, wanted: list[Register], refuses: Callable[[Request], bool]) -> tuple[set[Register], int]:
+def carry_out(
+    reads: Reads, wanted: list[Register], refuses: Callable[[ReadRequest], bool]
+) -> tuple[set[Register], int]:
     """Ask a device until everything has been read or refused; what was read, and with how many requests."""
     left, read, made = set(wanted), set[Register](), 0
     while left:
@@ -70,7 +72,7 @@ def carry_out(reads: Reads, wanted: list[Register], refuses: Callable[[Request],
 
 @given(LISTS, st.sets(st.integers(0, 400), max_size=10))
 def test_what_a_device_refuses_costs_only_itself(wanted: list[Register], bad: set[int]):
-    def refuses(request: Request) -> bool:
+    def refuses(request: ReadRequest) -> bool:
         return any(request.address <= place < request.address + request.count for place in bad)
 
     reads = Reads()

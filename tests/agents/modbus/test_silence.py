@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-from kvagents.modbus.reads import Request
+from kvagents.modbus.reads import ReadRequest
 from kvagents.modbus.registers import Register, Table
 from kvagents.modbus.silence import AT_FAULT_AFTER, SILENT_AFTER, Unit
 
-ALL = Request(tuple(Register(1, Table.HOLDING, place) for place in range(4)))
-OTHER = Request((Register(1, Table.HOLDING, 90),))
+ALL = ReadRequest(tuple(Register(1, Table.HOLDING, place) for place in range(4)))
+OTHER = ReadRequest((Register(1, Table.HOLDING, 90),))
 
 
-def lose(unit: Unit, request: Request, times: int) -> None:
+def lose(unit: Unit, request: ReadRequest, times: int) -> None:
     """It gets no answer, while others do."""
     for _ in range(times):
         unit.no_answer(request)
@@ -33,7 +33,7 @@ def test_a_request_that_others_outlive_is_parted():
 
 
 def test_for_its_halves_once_is_enough():
-    unit, halves = Unit(), [Request(ALL.registers[:2]), Request(ALL.registers[2:])]
+    unit, halves = Unit(), [ReadRequest(ALL.registers[:2]), ReadRequest(ALL.registers[2:])]
     lose(unit, ALL, AT_FAULT_AFTER)
     unit.parted(ALL, 2)
     assert not any(map(unit.is_at_fault, halves))

@@ -21,15 +21,15 @@ from kvagents.framework.running.machine import Machine
 from kvagents.framework.testing.http_server import LocalServer, Response
 from kvagents.framework.toolbox.http_client import HttpClient, parse_allowed
 from kvagents.notify.delivery import deliver
-from kvagents.notify.message import Deferred, Message, Paused, Rejected
+from kvagents.notify.message import Deferred, Notification, Paused, Rejected
 from kvagents.web.certificate import OWN, context_of
 from kvnode.testing.processes import free_port
 from tests.agents.notify.test_agent import T0, plan
 
-MESSAGE = Message(T0, "Tür offen 🚪\n.\nsecond line", "Küche & Bad", "high")
+MESSAGE = Notification(T0, "Tür offen 🚪\n.\nsecond line", "Küche & Bad", "high")
 
 
-def send(entry: dict[str, Any], host: str, folder: FilePath, message: Message = MESSAGE, **secret: Any) -> None:
+def send(entry: dict[str, Any], host: str, folder: FilePath, message: Notification = MESSAGE, **secret: Any) -> None:
     (folder / "secrets.yaml").touch(0o600)
     (folder / "secrets.yaml").write_text(json.dumps({host: secret}))
     machine = Machine(folder, options={"allow": parse_allowed(host)})
@@ -110,7 +110,7 @@ def test_mail_is_not_sent_in_the_clear_or_to_a_server_that_is_not_allowed(tmp_pa
 @pytest.mark.parametrize("text", ["a\r\nX-Extra: 1", "=?utf-8?q?a=0D=0AX-Extra:_1?="])
 def test_a_text_cannot_add_a_mail_header(tmp_path: FilePath, text: str):
     with mail_server(tmp_path, "none") as box:
-        send(box.entry | {"security": "none"}, box.host, tmp_path, Message(T0, text))
+        send(box.entry | {"security": "none"}, box.host, tmp_path, Notification(T0, text))
     assert "X-Extra" not in box.mails[0]
 
 
@@ -144,12 +144,12 @@ def test_mail_greets_with_an_address_or_a_full_name_and_names_deferred_recipient
         with pytest.raises(Deferred) as caught:
             send(entry, box.host, tmp_path)
         assert (caught.value.recipients, box.greeting) == (("later@b",), "[127.0.0.1]")
-        send(entry | {"helo": "house.example"}, box.host, tmp_path, Message(T0, "only one", to=("a@b",)))
+        send(entry | {"helo": "house.example"}, box.host, tmp_path, Notification(T0, "only one", to=("a@b",)))
         assert box.greeting == "house.example"
 
 
 def test_presets_send_the_types_that_their_services_document(tmp_path: FilePath):
-    message, key = Message(T0, "ü" * 1500, "<b>", "urgent"), "u" * 30
+    message, key = Notification(T0, "ü" * 1500, "<b>", "urgent"), "u" * 30
     with LocalServer(lambda _: Response()) as server:
         for entry in ({"telegram": "-100"}, {"pushover": key}, {"gotify": f"{server.url}/push/"}):
             send(entry | {"server": server.url}, server.host, tmp_path, message, token="12:ab")
@@ -193,7 +193,7 @@ def test_a_webhook_gets_json(tmp_path: FilePath):
 
 def test_secrets_are_filled_into_the_topic_but_not_into_a_title(tmp_path: FilePath):
     with LocalServer(lambda _: Response()) as server:
-        message = Message(T0, "text", "{secret:token}")
+        message = Notification(T0, "text", "{secret:token}")
         send({"ntfy": server.url + "/{secret:topic}"}, server.host, tmp_path, message, topic="t", token="tk_1")
     (request,) = server.requests
     assert (request.path, request.headers["authorization"], request.body) == ("/t", "Bearer tk_1", b"text")
@@ -204,7 +204,11 @@ def test_secrets_are_filled_into_the_topic_but_not_into_a_title(tmp_path: FilePa
 @pytest.mark.needs("ntfy")
 def test_a_real_ntfy_server_shows_what_was_sent(tmp_path: FilePath):
     host = f"127.0.0.1:{free_port()}"
-    messages = [MESSAGE, Message.of({"message": "ü" * 9000, "priority": "urgent"}, T0), Message.of({"a": 1}, T0)]
+    messages = [
+        MESSAGE,
+        Notification.of({"message": "ü" * 9000, "priority": "urgent"}, T0),
+        Notification.of({"a": 1}, T0),
+    ]
     command = ["ntfy", "serve", "--listen-http", host, "--visitor-message-daily-limit", "3"]
     with subprocess.Popen(command) as server, httpx2.Client(transport=httpx2.HTTPTransport(retries=7)) as http:
         try:

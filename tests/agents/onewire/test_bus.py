@@ -14,7 +14,7 @@ from contextlib import asynccontextmanager
 import anyio
 import pytest
 
-from kvagents.onewire.bus import DeviceError, ServerError, Session, open_session
+from kvagents.onewire.bus import DeviceError, OwserverSession, ServerError, open_session
 from kvagents.onewire.model import Rom, parse_temperature
 from kvagents.onewire.simulated.chips import Sensor
 from kvagents.onewire.simulated.ha7e import Ha7e
@@ -63,12 +63,12 @@ def pluggable(request: pytest.FixtureRequest) -> Iterator[Counterpart]:
 
 
 @asynccontextmanager
-async def session_with(server: Counterpart) -> AsyncIterator[Session]:
+async def session_with(server: Counterpart) -> AsyncIterator[OwserverSession]:
     async with open_session("127.0.0.1", server.port, timeout_s=PATIENCE_S) as session:
         yield session
 
 
-async def read_all(session: Session) -> dict[Rom, float]:
+async def read_all(session: OwserverSession) -> dict[Rom, float]:
     """One poll as the agent does it."""
     found = await session.scan()
     for bus in set(found.values()):

@@ -10,7 +10,7 @@ import pytest
 from kvagents.framework.planning.config import Config, Plan
 from kvagents.framework.planning.schema_check import Checker, resolved
 from kvagents.framework.readings.deadband import Filter
-from kvagents.onewire.config import DevicePlan, ServerPlan, Settings, parse_server, plan
+from kvagents.onewire.config import DevicePlan, DeviceSettings, ServerPlan, parse_server, plan
 from kvagents.onewire.model import Rom
 from kvnode.core.path import Path
 from kvnode.data.schemas import read_schema
@@ -40,7 +40,7 @@ def test_the_smallest_configuration_reads_all_sensors():
 def test_an_automatic_device_goes_below_the_base_under_its_id():
     server = planned({"": {"dest": "home", "interval": 9}}).bindings[ROOT]
     (device,) = server.automatic(ROOT, ROM)
-    assert device == DevicePlan(ROOT / ID, ROM, Path(("home", ID)), Settings(interval_s=9))
+    assert device == DevicePlan(ROOT / ID, ROM, Path(("home", ID)), DeviceSettings(interval_s=9))
     assert str(device.dest) == "home.28:.67452301EF00"
     assert server.automatic(ROOT, Rom.parse("01.67452301EF00")) == []
     pins = server.automatic(ROOT, Rom.parse("3A.67452301EF00"))
@@ -104,9 +104,9 @@ def test_devices_inherit_and_override():
     by_name = {str(d.dest): (d.rom, d.settings) for d in server.devices}
     limit = Filter(0.1, 60)
     assert by_name == {
-        "home.attic.temp": (ROM, Settings(10, 9, limit)),
-        "home.cellar.10:.67452301EF01": (Rom.parse("10.67452301EF01"), Settings(60, 12, limit)),
-        "home.wine": (Rom.parse("28.67452301EF02"), Settings(60, 12, limit)),
+        "home.attic.temp": (ROM, DeviceSettings(10, 9, limit)),
+        "home.cellar.10:.67452301EF01": (Rom.parse("10.67452301EF01"), DeviceSettings(60, 12, limit)),
+        "home.wine": (Rom.parse("28.67452301EF02"), DeviceSettings(60, 12, limit)),
     }
 
 

@@ -9,9 +9,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from kvagents.onewire.bindings import Polled
-from kvagents.onewire.config import DevicePlan, Settings
+from kvagents.onewire.config import DevicePlan, DeviceSettings
 from kvagents.onewire.model import FAMILIES, Rom
-from kvagents.onewire.poll import Outcome, Poller
+from kvagents.onewire.poll import Poller, PollResult
 from kvagents.onewire.simulated.chips import Thermocouple
 from kvnode.core.path import Path
 
@@ -26,7 +26,7 @@ HUB = f"/bus.0/{Rom.parse('1F.67452301EF04')}/main"
 def plan(rom: Rom, name: str = "temperature", **settings: Any) -> DevicePlan:
     quantity = FAMILIES[rom.family].quantity(name)
     assert quantity is not None
-    return DevicePlan(ROOT / str(rom), rom, Path(("home", str(rom))), Settings(**settings), quantity)
+    return DevicePlan(ROOT / str(rom), rom, Path(("home", str(rom))), DeviceSettings(**settings), quantity)
 
 
 def poller(*plans: DevicePlan, found: dict[Rom, str] | None = None, **polled: Any) -> Poller:
@@ -44,7 +44,9 @@ def due(p: Poller, now: float) -> list[Rom]:
     return [device.plan.rom for device in p.cycle(now).devices]
 
 
-def took(p: Poller, rom: Rom, raw: bytes, now: float, *, name: str = "temperature", measured: bool = False) -> Outcome:
+def took(
+    p: Poller, rom: Rom, raw: bytes, now: float, *, name: str = "temperature", measured: bool = False
+) -> PollResult:
     return p.took(p.devices[rom, name], raw, now, now, measured=measured)
 
 

@@ -12,7 +12,7 @@ from anyio.from_thread import BlockingPortal, start_blocking_portal
 from anyio.streams.stapled import StapledObjectStream
 
 from kvagents.wago.simulated.daemon import Bit, Daemon
-from kvagents.wago.simulated.server import Server
+from kvagents.wago.simulated.server import DaemonServer
 
 
 class Listening:
@@ -21,7 +21,7 @@ class Listening:
     def __init__(self, portal: BlockingPortal) -> None:
         self._portal = portal
         self.daemon = Daemon()
-        self._server = portal.call(Server, self.daemon)
+        self._server = portal.call(DaemonServer, self.daemon)
         self._port = 0
         self.start()
         self.host = f"127.0.0.1:{self._port}"
@@ -70,7 +70,7 @@ class Cable(ByteStream):
     send_eof = aclose
 
 
-class Rack(Server):
+class Rack(DaemonServer):
     """A controller for virtual time; `dial` replaces the client's."""
 
     def __init__(self, tasks: TaskGroup) -> None:

@@ -20,8 +20,8 @@ import anyio
 
 from kvagents.framework.errors import Failed, shown
 from kvagents.framework.link import WRITE_TIMEOUT_S, Link
-from kvagents.framework.toolbox.mirror import Mirror
-from kvagents.framework.toolbox.steps import GRACE, Ack, Alarm, Record, Step, advance
+from kvagents.framework.toolbox.mirror import SubtreeMirror
+from kvagents.framework.toolbox.steps import GRACE, Ack, Alarm, AlarmStep, Record, advance
 from kvnode.client import ABSENT, KvError
 from kvnode.core.path import Path
 from kvnode.data.clock import CLOCK, SYSTEM
@@ -39,12 +39,12 @@ class Alarms:
     """The alarms below `base`. Errors are reported at `parts`; `changed` is called when `records` change."""
 
     def __init__(
-        self, link: Link, base: Path, steps: Sequence[Step], changed: Callable[[], None] = lambda: None
+        self, link: Link, base: Path, steps: Sequence[AlarmStep], changed: Callable[[], None] = lambda: None
     ) -> None:
         self._link, self._steps, self._changed = link, steps, changed
         self._records, self._acks = base / ("alarm",), base / ("ack",)
         self._author = f"{_AUTHOR}{str(base)[-30:]}/{zlib.crc32(base.key):08x}"
-        self._tree = Mirror(link, self._author)
+        self._tree = SubtreeMirror(link, self._author)
         self._alarms: Mapping[str, Alarm] | None = None
         self._missed: list[Record] | None = None
         self._targets: dict[Path, Path] = {}
@@ -104,7 +104,7 @@ class Alarms:
             return Ack()
         return Ack.from_value(self._tree.value(self._acks / (key,)))
 
-    def _has_followed(self, step: Step) -> bool:
+    def _has_followed(self, step: AlarmStep) -> bool:
         return step.state is None or bool(self._tree.value(step.state) == step.value)
 
     async def _advance(self, alarms: Mapping[str, Alarm], now: datetime) -> None:
@@ -175,7 +175,7 @@ class Alarms:
         else:
             self._link.works(self._clock_part)
 
-    def _outputs(self, records: Mapping[str, Record], taken: Sequence[Step]) -> dict[Path, Any]:
+    def _outputs(self, records: Mapping[str, Record], taken: Sequence[AlarmStep]) -> dict[Path, Any]:
         """The writes that bring the outputs in line. A value that a person has set stays until the next step."""
         reached = max((record.step for record in records.values() if record.state == "ringing"), default=0)
         targets = self._targets

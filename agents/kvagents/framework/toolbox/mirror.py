@@ -30,7 +30,7 @@ class Entry(NamedTuple):
     conflict: bool = False
 
 
-class Mirror(ExitStack):
+class SubtreeMirror(ExitStack):
     """Follows subtrees until its ``with`` block ends. When :meth:`write` returns, `entries` includes the write."""
 
     def __init__(self, link: Link, author: str | None = None) -> None:
@@ -123,6 +123,9 @@ class Mirror(ExitStack):
             for path in list(self._unechoed):
                 self._store(path, Entry(batch[path], self._author or "", self._link.wall()))
         return True
+
+
+Mirror = SubtreeMirror  # its former name
 
 
 def batches(values: Mapping[Path, Any]) -> Iterator[dict[Path, Any]]:

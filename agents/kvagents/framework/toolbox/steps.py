@@ -27,7 +27,7 @@ State = Literal["pending", "ringing", "snoozed", "acknowledged", "expired", "mis
 
 
 @dataclass(frozen=True, slots=True)
-class Step:
+class AlarmStep:
     """Write `value` to `set`, send an event to `send`, or both. The next step follows after `delay_s`, or after
     `timeout_s` if `state` has not taken the value by then. `idle` is written when the alarm ends.
     """
@@ -39,6 +39,9 @@ class Step:
     idle: Any = False
     timeout_s: float = DEFAULT_TIMEOUT_S
     delay_s: float | None = None
+
+
+Step = AlarmStep  # its former name
 
 
 @dataclass(frozen=True, slots=True)
@@ -105,9 +108,9 @@ def advance(
     alarm: Alarm,
     record: Record | None,
     ack: Ack | None,
-    steps: Sequence[Step],
+    steps: Sequence[AlarmStep],
     now: datetime,
-    has_followed: Callable[[Step], bool],
+    has_followed: Callable[[AlarmStep], bool],
     *,
     doubt: timedelta = timedelta(0),
 ) -> Record | None:
@@ -132,7 +135,7 @@ def advance(
     return record if late - doubt < GRACE <= late else _escalated(record, steps, now, late)
 
 
-def _escalated(record: Record, steps: Sequence[Step], now: datetime, late: timedelta) -> Record:
+def _escalated(record: Record, steps: Sequence[AlarmStep], now: datetime, late: timedelta) -> Record:
     if record.state == "ringing" and record.step >= len(steps):
         return _ended(record, "expired")
     if late >= GRACE:
@@ -153,7 +156,7 @@ def _ended(record: Record, state: State) -> Record:
     return replace(record, state=state, next=None, check=None)
 
 
-def read_steps(attributes: Mapping[str, Any]) -> tuple[Step, ...]:
+def read_steps(attributes: Mapping[str, Any]) -> tuple[AlarmStep, ...]:
     """The attribute ``steps``, a list of maps. Raises :class:`AttributeProblem`."""
     given, steps = attributes.get("steps", ()), []
     for number, step in enumerate(given, 1):
@@ -164,7 +167,7 @@ def read_steps(attributes: Mapping[str, Any]) -> tuple[Step, ...]:
     return tuple(steps)
 
 
-def _read_step(given: Mapping[str, Any], *, is_last: bool) -> Step:
+def _read_step(given: Mapping[str, Any], *, is_last: bool) -> AlarmStep:
     for key in given:
         if key not in _KEYS:
             raise AttributeProblem(key, f"unknown key {shown(key)}; use {', '.join(_KEYS)}")
@@ -176,7 +179,7 @@ def _read_step(given: Mapping[str, Any], *, is_last: bool) -> Step:
     value, idle = given.get("value", True), given.get("else", False)
     if value == idle:
         raise AttributeProblem("else", "value and else must differ")
-    return Step(
+    return AlarmStep(
         value=value,
         idle=idle,
         timeout_s=read_seconds(given, "timeout", DEFAULT_TIMEOUT_S),

@@ -14,7 +14,7 @@ from kvnode.core.path import Path
 
 if TYPE_CHECKING:
     from kvagents.modbus.bus import Master
-    from kvagents.modbus.config import Line, Point
+    from kvagents.modbus.config import ModbusLine, ModbusPoint
     from kvagents.modbus.plan import Spec
 
 HERE: Final = Path(("agent", "modbus", "kv"))
@@ -73,11 +73,11 @@ def device_of(text: str) -> Any:
     return found
 
 
-def points_of(address: str, registers: tuple[str, ...], given: Mapping[str, Any]) -> dict[str, Point]:
+def points_of(address: str, registers: tuple[str, ...], given: Mapping[str, Any]) -> dict[str, ModbusPoint]:
     """Return the points that the arguments select, by register or name. Raises UsageError."""
-    from kvagents.modbus.config import Point
+    from kvagents.modbus.config import ModbusPoint
 
-    found = {name: spec for name, spec in specs_of(address, registers, given).items() if isinstance(spec, Point)}
+    found = {name: spec for name, spec in specs_of(address, registers, given).items() if isinstance(spec, ModbusPoint)}
     if not found and registers:
         raise click.UsageError(f"the device has no point {' or '.join(registers)}")
     return found
@@ -116,14 +116,14 @@ def _planned(entries: dict[Path, Any]) -> dict[str, Spec]:
     return {str(Path(path[len(HERE) :])): spec for path, spec in plan.bindings.items()}
 
 
-def line_of(address: str, given: Mapping[str, Any]) -> Line:
+def line_of(address: str, given: Mapping[str, Any]) -> ModbusLine:
     """Return the connection parameters for the arguments."""
     (point,) = points_of(address, ("0",), {key: given.get(key) for key in LINE_KEYS}).values()
     return point.line
 
 
 @asynccontextmanager
-async def connected(line: Line) -> AsyncGenerator[Master]:
+async def connected(line: ModbusLine) -> AsyncGenerator[Master]:
     """Connect to the units, turning failures into command errors."""
     from kvagents.framework.errors import Failed
     from kvagents.framework.running.connection import Lost

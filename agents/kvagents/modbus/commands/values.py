@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from kvagents.framework.planning.attributes import Input
     from kvagents.framework.planning.expression import Expression
     from kvagents.modbus.bus import Master
-    from kvagents.modbus.config import Point
+    from kvagents.modbus.config import ModbusPoint
     from kvagents.modbus.group_config import Group
     from kvagents.modbus.layout import Layouts
 
@@ -27,12 +27,12 @@ CHUNK: Final = 100
 
 
 async def _read(ctx: click.Context, address: str, register: tuple[str, ...], **given: Any) -> int:
-    from kvagents.modbus.config import Point
+    from kvagents.modbus.config import ModbusPoint
     from kvagents.modbus.group_config import Group
     from kvagents.modbus.layout import Layouts
 
     specs = specs_of(address, register, given)
-    points = {name: spec for name, spec in specs.items() if isinstance(spec, Point) and spec.input is not None}
+    points = {name: spec for name, spec in specs.items() if isinstance(spec, ModbusPoint) and spec.input is not None}
     groups = [spec for spec in specs.values() if isinstance(spec, Group) and _chosen(spec, register)]
     if not points and not groups:
         points_of(address, register, given)  # names a point that does not exist
@@ -46,7 +46,7 @@ async def _read(ctx: click.Context, address: str, register: tuple[str, ...], **g
     return 1 if all("error" in value for _, value in rows) else 0
 
 
-async def _point_rows(points: dict[str, Point], master: Master, layouts: Layouts) -> list[Row]:
+async def _point_rows(points: dict[str, ModbusPoint], master: Master, layouts: Layouts) -> list[Row]:
     """Read the points. Raises :class:`WrongDevice` unless the device merely lacks optional ones."""
     from kvagents.framework.errors import Failed
     from kvagents.modbus.layout import WrongDevice
@@ -98,7 +98,7 @@ def _chosen(group: Group, patterns: tuple[str, ...]) -> list[tuple[str, Input, E
     ]
 
 
-def _place(point: Point) -> tuple[str, int, int]:
+def _place(point: ModbusPoint) -> tuple[str, int, int]:
     return point.register.table.value, point.register.address, point.register.bit or 0
 
 

@@ -12,17 +12,17 @@ from kvagents.framework.cli.simulator import announce, run_simulator, simulator_
 from kvagents.framework.running.process import until_signal
 from kvagents.wago.protocol import PORT
 from kvagents.wago.simulated.daemon import Daemon
-from kvagents.wago.simulated.server import Server
+from kvagents.wago.simulated.server import DaemonServer
 
 
-async def _pulses(server: Server) -> None:
+async def _pulses(server: DaemonServer) -> None:
     for level in cycle((True, False)):
         await anyio.sleep(0.25)
         server.set((1, 8), level)
 
 
 async def _run(host: str, port: int) -> None:
-    server = Server(Daemon(wires={(2, 1): (1, 1)}))
+    server = DaemonServer(Daemon(wires={(2, 1): (1, 1)}))
     async with until_signal() as tasks:
         port = await tasks.start(server.listen, host, port)
         tasks.start_soon(_pulses, server)

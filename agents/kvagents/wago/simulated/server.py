@@ -16,7 +16,7 @@ MAX_UNSENT: Final = 100_000
 """A client that falls this many lines behind is disconnected."""
 
 
-class Server:
+class DaemonServer:
     """Serves a :class:`Daemon`."""
 
     def __init__(self, daemon: Daemon) -> None:
@@ -70,6 +70,9 @@ class Server:
     def _catch_up(self) -> None:
         self.daemon.advance(anyio.current_time())
         self._sleep.cancel()
+
+
+Server = DaemonServer  # its former name
 
 
 async def _send(lines: ObjectReceiveStream[str], stream: AnyByteStream) -> None:
