@@ -1,0 +1,31 @@
+"""No modules import each other in a circle. Imports inside functions and for type checkers count too."""
+
+from __future__ import annotations
+
+from graphlib import CycleError, TopologicalSorter
+
+import grimp
+import pytest
+
+KNOWN = {
+    "kvagents.rules.home_assistant.actions": {"kvagents.rules.home_assistant.sequences"},
+    "kvnode.client.holds": {"kvnode.client.api"},
+    "kvnode.client.points": {"kvnode.client.api"},
+    "kvnode.core.reconcile": {"kvnode.core.partial_replica"},
+    "kvnode.core.restore": {"kvnode.core.state"},
+    **{
+        f"kvnode.testing.sim.{name}": {"kvnode.testing.sim.world", "kvnode.testing.sim.host"}
+        for name in ("happened", "host", "laws", "net", "watch", "watcher")
+    },
+}
+"""Imports that close a circle, by the importing module. Add none."""
+
+
+def test_imports_form_no_circle() -> None:
+    graph = grimp.build_graph("kvnode", "kvhouse", "kvagents", cache_dir=None)
+    imports = {name: graph.find_modules_directly_imported_by(name) - KNOWN.get(name, set()) for name in graph.modules}
+    assert len(imports) > 1000
+    try:
+        TopologicalSorter(imports).prepare()
+    except CycleError as error:
+        pytest.fail(" imports ".join(reversed(error.args[1])))
