@@ -80,7 +80,8 @@ def _record_fixtures(clone: Path, version: str, work: Path) -> None:
     _, wheel = build_python(clone, work / "dist")
     shutil.unpack_archive(wheel, work / "wheel", "zip")
     fixtures = clone / FIXTURES
-    run(sys.executable, fixtures / "make.py", fixtures / version, PYTHONSAFEPATH="1", PYTHONPATH=str(work / "wheel"))
+    for program in ("make.py", "make_house.py"):
+        run(sys.executable, fixtures / program, fixtures / version, PYTHONSAFEPATH="1", PYTHONPATH=str(work / "wheel"))
     shutil.copy(wheel, fixtures / version)
     commit = run("git", "rev-parse", "--short", "HEAD", cwd=clone)
     row = f"| {version} | {commit} | `{sha256(wheel.read_bytes()).hexdigest()}` |\n"

@@ -74,8 +74,10 @@ def test_a_release_is_all_or_nothing(tmp_path: Path) -> None:
         make("release", "CHECK=false")
     assert (git("rev-parse", "HEAD"), git("status", "--porcelain"), git("tag")) == (head, "", "")
 
-    make("release", f"CHECK={sys.executable} -m pytest -n0 -q tests/unit/test_releases.py -k 90.10.0")
+    tests = "tests/unit/test_releases.py tests/unit/test_release_houses.py"
+    make("release", f"CHECK={sys.executable} -m pytest -n0 -q {tests} -k 90.10.0")
     assert 'version = "90.10.0"' in git("show", "v90.10.0:pyproject.toml")
     assert "not released" not in git("show", "v90.10.0:CHANGELOG.md")
-    assert "store/kv.sqlite" in git("ls-files", str(FIXTURES / "90.10.0"))
+    recorded = {Path(file).name for file in git("ls-files", str(FIXTURES / "90.10.0")).split()}
+    assert {"kv.sqlite", "house.yaml", "host.tar.gz"} <= recorded
     assert git("status", "--porcelain") == ""
