@@ -56,7 +56,9 @@ def _text(value: Any) -> str | None:
 
 
 def _path(value: Any) -> Path | None:
+    if isinstance(value, Path):
+        return value
     try:
-        return Path.parse(value) if isinstance(value, str) else value if isinstance(value, Path) else None
+        return Path.parse(value) if isinstance(value, str) else None
     except PathError:
         return None

@@ -121,9 +121,9 @@ class Schema:
         budget.spend(2 + len(node) + _digit_steps(value))
         if depth > MAX_DEPTH:
             raise OverBudget
-        for expected in _unmet(node, value, budget):
+        if (expected := next(_unmet(node, value, budget), None)) is not None:
             return f"expected {expected}, got {shown(value)}"
-        for problem in _shape_problems(node, value, budget):
+        if (problem := next(_shape_problems(node, value, budget), None)) is not None:
             return problem
         for name, below, member in _members(node, value, budget):
             if found := self._check(below, member, budget, depth + 1):

@@ -1,4 +1,4 @@
-"""Who decides an output: the marks of commands, safety holds, and the decision of the device's agent. Pure.
+"""Priorities at an output: the marks of commands, safety holds, and the decision of the device's agent. Pure.
 
 A mark follows a command's author, so programs that do not know it see an ordinary command::
 
@@ -33,7 +33,7 @@ _MARK: Final = re.compile(r" \[(?:(?P<wish>wish)(?: after (?P<after>[\w,]+))?|ho
 
 
 class Intent(Enum):
-    """What a write to a command path asks for."""
+    """The request that a write to a command path makes."""
 
     COMMAND = auto()
     WISH = auto()

@@ -78,7 +78,9 @@ def parse_time(text: str, is_day_first: bool | None = None) -> datetime:
         year, day = day.rjust(3, "0").rjust(4, "2"), year
         if mark != "." and not is_day_first:
             day, month = month, day
-    hours = int(hour) % 12 + 12 * (half == "PM") if half else int(hour or 0)
+    hours = int(hour or 0)
+    if half:
+        hours = hours % 12 + (12 if half == "PM" else 0)
     zone = _ZONES[zone] if zone in _ZONES else re.sub(r"^(UTC|GMT)| [A-Z]+$", "", zone)
     days, hours = (1, 0) if hours == 24 else (0, hours)
     return datetime.fromisoformat(f"{year}-{month:0>2}-{day:0>2}T{hours:02}{rest}{zone}") + timedelta(days=days)

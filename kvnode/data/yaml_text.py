@@ -129,9 +129,9 @@ def _count(value: Any, counts: dict[int, int | None]) -> int:
 
     Raises YamlTextError if there are too many, or if the aliases are cyclic.
     """
-    inner = value.values() if isinstance(value, dict) else value if isinstance(value, list) else ()
-    if not inner:
+    if not isinstance(value, (dict, list)) or not value:
         return 1
+    inner = value.values() if isinstance(value, dict) else value
     known = counts.get(id(value), 0)
     if known is None:
         raise YamlTextError("an alias refers to a value that contains it")

@@ -39,7 +39,9 @@ class Event:
 
     def state(self, now: datetime) -> str:
         """``planned``, ``running`` or ``over``."""
-        return "planned" if now < self.start else "running" if now < self.end else "over"
+        if now < self.start:
+            return "planned"
+        return "running" if now < self.end else "over"
 
     def value(self, now: datetime) -> dict[str, Any]:
         """Its entry in the tree."""

@@ -48,11 +48,18 @@ async def _scan(ctx: click.Context, name: str | None, object: str | None, bus: s
 
 
 def _cell(value: Any) -> str:
-    return "" if value is None else value if isinstance(value, str) and value.isprintable() else shown(value)
+    if value is None:
+        return ""
+    return value if isinstance(value, str) and value.isprintable() else shown(value)
 
 
 async def _bind(ctx: click.Context, agent: str, target: str, dest: Path, name: Path | None, **options: Any) -> None:
-    role = "property" if options["service"] else "item" if "/" in target else "systemd"
+    if options["service"]:
+        role = "property"
+    elif "/" in target:
+        role = "item"
+    else:
+        role = "systemd"
     given = {role: target, "dest": dest, **options}
     entry = {key: str(value) if isinstance(value, Path) else value for key, value in given.items() if value is not None}
     kind = load_kind("dbus")

@@ -122,7 +122,9 @@ class _Unit(_Property):
         await super().refresh(feed)
 
     async def apply(self, command: Any) -> None:
-        verb = ("start" if command else "stop") if isinstance(command, bool) else str(command)
+        verb = str(command)
+        if isinstance(command, bool):
+            verb = "start" if command else "stop"
         if verb not in _UNIT_METHODS:
             raise Failed("conversion", f"expected {', '.join(_UNIT_METHODS)}, true or false, not {shown(command)}")
         await self._manager(_UNIT_METHODS[verb], self.spec.name, "replace")

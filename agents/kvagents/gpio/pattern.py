@@ -16,7 +16,7 @@ class Pattern:
     end: float = math.inf
 
     def level(self, now: float) -> bool:
-        """Whether it is on."""
+        """True if it is on."""
         return self.on_s > 0 and now < self.end and now < self._begun(now) + self.on_s
 
     def next_change(self, now: float) -> float:
@@ -30,7 +30,7 @@ class Pattern:
         return min(off if now < off else begun + self.period_s, self.end)
 
     def stays_on(self, now: float) -> bool:
-        """Whether it is on and will not change by itself."""
+        """True if it is on and will not change by itself."""
         return self.level(now) and math.isinf(self.next_change(now))
 
     def _begun(self, now: float) -> float:

@@ -136,7 +136,8 @@ def _rename(draft: Draft, old: str, new: str, kind: str | None) -> str:
     kinds = [kind] if kind else [one for one in ("host", "net", "vlan") if old in draft.names(one)]
     if len(kinds) > 1:
         raise InventoryError(f"{old} is a {' and a '.join(kinds)}; choose one with --kind")
-    kind = kinds[0] if kinds else "port" if "." in old else "host"
+    guess = "port" if "." in old else "host"
+    kind = kinds[0] if kinds else guess
     path = _path(draft, kind, old)
     if kind == "port":
         new = fields.read_port_name(new.removeprefix(f"{path[2]}."))

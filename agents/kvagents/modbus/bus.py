@@ -92,7 +92,7 @@ class Refused(Failed):
 
     @property
     def is_from_gateway(self) -> bool:
-        """Whether the unit itself did not answer."""
+        """True if the unit itself did not answer."""
         return self.exception in (10, 11)
 
     @property

@@ -12,6 +12,7 @@ from functools import cache
 from pathlib import Path as FilePath
 from typing import Any, Final
 
+from kvagents.framework.planning.config import Problem
 from kvagents.framework.planning.schema_check import Checker, checker_for
 from kvnode.core.path import Path, PathError
 from kvnode.data.schemas import read_schema
@@ -114,7 +115,7 @@ def read_yaml(text: str, name: str) -> Any:
 def describe(data: Any, name: str, *, above: tuple[str, ...] = ()) -> Description:
     """Validate a description, and resolve its includes, defaults and repeats. Raises :class:`DescriptionError`."""
     here = Path((name,))
-    for problem in checker_for("modbus-device").entry(here, data):
+    if problem := _first_problem(checker_for("modbus-device"), here, data):
         raise DescriptionError(str(problem))
     missing = [key for key in ("title", "manual", "revision") if key not in data]
     if missing:
@@ -173,7 +174,8 @@ def _groups(data: Mapping[str, Any], name: str) -> dict[str, Mapping[str, Any]]:
     """Validate and return a description's groups, including those of included descriptions."""
     groups = {key: group for other in data.get("include", ()) for key, group in named(other).groups.items()}
     for key, group in data.get("groups", {}).items():
-        for problem in Checker(read_schema("modbus-device")["$defs"]["group"]).entry(Path((name, key)), group):
+        checker = Checker(read_schema("modbus-device")["$defs"]["group"])
+        if problem := _first_problem(checker, Path((name, key)), group):
             raise DescriptionError(str(problem))
         if "commands" in group and not {"write", "device_timeout"} <= group.keys():
             raise DescriptionError(f"{name}: {key}: commands need write and device_timeout (null if it has none)")
@@ -207,6 +209,10 @@ def _as_map(given: Any, name: str, text: Any) -> dict[str, Any]:
     return given
 
 
+def _first_problem(checker: Checker, path: Path, value: Any) -> Problem | None:
+    return next(iter(checker.entry(path, value)), None)
+
+
 def _path(text: str, name: str) -> Path:
     try:
         return Path.parse(text)
@@ -224,5 +230,5 @@ def _check(name: str, place: str, given: Any, allowed: frozenset[str]) -> None:
     if given.get(WRITE, False) not in (True, False, ONLY):
         raise DescriptionError(f"{name}: {place}: {WRITE}: expected true, false or {ONLY}")
     plain = {key: value for key, value in given.items() if key != WRITE}
-    for problem in checker_for("agent-modbus").entry(Path((name, place)), plain):
+    if problem := _first_problem(checker_for("agent-modbus"), Path((name, place)), plain):
         raise DescriptionError(f"{name}: {place}: {problem.key}: {problem.message}")

@@ -69,9 +69,11 @@ def _as_part(point: ModbusPoint, top: Path, device: Description) -> ModbusPoint:
     """Name the device that a point of the description at `top` belongs to, unless its value was sent elsewhere."""
     point = replace(point, device_path=top)
     flow = point.input or point.output
-    path = flow.state if isinstance(flow, Output) else None if flow is None else flow.dest
+    if flow is None:
+        return point
+    path = flow.state if isinstance(flow, Output) else flow.dest
     name = point.path[len(top) :]
-    if flow is None or path is None or path[-len(name) :] != name:
+    if path is None or path[-len(name) :] != name:
         return point
     whole = PartOf(Path(path[: -len(name)]), DEVICE_TYPES.get(device.kind), model=device.title)
     details = replace(flow.details, device=whole)

@@ -133,6 +133,6 @@ def _joined(registers: list[Register], borders: Sequence[int], size: int, gap: i
 
 
 def _is_between(borders: Sequence[int], end: int, address: int) -> bool:
-    """Whether there is a border from `end` to `address`."""
+    """True if there is a border from `end` to `address`."""
     place = bisect_left(borders, end)
     return place < len(borders) and borders[place] <= address

@@ -29,12 +29,12 @@ class Table(StrEnum):
 
     @property
     def has_bits(self) -> bool:
-        """Whether it has single bits, not registers."""
+        """True if it has single bits, not registers."""
         return self in (Table.COIL, Table.DISCRETE)
 
     @property
     def is_writable(self) -> bool:
-        """Whether the protocol has requests to write to it."""
+        """True if the protocol has requests to write to it."""
         return self in (Table.HOLDING, Table.COIL)
 
 

@@ -47,7 +47,7 @@ class _Place(NamedTuple):
 
 def _run(names: str, offset: int, type: str, factor: int | None = None) -> dict[str, _Place]:
     """Consecutive values of one type that share a scale factor."""
-    size = 2 if type.endswith("32") else 4 if type.endswith("64") else 1
+    size = {"32": 2, "64": 4}.get(type[-2:], 1)
     return {name: _Place(offset + size * index, type, factor) for index, name in enumerate(names.split())}
 
 

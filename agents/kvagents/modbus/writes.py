@@ -24,7 +24,7 @@ TOLERANCE: Final = 1e-9
 
 
 def overlap(one: Register, other: Register) -> bool:
-    """Whether setting one may change the other."""
+    """True if setting one may change the other."""
     same = one.unit == other.unit and one.table is other.table
     return same and one.address < other.end and other.address < one.end
 

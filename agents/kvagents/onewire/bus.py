@@ -260,7 +260,7 @@ def _roms(names: Iterable[str]) -> list[Rom]:
 
 
 def _is_cut(error: BaseException) -> bool:
-    """Whether the connection was closed under us, as a restart of the server does."""
+    """True if the connection was closed under us, as a restart of the server does."""
     if isinstance(error, protocol.ShortRead):
         return True
     return isinstance(error, protocol.ConnError) and error.errno in _CUT

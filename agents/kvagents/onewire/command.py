@@ -82,7 +82,9 @@ def _suggested(rom: Rom, family: Family | None, dest: Path | None) -> dict[str, 
 
 
 def _listed(names: list[str]) -> str:
-    return "-" if not names else names[0] if len(names) == 1 else f"{names[0]} ... {names[-1]} ({len(names)})"
+    if not names:
+        return "-"
+    return names[0] if len(names) == 1 else f"{names[0]} ... {names[-1]} ({len(names)})"
 
 
 # -- bind ---------------------------------------------------------------------------------------------------------

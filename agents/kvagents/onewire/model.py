@@ -95,9 +95,9 @@ class Quantity:
     what: What
     writable: bool = False
     converts: bool = False
-    """Whether a simultaneous conversion is needed before it is read, as ``latesttemp``."""
+    """True if a simultaneous conversion is needed before it is read, as ``latesttemp``."""
     in_memory: bool = False
-    """Whether it is decoded from the chip's scratchpad instead; see :mod:`.scratchpad`."""
+    """True if it is decoded from the chip's scratchpad instead; see :mod:`.scratchpad`."""
 
     @property
     def kind(self) -> str | None:
@@ -124,7 +124,7 @@ class Family:
     quantities: tuple[Quantity, ...] = ()
     also: tuple[Quantity, ...] = ()
     has_precision: bool = False
-    """Whether the resolution can be chosen (attribute ``tempres``)."""
+    """True if the resolution can be chosen (attribute ``tempres``)."""
     limits: bool = False
     latch: str | None = None
     branches: tuple[str, ...] = ()
@@ -214,7 +214,7 @@ def family_of(rom: Rom) -> Family | None:
 
 
 def is_readable(rom: Rom) -> bool:
-    """Whether the device has something that this agent can read."""
+    """True if the device has something that this agent can read."""
     family = family_of(rom)
     return family is not None and bool(family.quantities)
 
@@ -285,7 +285,7 @@ def parse_value(what: What, raw: bytes) -> float | bool:
 
 
 def is_power_on_value(value: float, previous: float | None) -> bool:
-    """Whether `value` is what a sensor answers before its first conversion rather than a measurement.
+    """True if `value` is what a sensor answers before its first conversion rather than a measurement.
 
     Exactly 85 degC is accepted only if the sensor's last accepted reading was close to it. A real temperature does not
     jump there in one step, but the reading of a sensor that lost power does.

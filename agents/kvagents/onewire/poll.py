@@ -52,9 +52,9 @@ class PolledDevice:
     @property
     def attribute(self) -> str:
         """The attribute to read. For a thermometer, this is the result of the simultaneous conversion."""
-        return (
-            "scratchpad" if self.plan.quantity.in_memory else "latesttemp" if self.converts else self.plan.quantity.name
-        )
+        if self.plan.quantity.in_memory:
+            return "scratchpad"
+        return "latesttemp" if self.converts else self.plan.quantity.name
 
     @property
     def precision(self) -> int | None:
@@ -154,7 +154,7 @@ class Poller:
     # -- searching ---------------------------------------------------------------------------------------------
 
     def search_is_due(self, now: float) -> bool:
-        """Whether to search the buses in this cycle."""
+        """True if the buses are to be searched in this cycle."""
         return now >= self._search_due
 
     def searched(self, found: Mapping[Rom, str], now: float) -> None:
@@ -168,7 +168,7 @@ class Poller:
         self.soon(changed, now)
 
     def alarm_is_due(self, now: float) -> bool:
-        """Whether to search the buses for devices in alarm."""
+        """True if the buses are to be searched for devices in alarm."""
         return now >= self._alarm_due
 
     def buses(self) -> list[str]:
@@ -242,5 +242,5 @@ class Poller:
 
 
 def is_behind_hub(bus: str) -> bool:
-    """Whether this is a branch of a hub."""
+    """True if this is a branch of a hub."""
     return not bus.rpartition("/")[2].startswith("bus.")

@@ -72,7 +72,11 @@ async def _list(ctx: click.Context) -> None:
         with session.limit():
             boards = await read_boards(session.client)
     keys = ("name", "state", "port", "platform", "app")
-    rows = [([*(str(row.get(key, "-")) for key in keys), [*row["errors"], "-"][0]], row) for row in boards.values()]
+    rows = []
+    for board in boards.values():
+        cells = [str(board.get(key, "-")) for key in keys]
+        problem = board["errors"][0] if board["errors"] else "-"
+        rows.append(([*cells, problem], board))
     empty = "no satellites are configured; start with kv satellite install"
     console_of(ctx).show(("NAME", "STATE", "PORT", "PLATFORM", "FIRMWARE", "PROBLEM"), rows, empty=empty)
 
@@ -93,7 +97,9 @@ async def _show(ctx: click.Context, name: str) -> None:
 
 
 def _cell(value: Any) -> str:
-    return "-" if value is None else json.dumps(value) if isinstance(value, bool) else str(value)
+    if value is None:
+        return "-"
+    return json.dumps(value) if isinstance(value, bool) else str(value)
 
 
 async def _scan(ctx: click.Context, name: str, onewire: tuple[int, ...], i2c: tuple[tuple[int, int], ...]) -> None:
@@ -127,7 +133,12 @@ async def _push(ctx: click.Context, name: str, driver: tuple[FilePath, ...], no_
             *_, result = await _ask(kv, board, "push", show, drivers=drivers)
             if result["sent"] and not no_wait:
                 await _await_commit(kv, path, result["app"], board["since"])
-    verb = "already runs" if not result["sent"] else "is trying out" if no_wait else "now runs"
+    if not result["sent"]:
+        verb = "already runs"
+    elif no_wait:
+        verb = "is trying out"
+    else:
+        verb = "now runs"
     console.answer({"name": str(path), **result}, f"{path} {verb} firmware {result['app']}")
 
 

@@ -87,7 +87,7 @@ class Switch:
                 await (anyio.sleep_forever() if self._timer is None else self._timer.receive())
 
     async def _has_timer(self) -> bool:
-        """Whether a timer is running. One left by an earlier connection is attached as soon as the daemon allows."""
+        """True if a timer is running. One left by an earlier connection is attached as soon as the daemon allows."""
         if self._timer is not None and not self._timer.has_ended:
             return True
         self._timer = None

@@ -9,7 +9,9 @@ from typing import NamedTuple
 
 def clamp(value: float, low: float, high: float) -> float:
     """The point of [low, high] nearest to `value`."""
-    return low if value < low else high if value > high else value
+    if value < low:
+        return low
+    return high if value > high else value
 
 
 class Limit(NamedTuple):
@@ -51,5 +53,9 @@ def limit(wish: float | None, limits: Iterable[Limit]) -> Limited:
         if end < high:
             high, high_rule = end, one.rule
     value = wish if wish is not None and math.isfinite(wish) else 0.0
-    rule = low_rule if value < low else high_rule if value > high else None
+    rule = None
+    if value < low:
+        rule = low_rule
+    elif value > high:
+        rule = high_rule
     return Limited(clamp(value, low, high), rule, low, high)

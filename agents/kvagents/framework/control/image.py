@@ -34,7 +34,7 @@ class Image:
         self._max_age_s: Final = max_age_s or {}
 
     def __contains__(self, name: str) -> bool:
-        """Whether the input exists, fresh or not."""
+        """True if the input exists, fresh or not."""
         return name in self._samples
 
     def value(self, name: str) -> Any:

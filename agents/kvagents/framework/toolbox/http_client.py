@@ -103,7 +103,7 @@ def parse_allowed(text: str) -> frozenset[tuple[str, int]]:
 
 
 def is_allowed(origin: Origin, allowed: Iterable[tuple[str, int]]) -> bool:
-    """Whether the result of :func:`parse_allowed` covers this server."""
+    """True if the result of :func:`parse_allowed` covers this server."""
     return any(
         port == origin.port and (origin.host.endswith(host[1:]) if host.startswith("*.") else host == origin.host)
         for host, port in allowed
@@ -148,7 +148,7 @@ class HttpError(Failed):
 
     @property
     def is_temporary(self) -> bool:
-        """Whether the same request may succeed later."""
+        """True if the same request may succeed later."""
         return self.code in ("unreachable", "timeout", "rate_limited", "server_error")
 
 

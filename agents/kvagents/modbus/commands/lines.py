@@ -111,7 +111,8 @@ def _planned(entries: dict[Path, Any]) -> dict[str, Spec]:
 
     entries[HERE] = {**entries[HERE], "dest": "value", "src": "set"}
     plan = read_plan(Config(HERE, entries), checker_for("agent-modbus"))
-    for problem in plan.problems:
+    if plan.problems:
+        problem = plan.problems[0]
         raise click.UsageError(f"{problem.key}: {problem.message}" if problem.key else problem.message)
     return {str(Path(path[len(HERE) :])): spec for path, spec in plan.bindings.items()}
 

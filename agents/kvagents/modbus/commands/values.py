@@ -106,7 +106,12 @@ def _row(about: dict[str, Any], input: Input | None, raw: Any) -> Row:
     """Return a value's table cells and its machine-readable row. Raises :class:`Failed`."""
     value = None if raw is None or input is None else input.converter.to_tree(raw)
     unit = None if input is None else input.unit
-    shown = "-" if value is None else value if isinstance(value, str) else json.dumps(value)
+    if value is None:
+        shown = "-"
+    elif isinstance(value, str):
+        shown = value
+    else:
+        shown = json.dumps(value)
     return (about["point"], shown, unit or ""), {**about, "value": value, "unit": unit or None}
 
 
@@ -167,7 +172,10 @@ def _dumped(place: int, words: dict[int, int], table: Any) -> tuple[tuple[str, .
     cells = [str(place), f"{word:04X}", str(word), str(word - 65536 if word > 32767 else word)]
     for type in ("s32", "f32"):
         found = None if both is None else Register(1, table, place, type).decode(both)
-        cells.append("" if found is None else f"{found:.6g}" if isinstance(found, float) else str(found))
+        if found is None:
+            cells.append("")
+        else:
+            cells.append(f"{found:.6g}" if isinstance(found, float) else str(found))
     cells.append("".join(chr(byte) if 32 <= byte < 127 else "." for byte in (word >> 8, word & 0xFF)))
     return tuple(cells), {"register": place, "value": word}
 

@@ -32,8 +32,8 @@ def from_evcc(data: Mapping[str, Any], name: str, choices: Mapping[str, str]) ->
     given = data.get("params")
     params = {one["name"]: one for one in given if _has_name(one)} if isinstance(given, list) else {}
     bus = params.get("modbus", {})
-    for key in choices.keys() - params.keys() - {"id"}:
-        raise DescriptionError(f"{name}: there is no parameter {key}; it has {', '.join(params) or 'none'}")
+    if unknown := choices.keys() - params.keys() - {"id"}:
+        raise DescriptionError(f"{name}: there is no parameter {min(unknown)}; it has {', '.join(params) or 'none'}")
     values = {key: one.get("default", _DEFAULTS.get(key, "")) for key, one in params.items()}
     values = {key: str(value).lower() if isinstance(value, bool) else value for key, value in values.items()}
     values |= {"id": values.get("id") or bus.get("id", 1), "host": "host", "modbus": "tcpip", **choices}

@@ -66,8 +66,8 @@ def from_home_assistant(data: Any, name: str, choices: Mapping[str, str]) -> Dra
 def _hub(section: Any, name: str, choices: Mapping[str, str]) -> Entity:
     if isinstance(section, Tagged):
         raise DescriptionError(f"{name}: modbus is an {section}; import the file that it names")
-    for key in choices.keys() - {"hub"}:
-        raise DescriptionError(f"{name}: there is no parameter {key}; it has hub")
+    if unknown := choices.keys() - {"hub"}:
+        raise DescriptionError(f"{name}: there is no parameter {min(unknown)}; it has hub")
     hubs = [hub for hub in (section if isinstance(section, list) else [section]) if isinstance(hub, dict)]
     chosen = [hub for hub in hubs if choices.get("hub") in (None, str(hub.get("name")))]
     if len(chosen) != 1:

@@ -32,7 +32,7 @@ class OnBus(Protocol):
 
     @property
     def alarmed(self) -> bool:
-        """Whether it answers a conditional search."""
+        """True if it answers a conditional search."""
         ...
 
     def power_on(self) -> None:
@@ -106,7 +106,7 @@ class Sensor:
 
     @property
     def alarmed(self) -> bool:
-        """Whether the last conversion lies outside the limits, which the conditional search asks for."""
+        """True if the last conversion lies outside the limits, which the conditional search asks for."""
         self._finish()
         high, low = self.limits
         return not low < self._celsius // 1 < high

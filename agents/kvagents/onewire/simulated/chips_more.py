@@ -60,7 +60,7 @@ class Switch2Latching(Pins):
 
     @property
     def alarmed(self) -> bool:
-        """Whether one of the selected channels meets the alarm condition."""
+        """True if one of the selected channels meets the alarm condition."""
         source = {1: self.note_activity(), 2: self.outputs, 3: self.pins}.get(self._condition >> 1 & 3, 0)
         return any(source >> n & 1 == self._condition & 1 for n in range(2) if self._condition >> 3 >> n & 1)
 

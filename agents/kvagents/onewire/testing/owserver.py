@@ -71,7 +71,7 @@ class RealOwserver:
             self._process = None
 
     def _answers(self, pid: int) -> bool:
-        """Whether our own process answers: on a port that is taken, owserver leaves the other one running."""
+        """True if our own process answers: on a port that is taken, owserver leaves the other one running."""
         try:
             answer = protocol.proxy("127.0.0.1", self.port).read(protocol.PTH_PID)
         except protocol.Error:

@@ -43,7 +43,7 @@ class Monitor:
 
     @property
     def is_timer(self) -> bool:
-        """Whether it drives an output, and so outlives its connection."""
+        """True if it drives an output, and so outlives its connection."""
         return self.type in ("once", "loop")
 
     def send(self, line: str) -> None:
