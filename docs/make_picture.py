@@ -1,9 +1,9 @@
-"""Make docs/demo.svg, the picture in the README: run `kv demo` and draw what it printed.
+"""Make docs/demo.svg, the picture that the README links to: run `kv demo` and draw what it printed.
 
     python docs/make_picture.py            # runs the demo
     kv demo | python docs/make_picture.py - # draws what comes on standard input
 
-Numbers of ports differ from run to run; everything else in the picture is what the demo printed.
+The picture shows what the demo printed, with paths relative to the checkout.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from rich.terminal_theme import MONOKAI
 from rich.text import Text
 
 PICTURE = Path(__file__).parent / "demo.svg"
-WIDTH = 108
+WIDTH = 120
 # Rich's own template loads a font from elsewhere; a picture must not.
 _FONT_FACE = re.compile(r"@font-face\s*\{.*?\}\s*", re.DOTALL)
 
@@ -29,9 +29,9 @@ def styled(line: str) -> Text:
     text = Text(line)
     if re.match(r"\d+\. ", line):
         text.stylize("bold cyan")
-    elif line.lstrip().startswith("$ "):
+    elif re.match(r" *\w*\$ ", line):
         text.stylize("green")
-    elif "conflict" in line or "dead" in line or "cut" in line:
+    elif "overruled" in line:
         text.stylize("yellow")
     return text
 
@@ -39,7 +39,7 @@ def styled(line: str) -> Text:
 def draw(printed: str) -> str:
     """The demo's output as an SVG document without references to the outside."""
     console = Console(record=True, width=WIDTH, file=StringIO(), force_terminal=True, color_system="truecolor")
-    for line in printed.strip().splitlines():
+    for line in printed.replace(f"{PICTURE.resolve().parents[1]}/", "").strip().splitlines():
         console.print(styled(line), overflow="fold", highlight=False)
     svg = console.export_svg(title="make demo", theme=MONOKAI, unique_id="demo")
     return _FONT_FACE.sub("", svg).replace("Fira Code", "ui-monospace")
@@ -51,7 +51,7 @@ def main() -> None:
         printed = sys.stdin.read()
     else:
         run = subprocess.run(
-            [sys.executable, "-m", "kvnode", "demo", "--simulated"], check=True, text=True, stdout=subprocess.PIPE
+            [sys.executable, "-m", "kvnode", "demo"], check=True, text=True, stdout=subprocess.PIPE
         )
         printed = run.stdout
     PICTURE.write_text("\n".join(line.rstrip() for line in draw(printed).splitlines()) + "\n")

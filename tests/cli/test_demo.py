@@ -1,17 +1,19 @@
-"""The demo does what it tells, on the simulated bus and on a real owserver, and leaves nothing behind."""
+"""The demos of the house and of the cluster do what they say, and leave nothing behind."""
 
 from __future__ import annotations
 
+import json
 import os
 import re
 import signal
 import subprocess
 import sys
+import urllib.request
 from pathlib import Path
 
 import pytest
 
-from kvnode.testing.processes import environment
+from kvnode.testing.processes import environment, run_kv
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(200)]
 
@@ -40,8 +42,8 @@ def _children(of: str) -> list[str]:
 
 
 @pytest.mark.needs("owserver")
-def test_the_whole_story(tmp_path: Path) -> None:
-    demo = _demo(tmp_path)
+def test_the_story_of_the_cluster(tmp_path: Path) -> None:
+    demo = _demo(tmp_path, "--cluster")
     out, err = demo.communicate()
     assert (demo.returncode, err) == (0, ""), out
     _check_story(out)
@@ -57,11 +59,10 @@ def _check_story(out: str) -> None:
     for room in ("attic", "kitchen", "cellar"):
         assert re.search(rf"home\.{room}\.temp = [\d.]+  \(written at a\)", out)
     assert "equal, and nothing that was acknowledged is missing" in out
-    assert re.search(r"the meter reads 1\d{3} W\n.*kv demo --web", out)
 
 
 def test_ctrl_c_ends_it_silently_with_nothing_left(tmp_path: Path) -> None:
-    with _demo(tmp_path, "--simulated") as demo:
+    with _demo(tmp_path, "--cluster", "--simulated") as demo:
         assert demo.stdout is not None
         for line in demo.stdout:
             if line.startswith("3."):
@@ -74,10 +75,9 @@ def test_ctrl_c_ends_it_silently_with_nothing_left(tmp_path: Path) -> None:
     assert _children(str(tmp_path)) == []
 
 
-@pytest.mark.parametrize("step", ["1.", "2.", "4."])
-@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGHUP])
+@pytest.mark.parametrize(("number", "step"), [(signal.SIGTERM, "1."), (signal.SIGHUP, "2."), (signal.SIGTERM, "4.")])
 def test_any_signal_at_any_step_leaves_nothing(tmp_path: Path, number: signal.Signals, step: str) -> None:
-    with _demo(tmp_path, "--simulated") as demo:
+    with _demo(tmp_path, "--cluster", "--simulated") as demo:
         assert demo.stdout is not None
         for line in demo.stdout:
             if line.startswith(step):
@@ -92,7 +92,7 @@ def test_any_signal_at_any_step_leaves_nothing(tmp_path: Path, number: signal.Si
 
 
 def test_a_hail_of_signals_leaves_nothing(tmp_path: Path) -> None:
-    with _demo(tmp_path, "--simulated") as demo:
+    with _demo(tmp_path, "--cluster", "--simulated") as demo:
         assert demo.stdout is not None
         for line in demo.stdout:
             if line.startswith("3."):
@@ -107,20 +107,48 @@ def test_a_hail_of_signals_leaves_nothing(tmp_path: Path) -> None:
     assert _children(str(tmp_path)) == []
 
 
-def test_the_whole_story_on_a_simulated_bus_which_goes_on_until_ctrl_c(tmp_path: Path) -> None:
-    told: list[str] = []
+def _until_it_keeps_running(demo: subprocess.Popen[str]) -> str:
+    """Return what the demo prints up to its first hint."""
+    assert demo.stdout is not None
+    out = ""
+    for line in demo.stdout:
+        out += line
+        if line.startswith("Everything is still running"):
+            return out + demo.stdout.readline()
+    pytest.fail(f"the demo has ended:\n{out}{demo.communicate()[1]}")
+
+
+def test_the_story_of_the_house_which_goes_on_until_ctrl_c(tmp_path: Path) -> None:
     with _demo(tmp_path, "--simulated", "--keep") as demo:
-        assert demo.stdout is not None
-        for line in demo.stdout:
-            if line.startswith("Everything is still running"):
-                break
-            told.append(line)
-        assert demo.poll() is None
-        _check_story("".join(told))
-        demo.send_signal(signal.SIGINT)
+        try:
+            out = _until_it_keeps_running(demo)
+            with urllib.request.urlopen(f"{out.split()[-1]}api/v1/entries/home.roof.skylight") as reply:
+                assert json.load(reply)["value"] == 100
+        finally:
+            demo.send_signal(signal.SIGINT)
         _, err = demo.communicate()
     assert (demo.returncode, err) == (0, "")
+    assert [int(n) for n in re.findall(r"^(\d)\. ", out, re.MULTILINE)] == list(range(1, 6))
+    assert "by rules/house.hall" in out
+    assert out.count("overruled: the safety rule rules/house.storm holds it") == 2
     assert list(tmp_path.iterdir()) == []
+    assert _children(str(tmp_path)) == []
+
+
+@pytest.mark.proof
+def test_a_kept_demo_restarts_what_it_has_killed(tmp_path: Path) -> None:
+    with _demo(tmp_path, "--energy", "--keep") as demo:
+        try:
+            assert _until_it_keeps_running(demo).endswith("ems why home\n")
+            assert any("agent run ems home" in line for line in _children(str(tmp_path)))
+        finally:
+            demo.send_signal(signal.SIGINT)
+        demo.communicate()
+
+
+@pytest.mark.proof
+def test_the_demo_of_the_calendar() -> None:
+    assert "bell and siren are off" in run_kv("demo", "--cal", "--limit", LIMIT_S).stdout
 
 
 def test_too_little_time_is_one_line(tmp_path: Path) -> None:

@@ -3,20 +3,22 @@
 from __future__ import annotations
 
 from datetime import UTC, datetime
+from pathlib import Path
+from typing import Final
 
 from kvagents.cal.compose import compose
-from kvagents.framework.cli.demo import Stage, agent_command, until_value
+from kvagents.framework.cli.demo import Stage, until_value
+from kvagents.framework.cli.demo_house import open_house
+
+HOUSE: Final = Path(__file__).with_name("demo.yaml")
 
 
 async def demo(stage: Stage) -> None:
     """Use a calendar that lives in the tree."""
     stage.step("Start a node and an agent with the calendar 'family'.")
-    node, now = await stage.node("attic"), datetime.now(UTC)
-    steps = [{"set": "home.bell", "delay": 2}, {"set": "home.siren"}]
-    away = {"match": "Holiday*", "dest": "home.heating.mode", "value": "away", "else": "auto"}
-    await node.client.set("agent.cal.house.family", {"zone": "UTC", "steps": steps})
-    await node.client.set("agent.cal.house.family.away", away)
-    await stage.run("agent", agent_command("cal", "house", node))
+    attic = (await open_house(stage, HOUSE))["attic"]
+    await attic.run()
+    node, now = attic.node, datetime.now(UTC)
 
     stage.step("Add the event 'Holiday'.")
     await node.client.set("home.cal.family.local.holiday", compose("holiday", "Holiday", now, now, length_s=86_400))

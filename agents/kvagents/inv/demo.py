@@ -3,13 +3,18 @@
 from __future__ import annotations
 
 from functools import partial
+from pathlib import Path
+from typing import Final
 
 from kvagents.framework.cli.demo import Stage, until_value
+from kvagents.framework.cli.demo_house import open_house
 from kvagents.inv.check import check
 from kvagents.inv.edit import Draft
 from kvagents.inv.fields import Port
 from kvagents.inv.formats import hosts
 from kvagents.inv.store import change, load
+
+HOUSE: Final = Path(__file__).with_name("demo.yaml")
 
 
 def _add(host: str, draft: Draft) -> None:
@@ -21,10 +26,8 @@ def _add(host: str, draft: Draft) -> None:
 async def demo(stage: Stage) -> None:
     """Run the demo."""
     stage.step("Two nodes share one net.")
-    attic = await stage.node("attic")
-    cellar = await stage.node("cellar", [attic.address])
-    await cellar.client.set("inv.net.lan", {"prefixes": ["192.0.2.0/24"], "gateway": 1})
-    await until_value(stage, attic, "inv.net.lan", bool)
+    hosts_of_house = await open_house(stage, HOUSE)
+    attic, cellar = hosts_of_house["attic"].node, hosts_of_house["cellar"].node
 
     stage.step("Each node adds a host while the other is down.")
     await cellar.kill()

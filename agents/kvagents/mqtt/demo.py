@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
+from functools import partial
+from pathlib import Path
 from typing import Final
 
 import anyio
 
-from kvagents.framework.cli.demo import KV, Node, Process, Stage
+from kvagents.framework.cli.demo import Stage
+from kvagents.framework.cli.demo_house import open_house
 from kvagents.mqtt.codec import Connect, Publish, Subscription, Will
 from kvagents.mqtt.io.client import ClientError, MqttClient, connected
 from kvnode.client import Address
 from kvnode.transport.tasks import background_tasks
 
+HOUSE: Final = Path(__file__).with_name("demo.yaml")
 STATE: Final = "lamp/state"
 COMMAND: Final = "lamp/set"
 RETRY_S: Final = 0.2
@@ -66,29 +70,23 @@ async def _retained(port: int) -> str:
         return (await client.messages.receive()).payload.decode()
 
 
-async def _broker(stage: Stage, node: Node, name: str) -> tuple[Process, int]:
-    port = stage.port()
-    serve = [*KV, "mqtt", "serve", "--listen", f"{HOST}:{port}", "--node", node.address]
-    process = await stage.run(f"broker-{name}", serve)
-
-    async def answers() -> bool:
-        try:
-            async with connected(Address("tcp", HOST, port), Connect(5, "")):
-                return True
-        except ClientError:
-            return False
-
-    await stage.until(f"the broker of {name} answers", answers)
-    return process, port
+async def _answers(port: int) -> bool:
+    try:
+        async with connected(Address("tcp", HOST, port), Connect(5, "")):
+            return True
+    except ClientError:
+        return False
 
 
 async def demo(stage: Stage) -> None:
     """Switch a lamp across two hosts, kill one host, and switch it again."""
     stage.step("Two hosts, attic and cellar, each with a node and an MQTT broker.")
-    attic = await stage.node("attic")
-    cellar = await stage.node("cellar", [attic.address])
-    attic_broker, attic_port = await _broker(stage, attic, "attic")
-    _, cellar_port = await _broker(stage, cellar, "cellar")
+    attic_port, cellar_port = stage.port(), stage.port()
+    attic, cellar = (await open_house(stage, HOUSE, {"1883": attic_port, "1884": cellar_port})).values()
+    await attic.run()
+    await cellar.run()
+    for port in (attic_port, cellar_port):
+        await stage.until("the brokers answer", partial(_answers, port))
     stage.done(f"attic serves MQTT at {HOST}:{attic_port}, cellar at {HOST}:{cellar_port}")
 
     stage.step("A lamp connects to attic. A switch in the cellar turns it on.")
@@ -109,7 +107,6 @@ async def demo(stage: Stage) -> None:
 
     stage.step("Attic loses power: its node and broker die.")
     await attic.kill()
-    await attic_broker.kill()
     await stage.until("the lamp is connected to cellar", lambda: is_at(cellar_port))
     stage.done(f"the lamp is at cellar now; its state is still known there: {await _retained(cellar_port)}")
 

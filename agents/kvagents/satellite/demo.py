@@ -3,9 +3,13 @@
 from __future__ import annotations
 
 import sys
+from pathlib import Path
+from typing import Final
 
-from kvagents.framework.cli.demo import Stage, agent_command, until_value
+from kvagents.framework.cli.demo import Stage, until_value
+from kvagents.framework.cli.demo_house import open_house
 
+HOUSE: Final = Path(__file__).with_name("demo.yaml")
 BOARD = "agent.satellite.house.attic"
 STATUS = "@.status.agent.satellite.house.attic"
 
@@ -15,12 +19,9 @@ async def demo(stage: Stage) -> None:
     stage.step("Start a node, and a simulated board that runs the real firmware.")
     port = str(stage.folder / "ttySIM")
     await stage.run("board", [sys.executable, "-m", "kvagents.satellite.simulated", port, "--name", "house.attic"])
-    node = await stage.node("attic")
-    await node.client.set(BOARD, {"port": port, "dest": "home.attic", "trial": 1})
-    await node.client.set(f"{BOARD}.temp", {"driver": "ds18b20", "pin": 4, "kind": "temperature"})
-    await node.client.set(f"{BOARD}.fan", {"driver": "relay", "pin": 26, "kind": "switch"})
-    await node.client.set(f"{BOARD}.cool", {"rule": "above", "input": "temp", "limit": 20, "output": "fan"})
-    await stage.run("agent", agent_command("satellite", "house", node, "--data", str(stage.folder / "agent")))
+    attic = (await open_house(stage, HOUSE, {"ttySIM": port}))["attic"]
+    await attic.run()
+    node = attic.node
     await until_value(stage, node, "home.attic.fan", bool)
     await until_value(stage, node, STATUS, lambda status: status["state"] == "run")
     stage.done("it is warmer than 20 °C, so a rule on the board has switched the fan on")

@@ -3,10 +3,15 @@
 from __future__ import annotations
 
 from functools import partial
+from pathlib import Path
+from typing import Final
 
-from kvagents.framework.cli.demo import Stage, agent_command, simulator_command, until_value
+from kvagents.framework.cli.demo import Stage, simulator_command, until_value
+from kvagents.framework.cli.demo_house import open_house
 from kvagents.wago.bus import connect
 from kvagents.wago.protocol import Channel
+
+HOUSE: Final = Path(__file__).with_name("demo.yaml")
 
 
 async def demo(stage: Stage) -> None:
@@ -15,27 +20,23 @@ async def demo(stage: Stage) -> None:
     port = stage.port()
     host = f"127.0.0.1:{port}"
     await stage.run("controller", simulator_command("wago", port))
-    node = await stage.node("shed")
-    kv, root = node.client, "agent.wago.garden"
-    await kv.set(root, {"host": host, "dest": "garden"})
-    await kv.set(f"{root}.water", {"card": 1, "channel": 8, "mode": "count"})
-    await kv.set(f"{root}.valve", {"card": 2, "channel": 1, "mode": "oneshot", "t_on": 3, "src": "set.valve"})
-    command = agent_command("wago", "garden", node)
-    agent = await stage.run("agent", command)
+    shed = (await open_house(stage, HOUSE, {"21995": port}))["shed"]
+    await shed.run()
+    node = shed.node
     await until_value(stage, node, "garden.water", bool)
     stage.done("garden.water counts the meter's pulses")
 
     stage.step("Open the valve for three seconds, then kill the agent.")
-    await kv.set("set.valve", True)
+    await node.client.command("garden.valve", True)
     await until_value(stage, node, "garden.valve", bool)
-    await agent.kill()
+    await shed.crash("wago.garden")
     stage.done("the valve is open and the agent is gone")
 
     stage.step("The timer runs in the controller.")
     await stage.until("the valve is closed", partial(_is_off, host, Channel(2, 1)))
     stage.done("the valve has closed by itself")
     if stage.keep:
-        await stage.run("agent-restarted", command)
+        await shed.run()
     stage.hints += [f"kv wago list {host}", f"kv --node {node.address} watch garden"]
 
 

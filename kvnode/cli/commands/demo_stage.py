@@ -22,6 +22,8 @@ if TYPE_CHECKING:
     from kvnode.client import Client
 
 POLL_S: Final = 0.05
+LIMIT_S: Final = 240.0
+"""Only a hang should reach this. The energy demo starts six processes, and waits 30 s for a lease to expire."""
 
 
 class StageNode:

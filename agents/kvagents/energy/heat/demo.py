@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Iterator
+from pathlib import Path
 from typing import Final
 
 from kvagents.energy.heat.report import why_lines
@@ -13,8 +14,9 @@ from kvagents.energy.heat.simulated.winter import Winter
 from kvagents.energy.heat.why import explain
 from kvagents.energy.times import DAY_S, HOUR_S, moment
 from kvagents.framework.cli.demo import Stage, until_value
-from kvnode.client import Put
+from kvagents.framework.cli.demo_house import open_house
 
+HOUSE: Final = Path(__file__).with_name("demo.yaml")
 DAY: Final = 74
 
 
@@ -41,15 +43,13 @@ async def demo(stage: Stage) -> None:
         stage.done(line)
 
     stage.step("The same house in real time, with a node and the heat agent: kv heat why home")
-    node = await stage.node("cellar")
-    await node.client.batch([Put(path, value) for path, value in home_entries().items()])
-    for name, program, path in (
-        ("house", "kvagents.energy.heat.simulated", "home.outside.temp"),
-        ("heat", "kvnode agent run heat", "home.heating.why"),
-    ):
-        options = ["--node", node.address, "--data", str(stage.folder / name)]
-        await stage.run(name, [sys.executable, "-m", *program.split(), "home", *options])
-        await until_value(stage, node, path, lambda value: True)
+    cellar = (await open_house(stage, HOUSE))["cellar"]
+    node = cellar.node
+    options = ["--node", node.address, "--data", str(stage.folder / "plant")]
+    await stage.run("plant", [sys.executable, "-m", "kvagents.energy.heat.simulated", "home", *options])
+    await until_value(stage, node, "home.outside.temp", lambda value: True)
+    await cellar.run()
+    await until_value(stage, node, "home.heating.why", bool)
     for line in why_lines((await node.client.get("home.heating.why")).value, None):
         stage.done(line)
     stage.hints += [f"kv --node {node.address} {one}" for one in ("heat status home", "heat test home pump", "web")]

@@ -9,6 +9,8 @@ everything it started is stopped and its folder is removed::
         ...
         await stage.until("the lamp shines", shines)
         stage.done("the lamp shines")
+
+:mod:`kvagents.framework.cli.demo_house` starts the nodes and agents of a house file.
 """
 
 from __future__ import annotations
@@ -67,7 +69,7 @@ class Stage(Protocol):
     stack: AsyncExitStack
     """Holds other resources, which are closed when the demo ends."""
     keep: bool
-    """Keep everything running after the last step, until Ctrl-C. Interactive demos set this themselves."""
+    """Keep everything running after the last step, until Ctrl-C. ``--keep`` sets it, and so may a demo."""
     hints: list[str]
     """Commands to suggest while the demo keeps running."""
 
