@@ -1,5 +1,5 @@
 site_name: kvnode
-site_description: A masterless, replicated key-value store for buildings
+site_description: Runs a house without a central server
 docs_dir: docs
 strict: true
 theme:
@@ -34,6 +34,8 @@ nav:
   - Start: index.md
   - Install: install.md
   - Tutorial: tutorial.md
+  - Concepts: concepts.md
+  - Coming from Home Assistant, evcc or Node-RED: coming-from.md
   - Agents: []           # docs/navigation.py finds the pages in docs/agents
   - How-to:
       - Set up:
@@ -48,6 +50,7 @@ nav:
           - Replace mosquitto: how-to/replace-mosquitto.md
           - Import data: how-to/import.md
       - Devices and automation:
+          - Try real hardware: how-to/real-hardware.md
           - Automate a house: how-to/automate.md
           - Describe a Modbus device: how-to/describe-a-modbus-device.md
           - Connect an ESP32: how-to/connect-an-esp32.md
@@ -102,5 +105,4 @@ nav:
       - Architecture: internals/architecture.md
       - Replication rules: internals/rules.md
       - Trust: internals/trust.md
-      - Planted bugs: internals/planted-bugs.md
       - Debug a seed: internals/debug-a-seed.md

@@ -8,8 +8,9 @@ A command that ends in `` &`` runs in the background until ``kill %1``, or the e
 language whose title is a file name, such as ``yaml title="house.yaml"``, is written to that file.
 A command may fail only if the page shows the error: a first line that begins with ``kv: `` or ``error: ``.
 
-The ports of nodes, the web server and simulators are replaced by free ones; home and working folder are new.
-``make test`` is a dry run, since this is part of it.
+The ports of nodes, the web server and simulators are replaced by free ones, and ``[::]`` by loopback.
+The comment ``<!-- with a node -->`` starts a node. Home and working folder are new.
+Commands of make are dry runs: this is part of ``make test``, and tests/cli/test_demo.py runs the demo.
 """
 
 from __future__ import annotations
@@ -36,14 +37,14 @@ READS: Final = re.compile(
 )
 """Commands that are retried: nodes that have just started need a moment to find each other."""
 FOREGROUND: Final = re.compile(
-    r"^(\S+=\S+ )*(kv (up|node run|watch|event watch|agent run|web(?= -|$))|python -m kvagents)\b"
+    r"^(env )?(\S+=\S+ )*(kv (up|node run|watch|event watch|agent run|web(?= -|$))|python -m kvagents)\b"
 )
 
 _FENCE: Final = re.compile(r"^( *)```console(?: +title=\"(?P<title>[^\"]*)\")? *$")
 _FILE: Final = re.compile(r"^( *)```(?!console)\w+ +title=\"(?P<title>[\w./-]+\.\w+)\" *$")
 _KILL: Final = re.compile(r"kill( %\d)+")
 _KNX_PORT: Final = "23671"
-_PORT: Final = re.compile(r"\b(275(80|9\d)|21502|21617|21995|23671)\b")
+_PORT: Final = re.compile(r"\b(275(80|9\d)|21502|21617|21883|21995|23671)\b")
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,6 +62,10 @@ def steps_of(page: Path) -> list[Step]:
     steps: list[Step] = []
     lines = iter(enumerate(page.read_text(encoding="utf-8").splitlines(), start=1))
     for start, line in lines:
+        if line == "<!-- with a node -->":
+            steps.append(
+                Step(start, "", "kv node run --name attic --data ./attic &", ("...", "kvnode attic ready ..."))
+            )
         fence = _FENCE.match(line) or _FILE.match(line)
         if fence is None:
             continue
@@ -141,6 +146,7 @@ class Foreground:
             start_new_session=True,
         )
         self._unseen = ""
+        self._has_ended = False
         self._changed = threading.Condition()
         self._reader = threading.Thread(target=self._read, daemon=True)
         self._reader.start()
@@ -151,11 +157,15 @@ class Foreground:
             with self._changed:
                 self._unseen += line
                 self._changed.notify_all()
+        with self._changed:
+            self._has_ended = True
+            self._changed.notify_all()
 
     def expect(self, expected: tuple[str, ...]) -> str | None:
         """Wait until it has printed this; None if it did, else what it printed in place of it."""
         with self._changed:
-            if not self._changed.wait_for(lambda: begins(expected, self._unseen), WAIT_S):
+            self._changed.wait_for(lambda: self._has_ended or begins(expected, self._unseen), WAIT_S)
+            if not begins(expected, self._unseen):
                 return self._unseen
             match = re.match(_pattern(expected), _tidy(self._unseen))
             assert match is not None
@@ -257,7 +267,7 @@ class Session:
     def _try(self, command: str, expected: tuple[str, ...]) -> str | None:
         cwd = self.checkout if command.startswith("make ") else self.home
         done = subprocess.run(
-            ["bash", "-c", command.replace("make test", "make --dry-run test")],
+            ["bash", "-c", re.sub("^make ", "make --dry-run ", command)],
             cwd=cwd,
             env=self._env(),
             stdin=subprocess.DEVNULL,
@@ -299,7 +309,7 @@ class Session:
         }
 
     def _with_ports(self, text: str) -> str:
-        return _PORT.sub(lambda match: self._port(match[0]), text)
+        return _PORT.sub(lambda match: self._port(match[0]), text).replace("[::]", "127.0.0.1")
 
     def _port(self, written: str) -> str:
         if written not in self.ports:

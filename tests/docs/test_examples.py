@@ -37,13 +37,13 @@ def test_the_pages_for_beginners_have_examples() -> None:
 
 @pytest.mark.parametrize("name", ["README.md", "docs/tutorial.md"])
 def test_nothing_to_type_is_left_out(name: str) -> None:
-    """There, whatever stands in a block is a step: no block is of another kind, and none is skipped."""
+    """There, whatever stands in a block is a step: each block is a session or a file, and none is skipped."""
     text = (ROOT / name).read_text(encoding="utf-8")
     fences = re.findall(r"^ *```+(.*)$", text, re.MULTILINE)
-    assert {fence.split(" ")[0] for fence in fences[::2]} == {"console"}
+    assert all(fence.startswith(("console", "yaml title=")) for fence in fences[::2])
     assert set(fences[1::2]) == {""}
     typed = [line.strip() for line in text.splitlines() if re.match(r" *(\$ |\^C)", line)]
-    assert len([step for step in steps_of(ROOT / name) if step.command]) == len(typed)
+    assert len([step for step in steps_of(ROOT / name) if step.command and step.terminal != "editor"]) == len(typed)
 
 
 NEEDS = {"docs/agents/dbus.md": pytest.mark.needs("dbus-daemon")}

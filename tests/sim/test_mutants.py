@@ -37,11 +37,6 @@ def test_the_races_hold_on_the_code_as_it_is() -> None:
         assert one.do() == []
 
 
-def test_the_documentation_lists_every_mutant() -> None:
-    rows = [line.split("|") for line in DOCS.read_text(encoding="utf-8").splitlines() if line.startswith("| `")]
-    assert {cells[1].strip().strip("`"): cells[2].strip() for cells in rows} == {m.name: m.about for m in MUTANTS}
-
-
 # -- planting --------------------------------------------------------------------------------------------------
 
 

@@ -62,12 +62,12 @@ def test_the_porch_light():
 
 
 def test_shade_against_the_heat():
-    home = house("shade", living__sunlight=0, living__temp=25, living__blind=0)
+    home = house("shade", living__sunlight=0, living__temp=25, living__blind=100)
     for clock, light in {"12:00": 60000, "12:05": 30000, "12:06": 60000, "13:00": 10000, "13:10": 50000}.items():
         home.set(clock, "home.living.sunlight", light)
     home.set("18:00", "home.living.sunlight", 5000)
     home.until("20:00")
-    assert home.log() == ["12:16:00 home.living.blind = 80", "18:20:00 home.living.blind = 0"]
+    assert home.log() == ["12:16:00 home.living.blind = 20", "18:20:00 home.living.blind = 100"]
 
 
 def test_nobody_at_home():
@@ -97,10 +97,10 @@ def test_the_washing_is_done():
 
 
 def test_blinds_up_in_the_morning():
-    home = house("blinds", bed__blind=100)
+    home = house("blinds", bed__blind=0)
     home.until("23:00")
     home.advance(home.now.replace(day=8))  # Friday, a weekend, and Monday morning is still to come
-    assert home.log() == ["07:00:00 home.bed.blind = 0"] * 3
+    assert home.log() == ["07:00:00 home.bed.blind = 100"] * 3
 
 
 def test_water_the_garden():
