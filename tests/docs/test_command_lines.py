@@ -13,9 +13,9 @@ import asyncclick as click
 from tests.support.command_lines import parsed
 
 ROOT = Path(__file__).parents[2]
-PAGES = [
-    path for name in ("README", "docs/*", "docs/how-to/*", "docs/agents/*") for path in sorted(ROOT.glob(f"{name}.md"))
-]
+GENERATED = [ROOT / "docs/reference/cli.md", *(ROOT / "docs/reference/agents").iterdir()]
+"""Their examples are checked with the commands themselves."""
+PAGES = sorted({ROOT / "README.md", ROOT / "CONTRIBUTING.md", *(ROOT / "docs").rglob("*.md")} - set(GENERATED))
 BLOCK = re.compile(r"^ *```(\w*)[^\n]*\n(.*?)^ *```$", re.MULTILINE | re.DOTALL)
 COMMAND = re.compile(r"(?:^ *|\$ |[|&] )(?:sudo )?kv ((?:'[^']*'|\"[^\"]*\"|\\\n|[^\n'\"#|&<>;])*)", re.MULTILINE)
 
@@ -34,6 +34,15 @@ def test_commands_parse() -> None:
         try:
             anyio.run(parsed, words)
         except click.UsageError as error:
-            if not re.search("does not exist|.boiler.", error.format_message()):  # the reader's files and plug-in
+            if not re.search("does not exist|.boiler.|.dimmer.", error.format_message()):  # the reader's files and plug-in
                 wrong.append(f"{page}: kv {shlex.join(words)}: {error.format_message()}")
     assert not wrong, "\n".join(wrong)
+
+
+def test_make_targets_exist() -> None:
+    targets = set(re.findall(r"^([a-z%-]+):", (ROOT / "Makefile").read_text(), re.MULTILINE))
+    named = {
+        name for page in PAGES for name in re.findall(r"(?:`|^|\$ )make ([a-z-]+)(?:[`\n]| +[A-Z#])", page.read_text())
+    }
+    assert "demo" in named
+    assert {re.sub("^proof-.*", "proof-%", name) for name in named} <= targets

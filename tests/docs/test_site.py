@@ -26,6 +26,17 @@ def test_the_site_builds_without_a_warning_and_loads_nothing_from_elsewhere(tmp_
     assert not list(tmp_path.rglob("*.py"))
     page = (tmp_path / "site" / "index.html").read_text(encoding="utf-8")
     assert not re.findall(r"<(?:script|link|img)[^>]+(?:src|href)=\"?https?:", page)
+    assert [str(source) for source in (ROOT / "docs").rglob("*.md") if loses_headings(source, tmp_path / "site")] == []
+
+
+def loses_headings(source: Path, site: Path) -> bool:
+    """Return True if the built page has fewer or more headings than its source, as after a broken code block."""
+    name = source.relative_to(ROOT / "docs").with_suffix("")
+    if name.parts[0] == "examples":
+        return False
+    built = site / (name.parent if name.name == "index" else name) / "index.html"
+    text = re.sub(r"(?ms)^ *```.*?^ *```$", "", source.read_text(encoding="utf-8"))
+    return len(re.findall(r"(?m)^#+ ", text)) != len(re.findall(r"<h\d id=", built.read_text(encoding="utf-8")))
 
 
 @pytest.mark.parametrize("name", OUTSIDE)

@@ -1,0 +1,89 @@
+"""Files that the pages show are valid: each block in its language, houses as houses, and entries for their agents."""
+
+from __future__ import annotations
+
+import ast
+import json
+import re
+import textwrap
+import tomllib
+from collections.abc import Iterator
+from typing import Any
+
+import pytest
+
+from kvhouse.applying import load
+from kvhouse.checks import check
+from kvhouse.compiling import compile_house
+from kvhouse.folder import merge
+from kvnode.data.schemas import read_schema
+from kvnode.data.yaml_text import load_all
+from tests.docs.sources import ROOT
+
+PAGES = {
+    str(page.relative_to(ROOT)): page.read_text(encoding="utf-8")
+    for page in sorted([ROOT / "README.md", *(ROOT / "docs").rglob("*.md")])
+    if page.name != "python.md" or page.parent.name != "reference"  # its blocks are signatures
+}
+BLOCK = re.compile(r"^( *)```(\w+)([^\n]*)\n(.*?)^\1```$", re.MULTILINE | re.DOTALL)
+
+
+def blocks(text: str, language: str, *, titled: bool = True) -> list[str]:
+    found = BLOCK.findall(text)
+    return [textwrap.dedent(code) for _, name, title, code in found if name == language and (titled or not title)]
+
+
+def read_json(text: str) -> Any:
+    """Read a value, or some members of an object."""
+    return json.loads(f"{{{text}}}" if text.startswith('"') else text)
+
+
+READERS = {"yaml": lambda text: list(load_all(text)), "json": read_json, "toml": tomllib.loads, "python": ast.parse}
+
+
+@pytest.mark.parametrize("language", READERS)
+def test_blocks_are_valid_in_their_language(language: str) -> None:
+    found = [(name, block) for name, text in PAGES.items() for block in blocks(text, language)]
+    assert found
+    for name, block in found:
+        try:
+            READERS[language](block)
+        except (ValueError, SyntaxError) as error:
+            pytest.fail(f"{name}: {error}\n{block}")
+
+
+def test_houses_that_no_page_runs_have_no_mistakes() -> None:
+    houses = [
+        (name, block)
+        for name, text in PAGES.items()
+        for block in blocks(text, "yaml", titled=False)
+        if re.search(r"^(agents|values):", block, re.MULTILINE)
+    ]
+    assert houses
+    for name, block in houses:
+        check(compile_house(merge({name: block})), is_complete=False)
+
+
+def test_the_example_house_has_no_mistakes() -> None:
+    assert check(load(ROOT / "kvhouse/example")).warnings == []
+
+
+def entries_in(text: str) -> Iterator[dict[str, Any]]:
+    """The maps of a guide's commands that configure an agent, each with the key ``agent`` for its kind."""
+    for kind, value in re.findall(r"kv set agent\.(\w+)\.\S+ '(\{.*?\})'", text, re.DOTALL):
+        yield json.loads(value) | {"agent": kind}
+    for kind, value in re.findall(r"^\| `agent\.(\w+)\.[^`]+` \| `(\{.*?\})` \|$", text, re.MULTILINE):
+        yield json.loads(value) | {"agent": kind}
+
+
+def attributes_of(kind: str) -> set[str]:
+    schema = read_schema(f"agent-{kind}")
+    return {name for part in (schema, *schema.get("$defs", {}).values()) for name in part.get("properties", ())}
+
+
+def test_entries_have_only_attributes_that_their_agent_knows() -> None:
+    entries = [(name, entry) for name, text in PAGES.items() for entry in entries_in(text)]
+    entries = [(name, entry) for name, entry in entries if entry["agent"] not in ("dimmer", "akumuli")]
+    assert entries
+    unknown = [(name, set(entry) - {"agent"} - attributes_of(entry["agent"])) for name, entry in entries]
+    assert [(name, keys) for name, keys in unknown if keys] == []
