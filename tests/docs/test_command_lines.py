@@ -34,7 +34,9 @@ def test_commands_parse() -> None:
         try:
             anyio.run(parsed, words)
         except click.UsageError as error:
-            if not re.search("does not exist|.boiler.|.dimmer.", error.format_message()):  # the reader's files and plug-in
+            if not re.search(
+                "does not exist|.boiler.|.dimmer.", error.format_message()
+            ):  # the reader's files and plug-in
                 wrong.append(f"{page}: kv {shlex.join(words)}: {error.format_message()}")
     assert not wrong, "\n".join(wrong)
 

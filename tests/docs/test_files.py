@@ -17,7 +17,7 @@ from kvhouse.checks import check
 from kvhouse.compiling import compile_house
 from kvhouse.folder import merge
 from kvnode.data.schemas import read_schema
-from kvnode.data.yaml_text import load_all
+from kvnode.data.yaml_text import native_documents
 from tests.docs.sources import ROOT
 
 PAGES = {
@@ -38,7 +38,12 @@ def read_json(text: str) -> Any:
     return json.loads(f"{{{text}}}" if text.startswith('"') else text)
 
 
-READERS = {"yaml": lambda text: list(load_all(text)), "json": read_json, "toml": tomllib.loads, "python": ast.parse}
+READERS = {
+    "yaml": lambda text: list(native_documents(text)),
+    "json": read_json,
+    "toml": tomllib.loads,
+    "python": ast.parse,
+}
 
 
 @pytest.mark.parametrize("language", READERS)

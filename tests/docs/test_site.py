@@ -36,7 +36,7 @@ def loses_headings(source: Path, site: Path) -> bool:
         return False
     built = site / (name.parent if name.name == "index" else name) / "index.html"
     text = re.sub(r"(?ms)^ *```.*?^ *```$", "", source.read_text(encoding="utf-8"))
-    return len(re.findall(r"(?m)^#+ ", text)) != len(re.findall(r"<h\d id=", built.read_text(encoding="utf-8")))
+    return len(re.findall(r"(?m)(?:^|\. )#+ ", text)) != len(re.findall(r"<h\d id=", built.read_text(encoding="utf-8")))
 
 
 @pytest.mark.parametrize("name", OUTSIDE)
