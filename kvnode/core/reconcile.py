@@ -22,9 +22,9 @@ from .compare import ASKED_RANGES
 from .digests import SendTo
 from .effects import Now
 from .entry import Siblings, Version
+from .lateness import may_be_late
 from .limits import Limits
 from .messages import Check, KeyRange, Leaf, Part, PathAsk, PathTell, PrintAsk, PrintTell, Versions
-from .partial_replica import may_be_late
 from .path import Path, key_range_end, path_key
 from .peer_state import PeerState, Walk
 from .state import State

@@ -16,6 +16,7 @@ from typing import Any, Final
 import anyio
 import anyio.to_thread
 
+from kvnode.data.backoff import backoff_s
 from kvnode.data.clock import SYSTEM, Clock
 from kvnode.security.logins import find_password, find_token, logins_of
 from kvnode.security.trustset import TrustSet
@@ -49,7 +50,7 @@ class Logins:
         place = address.rpartition(":")[0], name
         failures = self._failures.get(place, 0)
         if failures:
-            await anyio.sleep(min(FIRST_PAUSE_S * 2 ** min(failures - 1, 16), LONGEST_PAUSE_S))
+            await anyio.sleep(backoff_s(failures - 1, FIRST_PAUSE_S, LONGEST_PAUSE_S))
         found = await self._check(trust, name, secret)
         if found:
             self._failures.pop(place, None)

@@ -11,11 +11,10 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final
 
-from ruamel.yaml import YAML
-from ruamel.yaml.error import MarkedYAMLError, YAMLError
 from ruamel.yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
 from kvnode.data.scalars import ScalarError, plain_scalar
+from kvnode.data.yaml_text import YamlTextError, compose
 
 MAX_FILE_BYTES: Final = 1 << 20
 MAX_DEPTH: Final = 16
@@ -47,11 +46,9 @@ def read_yaml(path: Path) -> Document:
     """Read a file with one YAML document; an empty one has the value None. Raises :class:`YamlFileError`."""
     text = _read_text(path)
     try:
-        root: Node | None = YAML(typ="safe", pure=True).compose(text)
-    except MarkedYAMLError as error:
-        raise YamlFileError(_line_of(error), _one_line(error.problem or error.context or "not YAML")) from None
-    except YAMLError as error:
-        raise YamlFileError(0, _one_line(str(error))) from None
+        root = compose(text)
+    except YamlTextError as error:
+        raise YamlFileError(error.line, f"expected YAML 1.2: {error.problem}") from None
     except RecursionError:
         raise YamlFileError(0, f"expected no more than {MAX_DEPTH} levels") from None
     document = Document(lines={(): 1})
@@ -72,15 +69,6 @@ def _read_text(path: Path) -> str:
         return data.decode("utf-8-sig")
     except UnicodeDecodeError as error:
         raise YamlFileError(data.count(b"\n", 0, error.start) + 1, "expected UTF-8 text") from None
-
-
-def _line_of(error: MarkedYAMLError) -> int:
-    mark = error.problem_mark or error.context_mark
-    return 0 if mark is None else int(mark.line) + 1
-
-
-def _one_line(text: str) -> str:
-    return "expected YAML 1.2: " + " ".join(text.split())
 
 
 class _Builder:
