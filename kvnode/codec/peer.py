@@ -78,7 +78,7 @@ class Framed(NamedTuple):
     """A message with its number on the link."""
 
     seq: int
-    message: m.Message
+    message: m.PeerMessage
 
 
 class _Table:
@@ -106,9 +106,9 @@ class Encoder:
     """A message encoder. Versions sent to several links in the same message are encoded only once."""
 
     def __init__(self) -> None:
-        self._last: tuple[m.Message | None, bytes] = (None, b"")
+        self._last: tuple[m.PeerMessage | None, bytes] = (None, b"")
 
-    def encode(self, seq: int, message: m.Message) -> bytes:
+    def encode(self, seq: int, message: m.PeerMessage) -> bytes:
         """Encode a message as a frame payload."""
         last, encoded = self._last
         if message is not last:
@@ -122,7 +122,7 @@ class Encoder:
 encode: Final = Encoder().encode
 
 
-def _to_wire(message: m.Message) -> object:
+def _to_wire(message: m.PeerMessage) -> object:
     table = _Table()
     if isinstance(message, m.Versions):
         items = table.items(message.versions)
@@ -138,7 +138,7 @@ def decode(payload: bytes) -> Framed:
     try:
         seq, raw = _envelope.decode(payload)
         wire = _decode_known(raw)
-        return Framed(seq, _from_wire(wire) if wire is not None else m.Message())
+        return Framed(seq, _from_wire(wire) if wire is not None else m.PeerMessage())
     except (msgspec.MsgspecError, ValueError, IndexError, RecursionError) as err:
         raise PeerCodecError(f"not a peer message: {err}") from None
 
@@ -154,12 +154,12 @@ def _decode_known(raw: msgspec.Raw) -> object | None:
         raise
 
 
-def _from_wire(wire: object) -> m.Message:
+def _from_wire(wire: object) -> m.PeerMessage:
     if isinstance(wire, _Versions):
         return m.Versions(_versions(wire.incs, wire.items), wire.prompt, wire.more)
     if isinstance(wire, _PathTell):
         return m.PathTell(tuple((key, _versions(wire.incs, items), gone) for key, items, gone in wire.paths))
-    assert isinstance(wire, m.Message)
+    assert isinstance(wire, m.PeerMessage)
     return wire
 
 

@@ -13,7 +13,7 @@ from typing import Final
 
 from . import coverage
 from .effects import Now
-from .messages import Digest, DigestAsk, DigestBuckets, DigestParts, Message, Ranges
+from .messages import Digest, DigestAsk, DigestBuckets, DigestParts, PeerMessage, Ranges
 from .peer_state import PeerState
 from .state import State
 from .ticks import EMPTY, Incarnation, Known, Ticks, is_incarnation
@@ -22,7 +22,7 @@ _BUCKETS: Final = 64
 _MOST_LISTED: Final = 256
 """Maximum number of differing incarnations that a digest lists individually."""
 
-SendTo = Callable[[PeerState, Message], None]
+SendTo = Callable[[PeerState, PeerMessage], None]
 OnResolved = Callable[[PeerState, Known, Now], None]
 """A callback that receives the peer's *known* once its digest is resolved."""
 

@@ -27,10 +27,10 @@ from .messages import (
     End,
     Event,
     Hello,
-    Message,
     MoreLinks,
     PathAsk,
     PathTell,
+    PeerMessage,
     PrintAsk,
     PrintTell,
     Receipt,
@@ -85,7 +85,7 @@ class Inbound:
         )
         self._cluster: Final = cluster
         self._cut: Final = cut
-        self._handlers: Final[dict[type[Message], Callable[[PeerState, Any, Now], None]]] = {
+        self._handlers: Final[dict[type[PeerMessage], Callable[[PeerState, Any, Now], None]]] = {
             Versions: self._on_versions,
             Ack: self._on_ack,
             MoreLinks: parts.acks.on_more_links,
@@ -104,7 +104,7 @@ class Inbound:
             PathTell: parts.settle.on_paths,
         }
 
-    def dispatch(self, link: PeerState, message: Message, now: Now) -> None:
+    def dispatch(self, link: PeerState, message: PeerMessage, now: Now) -> None:
         """Handle the next message from a peer. Raises ValueError if it is malformed."""
         if isinstance(message, Hello):
             self._on_hello(link, message, now)

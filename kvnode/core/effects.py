@@ -23,7 +23,7 @@ from .ticks import Dot, Incarnation, Ticks
 if TYPE_CHECKING:
     from .entry import Siblings
     from .history import Past
-    from .messages import Event, Message
+    from .messages import Event, PeerMessage
 
 
 class Now(NamedTuple):
@@ -119,7 +119,7 @@ class Send(msgspec.Struct, frozen=True, gc=False):
 
     link: LinkId
     seq: int
-    message: Message
+    message: PeerMessage
 
 
 class Close(msgspec.Struct, frozen=True, gc=False):

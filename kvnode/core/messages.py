@@ -27,11 +27,14 @@ LEAF = "leaf"
 """Feature of a hello: the sender is a partial replica that sends :class:`AckAsk` for the acknowledgements it needs."""
 
 
-class Message(msgspec.Struct, frozen=True, array_like=True):
+class PeerMessage(msgspec.Struct, frozen=True, array_like=True):
     """Base of all peer messages."""
 
 
-class Hello(Message, frozen=True, array_like=True, tag=1):
+Message = PeerMessage  # its former name
+
+
+class Hello(PeerMessage, frozen=True, array_like=True, tag=1):
     """The first message on every link, in both directions.
 
     `session` is random per process. `marks` lists the closed incarnations whose closing record is durable at the sender
@@ -54,7 +57,7 @@ class Hello(Message, frozen=True, array_like=True, tag=1):
     links: tuple[Process, ...]
 
 
-class Digest(Message, frozen=True, array_like=True, tag=2):
+class Digest(PeerMessage, frozen=True, array_like=True, tag=2):
     """A summary of `known`: the recently changed incarnations in full, plus a hash of all others.
 
     It replaces all of the receiver's estimates (R9) and starts a new difference session towards the sender. `lost`
@@ -69,26 +72,26 @@ class Digest(Message, frozen=True, array_like=True, tag=2):
     hold: bool = False
 
 
-class DigestAsk(Message, frozen=True, array_like=True, tag=3):
+class DigestAsk(PeerMessage, frozen=True, array_like=True, tag=3):
     """A request for all bucket hashes, or for the named buckets in full. Sent if a digest's hash does not match."""
 
     buckets: tuple[int, ...] | None = None
 
 
-class DigestBuckets(Message, frozen=True, array_like=True, tag=4):
+class DigestBuckets(PeerMessage, frozen=True, array_like=True, tag=4):
     """The hash of each bucket of incarnations."""
 
     hashes: tuple[int, ...]
 
 
-class DigestParts(Message, frozen=True, array_like=True, tag=5):
+class DigestParts(PeerMessage, frozen=True, array_like=True, tag=5):
     """The named buckets in full."""
 
     buckets: tuple[int, ...]
     known: Ranges
 
 
-class Versions(Message, frozen=True, array_like=True, tag=6):
+class Versions(PeerMessage, frozen=True, array_like=True, tag=6):
     """Versions that the receiver lacks, sent live or in a session.
 
     `prompt` means that a writer is waiting for one of them to be acknowledged; this is assumed if the sender omits the
@@ -101,7 +104,7 @@ class Versions(Message, frozen=True, array_like=True, tag=6):
     more: bool = False
 
 
-class End(Message, frozen=True, array_like=True, tag=7):
+class End(PeerMessage, frozen=True, array_like=True, tag=7):
     """The end of a difference session (R4).
 
     It carries the known ranges that the receiver lacked, frozen at the start of the session and excluding the dots then
@@ -137,7 +140,7 @@ class AckState(msgspec.Struct, frozen=True, array_like=True):
     born_ms: int | None = None
 
 
-class Ack(Message, frozen=True, array_like=True, tag=8):
+class Ack(PeerMessage, frozen=True, array_like=True, tag=8):
     """Acknowledgements: the sender's own, and relayed ones of third parties."""
 
     states: tuple[AckState, ...]
@@ -151,13 +154,13 @@ Leaf = tuple[bytes, bytes, tuple[tuple[bytes, int], ...]]
 """A range with its keys that hold a value, and the fingerprint of each."""
 
 
-class PrintAsk(Message, frozen=True, array_like=True, tag=9):
+class PrintAsk(PeerMessage, frozen=True, array_like=True, tag=9):
     """A request for the fingerprints inside these key ranges (range-based set reconciliation, Meyer 2022)."""
 
     ranges: tuple[KeyRange, ...]
 
 
-class PrintTell(Message, frozen=True, array_like=True, tag=10):
+class PrintTell(PeerMessage, frozen=True, array_like=True, tag=10):
     """A reply with the fingerprint of each subrange or, for small ranges, of each path. `asked` echoes the query."""
 
     asked: tuple[KeyRange, ...]
@@ -165,7 +168,7 @@ class PrintTell(Message, frozen=True, array_like=True, tag=10):
     leaves: tuple[Leaf, ...]
 
 
-class PathAsk(Message, frozen=True, array_like=True, tag=11):
+class PathAsk(PeerMessage, frozen=True, array_like=True, tag=11):
     """A query about differing paths, listing the dots that the requester holds at each key.
 
     With `verdict`, the requester only wants to know which dots are gone, so the bodies of equal dots need not be
@@ -176,7 +179,7 @@ class PathAsk(Message, frozen=True, array_like=True, tag=11):
     verdict: bool = False
 
 
-class PathTell(Message, frozen=True, array_like=True, tag=12):
+class PathTell(PeerMessage, frozen=True, array_like=True, tag=12):
     """The reply to a path query.
 
     For each key, it holds the siblings that the requester did not list, and the listed dots that the responder knows
@@ -186,7 +189,7 @@ class PathTell(Message, frozen=True, array_like=True, tag=12):
     paths: tuple[tuple[bytes, Siblings, tuple[Dot, ...]], ...]
 
 
-class Event(Message, frozen=True, array_like=True, tag=13):
+class Event(PeerMessage, frozen=True, array_like=True, tag=13):
     """An unversioned, unstored message on a path; deduplicated by (session, seq), in order per sender."""
 
     name: str
@@ -198,7 +201,7 @@ class Event(Message, frozen=True, array_like=True, tag=13):
     principal: str | None = None
 
 
-class Check(Message, frozen=True, array_like=True, tag=14):
+class Check(PeerMessage, frozen=True, array_like=True, tag=14):
     """The hash of *known* and the tree's fingerprint, for comparison.
 
     Sent with `settle` after the sessions in both directions (R5), and otherwise periodically.
@@ -209,7 +212,7 @@ class Check(Message, frozen=True, array_like=True, tag=14):
     settle: bool
 
 
-class MoreLinks(Message, frozen=True, array_like=True, tag=15):
+class MoreLinks(PeerMessage, frozen=True, array_like=True, tag=15):
     """The processes that the sender has linked to since its last report on this link.
 
     Sent to peers with the feature :data:`MORE_LINKS`. All others receive the full list.
@@ -218,45 +221,45 @@ class MoreLinks(Message, frozen=True, array_like=True, tag=15):
     links: tuple[Process, ...]
 
 
-class AckAsk(Message, frozen=True, array_like=True, tag=16):
+class AckAsk(PeerMessage, frozen=True, array_like=True, tag=16):
     """A request for the members' acknowledgements up to these ticks, for a writer waiting on a partial replica."""
 
     ticks: Mapping[Incarnation, int]
 
 
-class Receipt(Message, frozen=True, array_like=True, tag=18):
+class Receipt(PeerMessage, frozen=True, array_like=True, tag=18):
     """The ticks that the sender knows of these incarnations, on disk or not. Sent after receiving lazy writes."""
 
     known: Ranges
 
 
-class Ping(Message, frozen=True, array_like=True, tag=20):
+class Ping(PeerMessage, frozen=True, array_like=True, tag=20):
     """Liveness probe of a link, answered by :class:`Pong` with the same number."""
 
     number: int
 
 
-class Pong(Message, frozen=True, array_like=True, tag=21):
+class Pong(PeerMessage, frozen=True, array_like=True, tag=21):
     """Answer to :class:`Ping`; `wall_ms` is the answering machine's wall clock, in milliseconds since 1970 UTC."""
 
     number: int
     wall_ms: int | None = None
 
 
-class PingReq(Message, frozen=True, array_like=True, tag=22):
+class PingReq(PeerMessage, frozen=True, array_like=True, tag=22):
     """Asks the receiver whether it hears from the node `name` (indirect probe of SWIM)."""
 
     number: int
     name: str
 
 
-class TrustNews(Message, frozen=True, array_like=True, tag=24):
+class TrustNews(PeerMessage, frozen=True, array_like=True, tag=24):
     """An update about the cluster's trust set, opaque to the replica."""
 
     data: bytes
 
 
-class PingAck(Message, frozen=True, array_like=True, tag=23):
+class PingAck(PeerMessage, frozen=True, array_like=True, tag=23):
     """Answer to :class:`PingReq`: milliseconds since the named node was heard directly, None if it is not linked."""
 
     number: int

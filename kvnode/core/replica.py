@@ -27,7 +27,7 @@ from .events import Events
 from .gc import GarbageCollector
 from .identity import Identity
 from .limits import Limits
-from .messages import LEAF, MORE_LINKS, PROTOCOL_MAX, PROTOCOL_MIN, Event, Hello, Message
+from .messages import LEAF, MORE_LINKS, PROTOCOL_MAX, PROTOCOL_MIN, Event, Hello, PeerMessage
 from .path import Path, Pattern, path_key
 from .peer_state import PeerState
 from .policy import Policy
@@ -306,7 +306,7 @@ class Replica:
         if link is not None:
             self.sync.writable(link, now)
 
-    def receive(self, link_id: LinkId, seq: int, message: Message, now: Now) -> None:
+    def receive(self, link_id: LinkId, seq: int, message: PeerMessage, now: Now) -> None:
         """Handle a peer message. A malformed or unexpected message closes the link but does no other harm."""
         self._last = now
         link = self.links.get(link_id)
@@ -423,6 +423,6 @@ class Replica:
         self.sync.flush()
         return self.state.take(self._last)
 
-    def _send(self, link: PeerState, message: Message) -> None:
+    def _send(self, link: PeerState, message: PeerMessage) -> None:
         self.state.send(link.id, link.seq_out, message)
         link.seq_out += 1

@@ -20,7 +20,7 @@ from .entry import LAZY, PLAIN, VALUE, Siblings, Version, encode_one, encode_rec
 from .history import Recorder
 from .hlc import Clock, wall_ms
 from .limits import Limits
-from .messages import Message
+from .messages import PeerMessage
 from .path import Path, Pattern
 from .policy import NEWEST, Rules, in_conflict
 from .quarantine import Quarantine
@@ -319,7 +319,7 @@ class State:
 
     # -- effects ---------------------------------------------------------------------------------------------
 
-    def send(self, link: LinkId, seq: int, message: Message) -> None:
+    def send(self, link: LinkId, seq: int, message: PeerMessage) -> None:
         """Queue a message."""
         self._sends.append(Send(link, seq, message))
 

@@ -17,7 +17,7 @@ from anyio.abc import TaskStatus
 
 from kvnode.core.effects import Change, LinkId, Notify, Now, Refused, Report, Wrote
 from kvnode.core.entry import Version
-from kvnode.core.messages import Event, Message
+from kvnode.core.messages import Event, PeerMessage
 from kvnode.core.replica import Replica
 from kvnode.core.ticks import Known
 from kvnode.data.clock import SYSTEM
@@ -411,7 +411,7 @@ class Driver:
         self._outlet.ports.pop(link, None)
         self._post(self._unlinked, link)
 
-    def received(self, link: LinkId, seq: int, message: Message) -> None:
+    def received(self, link: LinkId, seq: int, message: PeerMessage) -> None:
         """Queue a message received on the link."""
         self.counters["received"] += 1
         self._post(self._receive, link, seq, message)
@@ -437,7 +437,7 @@ class Driver:
     def _unlinked(self, now: Now, link: LinkId) -> None:
         self.replica.unlinked(link, now)
 
-    def _receive(self, now: Now, link: LinkId, seq: int, message: Message) -> None:
+    def _receive(self, now: Now, link: LinkId, seq: int, message: PeerMessage) -> None:
         self.replica.receive(link, seq, message, now)
 
     def _writable(self, now: Now, link: LinkId) -> None:

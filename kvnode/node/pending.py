@@ -8,7 +8,7 @@ from typing import Any, Final, Protocol
 import anyio
 
 from kvnode.core.effects import Change, Now, Wrote
-from kvnode.core.messages import Message
+from kvnode.core.messages import PeerMessage
 from kvnode.core.replica import Replica
 
 from .acks import AckLevel
@@ -18,7 +18,7 @@ from .errors import NodeError
 class Port(Protocol):
     """The output side of a link. Its methods never block or raise."""
 
-    def send(self, seq: int, message: Message) -> None:
+    def send(self, seq: int, message: PeerMessage) -> None:
         """Buffer a message, preserving order."""
 
     def flush(self) -> None:

@@ -14,7 +14,7 @@ from typing import BinaryIO, Final
 from . import files
 from .base import StoreError, StoreExists, StoreReadOnly
 from .fold import whole_copy
-from .fsck import Level, Report, check, present, read_only
+from .fsck import CheckReport, Level, check, present, read_only
 from .lock import FileLock
 from .sqlite import FILE_NAME
 from .sqlite_errors import reported
@@ -28,7 +28,7 @@ class BadBackup(StoreError):
 
     code = "bad_backup"
 
-    def __init__(self, path: str, report: Report) -> None:
+    def __init__(self, path: str, report: CheckReport) -> None:
         first = next(finding for finding in report.findings if finding.level is Level.ERROR)
         where = f"{first.path}: " if first.path else ""
         more = f" and {report.errors - 1} more" if report.errors > 1 else ""

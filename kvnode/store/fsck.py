@@ -64,7 +64,7 @@ class Finding:
 
 
 @dataclass(frozen=True, slots=True)
-class Report:
+class CheckReport:
     """The result of checking `file`. `findings` are the first :data:`MAX_FINDINGS`, `more` counts the rest; `entries`,
     `versions` and `incarnations` count sound data; `log_bytes` is the size of the log, or logs, beside the file.
     """
@@ -84,6 +84,9 @@ class Report:
     def is_sound(self) -> bool:
         """True if no data is lost."""
         return not self.errors
+
+
+Report = CheckReport  # its former name
 
 
 class _Collector:
@@ -116,8 +119,8 @@ class _Collector:
         else:
             self._more += 1
 
-    def report(self) -> Report:
-        return Report(
+    def report(self) -> CheckReport:
+        return CheckReport(
             file=self.path,
             bytes=os.path.getsize(self.path),
             log_bytes=sum(_size(f"{self.path}{suffix}") for suffix in ("-wal", *files.LOG_FILES)),
@@ -131,7 +134,7 @@ class _Collector:
         )
 
 
-def check(path: str) -> Report:
+def check(path: str) -> CheckReport:
     """Check every row of the store file at `path`.
 
     Raises :class:`.base.StoreError` if the file cannot be examined or has a newer schema.

@@ -12,7 +12,7 @@ from kvnode.codec import peer
 from kvnode.core.effects import Persist
 from kvnode.core.entry import Version, body_of, encode_record
 from kvnode.core.handshake import misfit
-from kvnode.core.messages import Ack, AckState, Check, Digest, Hello, Message
+from kvnode.core.messages import Ack, AckState, Check, Digest, Hello, PeerMessage
 from kvnode.core.path import Path
 from kvnode.core.ticks import Dot, Ticks
 from kvnode.node.clients import watch
@@ -23,7 +23,7 @@ from kvnode.testing.sim.releases import TOO_NEW, Dialect
 
 INC = "A~0123456789abcdef"
 HELLO = Hello(1, 1, "kvnode", "A", 7, None, (), ("behind",), None, 5, ())
-MESSAGES: list[Message] = [
+MESSAGES: list[PeerMessage] = [
     HELLO,
     Digest({INC: (1, 3)}, 9),
     Ack((AckState("A", 7, 1, {INC: (1, 3)}, None, None), AckState("B", 8, 2, {}, (), (), True, 40))),
@@ -40,7 +40,7 @@ def test_other_releases_say_the_same(release: int) -> None:
     said = [wire for seq in range(20) for wire in dialect.say(seq, MESSAGES[seq % 3 + 1])]
     heard = [peer.decode(payload) for _, payload in said]
     assert [framed.seq for framed in heard] == [number for number, _ in said] == list(range(len(said)))
-    known = [framed.message for framed in heard if type(framed.message) is not Message]
+    known = [framed.message for framed in heard if type(framed.message) is not PeerMessage]
     assert known == [MESSAGES[seq % 3 + 1] for seq in range(20)]
     assert (len(said) > 20) == (release > 0)
 

@@ -12,7 +12,7 @@ from kvnode.codec import peer as codec
 from kvnode.codec.framing import FrameError, frame
 from kvnode.core.effects import LinkId
 from kvnode.core.limits import Limits
-from kvnode.core.messages import Digest, Message, Versions
+from kvnode.core.messages import Digest, PeerMessage, Versions
 from kvnode.core.ticks import check_name
 from kvnode.transport.base import Connection
 
@@ -73,7 +73,7 @@ class PeerLink:
 
     # -- the driver's side -----------------------------------------------------------------------------------
 
-    def send(self, seq: int, message: Message) -> None:
+    def send(self, seq: int, message: PeerMessage) -> None:
         """Buffer a message from the replica."""
         self.awaits = self.awaits or isinstance(message, _ANSWERED)
         try:
@@ -107,7 +107,7 @@ class PeerLink:
 
     # -- the link layer --------------------------------------------------------------------------------------
 
-    def tell(self, message: Message) -> None:
+    def tell(self, message: PeerMessage) -> None:
         """Send a link-layer message."""
         data = frame(codec.encode(LINK_LEVEL, message))
         if self.connection.queue(data):

@@ -25,7 +25,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from kvnode.core.effects import LinkId
-from kvnode.core.messages import Message, Ping, PingAck, PingReq, Pong
+from kvnode.core.messages import PeerMessage, Ping, PingAck, PingReq, Pong
 
 LINK_MESSAGES: Final = (Ping, Pong, PingReq, PingAck)
 """Link-layer messages, which never reach the replica."""
@@ -56,7 +56,7 @@ class Tell:
     """Send this message on this link."""
 
     link: LinkId
-    message: Message
+    message: PeerMessage
 
 
 @dataclass(frozen=True, slots=True)
@@ -154,7 +154,7 @@ class Liveness:
         if watched is not None and watched.phase == "probing":
             watched.since = now
 
-    def received(self, link: LinkId, message: Message, now: int) -> list[Verdict]:
+    def received(self, link: LinkId, message: PeerMessage, now: int) -> list[Verdict]:
         """Handle one of :data:`LINK_MESSAGES`. Call :meth:`heard` first."""
         match message:
             case Ping(number):

@@ -22,7 +22,7 @@ from kvnode.codec import admin_messages as ip
 from kvnode.codec.framing import FrameError
 from kvnode.core.compare import Narrowing
 from kvnode.core.effects import LinkId
-from kvnode.core.messages import KeyRange, Message, PrintAsk, PrintTell
+from kvnode.core.messages import KeyRange, PeerMessage, PrintAsk, PrintTell
 from kvnode.core.path import Path, key_range_end
 from kvnode.core.ticks import Known
 from kvnode.node.clients.validation import RequestError, lacking, obtainable
@@ -65,7 +65,7 @@ class Verifier:
 
     # -- the link's side -------------------------------------------------------------------------------------
 
-    def received(self, link: PeerLink, message: Message) -> None:
+    def received(self, link: PeerLink, message: PeerMessage) -> None:
         """Handle one of :data:`VERIFY_MESSAGES` from the link layer."""
         if isinstance(message, PrintAsk):
             self._answer(link, message)

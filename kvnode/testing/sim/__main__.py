@@ -29,7 +29,7 @@ from .generate import Config, generate
 from .mutants.catalogue import MUTANTS
 from .mutants.table import hunt
 from .plan import Plan, PlanError, parse
-from .run import Report, run, run_plan
+from .run import SimReport, run, run_plan
 from .scenario import play
 from .shrink import shrink
 
@@ -139,7 +139,7 @@ def _one(plan: Plan, args: argparse.Namespace, again: str) -> int:
 
 def _many(seeds: range, config: Config, args: argparse.Namespace) -> int:
     started = time.monotonic()
-    failed: list[Report] = []
+    failed: list[SimReport] = []
     covered = Coverage()
     with _mapper(args.jobs) as mapper:
         for report in mapper(partial(run, config=config), seeds):
@@ -164,7 +164,7 @@ def _many(seeds: range, config: Config, args: argparse.Namespace) -> int:
     return 1 if failed else 0
 
 
-Mapper = Callable[[partial[Report], Iterable[int]], Iterator[Report]]
+Mapper = Callable[[partial[SimReport], Iterable[int]], Iterator[SimReport]]
 
 
 @contextmanager
@@ -174,14 +174,14 @@ def _mapper(jobs: int) -> Iterator[Mapper]:
         return
     with ProcessPoolExecutor(jobs) as pool:
 
-        def chunks(call: partial[Report], seeds: Iterable[int]) -> Iterator[Report]:
+        def chunks(call: partial[SimReport], seeds: Iterable[int]) -> Iterator[SimReport]:
             return pool.map(call, seeds, chunksize=4)
 
         yield chunks
         pool.shutdown(cancel_futures=True)
 
 
-def _failed(report: Report, args: argparse.Namespace, again: str) -> None:
+def _failed(report: SimReport, args: argparse.Namespace, again: str) -> None:
     """Print what broke, how to replay it, and a shrunk plan."""
     for broken in report.broken:
         say(f"  {broken}")
@@ -213,7 +213,7 @@ def _options(args: argparse.Namespace) -> str:
     return "".join(given) + (" --no-codec" if args.no_codec else "")
 
 
-def _line(report: Report) -> str:
+def _line(report: SimReport) -> str:
     verdict = "ok" if report.ok else "BROKEN " + ",".join(sorted({b.law for b in report.broken}))
     return (
         f"seed {report.plan.seed}: {verdict}; {len(report.plan.hosts)} nodes, {len(report.plan.steps)} steps, "

@@ -15,7 +15,7 @@ from typing import Final, NamedTuple
 import msgspec
 
 from kvnode.core.effects import Change, Now, Persist, Refused, Send
-from kvnode.core.messages import Message
+from kvnode.core.messages import PeerMessage
 from kvnode.core.path import Path
 from kvnode.core.replica import Replica
 
@@ -93,7 +93,7 @@ class _Cluster:
         self.ms = 0
         rng = Random(f"kvnode churn {seed}")
         self.nodes: Final = [_Node(name, rng, self.now()) for name in NAMES]
-        self._mail: deque[tuple[_Node, int, int, Message]] = deque()
+        self._mail: deque[tuple[_Node, int, int, PeerMessage]] = deque()
         for number, (a, b) in enumerate([(0, 1), (0, 2), (1, 2)], 1):
             one, two = self.nodes[a], self.nodes[b]
             one.ends[number], two.ends[number] = (two, number), (one, number)

@@ -9,7 +9,7 @@ from kvnode.core.coverage import ALL
 
 from . import happened
 from .clientsteps import STEPS
-from .run import Report
+from .run import SimReport
 
 _PER_HOUR_MS: Final = 3_600_000
 LONG: Final = 1_000
@@ -31,7 +31,7 @@ class Coverage:
         self.happened: Counter[str] = Counter()
         self.sizes: Counter[int] = Counter()
 
-    def add(self, report: Report) -> None:
+    def add(self, report: SimReport) -> None:
         """Add a run to the totals."""
         self.seeds += 1
         self.nodes += len(report.plan.hosts)

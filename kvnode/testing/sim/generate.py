@@ -10,7 +10,7 @@ from kvnode.core.view import SYSTEM_PATTERNS
 
 from .draw import Draw
 from .faults import FAULTS, WEIGHTS
-from .plan import HostPlan, Plan, Step, hang_together
+from .plan import HostPlan, Plan, SimStep, hang_together
 
 VOLATILE_PATTERN: Final = "v.#"
 MERGED_PATTERN: Final = "m.#"
@@ -127,21 +127,21 @@ def _paths(rng: Random) -> list[str]:
     return paths
 
 
-def _setting(draw: Draw) -> list[Step]:
+def _setting(draw: Draw) -> list[SimStep]:
     """Return the steps that configure volatile patterns and policies."""
     rng, steps = draw.rng, []
     if "v.a" in draw.paths:
-        steps.append(Step(rng.choice((10, 10, draw.at())), "volatile", (rng.choice(draw.full), VOLATILE_PATTERN)))
+        steps.append(SimStep(rng.choice((10, 10, draw.at())), "volatile", (rng.choice(draw.full), VOLATILE_PATTERN)))
     if "m.a" in draw.paths:
         policy = rng.choice(("max", "union"))
-        steps.append(Step(draw.at(), "policy", (rng.choice(draw.full), MERGED_PATTERN, policy)))
+        steps.append(SimStep(draw.at(), "policy", (rng.choice(draw.full), MERGED_PATTERN, policy)))
     return steps
 
 
 _LEVELS: Final = ("memory", "disk", "disk", "disk", "peer:1", "peer:2", "all")
 
 
-def _operations(draw: Draw, count: int) -> list[Step]:
+def _operations(draw: Draw, count: int) -> list[SimStep]:
     """Client operations: bursts and lulls, some paths hot."""
     rng = draw.rng
     steps = []
@@ -155,44 +155,44 @@ def _operations(draw: Draw, count: int) -> list[Step]:
     return steps
 
 
-def _operation(draw: Draw, at: int, host: str, path: str) -> Step:
+def _operation(draw: Draw, at: int, host: str, path: str) -> SimStep:
     rng = draw.rng
     kind = rng.choices(("write", "delete", "cas", "batch", "expire", "event"), (50, 25, 12, 5, 4, 4))[0]
     level = rng.choice(_LEVELS)
     if kind == "cas":
-        return Step(at, kind, (host, path, level, rng.choice(("fresh", "fresh", "absent", "stale"))))
+        return SimStep(at, kind, (host, path, level, rng.choice(("fresh", "fresh", "absent", "stale"))))
     if kind == "batch":
-        return Step(at, kind, (host, level, *(draw.path() for _ in range(rng.randint(2, 4)))))
+        return SimStep(at, kind, (host, level, *(draw.path() for _ in range(rng.randint(2, 4)))))
     if kind == "expire":
-        return Step(at, kind, (host, path, level, rng.choice((200, 2000, 15_000))))
-    return Step(at, kind, (host, path) if kind == "event" else (host, path, level))
+        return SimStep(at, kind, (host, path, level, rng.choice((200, 2000, 15_000))))
+    return SimStep(at, kind, (host, path) if kind == "event" else (host, path, level))
 
 
-def _readings(draw: Draw, config: Config) -> list[Step]:
+def _readings(draw: Draw, config: Config) -> list[SimStep]:
     """Return the lazy writes of some plans. Their node may crash, and write again before it is linked."""
-    rng, steps = draw.rng, list[Step]()
+    rng, steps = draw.rng, list[SimStep]()
     if rng.random() >= config.lazy / 100:
         return steps
     name, at = draw.name(), draw.at()
     paths = ["p.r", "q.r", draw.path()]
     for _ in range(rng.randint(3, 15)):
         at += rng.choice((5, 300, 900))
-        steps.append(Step(at, "write", (name, rng.choice(paths), "lazy")))
+        steps.append(SimStep(at, "write", (name, rng.choice(paths), "lazy")))
         if rng.random() < 0.25 and config.faults[1] and (config.only is None or "crash" in config.only):
             kind, level = rng.choice((("write", "lazy"), ("write", "lazy"), ("write", "disk"), ("delete", "disk")))
-            steps.append(Step(at + 100, "crash", (name, 50)))
-            steps.append(Step(at + 151, kind, (name, steps[-2].args[1], level)))
+            steps.append(SimStep(at + 100, "crash", (name, 50)))
+            steps.append(SimStep(at + 151, kind, (name, steps[-2].args[1], level)))
             at += 200
     return steps
 
 
-def _watchers(draw: Draw) -> list[Step]:
+def _watchers(draw: Draw) -> list[SimStep]:
     """Return the steps of clients that watch, disconnect, and resume on any node."""
     rng, steps = draw.rng, []
     for number in range(rng.choice((0, 0, 1, 2))):
         how = rng.choice(("all", "all", "latest"))
         for _ in range(rng.randint(1, 5)):
-            steps.append(Step(draw.at(), "watch", (number, rng.choice(draw.full), how)))
+            steps.append(SimStep(draw.at(), "watch", (number, rng.choice(draw.full), how)))
         if rng.random() < 0.5:
-            steps.append(Step(draw.at(), "unwatch", (number,)))
+            steps.append(SimStep(draw.at(), "unwatch", (number,)))
     return steps

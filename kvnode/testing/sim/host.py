@@ -9,7 +9,7 @@ from random import Random
 from typing import TYPE_CHECKING, Final
 
 from kvnode.core.effects import Acked, Close, Deliver, Effect, LinkId, Notify, Now, Persist, Report, Send
-from kvnode.core.messages import End, Event, Message, PathTell, Versions
+from kvnode.core.messages import End, Event, PathTell, PeerMessage, Versions
 from kvnode.core.path import pattern
 from kvnode.core.replica import Replica
 
@@ -203,7 +203,7 @@ class Process:
 
         self.feed(take)
 
-    def receive(self, link: LinkId, seq: int, data: bytes | Message) -> None:
+    def receive(self, link: LinkId, seq: int, data: bytes | PeerMessage) -> None:
         """Handle an incoming message."""
 
         def take(replica: Replica, now: Now) -> None:
@@ -260,7 +260,7 @@ class Process:
             for seq, data in self._spoken(effect):
                 conn.send(side, seq, data, heavy=heavy)
 
-    def _spoken(self, effect: Send) -> list[tuple[int, bytes | Message]]:
+    def _spoken(self, effect: Send) -> list[tuple[int, bytes | PeerMessage]]:
         """Encode a message as this host's release would, unless the plan bypasses the codec."""
         if not self.world.plan.codec:
             return [(effect.seq, effect.message)]

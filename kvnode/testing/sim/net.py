@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from random import Random
 from typing import TYPE_CHECKING, Final
 
-from kvnode.core.messages import Message
+from kvnode.core.messages import PeerMessage
 
 from .releases import TOO_NEW
 
@@ -70,7 +70,7 @@ class Wire:
     """A message in flight."""
 
     seq: int
-    data: bytes | Message
+    data: bytes | PeerMessage
     due: int
 
 
@@ -128,7 +128,7 @@ class Connection:
 
     # -- messages --------------------------------------------------------------------------------------------
 
-    def send(self, side: int, seq: int, data: bytes | Message, *, heavy: bool) -> None:
+    def send(self, side: int, seq: int, data: bytes | PeerMessage, *, heavy: bool) -> None:
         """Send a message, which may arrive late, twice or never. If `heavy`, notify the sender when it has drained."""
         pipe, noise = self.pipes[side], self.world.noise
         pipe.flying += 1

@@ -18,7 +18,7 @@ class PlanError(ValueError):
 
 
 @dataclass(frozen=True, slots=True)
-class Step:
+class SimStep:
     """An action `at` a virtual time, in milliseconds. See steps.py for the kinds."""
 
     at: int
@@ -27,6 +27,9 @@ class Step:
 
     def __str__(self) -> str:
         return f"{self.at:>7} {self.kind} {' '.join(map(str, self.args))}".rstrip()
+
+
+Step = SimStep  # its former name
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,12 +66,12 @@ class Plan:
     seed: int
     hosts: tuple[HostPlan, ...]
     edges: Edges
-    steps: tuple[Step, ...]
+    steps: tuple[SimStep, ...]
     limits: str = "tiny"
     codec: bool = True
     faults: tuple[str, ...] = ()
 
-    def with_steps(self, steps: tuple[Step, ...]) -> Plan:
+    def with_steps(self, steps: tuple[SimStep, ...]) -> Plan:
         """Return a copy with different steps."""
         return replace(self, steps=steps, faults=())
 
@@ -120,7 +123,7 @@ def parse(text: str) -> Plan:
     head: list[str] = []
     hosts: list[HostPlan] = []
     edges: list[tuple[str, str]] = []
-    steps: list[Step] = []
+    steps: list[SimStep] = []
     for number, line in enumerate(text.splitlines(), 1):
         words = line.split() if not line.lstrip().startswith("#") else []
         try:
@@ -134,7 +137,7 @@ def parse(text: str) -> Plan:
                 case ["edges", *pairs]:
                     edges += [_edge(pair) for pair in pairs]
                 case [at, kind, *args]:
-                    steps.append(Step(int(at), kind, tuple(map(_arg, args))))
+                    steps.append(SimStep(int(at), kind, tuple(map(_arg, args))))
                 case _:
                     raise PlanError("expected a host, edges or a step")
         except ValueError as error:

@@ -19,7 +19,7 @@ from typing import Any, Final
 import msgspec
 
 from kvnode.codec import peer as codec
-from kvnode.core.messages import PROTOCOL_MAX, Ack, AckState, Hello, Message
+from kvnode.core.messages import PROTOCOL_MAX, Ack, AckState, Hello, PeerMessage
 
 TOO_NEW: Final = 2
 _OLDER: Final = -1
@@ -37,7 +37,7 @@ class Dialect:
         self._release: Final = release
         self._shift = 0
 
-    def say(self, seq: int, message: Message) -> list[tuple[int, bytes]]:
+    def say(self, seq: int, message: PeerMessage) -> list[tuple[int, bytes]]:
         """Return the sequence numbers and payloads to send for a message."""
         payload = codec.encode(seq, self._hello(message) if isinstance(message, Hello) else message)
         if not self._release:
@@ -62,14 +62,14 @@ class Dialect:
         return msgspec.structs.replace(hello, protocol_min=oldest, protocol_max=newest, features=features)
 
 
-def _newer(kind: type[Message], fields: list[Any]) -> list[Any]:
+def _newer(kind: type[PeerMessage], fields: list[Any]) -> list[Any]:
     """Append fields that other nodes do not know."""
     if kind is Ack:
         fields[1] = [[*state, 0] for state in fields[1]]
     return [*fields, {"since": "later"}]
 
 
-def _older(kind: type[Message], fields: list[Any]) -> list[Any]:
+def _older(kind: type[PeerMessage], fields: list[Any]) -> list[Any]:
     """Remove trailing fields that have their default value."""
     if kind is Ack:
         fields[1] = [_trimmed(AckState, state, 0) for state in fields[1]]

@@ -25,7 +25,7 @@ _REST_FACTOR: Final = 40
 
 
 @dataclass(frozen=True, slots=True)
-class Report:
+class SimReport:
     """The result of a run.
 
     `trace` is empty unless requested, and `virtual_ms` is the end time. `marks` counts the rare branches taken, `steps`
@@ -55,12 +55,15 @@ class Report:
         return f"python -m kvnode.testing.sim --seed {self.plan.seed}"
 
 
-def run(seed: int, config: Config | None = None, *, keep_trace: bool = False) -> Report:
+Report = SimReport  # its former name
+
+
+def run(seed: int, config: Config | None = None, *, keep_trace: bool = False) -> SimReport:
     """Run one seed."""
     return run_plan(generate(seed, config), keep_trace=keep_trace)
 
 
-def run_plan(plan: Plan, *, keep_trace: bool = False, most_broken: int = MAX_BROKEN) -> Report:
+def run_plan(plan: Plan, *, keep_trace: bool = False, most_broken: int = MAX_BROKEN) -> SimReport:
     """Run a plan, stopping early after `most_broken` violations."""
     with _marks() as hit:
         world = World(plan, keep_trace=keep_trace, most_broken=most_broken)
@@ -71,7 +74,7 @@ def run_plan(plan: Plan, *, keep_trace: bool = False, most_broken: int = MAX_BRO
         except Exception:
             text = traceback.format_exc(limit=-6)
             world.brokens.append(Broken("no-crash", world.now, text))
-    return Report(
+    return SimReport(
         plan,
         world.trace_hash,
         world.events,

@@ -42,7 +42,7 @@ import msgspec
 
 from kvnode.core.effects import Change, Refused
 from kvnode.core.entry import Siblings
-from kvnode.core.messages import Message, PathTell, Versions
+from kvnode.core.messages import PathTell, PeerMessage, Versions
 from kvnode.core.path import Path
 from kvnode.core.policy import live
 from kvnode.core.ticks import name_of
@@ -75,14 +75,14 @@ class _Stage(World):
         super().__init__(Plan(0, (), (), (), "scenario"))
         self.holds: dict[tuple[str, str], bytes] = {}
 
-    def about_to_send(self, conn: Connection, side: int, message: Message) -> None:
+    def about_to_send(self, conn: Connection, side: int, message: PeerMessage) -> None:
         """Hold the pipe, starting with the first message that carries the path."""
         key = self.holds.get((conn.ends[side].label, conn.ends[1 - side].label))
         if key is not None and key in _keys(message):
             conn.pipes[side].held = True
 
 
-def _keys(message: Message) -> set[bytes]:
+def _keys(message: PeerMessage) -> set[bytes]:
     if isinstance(message, Versions):
         return {v.key for v in message.versions}
     if isinstance(message, PathTell):

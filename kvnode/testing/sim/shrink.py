@@ -6,13 +6,13 @@ from collections.abc import Callable
 from typing import Final
 
 from .plan import Plan
-from .run import Report, run_plan
+from .run import SimReport, run_plan
 
-Keep = Callable[[Report], bool]
+Keep = Callable[[SimReport], bool]
 """A predicate that is true if a run still shows the behaviour of interest."""
 
 
-def shrink(report: Report, *, keep: Keep | None = None, budget: int = 400) -> Report:
+def shrink(report: SimReport, *, keep: Keep | None = None, budget: int = 400) -> SimReport:
     """Find a smaller plan that breaks one of the same laws, or that satisfies `keep`, in about `budget` runs."""
     laws = {b.law for b in report.broken}
     search = _Search(report, keep or (lambda got: bool({b.law for b in got.broken} & laws)), budget)
@@ -22,7 +22,7 @@ def shrink(report: Report, *, keep: Keep | None = None, budget: int = 400) -> Re
 
 
 class _Search:
-    def __init__(self, report: Report, keep: Keep, budget: int) -> None:
+    def __init__(self, report: SimReport, keep: Keep, budget: int) -> None:
         self.best = report
         self._keep: Final = keep
         self._left = budget

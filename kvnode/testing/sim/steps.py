@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final
 from . import clientsteps, hoststeps, linksteps
 
 if TYPE_CHECKING:
-    from .plan import Step
+    from .plan import SimStep
     from .world import World
 
 _STEPS: Final[dict[str, Callable[..., None]]] = clientsteps.STEPS | linksteps.STEPS | hoststeps.STEPS
@@ -19,7 +19,7 @@ _DOUBTS: Final = frozenset({"damage", "doubt", "tear"})
 KINDS: Final = frozenset(_STEPS)
 
 
-def perform(world: World, step: Step) -> None:
+def perform(world: World, step: SimStep) -> None:
     """Perform one step. It does nothing if it does not apply."""
     world.log("step", step.kind, *step.args)
     world.performed[step.kind] += 1

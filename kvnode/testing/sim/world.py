@@ -11,7 +11,7 @@ from typing import Any, Final, NamedTuple
 
 from kvnode.codec import peer as codec
 from kvnode.core.limits import Limits
-from kvnode.core.messages import Message
+from kvnode.core.messages import PeerMessage
 from kvnode.core.ticks import Dot
 
 from . import happened
@@ -206,15 +206,15 @@ class World:
 
     # -- messages --------------------------------------------------------------------------------------------
 
-    def decode(self, seq: int, data: bytes | Message) -> Message:
+    def decode(self, seq: int, data: bytes | PeerMessage) -> PeerMessage:
         """Decode an incoming message, unless it bypassed the codec."""
-        if isinstance(data, Message):
+        if isinstance(data, PeerMessage):
             return data
         framed = codec.decode(data)
         assert framed.seq == seq
         return framed.message
 
-    def about_to_send(self, conn: Connection, side: int, message: Message) -> None:
+    def about_to_send(self, conn: Connection, side: int, message: PeerMessage) -> None:
         """Do nothing. Scenarios override this to hold messages back."""
 
     # -- edges -----------------------------------------------------------------------------------------------

@@ -18,7 +18,7 @@ from kvnode.client import KvError
 from kvnode.testing.console import say, timed_say
 from kvnode.testing.processes import ProcessError
 
-from .run import Plan, soak, write_csv
+from .run import SoakPlan, soak, write_csv
 
 LEAST_NODES = 2
 
@@ -26,7 +26,7 @@ LEAST_NODES = 2
 def main(argv: list[str] | None = None) -> int:
     """Run the command. Return 0 if everything stayed flat, 1 if something grew, or 2 if the test could not run."""
     args = _parser().parse_args(argv)
-    plan = Plan(load_s=args.hours * 3600 + args.minutes * 60, nodes=args.nodes, rate=args.rate)
+    plan = SoakPlan(load_s=args.hours * 3600 + args.minutes * 60, nodes=args.nodes, rate=args.rate)
     if plan.load_s <= 0 or plan.nodes < LEAST_NODES or plan.rate <= 0:
         say("soak: needs a duration (--minutes or --hours), at least two nodes, and a rate above 0")
         return 2

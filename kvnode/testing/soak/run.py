@@ -40,7 +40,7 @@ Say = Callable[[str], None]
 
 
 @dataclass(frozen=True, slots=True)
-class Plan:
+class SoakPlan:
     """The parameters of a soak test. `rate` is the total number of calls per second."""
 
     load_s: float
@@ -67,8 +67,11 @@ class Plan:
         return min(max(self.load_s / 10, 3.0), 60.0)
 
 
+Plan = SoakPlan  # its former name
+
+
 @dataclass(slots=True)
-class Report:
+class SoakReport:
     """The result of a soak test."""
 
     rows: list[Row] = field(default_factory=list)
@@ -96,6 +99,9 @@ class Report:
         return [head, *(f"{_mark(v)} {v.subject:<7} {v.what:<12} {v.text}" for v in self.verdicts)]
 
 
+Report = SoakReport  # its former name
+
+
 def _mark(verdict: Verdict) -> str:
     return "ok  " if verdict.ok else "FAIL"
 
@@ -103,9 +109,9 @@ def _mark(verdict: Verdict) -> str:
 class Soak:
     """A soak test on running nodes. Only the last node is ever restarted."""
 
-    def __init__(self, plan: Plan, nodes: Sequence[NodeProcess], links: Sequence[Proxy], say: Say) -> None:
+    def __init__(self, plan: SoakPlan, nodes: Sequence[NodeProcess], links: Sequence[Proxy], say: Say) -> None:
         self.plan: Final = plan
-        self.report: Final = Report()
+        self.report: Final = SoakReport()
         self._nodes: Final = tuple(nodes)
         self._links: Final = tuple(links)
         self._say: Final = say
@@ -113,7 +119,7 @@ class Soak:
         self._lasting: Final = tuple(node.name for node in nodes[:-1])
         self._began: Final = time.monotonic()
 
-    async def run(self) -> Report:
+    async def run(self) -> SoakReport:
         """Run all phases. Raises KvError or ProcessError if the nodes fail to run."""
         plan, meters = self.plan, self._meters.values()
         self._say(f"warming up for {plan.warm_up_s:.0f} s")
@@ -228,14 +234,14 @@ async def _counts_of(node: NodeProcess) -> Counts:
 # -- a whole run ---------------------------------------------------------------------------------------------
 
 
-async def soak(plan: Plan, folder: Path, say: Say) -> Report:
+async def soak(plan: SoakPlan, folder: Path, say: Say) -> SoakReport:
     """Run a soak test in `folder`. Raises ProcessError or KvError if the nodes fail to run."""
     async with _cluster(plan, folder) as (nodes, links):
         return await Soak(plan, nodes, links, say).run()
 
 
 @asynccontextmanager
-async def _cluster(plan: Plan, folder: Path) -> AsyncIterator[tuple[list[NodeProcess], list[Proxy]]]:
+async def _cluster(plan: SoakPlan, folder: Path) -> AsyncIterator[tuple[list[NodeProcess], list[Proxy]]]:
     """Run nodes n1, n2 and so on. Each dials the earlier ones, with one proxy per link."""
     nodes: list[NodeProcess] = []
     links: list[Proxy] = []

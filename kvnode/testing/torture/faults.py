@@ -16,7 +16,7 @@ from .cluster import Cluster
 from .history import Fault, History, WriteOf
 from .load import Recorder
 from .network import Cut
-from .plan import Round, Step
+from .plan import FaultStep, Round
 
 HEAL_LIMIT_S: Final = 90.0
 POLL_S: Final = 0.05
@@ -65,7 +65,7 @@ class Faults:
 
     # -- doing -----------------------------------------------------------------------------------------------
 
-    async def _do(self, step: Step) -> None:
+    async def _do(self, step: FaultStep) -> None:
         self.done[step.what] = self.done.get(step.what, 0) + 1
         if step.what == "block":
             await self._block(step.cuts)

@@ -20,7 +20,7 @@ What = Literal["kill", "start", "stop", "cont", "block"]
 
 
 @dataclass(frozen=True, slots=True)
-class Step:
+class FaultStep:
     """A node fault or a new set of blocked directions, `at_s` seconds into its round."""
 
     at_s: float
@@ -29,13 +29,16 @@ class Step:
     cuts: frozenset[Cut] = frozenset()
 
 
+Step = FaultStep  # its former name
+
+
 @dataclass(frozen=True, slots=True)
 class Round:
     """Faults in time order. By `length_s` all nodes are running again, and the network is then healed."""
 
     shape: str
     length_s: float
-    steps: tuple[Step, ...]
+    steps: tuple[FaultStep, ...]
 
 
 def make_plan(
@@ -55,21 +58,21 @@ def _round(rng: random.Random, nodes: Sequence[str], shape: str, kills: int, len
     spared = [node for node in nodes if all(step.node != node for step in steps)]
     if spared and rng.random() < STOP_SHARE:
         node, begin = rng.choice(spared), rng.uniform(0, length_s / 2)
-        steps += [Step(begin, "stop", node), Step(rng.uniform(begin, length_s), "cont", node)]
+        steps += [FaultStep(begin, "stop", node), FaultStep(rng.uniform(begin, length_s), "cont", node)]
     return Round(shape, length_s, tuple(sorted(steps, key=lambda step: step.at_s)))
 
 
-def _kills(rng: random.Random, nodes: Sequence[str], kills: int, length_s: float) -> list[Step]:
+def _kills(rng: random.Random, nodes: Sequence[str], kills: int, length_s: float) -> list[FaultStep]:
     """Plan kills, one or occasionally two at a time. Each node restarts before the next kill."""
-    steps: list[Step] = []
+    steps: list[FaultStep] = []
     part_s = length_s / max(kills, 1)
     at = 0
     while at < kills:
         together = 2 if at + 1 < kills and len(nodes) > 2 and rng.random() < 0.3 else 1
         begin = at * part_s + rng.uniform(0.1, 0.4) * part_s
         for node in rng.sample(nodes, together):
-            steps.append(Step(begin, "kill", node))
-            steps.append(Step(begin + rng.uniform(0.05, 0.5) * part_s, "start", node))
+            steps.append(FaultStep(begin, "kill", node))
+            steps.append(FaultStep(begin + rng.uniform(0.05, 0.5) * part_s, "start", node))
         at += together
     return steps
 
@@ -77,26 +80,26 @@ def _kills(rng: random.Random, nodes: Sequence[str], kills: int, length_s: float
 # -- shapes of cuts ------------------------------------------------------------------------------------------
 
 
-def _cuts(rng: random.Random, nodes: Sequence[str], shape: str, length_s: float) -> list[Step]:
+def _cuts(rng: random.Random, nodes: Sequence[str], shape: str, length_s: float) -> list[FaultStep]:
     order = rng.sample(nodes, len(nodes))
     if shape == "swizzle":
         return _swizzle(rng, order, length_s)
     cuts = _SHAPES[shape](order)
-    return [Step(rng.uniform(0, length_s / 4), "block", cuts=cuts)] if cuts else []
+    return [FaultStep(rng.uniform(0, length_s / 4), "block", cuts=cuts)] if cuts else []
 
 
-def _swizzle(rng: random.Random, nodes: Sequence[str], length_s: float) -> list[Step]:
+def _swizzle(rng: random.Random, nodes: Sequence[str], length_s: float) -> list[FaultStep]:
     """Nodes are cut off one by one and come back in another order (after FoundationDB's swizzle-clogging)."""
     out = nodes[: max(len(nodes) // 2, 1)]
     moments = sorted(rng.uniform(0, length_s) for _ in range(2 * len(out)))
     gone: list[str] = []
-    steps: list[Step] = []
+    steps: list[FaultStep] = []
     for moment, (node, leaves) in zip(
         moments, [(n, True) for n in out] + [(n, False) for n in rng.sample(out, len(out))], strict=True
     ):
         gone = [*gone, node] if leaves else [other for other in gone if other != node]
         cuts = partition([n for n in nodes if n not in gone], *[[n] for n in gone])
-        steps.append(Step(moment, "block", cuts=cuts))
+        steps.append(FaultStep(moment, "block", cuts=cuts))
     return steps
 
 

@@ -52,7 +52,7 @@ class Config:
 
 
 @dataclass(slots=True)
-class Report:
+class TortureReport:
     """The result of a run.
 
     `counts` has the number of history records by kind. For `done` and `healing_s`, see :class:`~.faults.Faults`.
@@ -88,7 +88,10 @@ class Report:
         ]
 
 
-async def torture(config: Config, folder: Path, say: Say) -> Report:
+Report = TortureReport  # its former name
+
+
+async def torture(config: Config, folder: Path, say: Say) -> TortureReport:
     """Run the test, leaving history, stores, logs and dumps in `folder`. Raises NetworkError or ProcessError."""
     rng = random.Random(config.seed)
     names = [chr(ord("a") + at) for at in range(config.nodes)]
@@ -99,7 +102,7 @@ async def torture(config: Config, folder: Path, say: Say) -> Report:
         sockets = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="kv-")))  # their paths must be short
         cluster = await run_sync(stack.enter_context, running_cluster(network, folder, sockets))
         history = stack.enter_context(History(folder / "history.jsonl", time.monotonic_ns))
-        report = Report(config, network.kind, history.counts)
+        report = TortureReport(config, network.kind, history.counts)
         await _Run(report, cluster, history, rng, say).whole(plan)
     for node, text in report.dumps.items():
         (folder / f"{node}.dump").write_text(text, encoding="utf-8")
@@ -112,7 +115,7 @@ async def torture(config: Config, folder: Path, say: Say) -> Report:
 class _Run:
     """The phases of :func:`torture` after the nodes have started."""
 
-    def __init__(self, report: Report, cluster: Cluster, history: History, rng: random.Random, say: Say) -> None:
+    def __init__(self, report: TortureReport, cluster: Cluster, history: History, rng: random.Random, say: Say) -> None:
         self._report: Final = report
         self._config: Final = report.config
         self._cluster: Final = cluster

@@ -26,7 +26,7 @@ def version(
 
 
 KEY = PATH.key
-ALL: list[m.Message] = [
+ALL: list[m.PeerMessage] = [
     m.Hello(1, 2, "kvnode", "A", 2**64 - 1, A, (B,), ("behind",), ("a.#",), 2**64 - 1, (("B", 1), ("C", 2**64 - 1))),
     m.Hello(1, 1, "", "A", 0, None, (), (), None, 0, ()),
     m.Digest({A: (1, 2), B: (1, 3, 5, 9)}, 77),
@@ -57,7 +57,7 @@ ALL: list[m.Message] = [
 ]
 
 
-def fields(of: m.Message) -> Any:
+def fields(of: m.PeerMessage) -> Any:
     """A message with its versions as plain tuples: versions are equal if their dots and bodies are, which is too little
     here.
     """
@@ -77,7 +77,7 @@ def _plain(what: Any) -> Any:
             what.kind,
             what.expiry,
         )
-    if isinstance(what, m.Message | m.AckState):
+    if isinstance(what, m.PeerMessage | m.AckState):
         return (type(what).__name__, *(_plain(getattr(what, f)) for f in what.__struct_fields__))
     if isinstance(what, tuple):
         return tuple(_plain(w) for w in what)
@@ -85,7 +85,7 @@ def _plain(what: Any) -> Any:
 
 
 @pytest.mark.parametrize("message", ALL, ids=lambda message: type(message).__name__)
-def test_every_message_comes_back(message: m.Message) -> None:
+def test_every_message_comes_back(message: m.PeerMessage) -> None:
     framed = decode(encode(7, message))
     assert framed.seq == 7
     assert fields(framed.message) == fields(message)
@@ -93,8 +93,8 @@ def test_every_message_comes_back(message: m.Message) -> None:
 
 
 def test_every_message_type_is_tested_here() -> None:
-    kinds = {kind for kind in vars(m).values() if isinstance(kind, type) and issubclass(kind, m.Message)}
-    assert {type(message) for message in ALL} == kinds - {m.Message}
+    kinds = {kind for kind in vars(m).values() if isinstance(kind, type) and issubclass(kind, m.PeerMessage)}
+    assert {type(message) for message in ALL} == kinds - {m.PeerMessage}
 
 
 def test_tags_are_as_documented() -> None:
@@ -154,11 +154,11 @@ def test_a_node_that_does_not_say_whether_a_writer_waits_has_one_that_does() -> 
 
 def test_an_unknown_message_is_a_bare_one() -> None:
     framed = decode(msgpack.packb([5, [63, "of", {"a": "newer"}, b"version"]]))
-    assert framed == (5, m.Message())
+    assert framed == (5, m.PeerMessage())
 
 
 @pytest.mark.parametrize("message", ALL, ids=lambda message: type(message).__name__)
-def test_fields_that_a_newer_version_appends_are_ignored(message: m.Message) -> None:
+def test_fields_that_a_newer_version_appends_are_ignored(message: m.PeerMessage) -> None:
     seq, sent = msgpack.unpackb(encode(5, message), strict_map_key=False)
     framed = decode(msgpack.packb([seq, [*sent, "of", {"a": "newer version"}]]))
     assert fields(framed.message) == fields(message)

@@ -7,7 +7,7 @@ import pytest
 from kvnode.codec import peer
 from kvnode.core.effects import Change
 from kvnode.core.limits import Limits
-from kvnode.core.messages import MORE_LINKS, Ack, AckState, Digest, Hello, Message, MoreLinks, Versions
+from kvnode.core.messages import MORE_LINKS, Ack, AckState, Digest, Hello, MoreLinks, PeerMessage, Versions
 from kvnode.core.path import Path
 from kvnode.core.ticks import Dot, Ticks, incarnation
 from tests.support.replicas import Net, enc, linked
@@ -511,7 +511,7 @@ def test_links_that_come_up_together_are_told_together() -> None:
 def told_links(net: Net, source: str, target: str) -> list[tuple[str, list[str]]]:
     """What a node said of its own links: the kind of message, and the names."""
     out = []
-    for message in net.sent(Message, source, target):
+    for message in net.sent(PeerMessage, source, target):
         if isinstance(message, MoreLinks):
             out.append(("more", [name for name, _ in message.links]))
         elif isinstance(message, Ack):

@@ -10,7 +10,7 @@ import pytest
 from kvnode.codec import peer
 from kvnode.core.entry import Version, extra_of
 from kvnode.core.hlc import MAX_STAMP, stamp_of
-from kvnode.core.messages import Ack, Check, Digest, End, Message, PathTell, Versions
+from kvnode.core.messages import Ack, Check, Digest, End, PathTell, PeerMessage, Versions
 from kvnode.core.path import Path
 from kvnode.core.ticks import MAX_TICK, Dot, incarnation
 from tests.support.replicas import WALL, enc, linked
@@ -105,7 +105,7 @@ def test_strange_versions_do_no_harm(changed: dict[str, Any]) -> None:
     assert not [c for label in "AB" for c in net.nodes[label].closed]
 
 
-def hostile_messages(own: str) -> list[Message]:
+def hostile_messages(own: str) -> list[PeerMessage]:
     """Structurally valid, and wrong. `own` is the replica's running incarnation."""
     x, y = Path.parse("x").key, Path.parse("y").key
     return [

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from kvnode.core.effects import Change, Refused
-from kvnode.core.messages import Ack, AckState, Digest, End, Message, Versions
+from kvnode.core.messages import Ack, AckState, Digest, End, PeerMessage, Versions
 from kvnode.core.path import Path
 from kvnode.core.ticks import Dot, Incarnation, Ticks, is_incarnation, name_of, volatile_twin
 from tests.support.replicas import Net, dec, enc
@@ -112,7 +112,7 @@ def test_a_partial_replica_is_no_member() -> None:
 # -- told of more than was given out -----------------------------------------------------------------------------------
 
 
-def claims(inc: Incarnation) -> dict[str, list[Message]]:
+def claims(inc: Incarnation) -> dict[str, list[PeerMessage]]:
     """Every way in which a peer may tell that it knows ticks 1..9 of an incarnation."""
     everything = {inc: (1, 10)}
     return {

@@ -16,7 +16,7 @@ from kvnode.core.messages import (
     DigestParts,
     End,
     Hello,
-    Message,
+    PeerMessage,
     PrintAsk,
     Versions,
 )
@@ -312,7 +312,7 @@ def test_a_cut_session_yields_no_ranges() -> None:
     assert net.converged()
 
 
-def deliver_drained(net: Net) -> list[Message]:
+def deliver_drained(net: Net) -> list[PeerMessage]:
     """Deliver one message from A to B and let A hear that its queue drained."""
     out = net.deliver("A", "B", 1)
     for link in net.links_of("A", "B"):

@@ -11,7 +11,7 @@ import pytest
 
 from kvnode.codec.values import pack
 from kvnode.core.effects import Change, Loaded, Now, Persist
-from kvnode.core.messages import Hello, Message
+from kvnode.core.messages import Hello, PeerMessage
 from kvnode.core.path import Path
 from kvnode.core.replica import Replica
 from kvnode.node import acks
@@ -365,7 +365,7 @@ class Recorder:
     def __init__(self) -> None:
         self.log: list[Any] = []
 
-    def send(self, seq: int, message: Message) -> None:
+    def send(self, seq: int, message: PeerMessage) -> None:
         self.log.append((seq, message))
 
     def flush(self) -> None:

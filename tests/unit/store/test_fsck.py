@@ -17,7 +17,7 @@ from kvnode.core.entry import encode_record
 from kvnode.core.ticks import Ticks
 from kvnode.store.base import NoStore, StoreTooNew
 from kvnode.store.files import PAGE_BYTES
-from kvnode.store.fsck import MAX_FINDINGS, Finding, Level, Report, check
+from kvnode.store.fsck import MAX_FINDINGS, CheckReport, Finding, Level, check
 from kvnode.store.sqlite import FILE_NAME, SqliteStore
 from kvnode.testing.store_bench import INC, persist, refused
 from tests.support.records import COUNT, entries, path_of, store_of, version
@@ -41,7 +41,7 @@ def raw(file: Path) -> Raw:
     return run
 
 
-def errors(report: Report) -> list[Finding]:
+def errors(report: CheckReport) -> list[Finding]:
     assert report.errors == len([f for f in report.findings if f.level is Level.ERROR])
     return [finding for finding in report.findings if finding.level is Level.ERROR]
 

@@ -79,7 +79,7 @@ class Mutant:
         return " ".join((self.patches[0].replacement.__doc__ or "").split())
 
 
-class Outcome(NamedTuple):
+class HuntResult(NamedTuple):
     """The result for a mutant: the law that caught it (None if it survived), where, and the runs and CPU time used."""
 
     law: str | None
@@ -89,7 +89,10 @@ class Outcome(NamedTuple):
     seconds: float
 
 
-def catch(mutant: Mutant) -> Outcome:
+Outcome = HuntResult  # its former name
+
+
+def catch(mutant: Mutant) -> HuntResult:
     """Run the mutant until it breaks a law in a run that passes without it.
 
     Raises NotPlanted if the mutant does not apply, or crashes.
@@ -108,7 +111,7 @@ def catch(mutant: Mutant) -> Outcome:
             raise NotPlanted(f"{mutant.name} crashes in {run.name}: {text}")
         if run.do():
             continue
-        return Outcome(law, run.name, text, tries, time.process_time() - began)
+        return HuntResult(law, run.name, text, tries, time.process_time() - began)
     if idle:
         raise NotPlanted(f"{mutant.name}: never executed: {', '.join(idle)}")
-    return Outcome(None, "", "", len(mutant.runs), time.process_time() - began)
+    return HuntResult(None, "", "", len(mutant.runs), time.process_time() - began)

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from kvnode.core.effects import LinkId, Now
 from kvnode.core.entry import Merged, Siblings, Version, merge, vector_over
 from kvnode.core.identity import Identity
-from kvnode.core.messages import Message
+from kvnode.core.messages import PeerMessage
 from kvnode.core.peer_state import PeerState
 from kvnode.core.replica import Replica
 from kvnode.core.ticks import Incarnation
@@ -53,7 +53,7 @@ def mint_the_stored_incarnation(self: Identity, now: Now, more: set[Incarnation]
     self._record(set(), more or set(), now)
 
 
-def receive_whatever_comes(self: Replica, link_id: LinkId, seq: int, message: Message, now: Now) -> None:
+def receive_whatever_comes(self: Replica, link_id: LinkId, seq: int, message: PeerMessage, now: Now) -> None:
     """Sequence numbers are ignored, so lost and duplicated messages go unnoticed."""
     link: PeerState | None = self.links.get(link_id)
     if link is not None:
