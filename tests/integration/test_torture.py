@@ -42,6 +42,7 @@ def test_no_law_breaks_under_kills_and_cuts(tmp_path: Path, capsys: pytest.Captu
     assert report.done["kill"] == report.done["start"] == 3
     assert report.done.get("stop", 0) + report.done.get("block", 0) > 0
     assert report.counts["ok"] > 10
+    assert "lost reading" in report.done
 
 
 # -- a long partition ----------------------------------------------------------------------------------------

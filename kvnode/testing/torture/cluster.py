@@ -10,6 +10,7 @@ from typing import Any, Final
 
 from kvnode.testing.processes import NodeProcess
 
+from .history import LAZY_MS
 from .network import Network
 
 
@@ -45,6 +46,7 @@ def _node(network: Network, host: str, folder: Path, sockets: Path) -> NodeProce
         wrapper=place.wrapper,
         socket=sockets / host,
         args=place.args,
+        env={"KVNODE_LIMITS_MAX_LAZY_MS": str(LAZY_MS)},
     )
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Final
 
 import anyio
@@ -15,7 +15,7 @@ from kvnode.testing.processes import ProcessError
 from .cluster import Cluster
 from .history import Fault, History, WriteOf
 from .load import Recorder
-from .network import Cut
+from .network import Cut, partition
 from .plan import FaultStep, Round
 
 HEAL_LIMIT_S: Final = 90.0
@@ -63,6 +63,35 @@ class Faults:
         self.healing_s.append(took_s)
         return took_s
 
+    async def lose_reading(self, name: str) -> None:
+        """Kill a node whose reading has reached the others, and write the path again there while it is cut off.
+
+        Return once all nodes show the new value alone. There must be no other load, which would store the reading.
+        """
+        hand, path = self._hands[name], f"reading.{self._hands[name].name}.lost"
+        node, others = self._cluster.nodes[name], set(self._hands) - {name}
+        await self._report(hand, path, self._hands.values())
+        await self._block(partition({name}, others))
+        self._history.add(Fault(self._history.now, "kill", name))
+        await run_sync(node.kill)
+        self._history.add(Fault(self._history.now, "start", name))
+        await run_sync(node.start)
+        while (found := await hand.read(path)) is None:  # noqa: ASYNC110  # the client is reconnecting
+            await anyio.sleep(POLL_S)
+        self.done["lost reading"] = self.done.get("lost reading", 0) + (not found)
+        await self._report(hand, path, (hand,))
+        await self._block(frozenset())
+        await self._until_seen(await self._write_probes())
+        for other in self._hands.values():
+            await _until_one_value(other, path)
+
+    async def _report(self, hand: Recorder, path: str, readers: Iterable[Recorder]) -> None:
+        """Write a reading, and wait until these clients see it."""
+        while not await hand.write(WriteOf(path, hand.value()), ack="lazy"):  # noqa: ASYNC110  # as above
+            await anyio.sleep(POLL_S)
+        for reader in readers:
+            await _until_one_value(reader, path)
+
     # -- doing -----------------------------------------------------------------------------------------------
 
     async def _do(self, step: FaultStep) -> None:
@@ -105,6 +134,11 @@ class Faults:
         async with anyio.create_task_group() as tasks:
             for hand in self._hands.values():
                 tasks.start_soon(_until_node_shows, hand, probes)
+
+
+async def _until_one_value(hand: Recorder, path: str) -> None:
+    while len(await hand.read(path) or ()) != 1:  # noqa: ASYNC110  # every read goes into the history
+        await anyio.sleep(POLL_S)
 
 
 async def _until_node_shows(hand: Recorder, probes: Mapping[str, str]) -> None:

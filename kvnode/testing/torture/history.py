@@ -17,6 +17,9 @@ from typing import IO, Final, Self
 
 import msgspec
 
+LAZY_MS: Final = 2_000
+"""The time within which the nodes of a run store lazy writes."""
+
 
 class WriteOf(msgspec.Struct, frozen=True, omit_defaults=True):
     """One write of an operation.
@@ -53,6 +56,7 @@ class Ok(_Record, frozen=True):
     dots: tuple[str, ...] = ()
     live: Mapping[str, str] = {}
     stale: bool = False
+    conflict: bool = False
 
 
 class Stands(_Record, frozen=True):

@@ -78,16 +78,16 @@ class Recorder:
         history, op = self._history, self._history.number()
         history.add(Invoke(history.now, op, self.name, self.node, path=path))
         live: dict[str, str] = {}
-        stale = False
+        stale = conflict = False
         try:
             reading = await self.client.get(path)
-            live, stale = live_of(reading), reading.stale
+            live, stale, conflict = live_of(reading), reading.stale, reading.conflict
         except NotFound:
             pass
         except KvError as err:
             history.add(Fail(history.now, op, err.code))
             return None
-        history.add(Ok(history.now, op, live=live, stale=stale))
+        history.add(Ok(history.now, op, live=live, stale=stale, conflict=conflict))
         return tuple(live)
 
 
@@ -144,6 +144,7 @@ class Load:
             self._read_shared: 15,
             self._compare_and_set: 12,
             self._batch: 7,
+            self._report: 15,
         }
 
     async def run(self, stop: anyio.Event) -> None:
@@ -170,6 +171,12 @@ class Load:
     async def _set_own(self) -> None:
         path = f"own.{self._client.name}.n{self._rng.randrange(OWN_PATHS)}"
         await self._client.write(WriteOf(path, self._client.value()), ack=self._ack())
+
+    async def _report(self) -> None:
+        """Write a reading lazily, after looking at the previous one."""
+        path = f"reading.{self._client.name}.n{self._rng.randrange(OWN_PATHS)}"
+        await self._client.read(path)
+        await self._client.write(WriteOf(path, self._client.value()), ack="lazy")
 
     async def _set_shared(self) -> None:
         await self._client.write(WriteOf(self._shared(), self._client.value()), ack=self._ack())

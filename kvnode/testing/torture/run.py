@@ -80,6 +80,7 @@ class TortureReport:
             f"seed {self.config.seed}: {self.config.nodes} nodes on {self.network}",
             f"{counts.get('invoke', 0)} operations ({answers}), {counts.get('seen', 0)} items of watches",
             f"{done.get('kill', 0)} kills, {done.get('stop', 0)} stops, {done.get('block', 0)} cuts",
+            f"readings that were lost at one node and came back from another: {done.get('lost reading', 0)}",
             f"{len(self.healing_s)} healings, {healing}; all quiet {self.quiet_s:.2f} s after the load",
             f"{status['entries']} entries; conflicts and tombstones {left}",
             f"reports of the nodes: {', '.join(sorted(reports)) or 'none'}",
@@ -133,7 +134,9 @@ class _Run:
                     tasks.start_soon(watcher.run)
                 for hand in hands.values():
                     tasks.start_soon(self._watch_anew, hand)
-                await self._under_load(loads, plan, Faults(self._cluster, hands, self._history))
+                faults = Faults(self._cluster, hands, self._history)
+                await self._under_load(loads, plan, faults)
+                await self._lose_reading(faults, next(iter(hands)))
                 await self._quiet(list(hands.values()))
                 await self._finish(watchers)
                 tasks.cancel_scope.cancel()
@@ -178,6 +181,14 @@ class _Run:
                 if healed_s == float("inf"):
                     self._report.violations.append(Violation("healing", f"round {number}", "it takes too long"))
             stop.set()
+
+    async def _lose_reading(self, faults: Faults, node: str) -> None:
+        if not self._config.kills:
+            return
+        with anyio.move_on_after(QUIET_LIMIT_S) as limit:
+            await faults.lose_reading(node)
+        if limit.cancelled_caught:
+            self._report.violations.append(Violation("false conflict", node, "a lost reading is never replaced"))
 
     async def _quiet(self, hands: list[Recorder]) -> None:
         """Wait until the nodes report agreement, then dump them."""

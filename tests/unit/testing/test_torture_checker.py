@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from kvnode.testing.processes import environment
-from kvnode.testing.torture.history import History, read_history
+from kvnode.testing.torture.history import History, Invoke, Ok, read_history
 from tests.support.tale import Tale, dump
 
 Told = Callable[[Tale], set[str]]
@@ -384,7 +384,37 @@ AGREEMENT = [
     good("same counts", lambda t: t.broken(statuses={"a": {"entries": 1, "lag": 1}, "b": {"entries": 1, "lag": 2}})),
 ]
 
-ALL = VANISHED + RETURNED + READS + CONDITIONS + WATCHES + NAMES + AGREEMENT
+MINUTE = 60 * 10**9
+
+
+def reading(tale: Tale, dot: str, start: int) -> Tale:
+    return tale.write(dot, "x", start, start + 1, ack="lazy")
+
+
+def conflict_shown(tale: Tale) -> set[str]:
+    reading(tale, "a~1:1", 0)
+    tale.records += [Invoke(2, 99, "client", "b", path="x"), Ok(3, 99, live={"a~1:1": "a~1:1"}, conflict=True)]
+    return tale.broken({"x": ["a~1:1"]})
+
+
+READINGS = [
+    good("reading lost at once", lambda t: reading(t, "a~1:1", 0).kill("a", 5).broken()),
+    bad("reading lost late", "vanished", lambda t: reading(t, "a~1:1", 0).kill("a", MINUTE).broken()),
+    bad("older reading", "vanished", lambda t: reading(reading(t, "a~1:1", 0), "a~1:2", 2).broken({"x": ["a~1:1"]})),
+    bad(
+        "lost reading stays",
+        "false conflict",
+        lambda t: reading(reading(t, "a~1:1", 0).kill("a", 5), "a~2:1", 9).broken({"x": ["a~1:1", "a~2:1"]}),
+    ),
+    bad("lost reading conflicts", "false conflict", conflict_shown),
+    bad(
+        "dot of a lost reading reused",
+        "two changes of one name",
+        lambda t: reading(t, "a~1:1", 0).kill("a", 5).write("a~1:1", "y", 9, 10).broken({"y": ["a~1:1"]}),
+    ),
+]
+
+ALL = READINGS + VANISHED + RETURNED + READS + CONDITIONS + WATCHES + NAMES + AGREEMENT
 
 
 @pytest.mark.parametrize(("told", "laws"), ALL)

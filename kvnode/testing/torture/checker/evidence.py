@@ -57,6 +57,7 @@ class Read:
     end: int
     live: frozenset[str]
     stale: bool = False
+    conflict: bool = False
 
 
 @dataclass(slots=True)
@@ -81,6 +82,8 @@ class Evidence:
         self.dumps: Final = dumps
         self.writes: dict[str, list[Write]] = defaultdict(list)
         """Writes by path, ordered by start time. Refused writes are omitted."""
+        self.readings: dict[str, list[Write]] = defaultdict(list)
+        """The lazy writes by path, in order. Each such path has one writer, and is not in `writes`."""
         self.reads: dict[str, list[Read]] = defaultdict(list)
         """Reads by path, ordered by end time."""
         self.watches: dict[int, Watch] = {}
@@ -128,7 +131,9 @@ class Evidence:
         elif isinstance(answer, Ok):
             self._name(invoke.path, answer.live)
             live = frozenset(answer.live)
-            self.reads[invoke.path].append(Read(invoke.node, invoke.path, invoke.at, answer.at, live, answer.stale))
+            self.reads[invoke.path].append(
+                Read(invoke.node, invoke.path, invoke.at, answer.at, live, answer.stale, answer.conflict)
+            )
 
     def _end(self, invoke: Invoke, end: float, dots: tuple[str, ...] = (), *, acked: bool = False) -> None:
         for at, write in enumerate(invoke.writes):
@@ -146,7 +151,7 @@ class Evidence:
                 acked=acked,
                 expect=None if write.expect is None else frozenset(write.expect),
             )
-            self.writes[write.path].append(found)
+            (self.readings if invoke.ack == "lazy" else self.writes)[write.path].append(found)
             if dot:
                 self._name(write.path, {dot: write.value})
 

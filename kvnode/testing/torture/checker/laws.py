@@ -7,15 +7,18 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from itertools import combinations, pairwise
+from math import inf
 from typing import Any, Final
 
-from kvnode.testing.torture.history import Mark, Seen
+from kvnode.testing.torture.history import LAZY_MS, Mark, Seen
 
 from .causality import Causality
 from .evidence import Evidence, Read, Watch, Write
 
 EQUAL_IN_STATUS: Final = ("cluster", "members", "entries", "conflicts", "current")
 """The status fields on which idle, connected nodes must agree. Tombstone counts may differ for a while."""
+_STORED_NS: Final = (LAZY_MS + 10_000) * 1_000_000
+"""A reading is on disk after this time, even if its node was stopped for a round or the machine is slow."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,7 +87,7 @@ def names_are_unique(evidence: Evidence) -> Iterator[Violation]:
     dots: dict[str, set[str]] = defaultdict(set)
     for dot, path, value in evidence.named:
         changes[dot].add((path, value))
-        if value:
+        if value and path not in evidence.readings:  # a node may repeat a reading, to replace one that it lost
             dots[value].add(dot)
     for dot, named in changes.items():
         if len(named) > 1:
@@ -96,10 +99,29 @@ def names_are_unique(evidence: Evidence) -> Iterator[Violation]:
 
 def values_were_written(evidence: Evidence) -> Iterator[Violation]:
     """Every observed value was written to its path by a client."""
-    written = {(path, write.value) for path, writes in evidence.writes.items() for write in writes}
+    every = (*evidence.writes.values(), *evidence.readings.values())
+    written = {(write.path, write.value) for writes in every for write in writes}
     for dot, path, value in evidence.named:
         if value and (path, value) not in written:
             yield Violation("from nowhere", path, f"{value!r} ({dot}) was never written")
+
+
+def readings_are_kept(evidence: Evidence) -> Iterator[Violation]:
+    """R12: a reading is lost only if its node is killed before it is due on disk, and losing it causes no conflict."""
+    for path, writes in evidence.readings.items():
+        for read in evidence.reads.get(path, ()):
+            if read.conflict:
+                yield Violation("false conflict", path, f"{read.node} shows one among {sorted(read.live)}")
+        owed = [w for w in writes if w.acked and not evidence.killed(w.node, w.start, w.end + _STORED_NS)]
+        if not owed:
+            continue
+        recent = {write.value for write in writes if write.start >= owed[-1].start}
+        for node, final in evidence.different_finals():
+            values = final.get(path, {}).values()
+            if recent.isdisjoint(values):
+                yield Violation("vanished", path, f"{node} has neither {owed[-1]} nor a later reading")
+            elif len(values) > 1 and not evidence.killed(owed[-1].node, owed[-1].start, inf):
+                yield Violation("false conflict", path, f"{node} keeps a lost reading beside {owed[-1]}")
 
 
 # -- reading on one node -------------------------------------------------------------------------------------
