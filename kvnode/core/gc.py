@@ -40,7 +40,7 @@ class GarbageCollector:
     def soon(self, now: Now) -> None:
         """Schedule a full pass after an acknowledgement."""
         self._left = len(self._state.unsettled)
-        if self.due is None:
+        if self.due is None and (self._left or self._state.closed):
             self.due = now.mono + self._state.limits.forget_delay_ms
 
     def wake(self, now: Now) -> list[Incarnation]:

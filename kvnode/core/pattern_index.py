@@ -39,6 +39,8 @@ class PatternIndex(Generic[T]):
         self._exact: Final[dict[bytes, dict[T, int]]] = {}
         self._root: _Node[T] = _Node()
         self._count = 0
+        self.revision = 0
+        """Changes whenever a pattern is added or removed, for those who remember results."""
 
     def __len__(self) -> int:
         """Return the number of patterns."""
@@ -54,6 +56,7 @@ class PatternIndex(Generic[T]):
         ends = self._exact.setdefault(pattern.key, {}) if pattern.is_exact else self._way(pattern)[-1].ends
         ends[owner] = ends.get(owner, 0) + 1
         self._count += 1
+        self.revision += 1
 
     def remove(self, pattern: Pattern, owner: T) -> None:
         """Remove an owner's pattern. Raises KeyError if it is not present."""
@@ -68,6 +71,7 @@ class PatternIndex(Generic[T]):
             _take_out(way[-1].ends, owner)
             self._prune(pattern, way)
         self._count -= 1
+        self.revision += 1
 
     def of(self, key: bytes) -> Collection[T]:
         """Return the distinct owners of the patterns that match this key's path. Do not retain the result."""

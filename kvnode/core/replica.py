@@ -401,8 +401,8 @@ class Replica:
             due = min(due, self._last.mono + max(expiry - self._last.wall, 0))
         return due
 
-    def take_effects(self) -> list[Effect]:
-        """Return the pending effects in order; see :mod:`.effects`."""
+    def take_effects(self, *, store: bool = True) -> list[Effect]:
+        """Return the pending effects in order; see :mod:`.effects`. Without `store`, any Persist is left over."""
         if self.state.beside_lazy:
             self._replace_lost(self._last)
         if self.state.nodes_changed:
@@ -421,7 +421,7 @@ class Replica:
             self._prompt = False
             self.sync.hurry()
         self.sync.flush()
-        return self.state.take(self._last)
+        return self.state.take(self._last, store=store)
 
     def _send(self, link: PeerState, message: PeerMessage) -> None:
         self.state.send(link.id, link.seq_out, message)

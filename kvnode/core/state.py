@@ -37,6 +37,8 @@ class State:
     `name` is the node name, `session` is random per process, and `view` is None for a full replica.
     """
 
+    fit_writer: tuple[str, str | None] = ("", None)
+    """The author and principal that were last found valid."""
     hurried = False
     """True if a writer on a peer is waiting for its changes to become durable here."""
     store_at: int | None = None
@@ -410,25 +412,28 @@ class State:
         """Return whether this entry has a change that has not been handed to the store."""
         return key in self._rows
 
-    def take(self, now: Now | None = None) -> list[Effect]:
-        """Return all effects since the last call, in durability order. Lazy writes can wait only if `now` is given."""
+    def take(self, now: Now | None = None, *, store: bool = True) -> list[Effect]:
+        """Return all effects since the last call, in durability order. Lazy writes can wait only if `now` is given.
+
+        Without `store`, a transaction that is due is left for the next call.
+        """
         out: list[Effect] = []
-        if self._to_persist(now):
+        if store and self.must_store(now):
             out.append(self._persist())
         out += self._sends
         out += self._notes
         self._sends, self._notes = [], []
         return out
 
-    def _to_persist(self, now: Now | None) -> bool:
+    def must_store(self, now: Now | None) -> bool:
         """Return whether a transaction is due. Lazy writes wait, but any transaction includes them all (R12)."""
-        pressing, self._pressing = self._pressing, False
         if self._marks_changed or self.doubted_changed or self.quarantine.changed:
             return True
         if not (self._rows or self.known_changed):
+            self._pressing = False
             return False
         limits = self.limits
-        if pressing or now is None or self._lazy_bytes >= limits.max_lazy_bytes:
+        if self._pressing or now is None or self._lazy_bytes >= limits.max_lazy_bytes:
             return True
         if self.store_at is None:
             self.store_at = now.mono + limits.max_lazy_ms * 9 // 10
@@ -436,6 +441,7 @@ class State:
 
     def _persist(self) -> Persist:
         self._token += 1
+        self._pressing = False
         rows = {key: self.record(key) for key in self._rows}
         of_each = self.known.map
         known = {inc: of_each.get(inc) for inc in self.known_changed}

@@ -28,14 +28,13 @@ def refusal_of_any(state: State, changes: Sequence[Change], now: Now) -> Refused
     A plain write outside the system tree needs few checks if it has the same author as the previous one.
     """
     most, full = state.limits.max_value_bytes, state.view is None
-    author: str | None = None
-    principal: str | None = None
+    author, principal = state.fit_writer
     for change in changes:
         if change.author != author or change.principal != principal or not full or not _is_plain(change, most):
             refused = refusal(state, change, now)
             if refused is not None:
                 return refused
-            author, principal = change.author, change.principal
+            author, principal = state.fit_writer = change.author, change.principal
     return None
 
 

@@ -17,7 +17,7 @@ from anyio.abc import TaskStatus
 
 from kvnode.core.effects import Change, LinkId, Notify, Now, Refused, Report, Wrote
 from kvnode.core.entry import Version
-from kvnode.core.messages import Event, PeerMessage
+from kvnode.core.messages import Ack, Event, PeerMessage
 from kvnode.core.replica import Replica
 from kvnode.core.ticks import Known
 from kvnode.data.clock import SYSTEM
@@ -31,6 +31,7 @@ from .clock import NodeClock
 from .conditions import Conditions
 from .effect_runner import Outlet
 from .errors import NodeError, Overloaded, RefusedError, Stopping, StoreUnavailable
+from .listeners import Listeners
 from .pending import PendingCall, PendingWrite, Port
 from .reports import Reports
 from .status import PeerRow, status_of
@@ -43,6 +44,8 @@ MAX_WAITING: Final = 10_000
 """The number of pending writes at which :attr:`Driver.is_full` is true and :meth:`Driver.propose` refuses more."""
 LATE_MS: Final = 500
 """A turn that is delayed by more than this counts as late, which indicates an overloaded or suspended machine."""
+IDLE_MS: Final = 2
+"""Input that comes this long after the last turn is taken without a pass through the event loop."""
 
 T = TypeVar("T")
 
@@ -91,6 +94,13 @@ class Driver:
         """Returns the `Now.mono` at which a lease of this process ends. The keeper of leases installs this callback."""
         self._clock: Final = clock
         self._doubt = 0
+        self.turn_time = Now(0, 0)
+        """The time of the running or last turn."""
+        self._in_turn = False
+        self._expected: Now | None = None
+        self._outputs: dict[Callback, None] = {}
+        self.peer_news: Final[Listeners[None]] = Listeners()
+        """Told when a link is lost or a peer reports its state, which may change who is reachable."""
         self._inbox: deque[tuple[Callable[..., None], tuple[Any, ...]]] = deque()
         self._turns: Callback | None = None
         """Schedules turns; None until :meth:`run` is called."""
@@ -167,8 +177,24 @@ class Driver:
         if self._turns is not None:
             self._turns.ask()
 
+    def expect(self) -> Now:
+        """Announce inputs that were read just now, and return the time. Call :meth:`proceed` before the next await."""
+        self._expected = now = self._clock()
+        return now
+
+    def proceed(self) -> None:
+        """Take the announced inputs: at once if the node was idle, and otherwise together with those that follow."""
+        now = self._expected
+        if self._inbox and self._turns is not None:
+            if now is not None and now.mono - self.turn_time.mono >= IDLE_MS and not self._in_turn:
+                self._turns.call()
+            else:
+                self._turns.ask()
+        self._expected = None
+
     def _turn(self) -> None:
-        now = self._clock()
+        now = self.turn_time = self._expected or self._clock()
+        self._in_turn, self._expected = True, None
         if now.doubt != self._doubt:
             self._doubt = now.doubt
             self.replica.follow_clock(now)
@@ -176,17 +202,25 @@ class Driver:
         for handler, args in inbox:
             handler(now, *args)
         replica = self.replica
-        effects = replica.take_effects()
+        effects = replica.take_effects(store=False)
+        must_store = replica.state.must_store(now)
         deadline = replica.next_deadline
         if deadline <= now.mono:
             replica.wake(now)
-            effects += replica.take_effects()
+            effects += replica.take_effects(store=False)
+            must_store = replica.state.must_store(now)
             deadline = replica.next_deadline
         self._outlet.carry_out(effects, now)
-        if self._hurry or replica.hurried:
+        if must_store:
+            self._push()  # watchers need not wait while the transaction is encoded
+            self._outlet.carry_out(replica.take_effects(), now)
+            deadline = replica.next_deadline
+        if self._hurry or replica.state.hurried:
             self._hurry = replica.hurried = False
             self.store.hurry()
         self._answer(now)
+        self._push()
+        self._in_turn = False
         self._conditions.look()
         self.counters["turns"] += 1
         if self._turned is not None:
@@ -195,6 +229,19 @@ class Driver:
         due = self._waiting.next_due
         self._due = deadline if due is None or deadline < due else due
         self._alarm.changed()
+
+    def after_turn(self, output: Callback) -> None:
+        """Call `output` at the end of the running turn or, outside a turn, soon."""
+        if self._in_turn:
+            self._outputs[output] = None
+        else:
+            output.ask()
+
+    def _push(self) -> None:
+        while self._outputs:
+            outputs, self._outputs = self._outputs, {}
+            for output in outputs:
+                output.call()
 
     def _ring(self) -> None:
         """Signal that a turn is due."""
@@ -216,7 +263,8 @@ class Driver:
 
     def _post(self, handler: Callable[..., None], *args: Any) -> None:
         self._inbox.append((handler, args))
-        self._schedule_turn()
+        if self._expected is None:
+            self._schedule_turn()
 
     async def _next_turn(self) -> None:
         """Wait until the next turn is over."""
@@ -244,6 +292,10 @@ class Driver:
         block.
         """
         return self._outlet.notified.add(callback)
+
+    def on_system_notify(self, callback: Callable[[Sequence[Notify]], None]) -> Callable[[], None]:
+        """Like :meth:`on_notify`, for changes below ``@`` only."""
+        return self._outlet.system_notified.add(callback)
 
     def on_deliver(self, callback: Callable[[Event], None]) -> Callable[[], None]:
         """Call `callback` for every event; otherwise like :meth:`on_notify`."""
@@ -436,9 +488,12 @@ class Driver:
 
     def _unlinked(self, now: Now, link: LinkId) -> None:
         self.replica.unlinked(link, now)
+        self.peer_news.tell(None)
 
     def _receive(self, now: Now, link: LinkId, seq: int, message: PeerMessage) -> None:
         self.replica.receive(link, seq, message, now)
+        if type(message) is Ack:
+            self.peer_news.tell(None)
 
     def _writable(self, now: Now, link: LinkId) -> None:
         self.replica.writable(link, now)

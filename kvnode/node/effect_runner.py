@@ -7,11 +7,14 @@ from typing import Final
 
 from kvnode.core.effects import Acked, Close, Deliver, Effect, LinkId, Notify, Now, Persist, Report, Send
 from kvnode.core.messages import Event
+from kvnode.core.system import SYSTEM_KEY
 
 from .listeners import Listeners
 from .pending import Port
 from .reports import Reports
 from .writer import Writer
+
+_SYSTEM_BYTES: Final = len(SYSTEM_KEY)
 
 
 class Outlet:
@@ -23,6 +26,7 @@ class Outlet:
         self._counters: Final = counters
         self.ports: Final[dict[LinkId, Port]] = {}
         self.notified: Final[Listeners[Sequence[Notify]]] = Listeners()
+        self.system_notified: Final[Listeners[Sequence[Notify]]] = Listeners()
         self.delivered: Final[Listeners[Event]] = Listeners()
         self.token = 0
         """The token of the latest transaction."""
@@ -69,6 +73,8 @@ class Outlet:
     def _notify(self, changes: list[Notify]) -> None:
         self._counters["notified"] += len(changes)
         self.notified.tell(changes)
+        if system := [change for change in changes if change.key[:_SYSTEM_BYTES] == SYSTEM_KEY]:
+            self.system_notified.tell(system)
 
     def _send(self, effect: Send) -> bool:
         port = self.ports.get(effect.link)

@@ -105,6 +105,7 @@ class Node:
         self.membership: Final = Membership(config.data_dir, config.name, identity)
         self.replica: Final = replica
         node_clock = NodeClock(clock)
+        self._machine: Final = clock
         self._clock: Final = node_clock.now
         self.driver: Final = Driver(replica, store, clock=self._clock)
         self.address: Final = listeners[0].address
@@ -139,7 +140,9 @@ class Node:
         self.peers.on_local_host = self._local_host.set
         self.driver.reports.listen(_log_report)
         self._troubles: Final = Troubles(self.driver, self._clock)
-        self._clock_watch: Final = ClockWatch(self.driver, node_clock.steps, was_waiting=self._troubles.is_open(CLOCK))
+        self._clock_watch: Final = ClockWatch(
+            self.driver, node_clock.steps, was_waiting=self._troubles.is_open(CLOCK), machine=clock
+        )
         tell_when_retired(self.driver, join=lambda: self._local_host.set())
 
     # -- running ---------------------------------------------------------------------------------------------
@@ -157,7 +160,7 @@ class Node:
             tasks.start_soon(self._link_peers)
             if self.config.data_dir is not None:
                 tasks.start_soon(Scrubber(self.driver).run)
-            tasks.start_soon(keep_leases, self.driver, self._clock, self.clients.stale)
+            tasks.start_soon(keep_leases, self.driver, self._clock, self.clients.stale, self._machine)
             tasks.start_soon(keep_swept, self.driver, self.config.limits.max_history_bytes)
             if not self.config.view:
                 tasks.start_soon(keep_partitions, self.driver, self._clock)

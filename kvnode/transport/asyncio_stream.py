@@ -185,6 +185,10 @@ class AsyncioConnection(Connection, asyncio.Protocol):
     def _output(self) -> None:
         asyncio.get_running_loop().call_soon(self._write)
 
+    def cork(self) -> None:
+        """See :meth:`Connection.cork`."""
+        self._idle = False
+
     def push(self) -> None:
         """See :meth:`Connection.push`."""
         if not self._paused:

@@ -23,6 +23,9 @@ class Callback(Protocol):
     def ask(self) -> None:
         """Schedule a call, after the work already queued on the event loop."""
 
+    def call(self) -> None:
+        """Call the function now if the event loop allows it, and otherwise as after :meth:`ask`."""
+
     async def run(self) -> None:
         """Serve requests until :meth:`end` is called. Exceptions from the function propagate."""
 
@@ -47,6 +50,12 @@ class _LoopCallback:
             self._asked = True
             if self._runs:
                 self._loop.call_soon(self._call)
+
+    def call(self) -> None:
+        if self._runs and not self._asked:
+            self._call()
+        else:
+            self.ask()
 
     def _call(self) -> None:
         if not self._runs:
@@ -86,6 +95,8 @@ class _TaskCallback:
 
     def ask(self) -> None:
         self._asked.set()
+
+    call = ask
 
     async def run(self) -> None:
         while not self._ended:

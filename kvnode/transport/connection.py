@@ -216,6 +216,9 @@ class Connection(ABC):
         while take(await self.receive()):
             pass
 
+    def cork(self) -> None:  # noqa: B027  # optional for subclasses
+        """Announce that :meth:`push` follows before the next await, so that queueing need not wake the writer."""
+
     def push(self) -> None:  # noqa: B027  # optional for subclasses
         """Send queued data now if that is possible without blocking. Otherwise it is sent shortly."""
 

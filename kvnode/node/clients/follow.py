@@ -13,7 +13,7 @@ one group when the pass ends.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from typing import Final
 
 from kvnode.codec.client import cost_of
@@ -30,7 +30,7 @@ from .rows import Readable, RowEncoder, View
 from .streams import FRAME_BYTES, TURN_KEYS, Emit, Stream
 from .sweep import Sweep, shows
 from .validation import RequestError
-from .watch import MAX_QUEUE, REFRESH_AFTER
+from .watch import MAX_QUEUE, MAX_ROUTES, REFRESH_AFTER
 
 MOST_ADDED: Final = 1_000
 """The maximum number of queued requests to add patterns. Beyond it, the stream starts a full pass instead."""
@@ -128,6 +128,7 @@ class FollowStream(Stream):
     def begin(self, kind: int, context: Known | None = None, reason: str = "") -> None:
         """Start a pass over all patterns, regardless of the current state. DELTA requires `context`."""
         self._lost += sum(isinstance(item, EventRow) for item in self._queue)
+        self._index.revision += 1  # the client's rights may have changed
         self._clear()
         self._newest.clear()
         self._adding.clear()
@@ -139,8 +140,15 @@ class FollowStream(Stream):
 
     def notify(self, key: bytes, siblings: Siblings) -> None:
         """Handle a change to a covered entry. A call to :meth:`end_turn` follows."""
-        if not shows(self._view, key, siblings):
-            return
+        if self.shows(key):
+            self.take(key, siblings)
+
+    def shows(self, key: bytes) -> bool:
+        """Return whether the client may see this entry. The answer holds until the next :meth:`begin`."""
+        return shows(self._view, key, ())
+
+    def take(self, key: bytes, siblings: Siblings) -> None:
+        """Like :meth:`notify`, for an entry that the client may see."""
         current_pass = self._pass
         if current_pass is not None:
             current_pass.note(key, siblings)
@@ -326,6 +334,9 @@ class Followers:
 
     def __init__(self) -> None:
         self.index: Final[PatternIndex[Added]] = PatternIndex()
+        self._routes: Final[dict[bytes, tuple[FollowStream, ...]]] = {}
+        """The streams of recently changed keys, as of `_revision` of the index."""
+        self._revision = 0
 
     def __len__(self) -> int:
         """The number of patterns."""
@@ -334,10 +345,12 @@ class Followers:
     def notify(self, changes: Iterable[Notify]) -> None:
         """Dispatch the entries that changed in one turn."""
         touched: dict[FollowStream, None] = {}
+        routes = self._current_routes()
         for change in changes:
             key, siblings = change.key, change.siblings
-            for stream in self._of(key):
-                stream.notify(key, siblings)
+            streams = routes.get(key)
+            for stream in self._route(key) if streams is None else streams:
+                stream.take(key, siblings)
                 touched[stream] = None
         for stream in touched:
             stream.end_turn()
@@ -345,12 +358,21 @@ class Followers:
 
     def deliver(self, row: EventRow, sender: object = None) -> None:
         """Dispatch an event that `sender` sent to this node."""
-        for stream in self._of(path_key(row.path)):
+        key = path_key(row.path)
+        streams = self._current_routes().get(key)
+        for stream in self._route(key) if streams is None else streams:
             if stream.events and (sender is None or stream.owner is not sender):
                 stream.deliver(row)
                 stream.wake()
 
-    def _of(self, key: bytes) -> Collection[FollowStream]:
-        """Return the streams that cover an entry, without duplicates."""
-        found = self.index.of(key)
-        return [added.stream for added in found] if len(found) < 2 else {added.stream: None for added in found}
+    def _current_routes(self) -> dict[bytes, tuple[FollowStream, ...]]:
+        if self._revision != self.index.revision or len(self._routes) >= MAX_ROUTES:
+            self._revision = self.index.revision
+            self._routes.clear()
+        return self._routes
+
+    def _route(self, key: bytes) -> tuple[FollowStream, ...]:
+        """Find and remember the streams that cover an entry and may see it."""
+        covering = {added.stream: None for added in self.index.of(key)}
+        streams = self._routes[key] = tuple([stream for stream in covering if stream.shows(key)])
+        return streams

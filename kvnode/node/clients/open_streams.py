@@ -89,6 +89,7 @@ class OpenStreams:
 
     def begin_anew(self) -> None:
         """Restart watch and follow streams, because what the client may see has changed."""
+        self._shared.watches.routes.clear()
         for stream in self._streams.values():
             if isinstance(stream, (WatchStream, FollowStream)):
                 stream.begin(p.FULL)
@@ -104,9 +105,11 @@ class OpenStreams:
     def _produce(self) -> None:
         """Poll the streams in turn while the connection has room."""
         limits, connection = self._limits, self._connection
+        connection.cork()
         for stream in list(self._dirty):
             if connection.queued_bytes > limits.output_bytes:
                 self._output_full.set()
+                connection.push()
                 return
             if stream.ready:
                 stream.produce(self._send)
@@ -135,14 +138,14 @@ class OpenStreams:
         if len(self._streams) >= self._limits.streams:
             raise RequestError("limit", f"a connection can have at most {self._limits.streams} streams")
         self._streams[stream.id] = stream
-        stream.wake = lambda: self._touch(stream)
+        stream.wake = partial(self._touch, stream)
         stream.wake()
 
     def _touch(self, stream: Stream) -> None:
         # A stream that is cancelled while it prepares its data still wakes up afterwards.
         if stream not in self._dirty and self._streams.get(stream.id) is stream:
             self._dirty[stream] = None
-            self._pump.ask()
+            self._driver.after_turn(self._pump)
 
     def _hold(self, stream: WatchStream | FollowStream, seconds: float) -> None:
         """Send a stream's changes after a delay, or now if there are many."""

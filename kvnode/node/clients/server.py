@@ -141,15 +141,12 @@ class ClientServer:
 
     def _deliver(self, event: Event) -> None:
         sender = self._senders.pop(event.seq, None) if event.session == self.driver.replica.session else None
-        self._recent.add(event, self.driver.now().mono)
-        if not self.events and not len(self.followers):
-            return
+        self._recent.add(event, self.driver.turn_time.mono)
         row = event_row(event)
         for stream in self.events:
             if stream.deliver(event, row):
                 stream.wake()
-        if len(self.followers):
-            self.followers.deliver(row, sender)
+        self.followers.deliver(row, sender)
 
 
 def _no_common_version(hello: p.ClientHello) -> str:

@@ -167,7 +167,13 @@ class ClientSession:
     def _take_all(self, payloads: list[bytes]) -> bool:
         """Handle requests. Return False if the reader must pause; it later resumes with those in `_rest`."""
         self._heard = True
-        self._read_at = self._driver.now().mono
+        self._read_at = self._driver.expect().mono
+        try:
+            return self._take_some(payloads)
+        finally:
+            self._driver.proceed()
+
+    def _take_some(self, payloads: list[bytes]) -> bool:
         self._rest = []
         limits, connection, writes, calls = self._limits, self._connection, self._writes, self._calls
         turn = limits.turn_requests

@@ -30,6 +30,8 @@ MAX_BEHIND: Final = 100_000
 """The maximum number of changed paths held back behind the cursor of a pass."""
 FEW_PREFIXES: Final = 16
 """Up to this number of watch prefixes are searched linearly. With more, each prefix of the path is looked up."""
+MAX_ROUTES: Final = 10_000
+"""The number of keys for which the interested streams are remembered."""
 REFRESH_AFTER: Final = 1_000
 """The number of changes after which a new marker is sent."""
 
@@ -178,6 +180,8 @@ class WatchIndex:
         self._few: Final = few_prefixes
         self._by_low: dict[bytes, list[WatchStream]] = {}
         self._count = 0
+        self.routes: Final[dict[bytes, list[WatchStream]]] = {}
+        """The watches of recently changed keys. Clear it when a watch's view changes."""
 
     def __len__(self) -> int:
         return self._count
@@ -186,17 +190,27 @@ class WatchIndex:
         """Add a watch."""
         self._by_low.setdefault(watch.scope.low, []).append(watch)
         self._count += 1
+        self.routes.clear()
 
     def remove(self, watch: WatchStream) -> None:
         """Remove a watch."""
         found = self._by_low[watch.scope.low]
         found.remove(watch)
         self._count -= 1
+        self.routes.clear()
         if not found:
             del self._by_low[watch.scope.low]
 
     def of(self, key: bytes, siblings: Siblings) -> list[WatchStream]:
-        """Return the watches that cover an entry."""
+        """Return the watches that cover an entry. Do not modify the result."""
+        found = self.routes.get(key)
+        if found is None:
+            if len(self.routes) >= MAX_ROUTES:
+                self.routes.clear()
+            found = self.routes[key] = self._search(key, siblings)
+        return found
+
+    def _search(self, key: bytes, siblings: Siblings) -> list[WatchStream]:
         by_low = self._by_low
         if len(by_low) <= self._few:
             lows = [low for low in by_low if key.startswith(low)]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import logging
 import math
+from collections.abc import Callable
 from typing import Final
 
 import anyio
@@ -65,6 +66,7 @@ class PeerLink:
         self.bytes_out = 0
         self.awaits = False
         """True if a message that expects a reply was sent, and nothing has been received since."""
+        self.on_awaiting: Callable[[], None] = lambda: None
         self._frames: list[bytes] = []
         self._since_writable = 0
         self._filled = anyio.Event()
@@ -75,7 +77,9 @@ class PeerLink:
 
     def send(self, seq: int, message: PeerMessage) -> None:
         """Buffer a message from the replica."""
-        self.awaits = self.awaits or isinstance(message, _ANSWERED)
+        if not self.awaits and isinstance(message, _ANSWERED):
+            self.awaits = True
+            self.on_awaiting()
         try:
             self._frames.append(frame(codec.encode(seq, message)))
         except FrameError as err:
@@ -87,7 +91,10 @@ class PeerLink:
         self._frames.clear()
         if not data or self.connection.is_closed:
             return
-        if not self.connection.queue(data):
+        self.connection.cork()
+        is_queued = self.connection.queue(data)
+        self.connection.push()
+        if not is_queued:
             self.connection.close("it reads too slowly")
             return
         self.bytes_out += len(data)

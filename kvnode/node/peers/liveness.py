@@ -113,6 +113,11 @@ class Liveness:
         self.health = 0
         """The local health score, from 0 (healthy) to `health_most`."""
 
+    @property
+    def is_quiet(self) -> bool:
+        """True if no link is being probed or suspected."""
+        return all(watched.phase == "quiet" for watched in self._links.values())
+
     # -- input -----------------------------------------------------------------------------------------------
 
     def up(self, link: LinkId, name: str, now: int) -> list[Verdict]:

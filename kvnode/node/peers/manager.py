@@ -39,7 +39,7 @@ GREETING_BYTES: Final = 64 * 1024
 """A slow line gets extra time to carry this much, for TLS and the trust set."""
 CLOSE_TIMEOUT_S: Final = 1.0
 LOOK_MS: Final = 1_000
-"""The interval for checking which links are waiting for a reply."""
+"""The interval for checking which links are waiting for a reply, while any is."""
 REST_MS: Final = 60_000
 """How long the liveness task sleeps while there are no links. A new link wakes it."""
 
@@ -92,6 +92,7 @@ class Peers:
             limits=dial,
         )
         self._kick = anyio.Event()
+        self._rests = False
         self._announced_hosts: frozenset[str] = frozenset()
         self.on_local_host: Callable[[], None] = lambda: None
         """Called when a link uses a new local address, so that `local_hosts` can be announced."""
@@ -226,12 +227,17 @@ class Peers:
             if first is None:
                 link.connection.close("no greeting")
                 return
+            link.on_awaiting = self._stir
             frames.on_bytes = link.connection.on_activity = lambda: self._heard(link)
             self._take(link, first, target)
 
             def take(payloads: list[bytes]) -> bool:
-                for payload in payloads:
-                    self._take(link, payload, target)
+                self._driver.expect()
+                try:
+                    for payload in payloads:
+                        self._take(link, payload, target)
+                finally:
+                    self._driver.proceed()
                 return not self._driver.is_crowded
 
             while True:
@@ -330,7 +336,9 @@ class Peers:
         while True:
             now = self._clock().mono
             due = self._liveness.next_deadline()
-            delay_ms = REST_MS if due is None else min(max(due - now, 1), LOOK_MS)
+            is_busy = any(link.awaits or link.connection.queued_bytes for link in self._links.values())
+            self._rests = self._liveness.is_quiet and not is_busy
+            delay_ms = REST_MS if due is None else min(max(due - now, 1), REST_MS if self._rests else LOOK_MS)
             self._kick = anyio.Event()
             with anyio.move_on_after(delay_ms / 1000):
                 await self._kick.wait()
@@ -341,6 +349,12 @@ class Peers:
                 if link.awaits:
                     self._liveness.awaiting(link.id, now)
             self._carry_out(self._liveness.wake(now))
+
+    def _stir(self) -> None:
+        """Wake the failure detector from its rest, because a link has begun to wait for a reply."""
+        if self._rests:
+            self._rests = False
+            self._kick.set()
 
     def _heard(self, link: PeerLink) -> None:
         link.awaits = False

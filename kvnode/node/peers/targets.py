@@ -78,7 +78,7 @@ class Targets:
             for target in self._targets:
                 tasks.start_soon(self._keep, target, name=f"dial {target.text}")
             if self._discover:
-                forget = self._driver.on_notify(self._on_notify)
+                forget = self._driver.on_system_notify(self._on_notify)
                 try:
                     await self._learn(tasks)
                 finally:
@@ -147,7 +147,7 @@ class Targets:
             while self._is_engaged(target):
                 target.state = "elsewhere"
                 patience_s = self._limits.learn_again_s if target.learned else 0.0
-                await self._look_again()
+                await (self._changed.wait() if target.name in self._linked() else self._look_again())
             target.state = "waiting"
             if patience_s and self._name > target.name:
                 patience_s += self._limits.yield_s * 10

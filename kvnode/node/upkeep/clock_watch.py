@@ -10,12 +10,14 @@ import anyio
 
 from kvnode.core.effects import Now
 from kvnode.core.hlc import wall_ms
-from kvnode.data.clock import LOOK_S, SET_SINCE_S, STEP_S, StepDetector
+from kvnode.data.clock import LOOK_S, SET_SINCE_S, STEP_S, SYSTEM, Clock, StepDetector
 from kvnode.node.driver import Driver
 from kvnode.node.errors import Stopping
 
 CLOCK: Final = "clock"
 """The kind and the subject of the report."""
+REST_S: Final = 60.0
+"""The pause between looks while nothing depends on the date. A step of the clock cuts it short."""
 _UNSET: Final = "the clock has not been set, so these wait for it: {}; turn on NTP"
 _JUMPED: Final = (
     "the clock has jumped ahead, or the node was off for more than a day, so these wait until the clock has run "
@@ -32,7 +34,8 @@ class ClockWatch:
     its stamps prove nothing, and the wait starts again.
     """
 
-    def __init__(self, driver: Driver, steps: StepDetector, *, was_waiting: bool) -> None:
+    def __init__(self, driver: Driver, steps: StepDetector, *, was_waiting: bool, machine: Clock = SYSTEM) -> None:
+        self._machine: Final = machine
         self._driver: Final = driver
         newest_ms = wall_ms(driver.replica.state.clock.last)
         if was_waiting or newest_ms:
@@ -49,9 +52,10 @@ class ClockWatch:
 
     async def run(self) -> None:
         """Look at the clock until the node stops."""
+        never = anyio.Event()
         with suppress(Stopping):
             while True:
-                await anyio.sleep(LOOK_S)
+                await self._machine.wait(never, LOOK_S if self._matters(self._seen) else REST_S)
                 seen, now = self._seen, self._driver.now()
                 self._seen = now
                 if abs(step_s := now.step_since(seen) / 1000) >= STEP_S:
@@ -60,6 +64,11 @@ class ClockWatch:
                 if has_slept or now.is_reset_since(seen):
                     await self._driver.call(lambda replica, now: replica.follow_clock(now))
                 self._report(now)
+
+    def _matters(self, now: Now) -> bool:
+        """Return whether the clock is in doubt, or a value will expire by it."""
+        is_doubted = bool(now.doubt) or now.wall < SET_SINCE_S * 1000
+        return is_doubted or self._driver.replica.state.next_expiry() is not None
 
     def _report(self, now: Now) -> None:
         is_unset = now.wall < SET_SINCE_S * 1000

@@ -27,10 +27,11 @@ from kvnode.core.path import Path
 from kvnode.core.policy import live
 from kvnode.core.replica import Replica
 from kvnode.core.ticks import Dot, durable_twin
-from kvnode.data.clock import LOOK_S
+from kvnode.data.clock import SYSTEM, Clock
 from kvnode.node import acks
 from kvnode.node.driver import Driver
 from kvnode.node.errors import NodeError
+from kvnode.node.timer import NEVER
 
 GRACE_MS: Final = 10_000
 """After a restart, leases from earlier runs are kept for at least this long."""
@@ -66,7 +67,7 @@ class Leases:
 
     def concerns(self, key: bytes, siblings: Siblings) -> bool:
         """Return whether a change to this path involves a lease. Most do not."""
-        if len(siblings) == 1 and siblings[0].until is None:
+        if len(siblings) == 1 and siblings[0].extra.until is None:
             return key in self._ends
         return key in self._ends or any(v.until is not None for v in siblings)
 
@@ -174,16 +175,20 @@ class Leases:
         return replica.name == min({replica.name} | (replica.reachable() & members))
 
 
-async def keep_leases(driver: Driver, clock: Callable[[], Now], stale: Callable[[bytes], None]) -> None:
+async def keep_leases(
+    driver: Driver, clock: Callable[[], Now], stale: Callable[[bytes], None], machine: Clock = SYSTEM
+) -> None:
     """Delete expired leases, and call `stale` for each key that goes stale, until cancelled."""
     leases = Leases(driver.replica, clock())
     changed = anyio.Event()
+    wakes_at = 0
 
     def note(changes: Sequence[Notify]) -> None:
         for change in changes:
             if leases.concerns(change.key, change.siblings):
                 leases.changed(change.key, change.siblings, clock())
-                changed.set()
+                if (leases.next_deadline or wakes_at) < wakes_at:  # a renewal only postpones the end
+                    changed.set()
 
     remove = driver.on_notify(note)
     driver.lease_end = leases.own_end
@@ -196,9 +201,13 @@ async def keep_leases(driver: Driver, clock: Callable[[], Now], stale: Callable[
                 await _delete(driver, change)
             deadline = leases.next_deadline
             changed = anyio.Event()
-            wait_s = None if deadline is None else min(max(deadline - clock().mono, 1) / 1000, LOOK_S)
-            with anyio.move_on_after(wait_s):
+            if deadline is None:
+                wakes_at = NEVER
                 await changed.wait()
+            else:
+                now = clock().mono
+                wakes_at = min(deadline, now + AGAIN_MS)
+                await machine.wait(changed, max(wakes_at - now, 1) / 1000)
     finally:
         remove()
 

@@ -76,6 +76,11 @@ class Partitions:
         self._away: dict[str, _Away] = {}
         self._seen: frozenset[str] = frozenset()
 
+    @property
+    def is_healing(self) -> bool:
+        """True if a member is back, and its report depends on the time that passes."""
+        return any(away.back is not None for away in self._away.values())
+
     def look(self, now: Now) -> dict[str, Any] | None:
         """Record which members are reachable. Return the report of a fully healed partition if this node writes it."""
         replica = self._replica
@@ -184,10 +189,16 @@ async def keep_partitions(
     gather_ms: int = GATHER_MS,
     poll_s: float = POLL_S,
 ) -> None:
-    """Poll every `poll_s` seconds and write the reports to the tree, until cancelled."""
+    """Write the reports to the tree until cancelled, looking `poll_s` seconds after any news from peers."""
     partitions = Partitions(driver.replica, least_ms=least_ms, gather_ms=gather_ms)
+    news = anyio.Event()
+    news.set()
+    driver.peer_news.add(lambda _: news.set())
     while True:
+        if not partitions.is_healing:
+            await news.wait()
         await anyio.sleep(poll_s)
+        news = anyio.Event()
         report = partitions.look(clock())
         if report is None:
             continue

@@ -47,7 +47,7 @@ def tell_when_retired(driver: Driver, join: Callable[[], None]) -> None:
     has_written = any(name_of(inc) == name for inc in replica.known.map)
     if has_written and state.view is None and not state.doubted and _is_retired(replica.tree.get(own_record)):
         comes_back("had been retired when it was started")
-    driver.on_notify(look)
+    driver.on_system_notify(look)
 
 
 _AT_ITSELF: Final = "stop it now, and delete its data folder. If it is started again, it becomes a member again"

@@ -42,7 +42,7 @@ class Upgrader:
         self._name: Final = driver.replica.name
         self._own: Final = CLAIM / (self._name,)
         self._changed = anyio.Event()
-        driver.on_notify(self._notice)
+        driver.on_system_notify(self._notice)
 
     async def run(self) -> None:
         """Take each turn once, until cancelled."""

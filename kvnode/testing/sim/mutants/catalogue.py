@@ -92,7 +92,7 @@ MUTANTS: Final = (
     # Lazy writes.
     Mutant("lost-reading-stays", (Patch(Replica, "_replace_lost", gathering.replace_nothing),), _READINGS),
     Mutant("lost-reading-conflicts", (Patch(policy, "was_lost", gathering.nothing_was_lost),), _READINGS),
-    Mutant("readings-stored-late", (Patch(State, "_to_persist", gathering.wait_for_a_pause),), _READINGS),
+    Mutant("readings-stored-late", (Patch(State, "must_store", gathering.wait_for_a_pause),), _READINGS),
     Mutant("readings-known-not-stored", (Patch(State, "_persist", gathering.persist_without_the_lazy),), _READINGS),
     # What its peers are believed to know.
     Mutant("digest-misses-an-incarnation", (Patch(Known, "hash", knowing.hash_without_the_oldest),), _QUICK),

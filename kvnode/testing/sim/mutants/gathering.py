@@ -10,7 +10,7 @@ from kvnode.core.replica import Replica
 from kvnode.core.state import State
 
 _persist = State._persist
-_to_persist = State._to_persist
+_must_store = State.must_store
 
 
 def replace_nothing(self: Replica, now: Now) -> None:
@@ -27,7 +27,7 @@ def wait_for_a_pause(self: State, now: Now | None) -> bool:
     """Every lazy write postpones the storing of the earlier ones."""
     if now is not None and self.store_at is not None and now.mono < self.store_at and self._notes:
         self.store_at = None
-    return _to_persist(self, now)
+    return _must_store(self, now)
 
 
 def persist_without_the_lazy(self: State) -> Persist:

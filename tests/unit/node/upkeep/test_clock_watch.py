@@ -16,7 +16,7 @@ from kvnode.core.path import Path
 from kvnode.node.config.model import NodeConfig
 from kvnode.node.service import Node
 from kvnode.node.startup import listening, opened
-from kvnode.node.upkeep import clock_watch, error_records, history_sweep, leases
+from kvnode.node.upkeep import clock_watch, error_records, history_sweep
 from kvnode.testing.inprocess import WAIT_S, eventually
 from tests.support.clocks import DAY_S, HOUR_S, START_S, YEAR_S, Machine
 
@@ -28,7 +28,7 @@ RULE = {"pattern": "x", "days": 30}
 @pytest.fixture(autouse=True)
 def _quick(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(clock_watch, "LOOK_S", 0.01)
-    monkeypatch.setattr(leases, "LOOK_S", 0.01)
+    monkeypatch.setattr("kvnode.data.clock.LOOK_S", 0.01)
     monkeypatch.setattr(error_records, "WRITE_EVERY_S", 0.01)
 
 

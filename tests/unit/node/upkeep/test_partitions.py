@@ -218,26 +218,25 @@ async def test_whole_nodes_write_it_into_the_tree() -> None:
     async with running_node(ServedNode("a"), network) as a, running_node(ServedNode("b"), network, seeds=["a"]) as b:
         await a.until_linked("b")
         await eventually(lambda: a.replica.members() == b.replica.members() == {"a", "b"})
-        looks = Counter[str]()
+        looks = Counter[tuple[str, bool]]()
 
         def clock(node: TestNode) -> Now:
-            looks[node.name] += 1
+            looks[node.name, bool(node.replica.reachable())] += 1
             return node.clock()
 
-        async def looked(times: int = 2) -> None:
-            before = looks.copy()
-            await eventually(lambda: all(looks[name] >= before[name] + times for name in ("a", "b")))
+        async def looked(*, linked: bool) -> None:
+            await eventually(lambda: all(looks[name, linked] for name in ("a", "b")))
 
+        await eventually(lambda: bool(a.replica.reachable() and b.replica.reachable()))
         async with anyio.create_task_group() as tasks:
             for node in (a, b):
                 keep = partial(keep_partitions, least_ms=100, gather_ms=50, poll_s=0.02)
                 tasks.start_soon(keep, node.driver, partial(clock, node))
-            await eventually(lambda: bool(a.replica.reachable() and b.replica.reachable()))
-            await looked()
+            await looked(linked=True)
             network.refused = {"a"}
             network.cut()
             await eventually(lambda: not a.replica.reachable() and not b.replica.reachable())
-            await looked()
+            await looked(linked=False)
             began = a.clock().mono
             await a.set("x", 1)
             await b.set("x", 2)

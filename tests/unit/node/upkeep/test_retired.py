@@ -29,7 +29,7 @@ class Told:
     def join(self) -> None:
         self.joined += 1
 
-    def on_notify(self, look: Callable[[Sequence[Notify]], None]) -> None:
+    def on_system_notify(self, look: Callable[[Sequence[Notify]], None]) -> None:
         self._look = look
 
     def report(self, kind: str, subject: str, text: str) -> None:
