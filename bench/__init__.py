@@ -1,6 +1,7 @@
 """Measurements of kvnode, alone and side by side with other systems: ``python -m bench --help``.
 
 * :mod:`.__main__`, :mod:`.compare`: all systems, interleaved round by round in one run; :mod:`.report`: the tables
+* :mod:`.house`: a whole house, beside Home Assistant and Node-RED
 * :mod:`.cluster`: what a system must offer; :mod:`.systems`: kvnode, redis, nats, etcd, mosquitto
 * :mod:`.stages`: what a system goes through in a round
 * :mod:`.wires`: links between nodes that can be cut, and that count bytes

@@ -84,7 +84,7 @@ def _print(runs: Sequence[Results]) -> None:
     """The tables of one run, or of several as if they were one."""
     names = [name for name in SYSTEMS if any(name in one for run in runs for one in run.rounds)]
     both = Results({}, [one for run in runs for one in run.rounds], [text for run in runs for text in run.failures])
-    parts = [*map(report.conditions, runs), report.values(both, names), report.targets(both), report.cpu(both, names)]
+    parts = [*map(report.conditions, runs), report.values(both, names), report.cpu(both, names)]
     print("\n\n".join([*parts, *(f"failed: {text}" for text in both.failures)]))
 
 

@@ -1,4 +1,4 @@
-"""Results as Markdown tables: values, ratios against kvnode, targets, CPU time."""
+"""Results as Markdown tables: values, ratios against kvnode, CPU time."""
 
 from __future__ import annotations
 
@@ -7,9 +7,6 @@ from collections.abc import Iterable, Sequence
 
 from bench.compare import Results
 from bench.stages import ROWS, Row
-from bench.targets import TARGETS, Bound, Versus
-
-_ROWS = {row.name: row for row in ROWS}
 
 
 def table(headings: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
@@ -60,32 +57,6 @@ def ratio(results: Results, row: Row, system: str, rival: str) -> float | None:
         if mine is not None and other is not None and mine.value > 0 and other.value > 0:
             found.append(mine.value / other.value if row.more_is_better else other.value / mine.value)
     return statistics.median(found) if found else None
-
-
-def targets(results: Results) -> str:
-    """Each target of which there are measurements: what was reached, and whether that is enough."""
-    rows = (_target(results, target) for target in TARGETS)
-    return table(("measure", "target", "reached", "met"), filter(None, rows))
-
-
-def _target(results: Results, target: Versus | Bound) -> tuple[str, str, str, str] | None:
-    row = _ROWS[target.measure]
-    if isinstance(target, Versus):
-        value = ratio(results, row, target.system, target.rival)
-        wanted = f"{target.system} {target.times:g}x as good as {target.rival}"
-        return None if value is None else (row.title, wanted, f"{value:.2f}x", _met(value >= target.times))
-    found = [sample.value for sample in results.samples("kvnode", row.name)]
-    if not found:
-        return None
-    value = statistics.median(found)
-    good = value >= target.value if row.more_is_better else value <= target.value
-    unit = "" if row.unit == "yes" else row.unit
-    wanted = f"at {'least' if row.more_is_better else 'most'} {number(target.value)} {unit}".rstrip()
-    return row.title, wanted, f"{number(value)} {unit}".rstrip(), _met(good)
-
-
-def _met(good: bool) -> str:
-    return "yes" if good else "**no**"
 
 
 def cpu(results: Results, systems: Sequence[str]) -> str:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import socket
 import subprocess
 import sys
 import time
@@ -67,7 +68,10 @@ class FieldBuses(Kv):
 
     def __init__(self, job: Job, folder: Path) -> None:
         super().__init__(job, folder)
-        self._gateway_port, self._meter_port = free_port(), free_port()
+        self._meter_port = free_port()
+        with socket.socket(type=socket.SOCK_DGRAM) as probe:
+            probe.bind(("127.0.0.1", 0))
+            self._gateway_port = probe.getsockname()[1]
 
     def agents(self) -> dict[str, Any]:
         """Return the agents that serve the devices."""
