@@ -13,7 +13,7 @@ import anyio.lowlevel
 import msgspec
 
 from kvnode.codec import client_messages as p
-from kvnode.codec.client import AnyRequest
+from kvnode.codec.client import AnyRequest, wire_level
 from kvnode.core.path import ROOT, Path, Pattern
 from kvnode.core.ticks import Dot
 from kvnode.data.outcomes import Result
@@ -39,7 +39,7 @@ from .arguments import (
 from .calls import done_value, unexpected
 from .changes import ChangesStream
 from .children import Child, children
-from .errors import NotFound, refused, unavailable
+from .errors import KvError, NotFound, refused, unavailable
 from .follow import FollowStream
 from .history import History
 from .holds import Hold
@@ -225,15 +225,23 @@ class Client:
         events: bool = True,
         keys: bool = False,
         wait_s: float = RESUME_WAIT_S,
+        batch: float = 0.0,
     ) -> FollowStream:
         """Stream the changes and events that match any of `patterns`, each once.
 
         Works like :meth:`watch`, but patterns can be added and removed while it runs. A :class:`Path` matches only
         itself. ``initial=False`` skips existing values, and ``events=False`` skips events. The client never receives
-        its own events here.
+        its own events here. With `batch`, the node gathers changes for up to that many seconds, which saves CPU time.
         """
         return FollowStream(
-            self._session, patterns, latest=latest, initial=initial, events=events, keys=keys, wait_s=wait_s
+            self._session,
+            patterns,
+            latest=latest,
+            initial=initial,
+            events=events,
+            keys=keys,
+            wait_s=wait_s,
+            batch=batch,
         )
 
     def link_changes(self) -> LinkChanges:
@@ -281,7 +289,7 @@ class Client:
         idempotent: bool = False,
         author: str | None = None,
     ) -> Written:
-        """Write a value, and return when `ack` is reached: ``memory``, ``disk``, ``peer:N`` or ``all``.
+        """Write a value, and return when `ack` is reached: ``lazy``, ``memory``, ``disk``, ``peer:N`` or ``all``.
 
         `expect` makes it a compare-and-set on this node: pass a :class:`Reading`, its `dots`, or ``ABSENT`` for no
         value. `if_changed` skips the write if this is already the only value.
@@ -331,7 +339,8 @@ class Client:
         self, ops: Sequence[p.Op], ack: str, timeout_s: float, author: str | None, *, again: bool
     ) -> list[Written]:
         timeout_ms = max(int(timeout_s * 1000), 0)
-        request = p.Batch(self._session.next_id(), tuple(ops), ack, timeout_ms, author)
+        level, lazy = wire_level(ack)
+        request = p.Batch(self._session.next_id(), tuple(ops), level, timeout_ms, author, lazy)
         answer = await self._session.call(request, timeout_s, again=again)
         if not isinstance(answer, p.Wrote) or len(answer.writes) != len(ops):
             raise unexpected(answer)
@@ -438,6 +447,15 @@ class Client:
         """Send an event to the listeners on all connected nodes. It is not stored."""
         where, data = path_of(path), packed(value)
         await self._done(lambda id: p.SendEvent(id, where, data, author), WRITE_TIMEOUT_S)
+
+    def post(
+        self, path: Path | str, value: Any, refused: Callable[[KvError], None], *, author: str | None = None
+    ) -> bool:
+        """Send an event without waiting for an answer. Returns False, and sends nothing, unless the connection is idle;
+        use :meth:`send` then. If the node rejects the event, `refused` is called later.
+        """
+        event = p.SendEvent(self._session.next_id(), path_of(path), packed(value), author, quiet=True)
+        return self._session.post(event, refused)
 
     def events(
         self,

@@ -28,7 +28,7 @@ from kvnode.core.pattern_index import PatternIndex
 from .arguments import Patterns, patterns_of
 from .errors import refused
 from .items import Change, EventItem, EventsLost, Gap, Uptodate, event_of
-from .resume import Mirror, key_of_row
+from .resume import WatchState, key_of_row
 from .session import Session
 from .streams import RESUME_WAIT_S, WINDOW, Stream
 
@@ -52,6 +52,7 @@ class FollowStream(Stream[FollowItem]):
         keys: bool = False,
         wait_s: float = RESUME_WAIT_S,
         window: int = WINDOW,
+        batch: float = 0.0,
     ) -> None:
         super().__init__(session, window, key=_path_of if latest else None)
         self._latest: Final = latest
@@ -59,7 +60,8 @@ class FollowStream(Stream[FollowItem]):
         self._events: Final = events
         self._keys: Final = keys
         self._wait_ms: Final = int(wait_s * 1000)
-        self._mirror: Final = Mirror()
+        self._batch_ms: Final = round(batch * 1000)
+        self._mirror: Final = WatchState()
         self._patterns: Final[dict[str, bool]] = {}
         """The current patterns, each mapped to whether its snapshot is complete."""
         self._index: Final[PatternIndex[None]] = PatternIndex()
@@ -162,6 +164,7 @@ class FollowStream(Stream[FollowItem]):
             context=context,
             mirrored=mirrored and all(self._patterns.values()),
             wait_ms=self._wait_ms,
+            batch_ms=self._batch_ms,
         )
 
     def broken(self) -> None:

@@ -2,7 +2,7 @@
 
 It must not keep a program from exiting: the thread is a daemon, and open clients are closed at exit or when they are
 garbage-collected. Destructors can run at any time in any thread, including the event loop's, so they only schedule work
-(:meth:`Host.soon`) and never wait for it.
+(:meth:`ThreadBridge.soon`) and never wait for it.
 
 A forked child inherits everything but the thread, and reconnects on its first call.
 """
@@ -39,7 +39,7 @@ class _Running(NamedTuple):
     thread: threading.Thread | None = None
 
 
-class Host:
+class ThreadBridge:
     """A bridge for calling a client from any thread."""
 
     def __init__(self, portal: BlockingPortal, client: Client) -> None:
@@ -105,7 +105,10 @@ class Host:
             return self._running
 
 
-_hosts: Final[set[Host]] = set()
+Host = ThreadBridge  # its former name
+
+
+_hosts: Final[set[ThreadBridge]] = set()
 """The hosts that have a running thread."""
 
 

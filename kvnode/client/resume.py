@@ -44,7 +44,7 @@ def key_of_row(row: Row) -> bytes:
     return path_key(row.siblings[0].body.path if row.siblings else row.path or ())
 
 
-class Mirror:
+class WatchState:
     """The state of one watch. It consumes the node's messages and returns the items to deliver, in order."""
 
     def __init__(self) -> None:
@@ -213,3 +213,6 @@ class Mirror:
         for inc, ticks in delivered.items():
             self._context.union(inc, Ticks.of_sorted(sorted(set(ticks))))
         self._delivered.clear()
+
+
+Mirror = WatchState  # its former name

@@ -9,7 +9,8 @@ from __future__ import annotations
 
 import logging
 import os
-from collections.abc import Iterable
+from collections import OrderedDict
+from collections.abc import Callable, Iterable
 from typing import Final, Protocol
 
 import anyio
@@ -34,6 +35,8 @@ READS_AT_ONCE: Final = 32
 """Reads are flushed in groups of this size, so that the node can answer one group while the client builds the next.
 Writes wait for the end of the event loop's turn, so that the node can commit them together.
 """
+MOST_POSTED: Final = 1_024
+"""The number of recent quiet events whose refusal is passed on."""
 _log: Final = logging.getLogger("kvnode.client")
 
 
@@ -73,6 +76,7 @@ class Session:
         self._suspended: Final = clock.suspended
         self._calls: Final = Calls(self.options.grace)
         self._streams: dict[int, Fed] = {}
+        self._posted: Final[OrderedDict[int, Callable[[KvError], None]]] = OrderedDict()
         self._last_id = 0
         self._failures: dict[Address, KvError] = {}
         self._tried = anyio.Event()
@@ -201,6 +205,8 @@ class Session:
         stream = self._streams.get(message.id)
         if stream is not None:
             stream.feed(message, size)
+        elif message.id in self._posted and isinstance(message, p.Fail):
+            self._posted.pop(message.id)(error(message.code, message.message, message.fields))
         elif message.id == 0 and isinstance(message, p.Fail):
             raise error(message.code, message.message, message.fields)
 
@@ -282,6 +288,16 @@ class Session:
         if self._deferred or not self._connection.queue(frame):
             self._deferred.append(frame)
             self._full.set()
+
+    def post(self, event: p.SendEvent, refused: Callable[[KvError], None]) -> bool:
+        """Send a quiet event if the connection is idle. `refused` gets the node's error, if it sends one."""
+        connection = self._connection
+        if connection is None or connection.queued_bytes or self._deferred or not self._serves_all:
+            return False
+        if len(self._posted) >= MOST_POSTED:
+            self._posted.popitem(last=False)
+        self._posted[event.id] = refused
+        return connection.queue(framed(event))
 
     async def send_late(self) -> None:
         """Send the messages that were deferred by a full queue, until cancelled."""

@@ -23,7 +23,7 @@ from kvnode.core.ticks import Known
 from .errors import Closed, KvError, ProtocolError, error, unavailable
 from .inbox import Inbox, NewestInbox, Waiting
 from .items import Change, EventItem, Reading, event_of, reading_of
-from .resume import Item, Mirror
+from .resume import Item, WatchState
 from .session import Session
 
 WINDOW: Final = 4_096
@@ -204,7 +204,7 @@ class WatchStream(Stream[Item]):
         self._latest: Final = latest
         self._keys: Final = keys
         self._wait_ms: Final = int(wait_s * 1000)
-        self._mirror: Final = Mirror()
+        self._mirror: Final = WatchState()
 
     def request(self) -> p.Message:
         """Build the request for changes not yet seen."""

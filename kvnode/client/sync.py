@@ -31,7 +31,7 @@ from .errors import Closed
 from .follow import FollowItem, FollowStream
 from .history import History
 from .holds import Hold
-from .host import Host
+from .host import ThreadBridge
 from .items import Change, Del, EventItem, Put, Reading, Sibling, Unrecorded, Written
 from .keywords import (
     BatchOptions,
@@ -54,7 +54,7 @@ T = TypeVar("T")
 
 def connect(address: str | Sequence[str], **options: Unpack[ConnectOptions]) -> SyncClient:
     """Return a blocking client, which is also a context manager; see :func:`kvnode.client.connect` for the options."""
-    return SyncClient.on(Host.start(partial(api.connect, address, **options)))
+    return SyncClient.on(ThreadBridge.start(partial(api.connect, address, **options)))
 
 
 class SyncClient:
@@ -62,13 +62,13 @@ class SyncClient:
     Streams are plain iterators, open until they are exhausted or closed.
     """
 
-    _host: Host
+    _host: ThreadBridge
 
     def __init__(self, portal: BlockingPortal, client: api.Client) -> None:
-        self._host = Host(portal, client)
+        self._host = ThreadBridge(portal, client)
 
     @classmethod
-    def on(cls, host: Host) -> Self:
+    def on(cls, host: ThreadBridge) -> Self:
         """Create a client on a host. Closing the client closes the host."""
         self = cls.__new__(cls)
         self._host = host
@@ -229,7 +229,7 @@ class SyncClient:
 class SyncFollow:
     """A blocking :class:`FollowStream`. It is open until it is closed or garbage-collected."""
 
-    def __init__(self, host: Host, make: Callable[[api.Client], FollowStream]) -> None:
+    def __init__(self, host: ThreadBridge, make: Callable[[api.Client], FollowStream]) -> None:
         self._host: Final = host
         self._owner, self._stream = host.call(partial(_opened, make))
         weakref.finalize(self, host.soon, self._stream.close).atexit = False

@@ -10,7 +10,7 @@ from kvnode.core.path import Path
 
 from .api import Client
 from .errors import Closed
-from .host import Host
+from .host import ThreadBridge
 from .items import Change, Written
 from .keywords import DeleteOptions, SetOptions
 from .mirror import LiveMirror, Unfit, Update
@@ -22,7 +22,7 @@ V = TypeVar("V")
 class SyncMirror(Generic[V]):
     """A blocking :class:`LiveMirror`. It is complete when you get it, and stays current until it is closed."""
 
-    def __init__(self, host: Host, make: Callable[[Client], LiveMirror[V]]) -> None:
+    def __init__(self, host: ThreadBridge, make: Callable[[Client], LiveMirror[V]]) -> None:
         async def start(client: Client) -> tuple[Client, LiveMirror[V]]:
             return client, await make(client).__aenter__()
 

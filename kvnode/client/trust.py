@@ -75,9 +75,16 @@ class Trust:
                     await refresh()
             tasks.cancel_scope.cancel()
 
-    async def update(self, take: Callable[[list[Statement]], object], known: bytes = b"") -> bytes:
-        """Pass the node's statements to `take`, unless their hash is `known`. Returns the hash for the next call."""
-        found = await self._ask(t.TrustGet(self._session.next_id(), known), read=True)
+    async def update(
+        self, take: Callable[[list[Statement]], object], known: bytes = b"", *, wait: bool = False
+    ) -> bytes:
+        """Pass the node's statements to `take`, unless their hash is `known`. Returns the hash for the next call.
+
+        With `wait`, the node first waits some minutes for a change. Older nodes do not, so pause between calls.
+        """
+        wait_s = REFRESH_S if wait else 0.0
+        request = t.TrustGet(self._session.next_id(), known, round(wait_s * 1000))
+        found = await self._ask(request, read=True, timeout_s=TIMEOUT_S + wait_s)
         if "statements" in found:
             take(read_statements(g.raw(row) for row in found["statements"]))
         return bytes(found.get("hash") or b"")

@@ -6,7 +6,7 @@ import msgspec
 import pytest
 
 from kvnode.client.items import ABSENT, Change, Gap, Uptodate
-from kvnode.client.resume import Item, Mirror
+from kvnode.client.resume import Item, WatchState
 from kvnode.codec import client_messages as p
 from kvnode.codec.client import WireError, reading_print
 from kvnode.core.entry import Body
@@ -36,8 +36,8 @@ def shown(items: list[Item]) -> list[object]:
     return out
 
 
-def begun(*rows: p.Row, context: dict[str, tuple[int, ...]] | None = None) -> Mirror:
-    mirror = Mirror()
+def begun(*rows: p.Row, context: dict[str, tuple[int, ...]] | None = None) -> WatchState:
+    mirror = WatchState()
     assert mirror.begin(p.Begin(1, p.FULL)) == []
     mirror.rows(rows)
     items, resync = mirror.marker(p.Marker(1, context or {A: (1, 10)}, True))
@@ -47,11 +47,11 @@ def begun(*rows: p.Row, context: dict[str, tuple[int, ...]] | None = None) -> Mi
 
 
 def test_a_new_watch_asks_for_everything() -> None:
-    assert Mirror().request() == (None, False)
+    assert WatchState().request() == (None, False)
 
 
 def test_before_the_first_marker_only_the_dots_that_came_are_asked_for() -> None:
-    mirror = Mirror()
+    mirror = WatchState()
     mirror.begin(p.Begin(1, p.FULL))
     mirror.rows([row("x", (A, 3))])
     assert mirror.request() == ({A: (3, 4)}, False)
@@ -162,4 +162,4 @@ def _tick_row(tick: int) -> p.Row:
 
 def test_a_malformed_context_is_an_error() -> None:
     with pytest.raises(WireError):
-        Mirror().marker(p.Marker(1, {"no incarnation": (1, 2)}, True))
+        WatchState().marker(p.Marker(1, {"no incarnation": (1, 2)}, True))
