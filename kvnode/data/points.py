@@ -22,7 +22,7 @@ from .about import ABOUT, About
 from .errors import ERRORS, ErrorRecord
 from .kinds import Kind, kinds
 from .outcomes import COMMANDS, Command, Last, Result, record_of, result_of
-from .quality import AgentStatus, Verdict, Version, down_of, judge
+from .quality import AgentStatus, Verdict, Version, down_of, judge, next_change
 from .sources import SOURCES, STATUS, Source, Withdrawn, agent_path, number_in
 from .units import unit_in_force
 
@@ -152,6 +152,11 @@ class Points:
         if source is None:
             return judge(self._withdrawn.get(path), written, None, now)
         return judge(source, written, self.status(source.agent), now)
+
+    def next_change(self, path: Path, written: Version | None, now: datetime) -> datetime:
+        """Return the time after which :meth:`judge` may rate the value differently, although no entry has changed."""
+        source = self.sources.get(path)
+        return next_change(source, written, source and self.statuses.get(source.agent), now)
 
     def result(self, path: Path, command: Command, now: datetime) -> Result | None:
         """Return what has become of a command for the point at `path`, or None if it takes no commands."""

@@ -15,11 +15,14 @@ from typing import Any, Final, Protocol, Self
 from kvnode.core.path import Path
 
 from .errors import ErrorRecord, Severity
-from .sources import Quality, Source, Withdrawn, state_of
+from .sources import MISSED, Quality, Source, Withdrawn, state_of
 from .times import rfc3339
 
 STARTING: Final = timedelta(seconds=10)
 """An agent has this long after its start to confirm the values that an earlier run left."""
+LONGEST_VERDICT: Final = timedelta(minutes=10)
+"""Programs that keep a verdict judge again after this time at the latest."""
+_LONGEST_AGE_S: Final = 1e9
 _ROUNDING: Final = timedelta(milliseconds=1)
 """Writes are dated in whole milliseconds."""
 _NONSENSE: Final = "the device reports something that is not a valid value"
@@ -137,6 +140,15 @@ class AgentStatus:
                 down[row["path"]] = Verdict(quality, str(row.get("reason", "")), _time(row, "since"))
         return cls(value, down)
 
+    @property
+    def deadlines(self) -> list[datetime]:
+        """The times at which the agent begins and ends starting, and at which it counts as lost."""
+        since, seen, every = _time(self.entry, "since"), _time(self.entry, "seen"), self.entry.get("every")
+        times = [] if since is None else [since - STARTING, since + STARTING]
+        if seen is not None and isinstance(every, (int, float)):
+            times.append(seen + timedelta(seconds=every * MISSED))
+        return times
+
     def absence(self, agent: str, now: datetime) -> Verdict | None:
         """Return the verdict on all values of an agent that is not running."""
         state = state_of(self.entry, now)
@@ -165,6 +177,16 @@ def judge(
     if source is not None and written.author == source.agent:
         return Verdict(Quality.MISSING, f"the agent {source.agent} no longer provides it", source.since)
     return _of_lease(written) or FRESH
+
+
+def next_change(source: Source | None, written: Version | None, status: AgentStatus | None, now: datetime) -> datetime:
+    """Return a time before which :func:`judge` gives the same verdict, unless an entry changes or the clock is set."""
+    times = [now + LONGEST_VERDICT, None if written is None else written.until]
+    if source is not None and written is not None and source.stale_after_s is not None:
+        times.append(written.time + timedelta(seconds=min(source.stale_after_s, _LONGEST_AGE_S)))
+    if status is not None:
+        times += status.deadlines
+    return min(time for time in times if time is not None and time >= now)
 
 
 def _of_source(source: Source, written: Version | None, status: AgentStatus | None, now: datetime) -> Verdict:
