@@ -262,10 +262,13 @@ class Link:
         """
         self.reporter.feeds(dest, config, stale_after_s, kind=kind, unit=unit, set=set)
 
-    def tell(self, path: Path, value: Any, *, config: Path | None = None, good_s: float = math.inf) -> None:
+    def tell(
+        self, path: Path, value: Any, *, config: Path | None = None, good_s: float = math.inf, lazy: bool = False
+    ) -> None:
         """Queue a value to be written as soon as a node is reachable; ABSENT deletes. Only the newest value
         for a path is written. A refusal by the node is reported as an error of `config`, which stays open until the
-        node accepts a value for that path. One that has waited for `good_s` seconds is dropped.
+        node accepts a value for that path. One that has waited for `good_s` seconds is dropped. Pass `lazy` for a
+        reading, which need not be on disk at once.
         """
         entry = config or self.path
 
@@ -278,7 +281,7 @@ class Link:
             self._refused.setdefault(entry, set()).add(path)
             self.failed(entry, error.code, f"the node refuses to write {path}: {error}")
 
-        self._services.writer.tell(path, value, refused, stored, good_s=good_s)
+        self._services.writer.tell(path, value, refused, stored, good_s=good_s, lazy=lazy)
 
     def leave(self, path: Path, value: Any) -> None:
         """Queue a value to be written at shutdown, when a cancelled binding can no longer write."""
@@ -365,13 +368,17 @@ class Link:
         is_own = source is not None and source.agent == self.reporter.book.subsystem and source.set is None
         return path if is_own else command_path(path, source)
 
-    async def put(self, path: Path, value: Any) -> bool:
+    async def put(self, path: Path, value: Any, *, lazy: bool = False) -> bool:
         """Write a value. Returns False if no node is reachable; measure and try again later.
 
         Raises :class:`Failed` when the node refuses it, which trying again will not change.
         """
+        unsynced, ack = self._services.writer.unsynced, "lazy" if lazy else "disk"
+        unsynced.forget(path)
         try:
-            await self.kv.set(path, value, timeout=WRITE_TIMEOUT_S, idempotent=True)
+            written = await self.kv.set(path, value, ack=ack, timeout=WRITE_TIMEOUT_S, idempotent=True)
+            if lazy:
+                unsynced.note(path, value, written)
         except AckTimeout:
             pass  # the write stands
         except AWAY as error:

@@ -17,8 +17,8 @@ from typing import Final
 import anyio
 
 from kvagents.framework.claims.claim import WRITE_TIMEOUT_S, Claim, Claimant, Terms
-from kvagents.framework.tree.kv import Kv
-from kvnode.client import ABSENT, AckTimeout, CasFailed, Expect, KvError, NotFound
+from kvagents.framework.tree.kv import Kv, WatchItem
+from kvnode.client import ABSENT, AckTimeout, CasFailed, Change, Expect, KvError, NotFound
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM
 
@@ -170,9 +170,16 @@ class Keeper:
         while True:
             with suppress(KvError):
                 async with self._kv.watch(self._path) as items:
-                    async for _ in items:
-                        self._changed.set()
+                    async for item in items:
+                        if not self._is_own_renewal(item):
+                            self._changed.set()
             await anyio.sleep(RETRY_S)
+
+    def _is_own_renewal(self, item: WatchItem) -> bool:
+        if not self._drives or not isinstance(item, Change) or item.conflict:
+            return False
+        claim = Claim.from_value(item.value)
+        return claim is not None and claim.session == self.session and not claim.released
 
     async def _bounded_step(self) -> float:
         """Take a step and return the time to wait. An unresponsive node cannot delay it past the end of driving."""
@@ -217,10 +224,10 @@ class Keeper:
         began = SYSTEM.steady()
         claim = self._claimant.to_write(began, self._wall())
         if claim is not None:
+            is_lazy = self._drives and self._terms.ack == "disk"  # a crash that loses a renewal leaves the claim
+            ack = "lazy" if is_lazy else self._terms.ack
             try:
-                await self._kv.set(
-                    self._path, claim.value(), timeout=WRITE_TIMEOUT_S, expect=self._expect, ack=self._terms.ack
-                )
+                await self._kv.set(self._path, claim.value(), timeout=WRITE_TIMEOUT_S, expect=self._expect, ack=ack)
             except AckTimeout:  # the claim stands, which is enough unless peers have to confirm it
                 if self._terms.ack != "disk":
                     raise

@@ -7,6 +7,7 @@ from typing import Any, Final
 
 from kvagents.framework.driving.trail import SETTLE_S, TRAVEL_S
 from kvagents.framework.readings.deadband import is_number
+from kvnode.data.backoff import backoff_s
 from kvnode.data.holds import SafetyHold
 
 LONGEST_PAUSE_S: Final = 3600.0
@@ -42,14 +43,14 @@ class Insisting:
     def wrote(self, now: float, *, has_worked: bool) -> None:
         """Note an attempt."""
         self._is_sent, self._written_at = has_worked, now
-        self.due = now + min(SETTLE_S * 2 ** min(self._attempts, 10), LONGEST_PAUSE_S, self._repeat_s)
+        self.due = now + min(backoff_s(self._attempts, SETTLE_S, LONGEST_PAUSE_S), self._repeat_s)
         self._attempts += 1
 
     def moved(self, now: float) -> None:
         """Note a change at the device."""
         if not self._attempts:
             self._differs_since = now
-        self.due = min(self.due, self._written_at + min(2 ** min(self._attempts, 10) / 2, LONGEST_REACTION_S))
+        self.due = min(self.due, self._written_at + backoff_s(self._attempts, 0.5, LONGEST_REACTION_S))
 
     def arrived(self) -> None:
         """Note that the device reports the value of the hold."""

@@ -76,6 +76,11 @@ class Spans:
         return [_total(span, self.unit, factor) for span in self.spans]
 
 
+def is_answering(status: Any, now: datetime) -> bool:
+    """Return True if the instance with this status entry answers questions about the past."""
+    return state_of(status, now) == "running" and bool(status.get("answers"))
+
+
 class Past:
     """History queries over the connection `kv`. Methods raise KvError, or ValueError for bad arguments."""
 
@@ -168,7 +173,7 @@ class Past:
             async with self._kv.tree(STATUS / (kind,)) as readings:
                 async for reading in readings:
                     status, name = reading.value, "/".join(map(str, reading.path[len(STATUS) :]))
-                    if state_of(status, self._wall()) == "running" and status.get("answers"):
+                    if is_answering(status, self._wall()):
                         found.append((name in self.failures, rank, status.get("host") != here, name))
         return [row[-1] for row in sorted(found)]
 

@@ -91,7 +91,7 @@ class Counter:
         self._link: Final = link
         self._spec: Final = spec
         self._total: Final = totals.of(link, spec.total.dest)
-        self._feed: Final = Feed(link, spec.total)
+        self._feed: Final = Feed(link, spec.total, durable=True)
         self._rate: Final = Rate(spec.idle_s)
         self._clock_offset = 0.0
         self._began, self._base = link.wall(), 0

@@ -6,27 +6,27 @@ import math
 from dataclasses import replace
 from typing import Any, Final
 
-import anyio
-
 from kvagents.framework.driving.output_policy import DEFAULT_COMMAND_AGE_S, NOTHING
 from kvagents.framework.errors import Failed
 from kvagents.framework.link import Link
 from kvagents.framework.planning.attributes import STALE_HEARTBEATS, Input
 from kvagents.framework.planning.declare import sources_of
 from kvagents.framework.readings.deadband import Filter, Written
-from kvnode.data.clock import SYSTEM
+from kvnode.data.clock import SYSTEM, loop_time
 from kvnode.data.sources import LEVEL
 
 
 class Feed:
     """Converts and filters a device's readings, and writes them to the tree.
 
-    Use :meth:`take` for polled devices and :meth:`tell` for devices that push their readings.
+    Use :meth:`take` for polled devices and :meth:`tell` for devices that push their readings. They reach the
+    disk together, later, unless they are presses or the feed is `durable`.
     """
 
-    def __init__(self, link: Link, input: Input) -> None:
+    def __init__(self, link: Link, input: Input, *, durable: bool = False) -> None:
         self._link: Final = link
         self._input: Final = input
+        self._is_lazy: Final = not (durable or input.is_event or input.kind == "button")
         self._filter: Final = _filter_of(input)
         self._written: Written | None = None
         self._stepped = SYSTEM.stepped()
@@ -45,8 +45,8 @@ class Feed:
             value = self._input.converter.to_tree(raw)
             if self._is_news_for_output(value):
                 self._queue(value)
-            elif self._is_wanted(value) and await self._link.put(self._input.dest, value):
-                self._written = Written(value, anyio.current_time())
+            elif self._is_wanted(value) and await self._link.put(self._input.dest, value, lazy=self._is_lazy):
+                self._written = Written(value, loop_time())
         except Failed as error:
             self._link.failed(self._input.path, error.code, error.message, error.severity)
         else:
@@ -65,10 +65,10 @@ class Feed:
 
     def _queue(self, value: Any) -> None:
         if self._is_wanted(value) or self._link.is_refused(self._input.path):
-            self._written = Written(value, anyio.current_time())
+            self._written = Written(value, loop_time())
             is_press = self._input.is_event or (self._input.kind == "button" and value is not False)
             good_s = DEFAULT_COMMAND_AGE_S if is_press else math.inf  # a late write would date it wrongly
-            self._link.tell(self._input.dest, value, config=self._input.path, good_s=good_s)
+            self._link.tell(self._input.dest, value, config=self._input.path, good_s=good_s, lazy=self._is_lazy)
 
     def _is_news_for_output(self, value: Any) -> bool:
         """Show a reading to the point's output. If that has queued a record, the reading must join its batch: a rule
@@ -84,10 +84,12 @@ class Feed:
 
     def _is_wanted(self, value: Any) -> bool:
         """After a step of the clock, the value in the tree has a wrong age, so its heartbeat is due."""
+        if self._filter.wants(value, loop_time(), self._written):
+            return True
         before, self._stepped = self._stepped, SYSTEM.stepped()
         if before != self._stepped and self._filter.heartbeat_s < math.inf:
             self._written = None
-        return self._filter.wants(value, anyio.current_time(), self._written)
+        return self._written is None
 
     def _heard(self, value: Any) -> None:
         input = self._input

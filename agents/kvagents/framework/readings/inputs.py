@@ -18,6 +18,7 @@ from kvnode.core.path import Path
 from kvnode.data.about import ABOUT
 from kvnode.data.clock import STEP_S, SYSTEM
 from kvnode.data.points import Point
+from kvnode.data.quality import LONGEST_VERDICT
 from kvnode.data.sources import Quality, Source
 from kvnode.data.units import conversion
 
@@ -126,6 +127,17 @@ class Inputs:
         """Wait until an input, or the status of its agent, has changed since the last call returned."""
         await self._changed.wait()
         self._changed = anyio.Event()
+
+    def next_change(self) -> datetime:
+        """Return the time before which no quality changes, unless an entry does or the clock is stepped."""
+        now, points = self._wall(), self._followed.points
+        written = {path: self._dated(held, now) for path, held in self._held.items()}
+        times = (points.next_change(path, written.get(path), now) for path in self._paths.values())
+        return min(times, default=now + LONGEST_VERDICT)
+
+    def wake(self) -> None:
+        """Make :meth:`changed` return."""
+        self._changed.set()
 
     def _known(self, path: Path, now: datetime) -> Known:
         points, held = self._followed.points, self._held.get(path)

@@ -176,6 +176,9 @@ class Agent(Generic[Spec]):
             tasks.start_soon(self._reporter.hold_back, self._policy.working_after_s * START_UP_PERIODS)
             for part in (services.life.run, self._reporter.run, self._writer.run, services.follower.run):
                 tasks.start_soon(part)
+            if hasattr(self._kv, "link_changes"):
+                points = self._reporter.points
+                tasks.start_soon(self._writer.unsynced.restore, services.kv, lambda path: path in points.sources)
             tasks.start_soon(configuration.follow, partial(self._retry, what="watch the configuration"))
             open = partial(self.kind.open_with, machine=self._machine)
             connections = Connections(tasks, open, self._reporter, random=self._random, policy=self._policy)

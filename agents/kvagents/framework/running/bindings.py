@@ -19,7 +19,7 @@ from kvagents.framework.kind import AgentKind, Spec
 from kvagents.framework.link import Link, Services
 from kvagents.framework.planning.config import Config, Plan, Problem
 from kvagents.framework.planning.declare import sources_of
-from kvagents.framework.running.connection import Connections, Session
+from kvagents.framework.running.connection import Connections, OpenConnection
 from kvagents.framework.running.supervise import Run, Supervisor, describe
 from kvagents.framework.tree.volatile import Volatile
 from kvnode.core.path import Path
@@ -153,7 +153,7 @@ class Bindings(Generic[Spec]):
         def drives() -> bool:
             return keeper.drives and self._keeper.drives
 
-        async def go_through(session: Session) -> None:
+        async def go_through(session: OpenConnection) -> None:
             link = Link(
                 self._services,
                 path,

@@ -71,7 +71,7 @@ class Connections:
         for managed in self._managed.values():
             managed.scope.cancel()
 
-    async def use(self, connection: Connection, work: Callable[[Session], Awaitable[None]]) -> None:
+    async def use(self, connection: Connection, work: Callable[[OpenConnection], Awaitable[None]]) -> None:
         """Run `work` to completion with the open connection, restarting it after each reconnect."""
         managed = self._managed.get(connection)
         if managed is None:
@@ -81,7 +81,7 @@ class Connections:
             while not await self._use_once(managed, work):
                 pass
 
-    async def _use_once(self, managed: _Managed, work: Callable[[Session], Awaitable[None]]) -> bool:
+    async def _use_once(self, managed: _Managed, work: Callable[[OpenConnection], Awaitable[None]]) -> bool:
         """Wait for the connection and work with it. False if it was lost."""
         while managed.session is None:
             await managed.opened.wait()
@@ -131,10 +131,10 @@ class Connections:
     async def _keep_open(self, connection: Connection, managed: _Managed) -> tuple[bool, Exception]:
         """Keep the connection open until it fails. Return whether it had been working, and the failure."""
         worked = False
-        session: Session | None = None
+        session: OpenConnection | None = None
         try:
             async with self._open(connection) as shared:
-                session = managed.session = Session(shared)
+                session = managed.session = OpenConnection(shared)
                 managed.opened.set()
                 try:
                     with anyio.move_on_after(self._policy.working_after_s):
@@ -155,7 +155,7 @@ class Connections:
         return worked, session.error or Failed("ended", "the connection ended by itself")
 
 
-class Session:
+class OpenConnection:
     """An open connection, with the result of `open` and its users."""
 
     def __init__(self, shared: Any) -> None:
@@ -171,6 +171,9 @@ class Session:
         self.lost.set()
 
 
+Session = OpenConnection  # its former name
+
+
 class _Managed:
     """One connection, from its first user to some time after its last."""
 
@@ -178,7 +181,7 @@ class _Managed:
         self.before: Final = before
         """The previous connection with the same key, if it is still closing."""
         self.scope = anyio.CancelScope()
-        self.session: Session | None = None
+        self.session: OpenConnection | None = None
         self.opened = anyio.Event()
         self.closed: Final = anyio.Event()
         self._users = 0

@@ -58,20 +58,17 @@ def default_data(kind: str, name: str, environ: Mapping[str, str] = os.environ) 
 
 
 def _parsed(path: Path, data: bytes) -> Mapping[str, Any]:
-    from ruamel.yaml import YAML
-    from ruamel.yaml.error import MarkedYAMLError, YAMLError
+    from kvnode.data import yaml_text
 
     if len(data) > MAX_SECRETS_BYTES:
         raise Failed("secrets", f"the secrets file {path} is larger than {MAX_SECRETS_BYTES} bytes")
     try:
-        found = YAML(typ="safe", pure=True).load(data.decode("utf-8-sig"))
+        found = yaml_text.load(data.decode("utf-8-sig"))
     except UnicodeDecodeError:
         raise Failed("secrets", f"the secrets file {path} is not UTF-8") from None
-    except YAMLError as error:
+    except yaml_text.YamlTextError as error:
         # Omit the parser's message, which quotes the file.
-        mark = error.problem_mark if isinstance(error, MarkedYAMLError) else None
-        where = f", line {mark.line + 1}" if mark is not None else ""
-        raise Failed("secrets", f"{path}{where}: not valid YAML") from None
+        raise Failed("secrets", f"{error.place(path)}: not valid YAML") from None
     if found is None:
         return {}
     if not isinstance(found, dict):

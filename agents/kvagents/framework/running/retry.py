@@ -10,6 +10,8 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 from typing import Final
 
+from kvnode.data.backoff import backoff_s
+
 
 @dataclass(frozen=True, slots=True)
 class RetryPolicy:
@@ -23,8 +25,7 @@ class RetryPolicy:
 
     def delay_s(self, failures: int, random: Callable[[], float]) -> float:
         """Return the delay after one or more consecutive failures. `random` returns numbers from 0 to 1."""
-        # Cap the exponent to avoid an overflow. The delay has reached its maximum long before.
-        full = min(self.first_s * self.factor ** min(failures - 1, 200), self.longest_s)
+        full = backoff_s(failures - 1, self.first_s, self.longest_s, self.factor)
         return full * (1.0 - self.jitter * random())
 
 

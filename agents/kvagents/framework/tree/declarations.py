@@ -31,6 +31,8 @@ class Declarations:
         self._changed: dict[Path, None] = {}
         self._refused: Final[set[Path]] = set()
         self._entries: set[tuple[object, ...]] | None = None
+        self.revision = 0
+        """Counts the changes of `sources`."""
 
     @property
     def has_changed(self) -> bool:
@@ -45,7 +47,7 @@ class Declarations:
             self.sources[path] = source
             self._discovered.add(path)
             self._unconfirmed.add(path)
-            self._entries = None
+            self._sources_changed()
 
     def plan(self, bindings: Mapping[Path, Mapping[Path, Source]], broken: Container[Path]) -> None:
         """Set the points of all bindings, and withdraw the others.
@@ -79,6 +81,7 @@ class Declarations:
         for path in self._plan.get(binding, ()):
             self.sources.pop(path, None)
             self._changed.pop(path, None)
+        self._sources_changed()
 
     def discover(self, path: Path, source: Source) -> None:
         """Declare a point while its binding runs, unless the plan has it."""
@@ -133,11 +136,15 @@ class Declarations:
             self.sources[path] = source
             self._refused.discard(path)
             self._changed[path] = None
-            self._entries = None
+            self._sources_changed()
 
     def _withdraw(self, path: Path) -> None:
         del self.sources[path]
         for paths in (self._discovered, self._unconfirmed, self._refused):
             paths.discard(path)
         self._changed[path] = None
+        self._sources_changed()
+
+    def _sources_changed(self) -> None:
         self._entries = None
+        self.revision += 1

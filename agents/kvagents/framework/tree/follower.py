@@ -10,7 +10,7 @@ from __future__ import annotations
 import logging
 import math
 from collections import deque
-from collections.abc import AsyncGenerator, Callable, Iterator
+from collections.abc import AsyncGenerator, Callable, Iterator, Mapping
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from functools import cached_property
@@ -89,6 +89,8 @@ class Follower:
         self._singly: bool = not hasattr(kv, "follow")
         """Whether each path has a stream of its own."""
         self._refused: set[Path] = set()
+        self.revision = 0
+        """Counts the changes of :meth:`patterns`."""
 
     async def run(self) -> None:
         """Follow until cancelled."""
@@ -165,11 +167,13 @@ class Follower:
             if place.is_complete:
                 hear(Uptodate())
         self._changed.set()
+        self.revision += 1
 
         def end() -> None:
             new.scope.cancel()
             place.subscribers.pop(new, None)
             self._changed.set()
+            self.revision += 1
 
         return end
 
@@ -189,11 +193,10 @@ class Follower:
     def _subscribers_of(self, path: Path) -> Iterator[_Subscription]:
         if path in self._exact:
             yield from self._exact[path].subscribers
-        if self._subtrees:
-            for size in range(len(path) + 1):
-                place = self._subtrees.get(Path(path[:size]))
-                if place is not None:
-                    yield from place.subscribers
+        subtrees: Mapping[Any, _Place] = self._subtrees  # a slice of a path equals that path
+        for size in range(len(path) + 1) if subtrees else ():
+            if path[:size] in subtrees:
+                yield from subtrees[path[:size]].subscribers
 
     async def _keep_patterns(self) -> None:
         """Update the stream's patterns in batches. Unused paths are removed later."""

@@ -52,13 +52,13 @@ class Grants:
         finally:
             self._declared.remove(patterns)
 
-    async def load(self) -> None:
+    async def load(self, *, wait: bool = False) -> None:
         """Fetch the agent's rights if they have changed. If no node answers, keep the previous ones."""
         user = getattr(self._kv, "user", None)
         if not user:
             return
         with suppress(KvError):
-            current = await self._kv.trust.update(lambda _: None, self._hash)
+            current = await self._kv.trust.update(lambda _: None, self._hash, wait=wait)
             if current == self._hash or (trust := await self._kv.trust.get()) is None:
                 return
             if (entry := trust.value("user", user)) is not None:
@@ -71,18 +71,24 @@ class Grants:
 
     async def run(self) -> None:
         """Check until cancelled."""
+        async with anyio.create_task_group() as tasks:
+            tasks.start_soon(self._check_often)
+            while True:
+                await anyio.sleep(CHECK_S)
+                await self.load(wait=True)
+
+    async def _check_often(self) -> None:
         checked = None
         while True:
             await anyio.sleep(CHECK_S)
-            await self.load()
             if self._rights is None or self._rights.operator:
                 self._reporter.works(self._reporter.grants)
                 continue
-            state = self._rights, self._follower.patterns().union(*self._declared), self._reporter.fed_paths()
+            state = self._rights, self._follower.revision, list(self._declared), self._reporter.points.revision
             if state == checked:
                 continue
-            checked = state
-            if commands := missing_grants(self._reporter.grantee, *state):
+            checked, reads = state, self._follower.patterns().union(*self._declared)
+            if commands := missing_grants(self._reporter.grantee, self._rights, reads, self._reporter.fed_paths()):
                 self._reporter.failed(self._reporter.grants, "denied", f"grants are missing: {'; '.join(commands)}")
             else:
                 self._reporter.works(self._reporter.grants)

@@ -124,3 +124,7 @@ class FullKv(Kv, Protocol):
     ) -> AbstractAsyncContextManager[AsyncIterator[EventItem]]:
         """The events at and below `path`, from now on."""
         ...
+
+    def link_changes(self) -> AsyncIterator[str]:
+        """The name of the connected node, or an empty text, now and after each change."""
+        ...

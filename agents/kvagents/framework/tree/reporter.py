@@ -25,7 +25,7 @@ from kvagents.framework.tree.source_writes import load_sources, source_writes
 from kvagents.framework.tree.writer import write_all
 from kvnode.client import ABSENT, KvError
 from kvnode.core.path import Path
-from kvnode.data.clock import SYSTEM
+from kvnode.data.clock import SYSTEM, loop_time
 from kvnode.data.errors import ErrorBook, Severity, acknowledgement_of
 from kvnode.data.quality import NOT_AVAILABLE, Verdict, covering, down_of, down_value
 from kvnode.data.sources import SOURCES, STATUS, Quality, Source
@@ -65,6 +65,8 @@ class Reporter(Watcher):
         self._wall = wall
         self._wake = anyio.Event()
         self._since = wall()
+        self._reported: dict[str, Any] | None = None
+        """The last status that was written, without its time."""
         self._problems: dict[Path, Problem] = {}
         self.book = ErrorBook(self.agent, root)
         self.points: Final = Declarations()
@@ -123,11 +125,11 @@ class Reporter(Watcher):
 
     def expects(self, point: Path) -> None:
         """Report the silence of a point's device unless :meth:`heard` is called before the value goes stale."""
-        self._heard_at[point] = anyio.current_time()
+        self._heard_at[point] = loop_time()
 
     def heard(self, point: Path, entry: Path) -> None:
         """Note a reading of a point that is configured at `entry`."""
-        self._heard_at[point] = anyio.current_time()
+        self._heard_at[point] = loop_time()
         silence = (*entry, SILENCE)
         if silence in self.book:
             self.works(Path(silence))
@@ -252,13 +254,13 @@ class Reporter(Watcher):
 
     async def run(self) -> None:
         """Write until cancelled."""
-        look_at = anyio.current_time() + STATUS_EVERY_S
+        look_at = loop_time() + STATUS_EVERY_S
         while True:
-            if anyio.current_time() >= look_at:
+            if loop_time() >= look_at:
                 self._report_silence()
                 with suppress(KvError):  # another instance may have written records during a partition
                     self.book.compare(await values_below(self._kv, self.book.top))
-                look_at = anyio.current_time() + STATUS_EVERY_S
+                look_at = loop_time() + STATUS_EVERY_S
             self._wake = anyio.Event()
             if not await self._write():
                 await anyio.sleep(RETRY_S)
@@ -269,7 +271,7 @@ class Reporter(Watcher):
 
     def _report_silence(self) -> None:
         """Open an error for each point whose readings are overdue for no known reason."""
-        now, down = anyio.current_time(), self._down()
+        now, down = loop_time(), self._down()
         for point, heard_at in list(self._heard_at.items()):
             source = self.points.sources.get(point)
             if source is None or source.stale_after_s is None:
@@ -316,8 +318,10 @@ class Reporter(Watcher):
         changed = self.points.take_changed()
         try:
             writes |= await source_writes(kv, self.book.subsystem, changed, self._wall())
-            writes[self._status_path] = self._status(state)
-            refusals = await write_all(kv, writes)
+            writes[self._status_path] = status = self._status(state)
+            report, before, self._reported = {**status, "seen": None}, self._reported, None
+            refusals = await write_all(kv, writes, lazy=len(writes) == 1 and report == before)
+            self._reported = report
         except BaseException:
             self.points.not_written(changed)
             raise

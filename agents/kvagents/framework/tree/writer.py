@@ -3,6 +3,8 @@
 A device that pushes its readings does not repeat those lost while the node was unreachable. So the newest value
 of each path is kept until it is written: :meth:`Writer.tell` never waits and never fails. One write is under way
 at a time; values that arrive meanwhile join the next one, so a burst of a thousand takes only a few batches.
+
+Readings are *lazy*: the node puts them on its disk later, together. If it crashes before that, they are written again.
 """
 
 from __future__ import annotations
@@ -10,12 +12,15 @@ from __future__ import annotations
 import logging
 import math
 from collections.abc import Callable, Iterable, Mapping
-from typing import Any, Final, NamedTuple
+from contextlib import suppress
+from itertools import islice
+from typing import Any, Final, NamedTuple, cast
 
 import anyio
 
-from kvagents.framework.tree.kv import Kv
-from kvnode.client import ABSENT, AckTimeout, Closed, Del, KvError, NotFound, ProtocolError, Put, Unavailable
+from kvagents.framework.tree.kv import FullKv, Kv
+from kvagents.framework.tree.unsynced import Unsynced
+from kvnode.client import ABSENT, AckTimeout, Closed, Del, KvError, NotFound, ProtocolError, Put, Unavailable, Written
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM
 
@@ -36,6 +41,7 @@ class _Pending(NamedTuple):
     refused: Refused | None
     stored: Callable[[], None] | None
     good_until: float
+    is_lazy: bool
 
 
 class Writer:
@@ -46,6 +52,7 @@ class Writer:
         self._pending: dict[Path, _Pending] = {}
         self._wake = anyio.Event()
         self._is_away = False
+        self.unsynced: Final = Unsynced()
 
     @property
     def waiting(self) -> int:
@@ -60,6 +67,7 @@ class Writer:
         stored: Callable[[], None] | None = None,
         *,
         good_s: float = math.inf,
+        lazy: bool = False,
     ) -> None:
         """Queue `value` for writing; ABSENT deletes.
 
@@ -67,9 +75,9 @@ class Writer:
         waited for `good_s` seconds is dropped, because it would be taken for news.
         """
         self._pending.pop(path, None)
-        self._pending[path] = _Pending(
-            value, refused, stored, math.inf if good_s == math.inf else SYSTEM.steady() + good_s
-        )
+        self.unsynced.forget(path)
+        good_until = math.inf if good_s == math.inf else SYSTEM.steady() + good_s
+        self._pending[path] = _Pending(value, refused, stored, good_until, lazy)
         self._wake.set()
 
     def take(self) -> dict[Path, Any]:
@@ -85,8 +93,8 @@ class Writer:
                 self._wake = anyio.Event()
                 await self._wake.wait()
             self._drop_old()
-            batch = dict(list(self._pending.items())[:MAX_BATCH])
-            if not await self._write(batch):
+            batch = dict(islice(self._pending.items(), MAX_BATCH))
+            if batch and not await self._write(batch):
                 await anyio.sleep(RETRY_S)
 
     def _drop_old(self) -> None:
@@ -98,8 +106,10 @@ class Writer:
 
     async def _write(self, batch: Mapping[Path, _Pending]) -> bool:
         """Write these values. Return False if no node is reachable."""
+        values = [(path, pending.value) for path, pending in batch.items()]
+        is_lazy = all(pending.is_lazy for pending in batch.values())
         try:
-            refusals = await write_all(self._kv, {path: pending.value for path, pending in batch.items()})
+            outcomes = await _write_some(self._kv, values, None, "lazy" if is_lazy else "disk")
         except KvError as error:
             if not self._is_away:
                 log.warning("values wait for a node: %s", error)
@@ -109,55 +119,59 @@ class Writer:
             log.info("values are written again")
         self._is_away = False
         for path, pending in batch.items():
+            outcome = outcomes.get(path)
             if self._pending.get(path) is pending:
                 del self._pending[path]
-            if path in refusals and pending.refused is not None:
-                pending.refused(refusals[path])
-            elif path not in refusals and pending.stored is not None:
-                pending.stored()
+                if is_lazy and isinstance(outcome, Written):
+                    self.unsynced.note(path, pending.value, outcome)
+            if not isinstance(outcome, KvError):
+                if pending.stored is not None:
+                    pending.stored()
+            elif pending.refused is not None:
+                pending.refused(outcome)
         return True
 
 
-async def write_all(kv: Kv, values: Mapping[Path, Any], *, author: str | None = None) -> dict[Path, KvError]:
+async def write_all(
+    kv: Kv, values: Mapping[Path, Any], *, author: str | None = None, lazy: bool = False
+) -> dict[Path, KvError]:
     """Write the values, in one batch if the node accepts it; ABSENT deletes. Idempotent.
 
     Returns the node's refusals by path. Raises Unavailable, Closed or ProtocolError if no node is reachable.
     """
-    refused: dict[Path, KvError] = {}
+    outcomes: dict[Path, Written | KvError] = {}
     items = list(values.items())
     for start in range(0, len(items), MAX_BATCH):
-        await _write_some(kv, items[start : start + MAX_BATCH], author, refused)
-    return refused
+        outcomes |= await _write_some(kv, items[start : start + MAX_BATCH], author, "lazy" if lazy else "disk")
+    return {path: outcome for path, outcome in outcomes.items() if isinstance(outcome, KvError)}
 
 
-async def _write_some(kv: Kv, items: list[tuple[Path, Any]], author: str | None, refused: dict[Path, KvError]) -> None:
+async def _write_some(
+    kv: Kv, items: list[tuple[Path, Any]], author: str | None, ack: str
+) -> dict[Path, Written | KvError]:
     """Write the values, bisecting on a refusal so that one bad value does not block the others."""
     try:
-        await _write_together(kv, items, author)
+        written = await _write_together(kv, items, author, ack)
     except AckTimeout:
-        pass  # the write stands
+        return {}  # the write stands
     except AWAY:
         raise
     except KvError as error:
         if len(items) == 1:
-            refused[items[0][0]] = error
-            return
+            return {items[0][0]: error}
         middle = len(items) // 2
-        await _write_some(kv, items[:middle], author, refused)
-        await _write_some(kv, items[middle:], author, refused)
+        return await _write_some(kv, items[:middle], author, ack) | await _write_some(kv, items[middle:], author, ack)
+    return {path: one for (path, _), one in zip(items, written, strict=False)}
 
 
-async def _write_together(kv: Kv, items: Iterable[tuple[Path, Any]], author: str | None) -> None:
-    batch = getattr(kv, "batch", None)
-    if batch is not None:
+async def _write_together(kv: Kv, items: Iterable[tuple[Path, Any]], author: str | None, ack: str) -> list[Written]:
+    if hasattr(kv, "batch"):
         writes = [Del(path) if value is ABSENT else Put(path, value) for path, value in items]
-        await batch(writes, timeout=WRITE_TIMEOUT_S, idempotent=True, author=author)
-        return
+        return await cast("FullKv", kv).batch(writes, ack=ack, timeout=WRITE_TIMEOUT_S, idempotent=True, author=author)
     for path, value in items:  # a tree that knows only what Kv has
-        try:
+        with suppress(NotFound):  # it was never written
             if value is ABSENT:
                 await kv.delete(path, timeout=WRITE_TIMEOUT_S, idempotent=True)
             else:
                 await kv.set(path, value, timeout=WRITE_TIMEOUT_S, idempotent=True)
-        except NotFound:
-            pass  # it was never written
+    return []
