@@ -5,7 +5,7 @@ from __future__ import annotations
 import fcntl
 import math
 from collections.abc import AsyncGenerator, Callable, Sequence
-from contextlib import ExitStack, asynccontextmanager
+from contextlib import ExitStack, aclosing, asynccontextmanager
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from functools import partial
@@ -188,15 +188,13 @@ class Series(AgentKind[Target]):
                 await send_forever(outbox, remote, link, note)
 
     async def _report_problems(self, recorder: Recorder, link: Link) -> None:
-        place, reported = link.path / ("conversion",), None
-        while True:
-            await anyio.sleep(self._timing.flush_s)
-            problem = next(iter(recorder.recording.problems.values()), None)
-            if problem is None:
-                link.works(place)
-            elif problem != reported:
-                link.failed(place, "conversion", problem, Severity.WARNING)
-            reported = problem
+        place = link.path / ("conversion",)
+        async with aclosing(recorder.problems()) as problems:
+            async for problem in problems:
+                if problem is None:
+                    link.works(place)
+                else:
+                    link.failed(place, "conversion", problem, Severity.WARNING)
 
 
 async def _answer(stack: ExitStack, archive: Archive, recorder: Recorder, link: Link) -> None:

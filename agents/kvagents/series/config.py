@@ -72,8 +72,8 @@ def _read(config: Config, path: Path, default: str) -> Target | None:
     attributes = config.inherited(entry)
     store, keep = attributes.get("store", default), _keep(attributes)
     if store == EMBEDDED:
-        for key in config.own(entry).keys() & {"url", "host"}:
-            raise AttributeProblem(key, "also name the kind of server, for example store: influx")
+        if addresses := config.own(entry).keys() & {"url", "host"}:
+            raise AttributeProblem(min(addresses), "also name the kind of server, for example store: influx")
         return Target(entry, None, _size(attributes, "max_bytes", "2GB"), keep, (_rule(config.inherited(path), 0),))
     server = load(store).server(store, attributes)
     return Target(entry, server, _size(attributes, "queue_bytes", "256MB"), keep, (_rule(config.inherited(path), 60),))

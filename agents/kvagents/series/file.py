@@ -17,8 +17,8 @@ from kvagents.framework.errors import Failed
 from kvagents.framework.past.track import DAY, HOUR, Span, Track, micros
 from kvagents.series import edits
 from kvagents.series.meaning import About
-from kvagents.series.sampling import Point
-from kvagents.series.store import FILE, Store
+from kvagents.series.sampling import TimedValue
+from kvagents.series.store import ALIVE, FILE, Store
 from kvnode.core.path import Path
 
 SYNC_S: Final = 10.0
@@ -35,14 +35,14 @@ class File:
     def __init__(self, store: Store, folder: FilePath, wall: Callable[[], datetime]) -> None:
         self._store: Final = store
         self._folder: Final = folder
-        self._wall: Final = wall
+        self.wall: Final = wall
         self._turn: Final = anyio.Lock()
         self._failure: Failed | None = None
         self.stopped = store.stopped
 
     def now(self) -> int:
         """The time, in microseconds since 1970 UTC."""
-        return micros(self._wall())
+        return micros(self.wall())
 
     async def use(self, work: Callable[[Store], T]) -> T:
         """Run `work` in a worker thread. After a disk error every call fails, until the store is opened again."""
@@ -56,9 +56,12 @@ class File:
 
     async def run(self) -> None:
         """Sync the log regularly, until cancelled."""
+        synced = None
         while True:
             await anyio.sleep(SYNC_S)
-            await self.use(Store.sync)
+            if self._store.written != synced or self._failure is not None:
+                synced = self._store.written
+                await self.use(Store.sync)
 
     async def close(self) -> None:
         """Close the store."""
@@ -75,10 +78,10 @@ class File:
 
     # -- as a sink ---------------------------------------------------------------------------------------------
 
-    def last(self, path: Path) -> Point | None:
+    def last(self, path: Path) -> TimedValue | None:
         """Return the most recently recorded point."""
         found = self._store.series.get(path)
-        return Point(found.last, found.value) if found is not None and found.last else None
+        return TimedValue(found.last, found.value) if found is not None and found.last else None
 
     async def store(self, named: Mapping[Path, About], points: list[tuple[Path, int, Any]]) -> None:
         """Append points to the log."""
@@ -87,7 +90,8 @@ class File:
             store.name(named.items())
             store.append(self.now(), points)
 
-        await self.use(append)
+        if named or points or abs(self.now() - self._store.written) >= ALIVE:
+            await self.use(append)
 
     # -- as an archive -----------------------------------------------------------------------------------------
 

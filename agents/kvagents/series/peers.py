@@ -15,7 +15,8 @@ import anyio
 import msgspec
 
 from kvagents.framework.errors import Failed
-from kvagents.framework.past import Past, wire
+from kvagents.framework.past import wire
+from kvagents.framework.past.client import is_answering
 from kvagents.framework.past.track import DAY, SECOND, Track, between, merged, with_held
 from kvagents.framework.tree.kv import FullKv
 from kvagents.framework.tree.questions import Question, ask
@@ -94,10 +95,9 @@ class Peers:
         late, backoff_s = recorder.late, pause_s
         while True:
             await anyio.sleep(pause_s)
-            try:
-                names = [name for name in await Past(kv).agents() if name.rpartition("/")[0] == agent and name != own]
-            except KvError:
-                continue
+            statuses, wall = recorder.recording.catalogue.statuses, self._file.wall()
+            others = [name for name in statuses if name.rpartition("/")[0] == agent and name != own]
+            names = [name for name in others if is_answering(statuses[name], wall)]
             now = anyio.current_time()
             latest = now + (backoff_s if late != recorder.late else LONGEST_PAUSE_S)
             due, late = {name: min(due.get(name, now + pause_s), latest) for name in names}, recorder.late

@@ -26,11 +26,14 @@ _SHARES: Final = " ░▒▓█"
 
 
 @dataclass(frozen=True, slots=True)
-class Line:
+class Curve:
     """A named series of points to draw."""
 
     name: str
     points: Points
+
+
+Line = Curve  # its former name
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,7 +58,7 @@ Cell = tuple[str, int]
 """A character and its colour."""
 
 
-def plot(lines: Sequence[Line], start: float, end: float, look: Look) -> str:
+def plot(lines: Sequence[Curve], start: float, end: float, look: Look) -> str:
     """Render the lines between two times, given in seconds since 1970 UTC."""
     colours = {line.name: COLOURS[at % len(COLOURS)] for at, line in enumerate(lines)}
     labels = [label for panel in panels(lines) for label in _scale(panel, look)[2].values()]
@@ -73,9 +76,9 @@ def plot(lines: Sequence[Line], start: float, end: float, look: Look) -> str:
     return text.replace("°", "").encode("ascii", "replace").decode() if look.ascii else text
 
 
-def panels(lines: Sequence[Line]) -> list[list[Line]]:
+def panels(lines: Sequence[Curve]) -> list[list[Curve]]:
     """Group lines by unit. Each state gets its own panel at the end."""
-    units: dict[str | None, list[Line]] = {}
+    units: dict[str | None, list[Curve]] = {}
     for line in lines:
         if line.points.record != "state":
             units.setdefault(line.points.unit, []).append(line)
@@ -113,7 +116,7 @@ def columns(points: Points, start: float, end: float, count: int) -> list[tuple[
 # -- parts of the picture --------------------------------------------------------------------------------------
 
 
-def _scale(lines: Sequence[Line], look: Look) -> tuple[float, float, dict[float, str]]:
+def _scale(lines: Sequence[Curve], look: Look) -> tuple[float, float, dict[float, str]]:
     """Return the range of a panel, and its ticks with their labels."""
     values = [value for line in lines for value in (*line.points.low, *line.points.high)] or [0.0]
     low, high = scales.room(min(values), max(values))
@@ -121,7 +124,7 @@ def _scale(lines: Sequence[Line], look: Look) -> tuple[float, float, dict[float,
     return low, high, dict(zip(ticks, scales.labels(ticks), strict=True))
 
 
-def _panel(lines: Sequence[Line], start: float, end: float, colours: dict[str, int], look: Look) -> list[list[Cell]]:
+def _panel(lines: Sequence[Curve], start: float, end: float, colours: dict[str, int], look: Look) -> list[list[Cell]]:
     width = look.inner_width
     drawn = [(colours[line.name], columns(line.points, start, end, width * 2)) for line in lines]
     if not any(line.points.times for line in lines):
@@ -183,7 +186,7 @@ def _bar(points: Points, start: float, end: float, colour: int, look: Look) -> l
     return cells
 
 
-def _legend(lines: Sequence[Line], colours: dict[str, int], look: Look) -> Iterable[list[Cell]]:
+def _legend(lines: Sequence[Curve], colours: dict[str, int], look: Look) -> Iterable[list[Cell]]:
     """Yield rows of names with their newest values, wrapped to the plot's width."""
     row: list[Cell] = []
     for line in lines:

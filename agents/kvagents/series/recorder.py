@@ -3,18 +3,18 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 from typing import Any, Final, Protocol
 
 import anyio
 
-from kvagents.framework.past.track import SECOND
+from kvagents.framework.past.track import SECOND, micros
 from kvagents.series.catalogue import SUBTREES
 from kvagents.series.meaning import About
 from kvagents.series.recording import Recording
 from kvagents.series.rule import Rule
-from kvagents.series.sampling import Point
+from kvagents.series.sampling import TimedValue
 from kvnode.client import Change, Client, Gap, KvError, Uptodate
 from kvnode.client.follow import FollowStream
 from kvnode.core.path import Path, Pattern
@@ -27,6 +27,10 @@ LATE: Final = timedelta(seconds=1)
 """A change that arrives this late may have waited behind a cut, with others that were overwritten meanwhile."""
 OFFLINE: Final = timedelta(seconds=90)
 """After this time without a node, all values have a gap."""
+IDLE_FLUSHES: Final = 10
+"""Without changes, only one flush in this many takes place."""
+CATCH_UP_S: Final = 1.0
+"""The longest wait for the changes that the node holds back."""
 MOST_MISSED: Final = 100_000
 """Maximum number of changes read from the node's history at startup."""
 
@@ -37,7 +41,7 @@ class Sink(Protocol):
     stopped: int
     """The time at which the previous run ended; 0 if there was none."""
 
-    def last(self, path: Path) -> Point | None:
+    def last(self, path: Path) -> TimedValue | None:
         """Return the most recently stored point."""
 
     async def store(self, named: Mapping[Path, About], points: list[tuple[Path, int, Any]]) -> None:
@@ -56,16 +60,22 @@ class Recorder:
         self._sink: Final = sink
         self._wall: Final = wall
         self._flush_s: Final = flush_s
+        self._late_after: Final = LATE + timedelta(seconds=flush_s)
         self._gaps: Final = gaps
         self._configured: Final = anyio.Event()
         self._stream: FollowStream | None = None
         self._storing: Final = anyio.Lock()
+        self._news = anyio.Event()
+        self._marked = anyio.Event()
+        self._problem: str | None = None
+        self._problem_changed = anyio.Event()
 
     def configure(self, rules: Sequence[Rule], kv: Client) -> None:
         """Use these rules from now on."""
         self._kv = kv
         self.recording.configure(rules, self._wall())
         self._configured.set()
+        self._news.set()
         if self._stream is not None:
             self._stream.add(*self._patterns())
 
@@ -79,10 +89,24 @@ class Recorder:
                 await self._follow()
         finally:
             self.recording.finish()
-            await self.flush()
+            await self._store()
 
     async def flush(self) -> None:
-        """Store all pending points."""
+        """Store all points so far, including the changes that the node is holding back for its next batch."""
+        if self._stream is not None and self._kv.is_connected:
+            self._stream.add(SOURCES)  # its marker follows those changes
+            with anyio.move_on_after(CATCH_UP_S):
+                await self._marked.wait()
+        await self._store()
+
+    async def problems(self) -> AsyncGenerator[str | None]:
+        """Yield the first problem with converting a value, or None, now and whenever that changes."""
+        while True:
+            changed = self._problem_changed
+            yield self._problem
+            await changed.wait()
+
+    async def _store(self) -> None:
         with anyio.CancelScope(shield=True):
             async with self._storing:
                 for named, points in self.recording.batches():
@@ -111,9 +135,11 @@ class Recorder:
 
     async def _follow(self) -> None:
         """Follow the tree, reading units and sources before the values that they describe."""
-        async with self._kv.follow([Pattern.below(top) for top in SUBTREES], events=False) as stream:
+        described = [Pattern.below(top) for top in SUBTREES]
+        async with self._kv.follow(described, events=False, batch=self._flush_s) as stream:
             while True:
                 items = await stream.take()
+                self._news.set()
                 now = self._wall()
                 for item in items:
                     if isinstance(item, Change):
@@ -126,20 +152,29 @@ class Recorder:
                     elif isinstance(item, Uptodate):
                         self.recording.missed.clear()
                         self.ready.set()
+                        self._marked.set()
+                        self._marked = anyio.Event()
 
     def _take(self, item: Change, now: datetime) -> None:
         self.recording.take(item, now)
-        self.late += now - item.time > LATE
+        self.late += now - item.time > self._late_after
         if self._stream is not None and item.path[:2] == SOURCES and not item.deleted:
             self._stream.add(Path(item.path[2:]))
 
     async def _flush_often(self) -> None:
         online = SYSTEM.steady()
         while True:
-            await anyio.sleep(self._flush_s)
-            now = self._wall()
+            until_due_s = (self.recording.due - micros(self._wall())) / SECOND
+            with anyio.move_on_after(min(until_due_s, IDLE_FLUSHES * self._flush_s)):
+                await self._news.wait()
+            self._news, now = anyio.Event(), self._wall()
             if self._kv.is_connected:
                 online = SYSTEM.steady()
             away = timedelta(seconds=SYSTEM.steady() - online)
             self.recording.tick(now, gaps=self._gaps, offline=now - away if away > OFFLINE else None)
-            await self.flush()
+            await self._store()
+            if (problem := next(iter(self.recording.problems.values()), None)) != self._problem:
+                self._problem = problem
+                self._problem_changed.set()
+                self._problem_changed = anyio.Event()
+            await anyio.sleep(self._flush_s / 2)  # an older node sends no batches

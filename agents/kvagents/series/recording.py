@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Final
@@ -12,7 +12,8 @@ from kvagents.framework.planning.convert import IDENTITY, ConversionError
 from kvagents.series.catalogue import Catalogue, recordable
 from kvagents.series.meaning import About
 from kvagents.series.rule import Rule
-from kvagents.series.sampling import Point, Sampler
+from kvagents.series.sampling import Sampler, TimedValue
+from kvagents.series.tables import NEVER
 from kvagents.series.union import MS, observed
 from kvnode.client import Change
 from kvnode.core.path import Path
@@ -38,7 +39,7 @@ class _Recorded:
 class Recording:
     """Applies rules to changes. `last` gives the newest point of a path from an earlier run."""
 
-    def __init__(self, last: Callable[[Path], Point | None]) -> None:
+    def __init__(self, last: Callable[[Path], TimedValue | None]) -> None:
         self.catalogue: Final = Catalogue()
         self.missed: Final[dict[Path, list[Change]]] = {}
         """Changes from the node's history that were made while the recorder was down."""
@@ -48,18 +49,26 @@ class Recording:
         self._current: Final[dict[Path, Change]] = {}
         self._recorded: Final[dict[Path, _Recorded]] = {}
         self._batches: list[Batch] = [({}, [])]
-        self._paused: Final[dict[Path, Point | None]] = {}
+        self._paused: Final[dict[Path, TimedValue | None]] = {}
         """The last points of paths that are no longer recorded."""
+        self.due = 0
+        """Before this time, :meth:`tick` looks only at the paths that have changed."""
+        self._changed: dict[Path, None] = {}
+        self._ticked = 0
+        self._was_offline = False
 
     def configure(self, rules: Sequence[Rule], now: datetime) -> None:
         """Use these rules from now on."""
-        self.catalogue.rules = rules
+        self.catalogue.rules, self.due = rules, 0
         for path in self._current:
             self._review(path, now)
 
     def take(self, item: Change, now: datetime) -> None:
         """Note a change of the tree."""
         path = item.path
+        self._changed[path] = None
+        if path[:1] == ("@",):
+            self.due = 0
         if path[:1] == ("@",) and (about := self.catalogue.take(path, item.value)) is not None:
             if about in self._current:
                 self._review(about, now)
@@ -79,12 +88,22 @@ class Recording:
     def tick(self, now: datetime, *, gaps: bool = True, offline: datetime | None = None) -> None:
         """Close intervals, and begin or end gaps. `offline` is the time since when the node has been unreachable."""
         time = micros(now)
-        for path, found in self._recorded.items():
+        paths: Iterable[Path] = self._changed
+        if not self._ticked <= time < self.due or offline is not None or self._was_offline:
+            paths, self.due = self._recorded, NEVER
+        self._changed, self._ticked, self._was_offline = {}, time, offline is not None
+        for path in paths:
+            if (found := self._recorded.get(path)) is None:
+                continue
             self._add(path, found.sampler.tick(time))
+            self.due = min(self.due, found.sampler.due or NEVER)
             if gaps and found.value is not None:
-                since = offline or self.catalogue.unknown_since(self._current[path], now)
+                item = self._current[path]
+                since = offline or self.catalogue.unknown_since(item, now)
                 if found.is_gap != (since is not None):
                     self._observe(path, found, micros(since or now), None if since else found.value)
+                if item.lease is not None or path in self.catalogue.sources:
+                    self.due = min(self.due, micros(self.catalogue.points.next_change(path, item, now)))
 
     def finish(self) -> None:
         """Record the values that still wait for the end of their interval."""
@@ -145,14 +164,14 @@ class Recording:
             time = min(found.time + 1, observed(time) - 1)
         found.time, found.value = time, self._value(found.rule, item)
         found.is_gap = found.value is None
-        self._add(item.path, found.sampler.take(Point(time, found.value)))
+        self._add(item.path, found.sampler.take(TimedValue(time, found.value)))
         if time < found.observed < micros(now) + 60 * SECOND:  # it came late, and overrules what was observed since
             self._observe(item.path, found, time, found.value)
 
     def _observe(self, path: Path, found: _Recorded, time: int, value: Any) -> None:
         previous = found.observed if found.observed < time + 60 * SECOND or time == found.time else 0
         found.observed, found.is_gap = observed(max(time, found.time + 1, previous + 1)), value is None
-        self._add(path, found.sampler.force(Point(found.observed, value)))
+        self._add(path, found.sampler.force(TimedValue(found.observed, value)))
 
     def _value(self, rule: Rule, item: Change) -> Any:
         value = None if item.deleted else item.value
@@ -167,10 +186,10 @@ class Recording:
             self.problems.pop(item.path, None)
         return recordable(value)
 
-    def _add(self, path: Path, points: list[Point]) -> None:
+    def _add(self, path: Path, points: list[TimedValue]) -> None:
         for time, value in points:
             self._batches[-1][1].append((path, time, value))
 
 
-def _sampler(rule: Rule, last: Point | None) -> Sampler:
+def _sampler(rule: Rule, last: TimedValue | None) -> Sampler:
     return Sampler(rule.delta, rule.interval, last, rule.heartbeat)

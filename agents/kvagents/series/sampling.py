@@ -14,11 +14,14 @@ from typing import Any, Final, NamedTuple
 from kvagents.framework.readings.deadband import is_number
 
 
-class Point(NamedTuple):
+class TimedValue(NamedTuple):
     """A value and its time, in microseconds."""
 
     time: int
     value: Any
+
+
+Point = TimedValue  # its former name
 
 
 class Sampler:
@@ -26,18 +29,25 @@ class Sampler:
 
     __slots__ = ("_delta", "_due", "_heartbeat", "_interval", "_skipped", "_waiting", "last")
 
-    def __init__(self, delta: float = 0.0, interval: int = 0, last: Point | None = None, heartbeat: int = 0) -> None:
+    def __init__(
+        self, delta: float = 0.0, interval: int = 0, last: TimedValue | None = None, heartbeat: int = 0
+    ) -> None:
         self._heartbeat: Final = heartbeat
         self._delta: Final = delta
         self._interval: Final = interval
         self.last = last
-        self._skipped: Point | None = None
+        self._skipped: TimedValue | None = None
         """The newest point within the dead-band."""
-        self._waiting: Point | None = None
+        self._waiting: TimedValue | None = None
         """The newest point in the current interval."""
         self._due = 0
 
-    def take(self, point: Point) -> list[Point]:
+    @property
+    def due(self) -> int | None:
+        """The end of the interval, if a point waits for it."""
+        return None if self._waiting is None else self._due
+
+    def take(self, point: TimedValue) -> list[TimedValue]:
         """Process a new point, and return the points to record."""
         if not self._interval:
             return self._filtered(point)
@@ -50,20 +60,20 @@ class Sampler:
         self._due = (point.time // self._interval + 1) * self._interval
         return ready
 
-    def tick(self, now: int) -> list[Point]:
+    def tick(self, now: int) -> list[TimedValue]:
         """Return the points to record if the interval has ended."""
         return self.drain() if now >= self._due else []
 
-    def drain(self) -> list[Point]:
+    def drain(self) -> list[TimedValue]:
         """End the current interval early."""
         waiting, self._waiting = self._waiting, None
         return self._filtered(waiting) if waiting else []
 
-    def force(self, point: Point) -> list[Point]:
+    def force(self, point: TimedValue) -> list[TimedValue]:
         """Record this point now, whatever the interval and dead-band."""
         return [*self.drain(), *self._accepted(point)]
 
-    def _filtered(self, point: Point) -> list[Point]:
+    def _filtered(self, point: TimedValue) -> list[TimedValue]:
         if point.value is None if self.last is None else self._is_near(self.last.value, point.value):
             if self.last is None or not 0 < self._heartbeat <= point.time - self.last.time:
                 self._skipped = point
@@ -71,7 +81,7 @@ class Sampler:
             self._skipped = None
         return self._accepted(point)
 
-    def _accepted(self, point: Point) -> list[Point]:
+    def _accepted(self, point: TimedValue) -> list[TimedValue]:
         before, self._skipped, self.last = self._skipped, None, point
         return [point] if before is None or not is_number(before.value) else [before, point]
 

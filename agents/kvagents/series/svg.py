@@ -10,7 +10,7 @@ from typing import Final
 from kvagents.framework.past.points import Points
 from kvagents.framework.toolbox.text import printable
 from kvagents.series import scales
-from kvagents.series.plot import Line, newest, panels
+from kvagents.series.plot import Curve, newest, panels
 
 WIDTH: Final = 1000
 _LEFT, _RIGHT, _PANEL, _BAR, _ROW = 76, WIDTH - 28, 190, 16, 22
@@ -23,7 +23,7 @@ Run = list[tuple[float, float, float, float]]
 """Time, low, mean and high, without a gap."""
 
 
-def picture(lines: Sequence[Line], start: float, end: float) -> str:
+def picture(lines: Sequence[Curve], start: float, end: float) -> str:
     """Render the lines as an SVG document. Times are in seconds since 1970 UTC."""
     drawing = _Drawing(lines, start, end)
     for panel in panels(lines):
@@ -61,7 +61,7 @@ def runs(points: Points, end: float) -> Iterator[Run]:
 
 
 class _Drawing:
-    def __init__(self, lines: Sequence[Line], start: float, end: float) -> None:
+    def __init__(self, lines: Sequence[Curve], start: float, end: float) -> None:
         self._start, self._end = start, end
         self._colours = {line.name: _COLOURS[at % len(_COLOURS)] for at, line in enumerate(lines)}
         self.ticks = scales.times(start, end, 12)
@@ -78,7 +78,7 @@ class _Drawing:
     def box(self, x: float, y: float, width: float, height: float, colour: str) -> None:
         self.parts.append(f'<rect x="{x:.1f}" y="{y:.1f}" width="{width:.1f}" height="{height}" fill="{colour}"/>')
 
-    def legend(self, lines: Sequence[Line]) -> None:
+    def legend(self, lines: Sequence[Curve]) -> None:
         x: float = _RIGHT
         for line in lines:
             label = f"{line.name}: {newest(line.points) or 'no data'}"
@@ -90,7 +90,7 @@ class _Drawing:
             x += width
         self.top += 6
 
-    def panel(self, lines: Sequence[Line]) -> None:
+    def panel(self, lines: Sequence[Curve]) -> None:
         values = [value for line in lines for value in (*line.points.low, *line.points.high)]
         if not values:
             return
@@ -118,7 +118,7 @@ class _Drawing:
                 self.parts.append(f'<polyline points="{trace(run, 2)}" fill="none" {stroke} stroke-width="1.5"/>')
         self.top += _PANEL + 10
 
-    def bar(self, line: Line) -> None:
+    def bar(self, line: Curve) -> None:
         for run in runs(line.points, self._end):
             self.box(self.x(run[0][0]), self.top, self.x(run[-1][0]) - self.x(run[0][0]), _BAR, "#eee")
             for point, following in zip(run, run[1:], strict=False):

@@ -22,7 +22,7 @@ from kvagents.series import svg
 from kvagents.series.formats import Hints, Row, line_protocol
 from kvagents.series.formats.cells import read_value, write_value
 from kvagents.series.formats.detect import read_file
-from kvagents.series.plot import Line, Look, columns, plot
+from kvagents.series.plot import Curve, Look, columns, plot
 from kvagents.series.when import moment
 from kvnode.client import connect
 from kvnode.testing.processes import NodeProcess
@@ -209,7 +209,7 @@ def test_values_survive_a_cell_and_a_line(value: Any):
 @given(st.lists(st.floats(-1e199, 1e199), max_size=5), st.booleans())
 @settings(max_examples=30)
 def test_any_values_fit_the_picture_and_units_stay_text(values: list[float], ascii: bool):
-    lines = [Line("<a>", Points(range(len(values)), values, values, values, "\x1b]<°C"))]
+    lines = [Curve("<a>", Points(range(len(values)), values, values, values, "\x1b]<°C"))]
     text = plot(lines, 0, 10, Look(40, 4, colour=False, ascii=ascii))
     assert all(len(row) <= 40 and row.isprintable() for row in text.split("\n"))
     assert text.isascii() == ascii
@@ -219,4 +219,4 @@ def test_any_values_fit_the_picture_and_units_stay_text(values: list[float], asc
 def test_no_line_is_drawn_through_a_gap():
     points = Points([0, 3], [1, 2], [1, 2], [1, 9], gaps=[(1, 3)])
     assert columns(points, 0, 4, 4) == [(1, 1), None, None, (2, 9)]
-    assert svg.picture([Line("a", points)], 0, 4).count("<polyline") == 2
+    assert svg.picture([Curve("a", points)], 0, 4).count("<polyline") == 2

@@ -9,9 +9,10 @@ import pytest
 
 from kvagents.framework.past.track import SECOND
 from kvagents.framework.planning.config import Config
+from kvagents.series.catalogue import Catalogue
 from kvagents.series.config import read_plan
 from kvagents.series.recording import Recording
-from kvagents.series.sampling import Point
+from kvagents.series.sampling import TimedValue
 from kvagents.series.union import observed
 from kvnode.client import ABSENT, Change
 from kvnode.core.path import Path
@@ -33,7 +34,7 @@ def config(**entries: Any) -> Config:
 class House:
     """``home.temp`` has a source, and goes stale after 100 s."""
 
-    def __init__(self, last: Point | None = None, **entries: Any) -> None:
+    def __init__(self, last: TimedValue | None = None, **entries: Any) -> None:
         self.recording, self._stamp = Recording(lambda _: last), 0
         self.recording.configure(read_plan(config(**entries)).bindings[ROOT].rules, at(0))
         self.write(0, Source("onewire/x", Path.parse("agent.onewire.x"), 100).value(), "@.sources.home.temp")
@@ -90,8 +91,10 @@ def test_a_stopped_source_is_a_gap_and_a_late_value_overrules_its_end():
     assert house.points(10) == [(8, 21), (9, 21)]
 
 
-@pytest.mark.parametrize(("last", "recorded"), [(Point(T0, 20), []), (Point(observed(T0 + SECOND), None), [(50, 20)])])
-def test_a_restart_repeats_nothing_and_ends_the_gap(last: Point, recorded: list[Any]):
+@pytest.mark.parametrize(
+    ("last", "recorded"), [(TimedValue(T0, 20), []), (TimedValue(observed(T0 + SECOND), None), [(50, 20)])]
+)
+def test_a_restart_repeats_nothing_and_ends_the_gap(last: TimedValue, recorded: list[Any]):
     house = House(last)
     house.write(0, 20)
     assert house.points(50) == recorded
@@ -121,3 +124,13 @@ def test_a_bad_entry_is_explained_and_suspends_expiry(entry: dict[str, Any], mes
     plan = read_plan(config(bad=entry))
     assert message in str(plan.problems[0])
     assert not plan.bindings[ROOT].is_complete
+
+
+def test_values_are_judged_only_when_they_change_or_age(monkeypatch: pytest.MonkeyPatch) -> None:
+    house, judged = House(), []
+    house.write(1, 20.5)
+    assert house.points(2) == [(1, 20.5)]
+    judge = house.recording.catalogue.unknown_since
+    monkeypatch.setattr(Catalogue, "unknown_since", lambda _, item, now: judged.append(now) or judge(item, now))
+    assert [point for second in range(3, 200) for point in house.points(second)] == [(101, None)]
+    assert judged == [at(101), at(102)]

@@ -18,7 +18,7 @@ from kvagents.framework.cli.console import console_of
 from kvagents.framework.past import Past
 from kvagents.series import svg
 from kvagents.series.commands.common import check_period, opened
-from kvagents.series.plot import Line, Look, plot
+from kvagents.series.plot import Curve, Look, plot
 from kvagents.series.when import before
 from kvnode.client import KvError
 from kvnode.core.path import Path
@@ -73,14 +73,14 @@ async def draw(
 
 async def _lines(
     past: Past, paths: Sequence[Path], since: datetime, until: datetime, offset: str | None, most: int
-) -> list[Line]:
-    lines = [Line(str(path), points) for path, points in (await past.points(paths, since, until, most)).items()]
+) -> list[Curve]:
+    lines = [Curve(str(path), points) for path, points in (await past.points(paths, since, until, most)).items()]
     if offset:
         shift = until - before(until, offset)
         seconds = shift.total_seconds()
         for path, points in (await past.points(paths, since - shift, until - shift, most)).items():
             times, gaps = [t + seconds for t in points.times], [(a + seconds, b + seconds) for a, b in points.gaps]
-            lines.append(Line(f"{path}, {offset} earlier", replace(points, times=times, gaps=gaps)))
+            lines.append(Curve(f"{path}, {offset} earlier", replace(points, times=times, gaps=gaps)))
     return lines
 
 

@@ -19,6 +19,7 @@ from kvagents.series.formats import EPOCH, MICROSECOND, iso
 from kvagents.series.formats.cells import write_value
 from kvagents.series.formats.line_protocol import line
 from kvagents.series.remote.names import filled
+from kvnode.data.csv_text import inert
 from kvnode.data.plural import counted
 
 _SUFFIXES: Final = {".csv": "csv", ".jsonl": "jsonl", ".ndjson": "jsonl", ".lp": "line", ".line": "line"}
@@ -43,7 +44,7 @@ async def export(
                 if change.time < since or (form == "line" and value is None):
                     continue
                 if form == "csv":
-                    table.writerow((iso(time), _inert(name), write_value(value), _inert(unit or "")))
+                    table.writerow((iso(time), inert(name), write_value(value), inert(unit or "")))
                 elif form == "jsonl":
                     out.write(json.dumps({"time": iso(time), "path": name, "value": value, "unit": unit}) + "\n")
                 else:
@@ -52,11 +53,6 @@ async def export(
                     progress.show(f"{count} points, up to {change.time:%Y-%m-%d}", count)
     if file:
         console.answer({"points": count, "file": str(file)}, f"wrote {counted(count, 'point')} to {file}")
-
-
-def _inert(text: str) -> str:
-    """Keep a spreadsheet from taking text for a formula."""
-    return f"'{text}" if text.startswith(tuple("=+-@'\t\r ")) else text
 
 
 @contextmanager

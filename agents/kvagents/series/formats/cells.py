@@ -9,6 +9,7 @@ from typing import Any, Final
 
 from kvagents.framework.errors import shown
 from kvagents.series.formats import EPOCH, MICROSECOND, from_epoch
+from kvnode.data.typed_times import parse_time
 
 _WORDS: Final[dict[str, bool | None]] = {
     **dict.fromkeys(("true", "on", "yes", "wahr"), True),
@@ -27,12 +28,8 @@ UNIT: Final = (
 )
 """The units that are recognized next to a number, or at the end of a title."""
 _WITH_UNIT: Final = re.compile(rf"(.*\d)\s*({UNIT}|Mil|Bil)")
-_DATE: Final = re.compile(r"(\d{1,4})([-./])(\d{1,2})\2(\d{1,4})(?:[T,\s]+(\d{1,2})(:[\d:.,]+)\s*([AP]M)?\s*(.*))?")
 _YEAR_LAST: Final = re.compile(r"(\d\d?)[-/](\d\d?)[-/](?:\d{4}|\d\d)(?!\d)")
 _COMPACT: Final = re.compile(r"(20\d\d)([01]\d)([0-3]\d)([0-2]\d)([0-5]\d)([0-5]\d)?")
-_MONTHS: Final = ("JAN", "FEB", "MAR", "APR", "MAY", "JUN", "JUL", "AUG", "SEP", "OCT", "NOV", "DEC")
-_MONTH_NAME: Final = re.compile(rf"(?:(\d\d?)[-. ]+)?({'|'.join(_MONTHS)})[A-Z]*[-. ]+(?:(\d\d?),? )?(\d{{4}})")
-_ZONES: Final = {"UTC": "Z", "GMT": "Z", "UHR": "", "CET": "+01", "MEZ": "+01", "CEST": "+02", "MESZ": "+02"}
 
 
 def decimal_mark(cells: Iterable[str], default: str | None) -> str:
@@ -109,25 +106,3 @@ def day_orders(cell: str) -> set[bool] | None:
     if found := _YEAR_LAST.match(cell):
         return {is_day_first for is_day_first, month in ((True, found[2]), (False, found[1])) if int(month) <= 12}
     return None
-
-
-def parse_time(text: str, is_day_first: bool | None = None) -> datetime:
-    """Parse ISO 8601, 2026/1/31, 31.1.2026 or 31 Jan 2026, with an optional time.
-
-    The ambiguous 01/02/2026 raises ValueError unless `is_day_first` is given.
-    """
-    text = text.upper()
-    if (named := _MONTH_NAME.search(text[:40])) and (named[1] or named[3]):
-        text = f"{named[4]}-{_MONTHS.index(named[2]) + 1}-{named[1] or named[3]}{text[named.end() :]}"
-    found = _DATE.fullmatch(text)
-    if not found:
-        return datetime.fromisoformat(text)
-    year, mark, month, day, hour, rest, half, zone = found.groups("")
-    if len(year) <= 2 and len(day) in (2, 4) and (mark == "." or is_day_first is not None):
-        year, day = day.rjust(3, "0").rjust(4, "2"), year
-        if mark != "." and not is_day_first:
-            day, month = month, day
-    hours = int(hour) % 12 + 12 * (half == "PM") if half else int(hour or 0)
-    zone = _ZONES[zone] if zone in _ZONES else re.sub(r"^(UTC|GMT)| [A-Z]+$", "", zone)
-    days, hours = (1, 0) if hours == 24 else (0, hours)
-    return datetime.fromisoformat(f"{year}-{month:0>2}-{day:0>2}T{hours:02}{rest}{zone}") + timedelta(days=days)

@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-import csv
 import json
 import re
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import nullcontext, suppress
 from dataclasses import dataclass, field
-from itertools import islice
 from typing import Any, Final
 
 from kvagents.framework.errors import shown
@@ -19,6 +17,7 @@ from kvagents.series.formats.cells import day_orders, decimal_mark, read_datetim
 from kvagents.series.formats.timeline import Timeline
 from kvagents.series.formats.titles import Title, holds_amounts, read_title
 from kvnode.core.path import Path
+from kvnode.data import csv_text
 
 MOST_TITLE_LINES: Final = 50
 _PERIOD: Final = re.compile(r"(.*?\d:\d\d(?::\d\d)?)(?: (?:-|\u2013|bis|to) .*\d:\d\d.*)|(\d\d?:\d\d)-\d\d?:\d\d")
@@ -155,24 +154,23 @@ def _habits(records: Iterable[tuple[int, list[str]]], header: _Header, hints: Hi
 
 def _find_header(lines: Iterable[str], hints: Hints) -> _Header:
     """Find the line with the titles. One such as ``From;1.1.2026`` belongs to a preamble, unless there is no other."""
-    doubtful = None
-    for number, line in enumerate(islice(lines, MOST_TITLE_LINES), 1):
-        for delimiter in sorted(",;\t|", key=line.count, reverse=True):
-            cells = [cell.strip() for cell in next(csv.reader([line], delimiter=delimiter, skipinitialspace=True), [])]
-            titles = [Title(cell, "label") if cell in hints.labels else read_title(cell) for cell in cells]
-            header = _Header(number, delimiter, cells, titles, [], [])
-            if not (header.having("value") or any(title.name and not title.role for title in titles)):
-                header.titles = [  # a meter that names the only column of values
-                    one._replace(role=None) if one.role == "label" else one for one in titles
-                ]
-            header.times = _time_columns(header)
-            named = [at for at, title in enumerate(header.titles) if title.name and not title.role]
-            header.columns = header.having("value") or named
-            if header.times and header.columns:
-                if not any(re.match(r"\d+[-./]\d+[-./]\d", cell) for cell in cells):
-                    return _checked(header, hints)
-                doubtful = doubtful or header
-                break
+    doubtful, dated_line = None, 0
+    for number, delimiter, cells in csv_text.header_candidates(lines, MOST_TITLE_LINES):
+        if number == dated_line:
+            continue
+        titles = [Title(cell, "label") if cell in hints.labels else read_title(cell) for cell in cells]
+        header = _Header(number, delimiter, cells, titles, [], [])
+        if not (header.having("value") or any(title.name and not title.role for title in titles)):
+            header.titles = [  # a meter that names the only column of values
+                one._replace(role=None) if one.role == "label" else one for one in titles
+            ]
+        header.times = _time_columns(header)
+        named = [at for at, title in enumerate(header.titles) if title.name and not title.role]
+        header.columns = header.having("value") or named
+        if header.times and header.columns:
+            if not any(re.match(r"\d+[-./]\d+[-./]\d", cell) for cell in cells):
+                return _checked(header, hints)
+            doubtful, dated_line = doubtful or header, number
     if doubtful:
         return _checked(doubtful, hints)
     raise ValueError("found no header line; expected the columns time,path,value, or time and a column for each path")
@@ -203,11 +201,9 @@ def _checked(header: _Header, hints: Hints) -> _Header:
 
 
 def _records(lines: Iterable[str], header: _Header) -> Iterator[tuple[int, list[str]]]:
-    reader = csv.reader(islice(lines, header.line, None), delimiter=header.delimiter, skipinitialspace=True)
-    for record in reader:
-        cells = [cell if cell.startswith("'") else cell.strip() for cell in record]
-        if any(cells) and cells != header.cells and not cells[0].startswith("#"):
-            yield header.line + reader.line_num, cells + [""] * (len(header.cells) - len(cells))
+    for line, cells in csv_text.rows(lines, header.delimiter, header.line):
+        if cells != header.cells and not cells[0].startswith("#"):
+            yield line, cells + [""] * (len(header.cells) - len(cells))
 
 
 def read_jsonl(lines: Iterable[str], hints: Hints) -> Iterator[Row]:

@@ -22,7 +22,7 @@ from kvagents.framework.past.track import micros
 from kvagents.framework.toolbox.spool import Spool
 from kvagents.series.meaning import About
 from kvagents.series.remote import Sample, Tags
-from kvagents.series.sampling import Point
+from kvagents.series.sampling import TimedValue
 from kvnode.core.path import Path
 
 STANDBY_S: Final = 120.0
@@ -41,11 +41,11 @@ class Outbox:
         self.spool: Final = Spool(folder, max_bytes=max_bytes, segment_bytes=SEGMENT_BYTES)
         self.names: Mapping[Path, tuple[str, Tags]] = {}
         self.stopped = 0
-        self._last: dict[str, Point] = {}
+        self._last: dict[str, TimedValue] = {}
         self._file: Final = folder / "last"
         with suppress(FileNotFoundError, msgspec.DecodeError):
             self.stopped, self._last = msgspec.msgpack.decode(
-                self._file.read_bytes(), type=tuple[int, dict[str, Point]]
+                self._file.read_bytes(), type=tuple[int, dict[str, TimedValue]]
             )
         self._wall: Final = wall
         self._recent: Final[deque[tuple[float, list[tuple[Path, int, Any]]]]] = deque()
@@ -64,7 +64,7 @@ class Outbox:
         finally:
             self._is_writer, self._has_written = False, True
 
-    def last(self, path: Path) -> Point | None:
+    def last(self, path: Path) -> TimedValue | None:
         """Return the most recently queued point."""
         return self._last.get(str(path))
 
@@ -81,7 +81,7 @@ class Outbox:
         if due:
             records = [msgspec.msgpack.encode((*self.names[path], time, value)) for path, time, value in due]
             await self._use(lambda: self.spool.append(records))
-            self._last |= {str(path): Point(*point[1:]) for path, point in {one[0]: one for one in due}.items()}
+            self._last |= {str(path): TimedValue(*point[1:]) for path, point in {one[0]: one for one in due}.items()}
             self._arrived.set()
 
     @asynccontextmanager
