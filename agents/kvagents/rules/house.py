@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import AsyncIterator, Callable, Mapping
-from contextlib import AsyncExitStack
+from contextlib import AsyncExitStack, nullcontext
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from functools import partial
@@ -28,7 +28,7 @@ from kvagents.rules.safety import Safety
 from kvagents.rules.state import STATES, State
 from kvnode.client import ABSENT, Change, EventItem, KvError, Uptodate
 from kvnode.core.path import Element, Path
-from kvnode.data.clock import SYSTEM
+from kvnode.data.clock import SYSTEM, loop_time
 from kvnode.data.holds import HOLDS
 from kvnode.data.outcomes import COMMANDS
 from kvnode.data.sources import Quality
@@ -58,6 +58,10 @@ class _Member:
 
     rule: Rule
     link: Link
+    inputs: Inputs
+    check_at: datetime | None = None
+    """When time alone may next change an input. None if something has happened since the last check."""
+    is_checking: bool = False
     writes: dict[Path, Any] = field(default_factory=dict)
     """Pending writes."""
     events: list[tuple[float, Path, Any]] = field(default_factory=list)
@@ -121,7 +125,8 @@ class House:
                 await reports.wait()
                 self._take(inputs, inputs.now(), link)
                 stored = State.from_value(inputs.now()[str(state_path)].value)
-                self._join(rule, stored, link)
+                self._members[rule.path] = _Member(rule, link, inputs)
+                self._engine.add(rule, stored, self._now(link))
                 stack.push_async_callback(self._leave, rule, link)
                 self._starting -= 1
                 is_starting = False
@@ -163,10 +168,6 @@ class House:
             self._wake.set()
         return now
 
-    def _join(self, rule: Rule, state: State | None, link: Link) -> None:
-        self._members[rule.path] = _Member(rule, link)
-        self._engine.add(rule, state, self._now(link))
-
     async def _leave(self, rule: Rule, link: Link) -> None:
         """Undo what a run has begun when its rule is edited or deleted, or the agent stops. Safety holds stay."""
         now = self._now(link)
@@ -190,21 +191,37 @@ class House:
             self._tasks.start_soon(self._forget, rule.path[:3], link)
 
     async def _follow(self, rule: Rule, inputs: Inputs, link: Link, state: str) -> None:
-        seen = inputs.now()[state].change
+        member, now = self._members[rule.path], inputs.now()
         while True:
-            with anyio.move_on_after(CHECK_S):
-                await inputs.changed()
-            now = inputs.now()
-            self._take(inputs, now, link)
-            found = now[state]
-            if found.change != seen and isinstance(found.value, dict) and found.value.get("by") != self._session:
-                self._adopt(rule, found.value, link)
-            seen = found.change
-            member = self._members[rule.path]
-            if not member.writes and anyio.current_time() > member.wrote_at + CHECK_S:  # its own echo has arrived
+            await inputs.changed()
+            before, now = now, inputs.now()
+            is_check, member.is_checking, member.check_at = member.is_checking, False, None
+            news = {name: one for name, one in now.items() if is_check or not _is_same(one, before.get(name))}
+            self._take(inputs, news, link)
+            found = now[state].value
+            if (
+                now[state].change != before[state].change
+                and isinstance(found, dict)
+                and found.get("by") != self._session
+            ):
+                self._adopt(rule, found, link)
+            if not member.writes and loop_time() > member.wrote_at + CHECK_S:  # its own echo has arrived
                 self._engine.repair(rule.path, self._now(link))
+                member.check_at = inputs.next_change() if is_check else None
             if self._engine.is_dirty(rule.path) or self._engine.is_contested:
                 self._wake.set()
+
+    async def _check_often(self) -> None:
+        """Judge the inputs again of each rule that has been busy, or whose inputs may have aged."""
+        stepped = SYSTEM.stepped()
+        while True:
+            await anyio.sleep(CHECK_S)
+            before, stepped = stepped, SYSTEM.stepped()
+            for member in self._members.values():
+                if member.check_at is None or stepped != before or member.link.wall() >= member.check_at:
+                    member.is_checking = True
+                    member.inputs.wake()
+            self._wake.set()
 
     def _adopt(self, rule: Rule, value: Mapping[str, Any], link: Link) -> None:
         """Continue from the state that another instance wrote during a partition."""
@@ -297,6 +314,7 @@ class House:
         """Step the engine whenever an input changes or a timer expires, until cancelled."""
         async with self._subscriptions, anyio.create_task_group() as self._tasks:
             self._tasks.start_soon(self._write_all)
+            self._tasks.start_soon(self._check_often)
             with anyio.move_on_after(STARTUP_S):
                 while self._starting or not self._members:
                     self._wake = anyio.Event()
@@ -306,7 +324,7 @@ class House:
             while True:
                 self._wake = anyio.Event()
                 wait_s = self._step()
-                with anyio.move_on_after(CHECK_S if wait_s is None else min(wait_s, CHECK_S)):
+                with nullcontext() if wait_s is None or wait_s > CHECK_S else anyio.move_on_after(wait_s):
                     await self._wake.wait()
 
     def _step(self) -> float | None:
@@ -339,8 +357,8 @@ class House:
         member = self._members[act.rule.path]
         self._last_writer.update(dict.fromkeys(act.writes, act.rule.path))
         member.writes |= act.writes
-        member.authors |= {path: (author, anyio.current_time()) for path, author in act.authors.items()}
-        member.events += [(anyio.current_time(), path, value) for path, value in act.events]
+        member.authors |= {path: (author, loop_time()) for path, author in act.authors.items()}
+        member.events += [(loop_time(), path, value) for path, value in act.events]
         self._to_write.set()
 
     @staticmethod
@@ -363,11 +381,17 @@ class House:
             self._to_write = anyio.Event()
             waiting = [member for member in self._members.values() if member.writes or member.events or member.holds]
             for start in range(0, len(waiting), WRITES_AT_ONCE):
-                async with anyio.create_task_group() as tasks:
-                    for member in waiting[start : start + WRITES_AT_ONCE]:
-                        tasks.start_soon(self._write, member, self._take_writes(member))
+                await self._write_together(waiting[start : start + WRITES_AT_ONCE])
             must_retry, self._is_node_away = self._is_node_away, False
             await (anyio.sleep(RETRY_S) if must_retry else self._to_write.wait())
+
+    async def _write_together(self, members: list[_Member]) -> None:
+        if len(members) == 1:
+            await self._write(members[0], self._take_writes(members[0]))
+            return
+        async with anyio.create_task_group() as tasks:
+            for member in members:
+                tasks.start_soon(self._write, member, self._take_writes(member))
 
     def _take_writes(self, member: _Member) -> dict[Path, Any]:
         """Remove and return a rule's pending writes, except commands that another rule has superseded."""
@@ -377,7 +401,7 @@ class House:
     async def _write(self, member: _Member, writes: dict[Path, Any]) -> None:
         if member.events or member.holds or writes.keys() - {state_of(member.rule.path)}:
             member.refusal = None
-        member.wrote_at = anyio.current_time()
+        member.wrote_at, member.check_at = loop_time(), None
         holds, member.holds = member.holds, {}
         if holds and not await self._write_batch(member, holds, member.rule.author):  # apart: it takes another right
             member.holds = holds | member.holds
@@ -389,7 +413,7 @@ class House:
             member.events = events + member.events
             return
         for number, (time, path, value) in enumerate(events):
-            if anyio.current_time() - time > EVENT_AGE_S:
+            if loop_time() - time > EVENT_AGE_S:
                 continue
             try:
                 await member.link.kv.send(path, value, author=member.rule.author)
@@ -416,9 +440,15 @@ class House:
         self._report(member, member.refusal)
 
 
+def _is_same(known: Known, before: Known | None) -> bool:
+    if before is None or known.change is not before.change or known.source is not before.source:
+        return False
+    return (known.freshness, known.reason) == (before.freshness, before.reason)
+
+
 def _batches(member: _Member, writes: dict[Path, Any]) -> dict[str, dict[Path, Any]]:
     """Group writes by their author, and leave out late commands that start something. The state comes last."""
-    rule, now = member.rule, anyio.current_time()
+    rule, now = member.rule, loop_time()
     batches: dict[str, dict[Path, Any]] = {}
     state = state_of(rule.path)
     for path, value in writes.items():

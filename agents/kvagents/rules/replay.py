@@ -18,7 +18,7 @@ SAME_WITHIN: Final = timedelta(minutes=1)
 
 
 @dataclass(frozen=True, slots=True)
-class Line:
+class ReplayLine:
     """A change of an output, or an event. `rule` is None if no rule would have caused it."""
 
     time: datetime
@@ -27,6 +27,9 @@ class Line:
     rule: str | None
     happened: bool
     is_event: bool = False
+
+
+Line = ReplayLine  # its former name
 
 
 class Replay:
@@ -44,7 +47,7 @@ class Replay:
         }
         self._recorded: Final[dict[Path, Any]] = {}
         self._initial: dict[Path, Any] | None = None
-        self._happened: Final[list[Line]] = []
+        self._happened: Final[list[ReplayLine]] = []
 
     @property
     def patterns(self) -> list[str]:
@@ -59,15 +62,15 @@ class Replay:
         path, value = change.path, change.value
         if value is not None:
             if not is_initial and path in self._outputs and self._recorded.get(path) != value:
-                self._happened.append(Line(change.time, path, value, None, True))
+                self._happened.append(ReplayLine(change.time, path, value, None, True))
             self._recorded[path] = value
         if path not in self._simulated or self._house.value(path) is None:
             self._house.tell(path, value, trouble="stale" if value is None else "")
 
-    def finish(self, end: datetime) -> list[Line]:
+    def finish(self, end: datetime) -> list[ReplayLine]:
         """Simulated and recorded changes in order of time, with matching pairs merged."""
         self._run_until(end)
-        recorded: dict[Path, deque[Line]] = {}
+        recorded: dict[Path, deque[ReplayLine]] = {}
         for line in self._happened:
             recorded.setdefault(line.path, deque()).append(line)
         lines = []
@@ -93,16 +96,16 @@ class Replay:
             self._house.begin(self._rules)
         self._house.advance(time)
 
-    def _would(self) -> Iterator[Line]:
+    def _would(self) -> Iterator[ReplayLine]:
         """Yield the simulated actions, without commands that change nothing."""
         values = dict(self._initial or {})
         for done in self._house.done:
             if done.is_event or done.path not in self._simulated or values.get(done.path) != done.value:
                 values[done.path] = done.value
-                yield Line(done.time, done.path, done.value, done.rule, False, done.is_event)
+                yield ReplayLine(done.time, done.path, done.value, done.rule, False, done.is_event)
 
 
-def changes_per_day(lines: Sequence[Line], length: timedelta) -> dict[Path, tuple[float, float]]:
+def changes_per_day(lines: Sequence[ReplayLine], length: timedelta) -> dict[Path, tuple[float, float]]:
     """Return the simulated and the recorded changes per day for each output."""
     days = length / timedelta(days=1)
     would = Counter(line.path for line in lines if line.rule is not None and not line.is_event)
@@ -110,7 +113,7 @@ def changes_per_day(lines: Sequence[Line], length: timedelta) -> dict[Path, tupl
     return {path: (would[path] / days, happened[path] / days) for path in would + happened}
 
 
-def _is_same(recorded: Line, simulated: Line) -> bool:
+def _is_same(recorded: ReplayLine, simulated: ReplayLine) -> bool:
     return abs(recorded.time - simulated.time) <= SAME_WITHIN and recorded.value == simulated.value
 
 

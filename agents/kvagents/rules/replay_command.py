@@ -21,7 +21,7 @@ from kvagents.rules.home_assistant import automations_in
 from kvagents.rules.importing import NAME, config_in_tree, read_file
 from kvagents.rules.language import Rule
 from kvagents.rules.overview import RULES, find, read_rules
-from kvagents.rules.replay import Line, Replay, changes_per_day
+from kvagents.rules.replay import Replay, ReplayLine, changes_per_day
 from kvnode.client import Client
 from kvnode.core.path import Path
 from kvnode.data.value_text import to_data
@@ -76,7 +76,7 @@ async def _test(ctx: click.Context, target: str, name: str, since: float, until:
     _report(console, replay.finish(end), end - start, replay.not_recorded())
 
 
-def _report(console: Console, lines: Sequence[Line], length: timedelta, missing: Sequence[str]) -> None:
+def _report(console: Console, lines: Sequence[ReplayLine], length: timedelta, missing: Sequence[str]) -> None:
     rates = changes_per_day(lines, length)
     if console.format != "human":
         keys = ("time", "value", "rule", "happened", "is_event")
@@ -92,7 +92,7 @@ def _report(console: Console, lines: Sequence[Line], length: timedelta, missing:
         click.echo(f"not recorded: {', '.join(missing)}; the series agent records values, but not events")
 
 
-def _cells(line: Line) -> tuple[str, ...]:
+def _cells(line: ReplayLine) -> tuple[str, ...]:
     value = json.dumps(to_data(line.value), ensure_ascii=False)
     happened = "(event)" if line.is_event else value if line.happened else "-"
     time = f"{line.time.astimezone():%Y-%m-%d %H:%M:%S}"
