@@ -50,9 +50,7 @@ def main() -> None:
     if sys.argv[1:] == ["-"]:
         printed = sys.stdin.read()
     else:
-        run = subprocess.run(
-            [sys.executable, "-m", "kvnode", "demo"], check=True, text=True, stdout=subprocess.PIPE
-        )
+        run = subprocess.run([sys.executable, "-m", "kvnode", "demo"], check=True, text=True, stdout=subprocess.PIPE)
         printed = run.stdout
     PICTURE.write_text("\n".join(line.rstrip() for line in draw(printed).splitlines()) + "\n")
     print(f"wrote {PICTURE.name}, {PICTURE.stat().st_size} bytes")

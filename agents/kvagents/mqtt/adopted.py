@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from contextlib import ExitStack, suppress
 from functools import partial
 from typing import Any, Final, NamedTuple, TypeVar
@@ -25,6 +25,7 @@ from kvagents.mqtt.platforms.availability import Availability
 from kvagents.mqtt.platforms.parts import Reader
 from kvagents.mqtt.session.topics import fits
 from kvagents.mqtt.templates import Renderer, TemplateFailed
+from kvagents.mqtt.templates.renderer import NeedsWorker, render_at_once
 from kvagents.mqtt.tree.large import is_head
 from kvagents.mqtt.tree.paths import EXACT, path_of, topic_of
 from kvagents.mqtt.tree.payloads import payload_of
@@ -50,10 +51,16 @@ class Shared:
         """The time at which each refresh message was last published."""
         self._limiter: anyio.CapacityLimiter | None = None
 
-    async def run(self, call: Callable[[], T]) -> T:
-        """Make a call that may wait for a template."""
+    async def run(self, call: Callable[[Context], T], memory: dict[str, Any]) -> T:
+        """Make a call that renders templates. If one needs the worker, the call is repeated in a thread."""
+        with suppress(NeedsWorker):
+            return call(Context(render_at_once, memory))
         self._limiter = self._limiter or anyio.CapacityLimiter(1)
-        return await to_thread.run_sync(call, limiter=self._limiter)
+        return await to_thread.run_sync(call, Context(self.renderer.render, memory), limiter=self._limiter)
+
+    async def render(self, template: str, variables: Mapping[str, Any], payload: str | None = None) -> str:
+        """See :meth:`Renderer.render`."""
+        return await self.run(lambda context: context.render(template, variables, payload), {})
 
 
 class _Heard(NamedTuple):
@@ -103,7 +110,7 @@ class _Point:
         self._spec: Final = spec
         self._link: Final = link
         self._shared: Final = shared
-        self._context: Final = Context(shared.renderer.render)
+        self._memory: Final[dict[str, Any]] = {}
         self._feed: Final = None if spec.input is None else Feed(link, spec.input)
         self._availability: Final = Availability(spec.availability_mode)
         self._inbox: Final[deque[_Heard]] = deque(maxlen=MOST_WAITING)
@@ -153,7 +160,7 @@ class _Point:
         if is_value and (self._feed is None or self._is_outdated(heard)):
             return
         try:
-            value = await self._shared.run(partial(heard.reader.read, heard.payload, self._context))
+            value = await self._shared.run(partial(heard.reader.read, heard.payload), self._memory)
         except Failed as error:
             # Messages on a shared topic often lack a field. That is an error only if none has had it.
             is_other = isinstance(error, TemplateFailed) and error.is_undefined
@@ -213,7 +220,7 @@ class _Point:
     async def command(self, value: Any) -> None:
         assert self._spec.part.write is not None
         try:
-            messages = await self._shared.run(partial(self._spec.part.write, value, self._context))
+            messages = await self._shared.run(partial(self._spec.part.write, value), self._memory)
         except TemplateFailed as error:
             raise Failed("bad_value", error.message) from None  # another attempt would fail in the same way
         for topic, payload in messages:

@@ -132,7 +132,7 @@ class _Listener:
             while self._unrendered:
                 payload = payload_of(self._unrendered.popleft()).decode(errors="replace")
                 try:
-                    text = await shared.run(partial(shared.renderer.render, self._spec.template or "", {}, payload))
+                    text = await shared.render(self._spec.template or "", {}, payload)
                 except Failed as error:
                     self._link.failed(self._path, error.code, error.message)
                     continue
@@ -176,7 +176,7 @@ def _payload(item: WatchItem) -> Any:
 async def _command(link: Link, shared: Shared, command: Command, value: Any) -> None:
     """Publish a command. It fails if the device is known to be out of reach, unless it is retained for later."""
     if command.template is not None:
-        value = await shared.run(partial(shared.renderer.render, command.template, {"value": value}))
+        value = await shared.render(command.template, {"value": value})
     await publish(link, shared.events, command.path, command_payload(value, command.field), retain=command.retain)
     if not command.retain:
         require_reachable(link)

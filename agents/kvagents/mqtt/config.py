@@ -12,7 +12,7 @@ from kvagents.framework.planning.config import Config
 from kvagents.framework.planning.convert import AttributeProblem
 from kvagents.mqtt.platforms import DEVICE_TYPES, STATE, NotUnderstood, Part, parts_of
 from kvagents.mqtt.platforms.availability import availability_readers
-from kvagents.mqtt.platforms.parts import Reader, Settings
+from kvagents.mqtt.platforms.parts import EntitySettings, Reader
 from kvagents.mqtt.ports import PORT, TLS_PORT
 from kvagents.mqtt.session.topics import FilterError, fits, parse_filter
 from kvagents.mqtt.tree.paths import EXACT, TYPED, TopicError, path_of, topic_of
@@ -76,12 +76,15 @@ class Adopted:
 
 
 @dataclass(frozen=True, slots=True)
-class Request:
+class AdoptionRequest:
     """Asks to adopt one `device` at `dest`, or all whose topics match `levels` below it."""
 
     device: str | None
     levels: tuple[str, ...]
     dest: Path
+
+
+Request = AdoptionRequest  # its former name
 
 
 @dataclass(frozen=True, slots=True)
@@ -90,7 +93,7 @@ class Discovery:
 
     root: Path
     prefix: str
-    requests: tuple[Request, ...]
+    requests: tuple[AdoptionRequest, ...]
     reads: tuple[Pattern, ...] = ()
 
 
@@ -140,7 +143,7 @@ class Bridge:
     """The key of the user and password in the secrets file."""
 
 
-Spec = Reading | Bridge | Adopted | Request | Discovery
+Spec = Reading | Bridge | Adopted | AdoptionRequest | Discovery
 _OWN: Final = frozenset({"topic", "field", "command_topic", "bridge"})
 """An entry with none of these attributes only provides defaults for the entries below it."""
 
@@ -182,11 +185,11 @@ def _reading(config: Config, path: Path, attributes: dict[str, Any]) -> Reading 
 
 
 def _adopted(config: Config, path: Path, own: Mapping[str, Any]) -> Adopted:
-    entity, name, settings = own["entity"], own.get("part", STATE), Settings(own["entity"])
+    entity, name, settings = own["entity"], own.get("part", STATE), EntitySettings(own["entity"])
     try:
         parts, availability = parts_of(entity), availability_readers(entity)
         off_delay_s = settings.number("off_delay", 0) if settings.text("platform") == "binary_sensor" else 0
-        asks = [Settings(one) for one in entity.get("refresh") or () if isinstance(one, dict)]
+        asks = [EntitySettings(one) for one in entity.get("refresh") or () if isinstance(one, dict)]
         refresh = tuple((send.topic, one.text("payload")) for one in asks if (send := one.sender("topic")))
     except (NotUnderstood, TypeError) as error:
         raise AttributeProblem("entity", str(error)) from None
@@ -255,7 +258,7 @@ def _device(own: Mapping[str, Any], dest: Path | None, part: str) -> PartOf | No
     return PartOf(path, None, given.get("name"), given.get("maker"), given.get("model"))
 
 
-def _request(config: Config, path: Path, own: Mapping[str, Any]) -> Request:
+def _request(config: Config, path: Path, own: Mapping[str, Any]) -> AdoptionRequest:
     key = "adopt" if "adopt" in own else "adopt_device"
     if "dest" not in own:
         raise AttributeProblem(key, "a dest is required to put the values below")
@@ -263,13 +266,13 @@ def _request(config: Config, path: Path, own: Mapping[str, Any]) -> Request:
         levels = parse_filter(own["adopt"]).levels if "adopt" in own else ()
     except FilterError as error:
         raise AttributeProblem(key, str(error)) from None
-    return Request(own.get("adopt_device"), levels, attribute_path("dest", own["dest"]))
+    return AdoptionRequest(own.get("adopt_device"), levels, attribute_path("dest", own["dest"]))
 
 
 def with_discovery(config: Config, bindings: Mapping[Path, Spec]) -> dict[Path, Spec]:
     """Replace the requests by the binding that serves them. An agent with only hand-written entries has none."""
-    requests = tuple(spec for spec in bindings.values() if isinstance(spec, Request))
-    found: dict[Path, Spec] = {path: spec for path, spec in bindings.items() if not isinstance(spec, Request)}
+    requests = tuple(spec for spec in bindings.values() if isinstance(spec, AdoptionRequest))
+    found: dict[Path, Spec] = {path: spec for path, spec in bindings.items() if not isinstance(spec, AdoptionRequest)}
     is_manual = any(config.own(path).keys() & _OWN for path in config)
     is_usual = not is_manual or any(isinstance(spec, Adopted) for spec in found.values())
     if requests or config.own(config.root).get("discovery", is_usual) is True:

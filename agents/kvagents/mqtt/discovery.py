@@ -15,7 +15,7 @@ from typing import Any, Final
 from kvagents.mqtt.platforms import STATE, Part, parts_of
 from kvagents.mqtt.platforms import NotUnderstood as NotUnderstood
 from kvagents.mqtt.platforms.availability import availability_readers
-from kvagents.mqtt.platforms.parts import Settings
+from kvagents.mqtt.platforms.parts import EntitySettings
 from kvagents.mqtt.session.topics import fits
 from kvnode.core.path import Path
 
@@ -198,7 +198,7 @@ def binding_of(entity: Entity, dest: Path, src: Path) -> dict[str, Any]:
 
 def part_binding(entity: Entity, part: Part, dest: Path, src: Path) -> dict[str, Any]:
     """Like :func:`binding_of`, for one part."""
-    settings = Settings(entity.settings)
+    settings = EntitySettings(entity.settings)
     binding = {
         "dest": str(dest),
         "src": str(src) if part.write else None,
@@ -233,7 +233,7 @@ def is_control(entity: Entity) -> bool:
 
 def is_meant(entity: Entity, levels: tuple[str, ...]) -> bool:
     """Return True if a filter matches one of the entity's topics for values or commands, or if it has none."""
-    settings = Settings(entity.settings)
+    settings = EntitySettings(entity.settings)
     keys = (key for key in entity.settings if key.endswith("topic") and key != "availability_topic")
     topics = [topic for key in keys for topic in settings.texts(key)]
     return not topics or any(fits(levels, topic) for topic in topics)

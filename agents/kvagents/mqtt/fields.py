@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import json
+import math
 from collections.abc import Mapping, Sequence
+from functools import lru_cache
 from typing import Any, Final
 
 from kvagents.framework.errors import Failed, shown
@@ -19,23 +21,37 @@ def message_of(value: Any) -> Any:
     return value["payload"] if isinstance(value, Mapping) and "payload" in value else value
 
 
+@lru_cache(maxsize=1)
+def parsed(payload: str | bytes) -> Any:
+    """Parse JSON, once for all the values in a message. Do not change the result. Raises ValueError or TypeError."""
+    return json.loads(payload)
+
+
 def value_in(payload: Any, field: Sequence[str | int], type_: str | None) -> Any:
     """Extract a value from a message, or :data:`NOTHING` if the field is missing. Raises :class:`Failed`."""
     if field:
         try:
-            payload = json.loads(payload)
+            payload = parsed(payload)
         except (ValueError, TypeError, RecursionError):
             raise Failed("bad_message", f"the message is not JSON: {shown(payload)}") from None
         for name in field:
             payload = _below(payload, name)
             if payload is NOTHING or payload is None:
                 return NOTHING
-    if type_ is None and not isinstance(payload, str):
+    if _needs_no_conversion(payload, type_):
         return payload
     try:
         return typed_value(payload_of(payload), type_)
     except ValueError as error:
         raise Failed("bad_message", f"the message has an invalid value: {error}") from None
+
+
+def _needs_no_conversion(value: Any, type_: str | None) -> bool:
+    if type_ == "number":
+        return type(value) is int or (type(value) is float and math.isfinite(value))
+    if type_ == "boolean":
+        return type(value) is bool
+    return type_ is None and not isinstance(value, str)
 
 
 def _below(value: Any, name: str | int) -> Any:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from typing import Any, Final
 
@@ -49,7 +49,8 @@ class OwnEvents:
         await link.kv.send(path, value, author=author)
         for tap in self._taps:
             tap(EventItem(path, value, author or "", "", 0))
+        subscribers: Mapping[Any, list[tuple[Link, Hear, bool]]] = self._subscribers  # a slice equals its path
         for size in range(1, len(path) + 1):
-            for other, hear, below in self._subscribers.get(Path(path[:size]), ()):
+            for other, hear, below in subscribers.get(path[:size], ()):
                 if other is not link and other.kv is link.kv and (below or size == len(path)):
                     hear(EventItem(path, value, author or "", "", 0))

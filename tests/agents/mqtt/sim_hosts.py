@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from kvagents.mqtt.session import Broker, ClientProtocol, Limits
 from kvagents.mqtt.tree import TreeUpstream, TreeView, TypedValues
-from kvagents.mqtt.tree.node import Outcome, Then
+from kvagents.mqtt.tree.node import Then, WriteResult
 from kvnode.client import Change, Del, EventItem, Put, Uptodate
 from kvnode.core.path import Path
 from tests.agents.mqtt.sim_clients import Client, Subscriber
@@ -42,10 +42,10 @@ class Port:
 
     def _at_node(self, number: int, call: Callable[[], bool], delay: float) -> None:
         if self.is_open and self.node.up:
-            outcome = Outcome.DONE if call() else Outcome.CHANGED
+            outcome = WriteResult.DONE if call() else WriteResult.CHANGED
             self.host.world.after(delay + 0.001, self.host.get, "node", self._answer, number, outcome)
 
-    def _answer(self, number: int, outcome: Outcome) -> None:
+    def _answer(self, number: int, outcome: WriteResult) -> None:
         if (then := self._open.pop(number, None)) is not None:
             then(outcome, "")
 
@@ -61,7 +61,7 @@ class Port:
     def close(self) -> None:
         self.is_open = False
         for then in self._open.values():
-            then(Outcome.LOST, "")
+            then(WriteResult.LOST, "")
 
 
 class Host:

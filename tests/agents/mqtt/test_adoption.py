@@ -8,6 +8,8 @@ from typing import Any
 
 import anyio
 import pytest
+from hypothesis import example, given
+from hypothesis import strategies as st
 
 from kvagents.framework.errors import Failed
 from kvagents.framework.planning.config import Config
@@ -23,6 +25,9 @@ from kvagents.mqtt.fields import NOTHING
 from kvagents.mqtt.platforms import Context
 from kvagents.mqtt.platforms.availability import Availability
 from kvagents.mqtt.templates import Renderer, TemplateFailed
+from kvagents.mqtt.templates.additions import environment
+from kvagents.mqtt.templates.plain import render_plain
+from kvagents.mqtt.templates.renderer import NeedsWorker, render_at_once
 from kvagents.mqtt.tree.paths import path_of
 from kvnode.client import connect
 from kvnode.core.path import Path
@@ -119,6 +124,28 @@ def test_a_template_that_fails_does_not_affect_the_next(template: str, why: str,
         with pytest.raises(TemplateFailed, match=why):
             renderer.render(template, {}, "text")
     assert renderer.render("{{ value_json.a | float(0) | round }}", {}, '{"a": 1.6}') == "2"
+
+
+_NAMES = st.sampled_from(["a", "b_1", "items", "get", "two words"])
+_JSON = st.recursive(
+    st.none() | st.booleans() | st.integers() | st.floats() | st.text(max_size=3),
+    lambda inner: st.lists(inner, max_size=2) | st.dictionaries(_NAMES, inner, min_size=1),
+)
+
+
+@given(st.lists(st.tuples(st.sampled_from([".{}", "['{}']", '["{}"]']), _NAMES), min_size=1, max_size=2), _JSON)
+@example([(".{}", "a")], {"a": " x "})
+@example([(".{}", "items")], {"items": 1})
+def test_a_plain_template_gives_what_jinja_gives(steps: list[tuple[str, str]], message: Any) -> None:
+    template = "{{ value_json" + "".join(form.format(name) for form, name in steps) + " }}"
+    text = render_plain(template, json.dumps(message))
+    assert text is None or text == environment().from_string(template).render(value_json=message).strip()
+
+
+def test_a_field_needs_no_worker() -> None:
+    assert render_at_once("{{value_json.state['power']}}", {}, '{"state": {"power": 1.50}}') == "1.5"
+    with pytest.raises(NeedsWorker):
+        render_at_once("{{ value_json.power | int }}", {}, '{"power": 1}')
 
 
 @pytest.mark.parametrize(("mode", "offline"), [("all", "gateway"), ("any", None), ("latest", None)])

@@ -112,7 +112,7 @@ async def test_only_a_token_made_for_it_may_cross_the_network_unencrypted(peer, 
     server = SimpleNamespace(broker=SimpleNamespace(connections=()), flush=lambda: None)
     users = ClusterUsers(server, lambda *problem: problems.append(problem), lambda: 0.0)
 
-    async def update(take, known):
+    async def update(take, known, wait):
         take(list(trust))
 
     async with anyio.create_task_group() as tasks:

@@ -11,7 +11,7 @@ from kvagents.mqtt.codec import Disconnect, Property, Publish, Will
 from kvagents.mqtt.session import Broker, Limits
 from kvagents.mqtt.tree import TreeUpstream, TreeView, TypedValues
 from kvagents.mqtt.tree.large import PARTS
-from kvagents.mqtt.tree.node import Outcome
+from kvagents.mqtt.tree.node import WriteResult
 from kvnode.client import Put, Uptodate
 from kvnode.core.path import Path
 from tests.agents.mqtt.histories import World
@@ -51,7 +51,7 @@ class Host:
             self.broker.tick(self.broker.now + 1)
         while self._writes:
             writes, author, then = self._writes.pop(0)
-            then(Outcome.DONE if self.node.write(writes, author) else Outcome.CHANGED, "")
+            then(WriteResult.DONE if self.node.write(writes, author) else WriteResult.CHANGED, "")
 
     def client(self, name: str, clean: bool = True, **more: Any) -> Peer:
         peer = Peer(self.broker)

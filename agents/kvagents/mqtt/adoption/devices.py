@@ -17,7 +17,7 @@ _DETAILS: Final = {"name": "name", "maker": "manufacturer", "model": "model", "a
 
 
 @dataclass(slots=True)
-class Device:
+class AnnouncedDevice:
     """An announced device. Its `details` may have ``name``, ``maker``, ``model`` and ``area``."""
 
     id: str
@@ -40,10 +40,10 @@ def places(prefix: str) -> list[Path]:
     return [path_of(topic) for topic in (prefix, tasmota.PREFIX, shelly.PREFIX)]
 
 
-def devices_in(messages: Mapping[str, str], prefix: str) -> tuple[list[Device], dict[str, str]]:
+def devices_in(messages: Mapping[str, str], prefix: str) -> tuple[list[AnnouncedDevice], dict[str, str]]:
     """Return the devices that these messages announce, and the reason for each topic that was not understood."""
-    devices: list[Device] = []
-    by_identifier: dict[str, Device] = {}
+    devices: list[AnnouncedDevice] = []
+    by_identifier: dict[str, AnnouncedDevice] = {}
     problems = {}
     for topic in sorted(messages):
         try:
@@ -56,7 +56,7 @@ def devices_in(messages: Mapping[str, str], prefix: str) -> tuple[list[Device], 
             identifiers = _identifiers(described) or [entity.device]
             device = next((by_identifier[one] for one in identifiers if one in by_identifier), None)
             if device is None:
-                devices.append(device := Device(identifiers[0]))
+                devices.append(device := AnnouncedDevice(identifiers[0]))
             by_identifier |= dict.fromkeys(identifiers, device)
             device.details |= {key: str(described[name])[:200] for key, name in _DETAILS.items() if described.get(name)}
             device.entities.append(entity)

@@ -22,7 +22,7 @@ from kvnode.client import ABSENT, Change, Client, EventItem, KvError, Uptodate
 from kvnode.core.path import Path, Pattern
 
 from . import shelly
-from .devices import Device, devices_in, places
+from .devices import AnnouncedDevice, devices_in, places
 from .entries import Adoption, area_of
 
 log: Final = logging.getLogger(__name__)
@@ -128,7 +128,7 @@ class _Discoverer:
             if listed.get(path) != self._listed.get(path):
                 self._link.tell(path, listed.get(path, ABSENT))
 
-    async def _adopt(self, device: Device, adoption: Adoption) -> bool:
+    async def _adopt(self, device: AnnouncedDevice, adoption: Adoption) -> bool:
         """Write the entries that a request asks for. Return False if none applies to the device."""
         for request in self._spec.requests:
             if request.device == device.id:
@@ -146,7 +146,9 @@ class _Discoverer:
             return True
         return False
 
-    async def _write(self, device: Device, entries: Mapping[Path, Any], annotations: Mapping[Path, Any]) -> None:
+    async def _write(
+        self, device: AnnouncedDevice, entries: Mapping[Path, Any], annotations: Mapping[Path, Any]
+    ) -> None:
         try:
             if await self._link.write(entries) is None:
                 self._has_changed.set()

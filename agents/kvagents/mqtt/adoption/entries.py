@@ -17,7 +17,7 @@ from kvagents.mqtt.platforms import STATE, Part, left_out
 from kvnode.core.path import Path, PathError
 from kvnode.data.about import ABOUT
 
-from .devices import Device
+from .devices import AnnouncedDevice
 
 READ_ONLY: Final = "read-only: its commands are not understood"
 
@@ -50,7 +50,7 @@ def _path_in(entry: Mapping[str, Any], key: str) -> Path | None:
         return None
 
 
-def area_of(device: Device, dest: Path) -> dict[Path, Any]:
+def area_of(device: AnnouncedDevice, dest: Path) -> dict[Path, Any]:
     """Return the annotation for a device that suggests an area."""
     return {ABOUT / dest: {"name": device.name, "area": device.details["area"]}} if "area" in device.details else {}
 
@@ -90,18 +90,18 @@ class Adoption:
         elif isinstance(entry.get("topic"), str):
             self._by_topic.setdefault(entry["topic"], []).append((path, entry))
 
-    def home(self, device: Device) -> Path:
+    def home(self, device: AnnouncedDevice) -> Path:
         """Return the path above the device's entries. Devices of one name get a number."""
         if device.id not in self._homes:
             self._homes[device.id] = _free(self._root, element_of(device.name), self._owned)
             self._owned.add(self._homes[device.id])
         return self._homes[device.id]
 
-    def dest(self, device: Device, parent: Path) -> Path:
+    def dest(self, device: AnnouncedDevice, parent: Path) -> Path:
         """Return the path of a device: where it was adopted before, or else below `parent`."""
         return self._dests.get(device.id) or parent / (self.home(device)[-1],)
 
-    def rows(self, device: Device, entities: list[Entity], dest: Path) -> Iterator[Row]:
+    def rows(self, device: AnnouncedDevice, entities: list[Entity], dest: Path) -> Iterator[Row]:
         """Yield the new and the changed entries for these entities of a device at `dest`."""
         for entity in entities:
             try:
@@ -109,7 +109,7 @@ class Adoption:
             except NotUnderstood as error:
                 yield Row(self.home(device) / element_of(entity.name), None, str(error))
 
-    def _of_entity(self, device: Device, entity: Entity, dest: Path) -> Iterator[Row]:
+    def _of_entity(self, device: AnnouncedDevice, entity: Entity, dest: Path) -> Iterator[Row]:
         parts, known = parts_in(entity), self._entries.setdefault(entity.id, {})
         name, base = self._place(device, entity, dest, parts)
         about = {"id": device.id, "path": str(dest), **{k: v for k, v in device.details.items() if k != "area"}}
@@ -129,7 +129,9 @@ class Adoption:
                 yield Row(path, entry, "; ".join(notes))
                 notes = []
 
-    def _place(self, device: Device, entity: Entity, dest: Path, parts: Mapping[str, Part]) -> tuple[str, Path]:
+    def _place(
+        self, device: AnnouncedDevice, entity: Entity, dest: Path, parts: Mapping[str, Part]
+    ) -> tuple[str, Path]:
         """Return the name of an entity's entries, and the path of its main value."""
         known = [entry for _, entry in self._entries[entity.id].values()]
         if STATE in parts and (other := self._read_by(entity, parts[STATE])) is not None:

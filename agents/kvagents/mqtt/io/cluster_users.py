@@ -30,7 +30,7 @@ from .server import LoginRefused, Server
 log: Final = logging.getLogger(__name__)
 
 POLL_S: Final = 1.0
-"""Interval between checks of the trust set's hash, and so the longest that a removed login stays connected."""
+"""The least interval between checks of the trust set, and so the longest that a removed login stays connected."""
 FIRST_ANSWER_S: Final = 5.0
 """How long a client waits for a broker that has not reached its node yet."""
 
@@ -55,11 +55,11 @@ class ClusterUsers:
         self._server.broker.access, self._server.broker.wants_login = self, True
 
     async def run(self, kv: Client) -> None:
-        """Poll the trust set until cancelled."""
+        """Follow the trust set until cancelled."""
         known = b""
         while True:
             try:
-                known = await kv.trust.update(self._take, known)
+                known = await kv.trust.update(self._take, known, wait=self._answered.is_set())
                 self._answered.set()
             except KvError as error:
                 log.debug("the trust set cannot be read: %s", error)

@@ -10,13 +10,14 @@ from typing import Any, Final, NamedTuple
 import anyio
 
 from kvagents.mqtt.tree import TreeUpstream
-from kvagents.mqtt.tree.node import Outcome, Then
+from kvagents.mqtt.tree.demand import ALWAYS
+from kvagents.mqtt.tree.demand import EVERYTHING as EVERYTHING
+from kvagents.mqtt.tree.node import LazyWrites, Then, WriteResult
 from kvnode.client import AckTimeout, CasFailed, Client, Del, KvError, Put, Unavailable
 from kvnode.core.path import Path
 
 log: Final = logging.getLogger(__name__)
 
-EVERYTHING: Final = "#"
 BATCH: Final = 1_000
 """The number of writes at which a batch is full."""
 BATCH_BYTES: Final = 1 << 20
@@ -62,6 +63,11 @@ class NodeLink:
         self._jobs: deque[_Write | _Event] = deque()
         self._batches = 0
         self._idle: list[anyio.Event] = []
+        self._stream: Final = kv.follow(ALWAYS)
+        upstream.demand.through(self._stream.add)
+        upstream.post = self._post
+        upstream.broker.on_filter = lambda parsed: upstream.uses(parsed.levels[0])
+        upstream.broker.is_replay_paused = lambda: upstream.demand.is_awaited
 
     async def run(self) -> None:
         """Follow the tree and send queued jobs until cancelled."""
@@ -78,6 +84,7 @@ class NodeLink:
         async for node in self._kv.link_changes():
             if there:
                 self._upstream.node_lost()
+                self._flush()
             if node:
                 self._upstream.node_connected(self, node, self._clock())
             if node or there:
@@ -85,8 +92,7 @@ class NodeLink:
             there = bool(node)
 
     async def _follow(self) -> None:
-        stream = self._kv.follow(EVERYTHING)
-        async with stream:
+        async with self._stream as stream:
             while True:
                 found = await stream.take()
                 self._upstream.broker.now = self._clock()
@@ -102,6 +108,9 @@ class NodeLink:
     def send(self, path: Path, value: Any, author: str, then: Then | None) -> None:
         """See :class:`~kvagents.mqtt.tree.node.Node`."""
         self._put(_Event(path, value, author, then))
+
+    def _post(self, path: Path, value: Any, author: str, refused: Callable[[object], None]) -> bool:
+        return not self._jobs and self._kv.post(path, value, refused, author=author)
 
     def _put(self, job: _Write | _Event) -> None:
         self._jobs.append(job)
@@ -127,13 +136,13 @@ class NodeLink:
             await (self._send(event) if isinstance(event, _Event) else self._write(writes))
 
     async def _send(self, job: _Event) -> None:
-        outcome, why = Outcome.DONE, ""
+        outcome, why = WriteResult.DONE, ""
         try:
             await self._kv.send(job.path, job.value, author=job.author)
         except Unavailable:
-            outcome = Outcome.LOST
+            outcome = WriteResult.LOST
         except KvError as error:
-            outcome, why = Outcome.REFUSED, error.message
+            outcome, why = WriteResult.REFUSED, error.message
         if job.then is not None:
             self._upstream.broker.now = self._clock()
             job.then(outcome, why)
@@ -161,7 +170,7 @@ class NodeLink:
         self._batches += 1
         try:
             outcome, why = await self._try(jobs)
-            if outcome is Outcome.REFUSED and len(jobs) > 1:  # one bad write fails the batch, so retry them singly
+            if outcome is WriteResult.REFUSED and len(jobs) > 1:  # one bad write fails the batch, so retry them singly
                 results = [await self._try([job]) for job in jobs]
             else:
                 results = [(outcome, why)] * len(jobs)
@@ -172,16 +181,17 @@ class NodeLink:
             job.then(outcome, why)
         self._flush()
 
-    async def _try(self, jobs: list[_Write]) -> tuple[Outcome, str]:
+    async def _try(self, jobs: list[_Write]) -> tuple[WriteResult, str]:
         writes = [write for job in jobs for write in job.writes]
+        ack = "lazy" if all(isinstance(job.writes, LazyWrites) for job in jobs) else "disk"
         try:
-            await self._kv.batch(writes, timeout=WRITE_TIMEOUT_S, author=jobs[0].author)
+            await self._kv.batch(writes, ack=ack, timeout=WRITE_TIMEOUT_S, author=jobs[0].author)
         except AckTimeout as error:
             log.warning("the node is slow to store messages: %s", error.message)
         except CasFailed as error:
-            return Outcome.CHANGED, error.message
+            return WriteResult.CHANGED, error.message
         except Unavailable:
-            return Outcome.LOST, ""
+            return WriteResult.LOST, ""
         except KvError as error:
-            return Outcome.REFUSED, error.message
-        return Outcome.DONE, ""
+            return WriteResult.REFUSED, error.message
+        return WriteResult.DONE, ""

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import logging
-import platform
 from collections.abc import Iterable
 from pathlib import Path as FilePath
 from typing import Final
@@ -12,15 +11,15 @@ from kvagents.framework.errors import CannotServe
 from kvnode.client import Client, KvError
 from kvnode.core.path import Path
 from kvnode.data.private_files import make_private_folder, write_private
-from kvnode.security.certificates import self_signed
-from kvnode.security.keys import PrivateKey
+from kvnode.security.certificates import LOCAL_DOMAINS, for_this_host
 
 from .listeners import Certificate
+
+__all__ = ["CERTIFICATES", "LOCAL_DOMAINS", "own_certificate", "publish"]
 
 log: Final = logging.getLogger(__name__)
 
 CERTIFICATES: Final = Path(("@", "mqtt", "certificates"))
-LOCAL_DOMAINS: Final = ("local", "lan", "home.arpa")
 
 
 def own_certificate(folder: FilePath, addresses: Iterable[str]) -> tuple[Certificate, str]:
@@ -28,11 +27,10 @@ def own_certificate(folder: FilePath, addresses: Iterable[str]) -> tuple[Certifi
     certfile, keyfile = folder / "broker.pem", folder / "broker.key"
     try:
         if not certfile.exists():
-            host, key = platform.node(), PrivateKey.generate()
-            names = [host, *(f"{host.partition('.')[0]}.{domain}" for domain in LOCAL_DOMAINS), "localhost", *addresses]
+            key, certificate = for_this_host(addresses)
             make_private_folder(folder)
-            write_private(keyfile, key.pem())
-            write_private(certfile, self_signed(key, [name for name in dict.fromkeys(names) if name.isascii()]))
+            write_private(keyfile, key)
+            write_private(certfile, certificate)
         return Certificate(str(certfile), str(keyfile)), certfile.read_text(encoding="ascii")
     except (OSError, ValueError) as error:
         raise CannotServe(f"{certfile}: {error}") from None

@@ -39,7 +39,7 @@ PART: Final = 100
 """The number of rows in each part of a reply."""
 
 
-class Report:
+class BrokerReporter:
     """Reports for one broker. Errors that occur before it first reaches a node are only logged."""
 
     def __init__(self, broker: Broker, flush: Callable[[], None]) -> None:
@@ -109,6 +109,9 @@ class Report:
         found = self._broker.end_session(client, Reason.ADMINISTRATIVE_ACTION, "kv mqtt kick")
         self._flush()
         yield found
+
+
+Report = BrokerReporter  # its former name
 
 
 def _parts(rows: Iterable[dict[str, Any]]) -> Iterable[list[dict[str, Any]]]:

@@ -34,7 +34,7 @@ from .listeners import Certificate, Place, listen, renew
 from .logins import AnonymousLogins, Logins, PasswordFile
 from .node_link import NodeLink
 from .own_certificate import own_certificate, publish
-from .report import ASSIGNED, Report
+from .report import ASSIGNED, BrokerReporter
 from .server import Login, Server
 from .session_file import SessionFile, SessionKeeper
 
@@ -81,7 +81,7 @@ class Parts:
         self.server: Final = Server(self.broker, clock, login)
         self.server.next_due = upstream.presence.next_due
         self.link: Final = NodeLink(kv, upstream, clock, self.server.flush)
-        self.report: Final = Report(self.broker, self.server.flush)
+        self.report: Final = BrokerReporter(self.broker, self.server.flush)
 
     def cluster_users(self, *, now: bool) -> ClusterUsers:
         """Require cluster logins: immediately if `now`, otherwise once the cluster is secured."""

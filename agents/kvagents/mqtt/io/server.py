@@ -93,7 +93,7 @@ class Server:
             elif congested and connection not in self._draining:
                 self._draining.add(connection)
                 self._soon(self._wait_for_reader, connection, wire)
-        if self.broker.replaying:
+        if self.broker.replaying and not self.broker.is_replay_paused():
             self._replay.set()
         if self._held and not self.broker.upstream.is_full:
             self._held = False

@@ -10,11 +10,11 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import Any, Final
 
 from . import climate, covers, lights, simple
-from .parts import STATE, Context, NotUnderstood, Part, Settings
+from .parts import STATE, Context, EntitySettings, NotUnderstood, Part
 
 __all__ = ["DEVICE_TYPES", "STATE", "Context", "NotUnderstood", "Part", "left_out", "parts_of"]
 
-_PLATFORMS: Final[dict[str, Callable[[Settings], Iterator[Part]]]] = {
+_PLATFORMS: Final[dict[str, Callable[[EntitySettings], Iterator[Part]]]] = {
     "binary_sensor": simple.binary_sensor,
     "button": simple.button,
     "climate": climate.climate,
@@ -65,7 +65,7 @@ def parts_of(settings: Mapping[str, Any]) -> dict[str, Part]:
     platform = str(settings.get("platform"))
     if platform not in _PLATFORMS:
         raise NotUnderstood(f"the platform {platform} is not supported")
-    parts = {part.name: part for part in _PLATFORMS[platform](Settings(settings)) if part.readers or part.write}
+    parts = {part.name: part for part in _PLATFORMS[platform](EntitySettings(settings)) if part.readers or part.write}
     if not parts:
         raise NotUnderstood("it has neither a state topic nor a command topic")
     return parts

@@ -7,20 +7,20 @@ from typing import Any, Final
 
 from kvagents.mqtt.fields import NOTHING
 
-from .parts import Parse, Reader, Settings, words
+from .parts import EntitySettings, Parse, Reader, words
 
 
 def availability_readers(values: Mapping[str, Any]) -> tuple[Reader, ...]:
     """Return a reader of true or false for each availability topic. Raises NotUnderstood."""
-    settings, listed = Settings(values), values.get("availability")
+    settings, listed = EntitySettings(values), values.get("availability")
     found = settings.readers("availability_topic", "availability_template", _parser(settings))
     for item in listed if isinstance(listed, list) else [listed]:
         if isinstance(item, dict):
-            found += Settings(item).readers("topic", "value_template", _parser(Settings(item)))
+            found += EntitySettings(item).readers("topic", "value_template", _parser(EntitySettings(item)))
     return found
 
 
-def _parser(settings: Settings) -> Parse:
+def _parser(settings: EntitySettings) -> Parse:
     offline, online = settings.text("payload_not_available", "offline"), settings.text("payload_available", "online")
     return words({"None": NOTHING, offline: False, online: True})
 

@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from .covers import span_of
 from .meanings import meaning_of
-from .parts import STATE, UNKNOWN, Part, Settings, choice, either, numbers, within, words, writer
+from .parts import STATE, UNKNOWN, EntitySettings, Part, choice, either, numbers, within, words, writer
 
 _MODES: Final = ("auto", "off", "cool", "heat", "dry", "fan_only")
 _HEATER_MODES: Final = ("eco", "electric", "gas", "heat_pump", "high_demand", "performance", "off")
@@ -22,18 +22,18 @@ _CHOICES: Final = {
 _SETPOINTS: Final = {"temperature": "setpoint", "temperature_low": "setpoint_low", "temperature_high": "setpoint_high"}
 
 
-def _keys(settings: Settings, name: str, template: str = "state") -> tuple[str, str, str, str]:
+def _keys(settings: EntitySettings, name: str, template: str = "state") -> tuple[str, str, str, str]:
     """Name the settings for the state topic and template, and the command topic and template, of a feature."""
     state_template = _template(settings, f"{name}_{template}_template")
     return f"{name}_state_topic", state_template, f"{name}_command_topic", f"{name}_command_template"
 
 
-def _template(settings: Settings, key: str) -> str:
+def _template(settings: EntitySettings, key: str) -> str:
     is_thermostat = settings.text("platform") in ("climate", "water_heater")
     return settings.first(key, "value_template") if is_thermostat else key
 
 
-def climate(settings: Settings) -> Iterator[Part]:
+def climate(settings: EntitySettings) -> Iterator[Part]:
     """A thermostat or a water heater."""
     is_heater = settings.text("platform") == "water_heater"
     modes = settings.texts("modes", _HEATER_MODES if is_heater else _MODES)
@@ -48,13 +48,13 @@ def climate(settings: Settings) -> Iterator[Part]:
     yield Part("power", (), writer(settings.sender("power_command_topic", "power_command_template"), switch), "switch")
 
 
-def _preset(settings: Settings, presets: tuple[str, ...]) -> Part:
+def _preset(settings: EntitySettings, presets: tuple[str, ...]) -> Part:
     keys = _keys(settings, "preset_mode", "value")
     parse = words({UNKNOWN: "none", **{name: name for name in presets}})
     return replace(choice("preset", settings, keys, presets), readers=settings.readers(keys[0], keys[1], parse))
 
 
-def _temperatures(settings: Settings, usual: tuple[float, float]) -> Iterator[Part]:
+def _temperatures(settings: EntitySettings, usual: tuple[float, float]) -> Iterator[Part]:
     meaning = meaning_of("temperature", "°F" if settings.text("temperature_unit").endswith("F") else "°C")
     parse = numbers(meaning.to_tree)
     low = meaning.to_tree(settings.number("min_temp", meaning.to_device(usual[0])))
@@ -67,7 +67,7 @@ def _temperatures(settings: Settings, usual: tuple[float, float]) -> Iterator[Pa
     yield Part("temperature", settings.readers("current_temperature_topic", template, parse), kind="temperature")
 
 
-def _humidities(settings: Settings, least: float, most: float) -> Iterator[Part]:
+def _humidities(settings: EntitySettings, least: float, most: float) -> Iterator[Part]:
     """The humidity, its target, and the action that the device reports."""
     low, high = settings.number("min_humidity", least), settings.number("max_humidity", most)
     keys = _keys(settings, "target_humidity")
@@ -79,20 +79,20 @@ def _humidities(settings: Settings, least: float, most: float) -> Iterator[Part]
     yield Part("action", settings.readers("action_topic", _template(settings, "action_template"), actions), kind="text")
 
 
-def _switch(settings: Settings, kind: str) -> Part:
+def _switch(settings: EntitySettings, kind: str) -> Part:
     on, off = settings.text("payload_on", "ON"), settings.text("payload_off", "OFF")
     readers = settings.readers("state_topic", "state_value_template", words({off: False, on: True}))
     return Part(STATE, readers, writer(settings.sender("command_topic", "command_template"), either(on, off)), kind)
 
 
-def humidifier(settings: Settings) -> Iterator[Part]:
+def humidifier(settings: EntitySettings) -> Iterator[Part]:
     """A humidifier or a dehumidifier."""
     yield _switch(settings, "switch")
     yield from _humidities(settings, 0, 100)
     yield choice("mode", settings, _keys(settings, "mode"), settings.texts("modes"))
 
 
-def fan(settings: Settings) -> Iterator[Part]:
+def fan(settings: EntitySettings) -> Iterator[Part]:
     """A fan with its speed in percent, its preset, its oscillation and its direction."""
     yield _switch(settings, "fan")
     span = span_of(settings.number("speed_range_min", 1) - 1, settings.number("speed_range_max", 100))

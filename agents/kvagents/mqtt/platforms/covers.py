@@ -10,12 +10,12 @@ from kvagents.mqtt.fields import NOTHING
 from .parts import (
     STATE,
     Context,
+    EntitySettings,
     Messages,
     NotUnderstood,
     Parse,
     Part,
     Sender,
-    Settings,
     Write,
     either,
     in_field,
@@ -52,7 +52,7 @@ def span_of(low: float, high: float) -> Span:
     return Span(low, high)
 
 
-def _limits(settings: Settings) -> dict[str, float]:
+def _limits(settings: EntitySettings) -> dict[str, float]:
     defaults = {"position_open": 100, "position_closed": 0, "tilt_min": 0, "tilt_max": 100}
     return {key: settings.number(key, default) for key, default in defaults.items()}
 
@@ -68,17 +68,17 @@ def _positioner(send: Sender | None, span: Span, variable: str, limits: dict[str
     return write
 
 
-def _status(settings: Settings) -> dict[str, str]:
+def _status(settings: EntitySettings) -> dict[str, str]:
     return {settings.text(f"state_{name}", name): name for name in _STATES}
 
 
-def _payload(settings: Settings, name: str) -> str | None:
+def _payload(settings: EntitySettings, name: str) -> str | None:
     """Return the payload of a command. A null means that the device lacks the command."""
     given = settings.values.get(f"payload_{name}", name.upper())
     return None if given is None else str(given)
 
 
-def cover(settings: Settings) -> Iterator[Part]:
+def cover(settings: EntitySettings) -> Iterator[Part]:
     """The position, the tilt, the commands to move and stop, and the reported status."""
     limits = _limits(settings)
     span = span_of(limits["position_closed"], limits["position_open"])
@@ -110,7 +110,7 @@ def cover(settings: Settings) -> Iterator[Part]:
     yield Part("status", settings.readers("state_topic", "value_template", words(_status(settings))), kind="text")
 
 
-def valve(settings: Settings) -> Iterator[Part]:
+def valve(settings: EntitySettings) -> Iterator[Part]:
     """Open or closed, and the position if the valve has one."""
     limits, send = _limits(settings), settings.sender("command_topic", "command_template")
     value = ("state_topic", "value_template")

@@ -17,13 +17,13 @@ from .parts import (
     STATE,
     UNKNOWN,
     Context,
+    EntitySettings,
     Messages,
     NotUnderstood,
     Parse,
     Part,
     Reader,
     Sender,
-    Settings,
     as_map,
     as_number,
     compact,
@@ -58,7 +58,7 @@ class _Schema:
     needs_memory: bool = False
 
 
-def light(settings: Settings) -> Iterator[Part]:
+def light(settings: EntitySettings) -> Iterator[Part]:
     """The switch, and the brightness, colour temperature, colour and effect where the light has them."""
     schemas = {"basic": _basic, "default": _basic, "json": _json, "template": _template}
     name, send = settings.text("schema", "basic").lower(), settings.sender("command_topic")
@@ -107,17 +107,17 @@ def _percent(scale: float) -> Parse:
     return lambda text: NOTHING if text == UNKNOWN else parse(text)
 
 
-def _scale(settings: Settings) -> float:
+def _scale(settings: EntitySettings) -> float:
     return max(1, settings.number("brightness_scale", FULL))
 
 
-def _kelvin(settings: Settings) -> Parse:
+def _kelvin(settings: EntitySettings) -> Parse:
     is_kelvin = settings.flag("color_temp_kelvin")
     parse = numbers(lambda value: int(value if is_kelvin else _MIRED // value) if value > 0 else NOTHING)
     return lambda text: NOTHING if text == UNKNOWN else parse(text)
 
 
-def _colour_temp(settings: Settings, schema: _Schema) -> Part:
+def _colour_temp(settings: EntitySettings, schema: _Schema) -> Part:
     most, least = settings.number("max_mireds", 0), settings.number("min_mireds", 0)
     low = _MIRED // most if most else settings.number("min_kelvin", 2_000)
     high = _MIRED // least if least else settings.number("max_kelvin", 6_535)
@@ -131,12 +131,12 @@ def _colour_temp(settings: Settings, schema: _Schema) -> Part:
     return Part("colour_temp", schema.readers["colour_temp"], write, "colour_temp", min=low, max=high)
 
 
-def _effect(settings: Settings) -> Parse:
+def _effect(settings: EntitySettings) -> Parse:
     effects = settings.texts("effect_list")
     return lambda text: text if text in effects else NOTHING
 
 
-def _json(settings: Settings, send: Sender) -> _Schema:
+def _json(settings: EntitySettings, send: Sender) -> _Schema:
     modes = settings.texts("supported_color_modes") or (("brightness",) if settings.flag("brightness") else ())
     mode, scale = next((name for name in MODES if name in modes), None), _scale(settings)
 
@@ -175,7 +175,7 @@ def _json(settings: Settings, send: Sender) -> _Schema:
     return schema
 
 
-def _template(settings: Settings, send: Sender) -> _Schema:
+def _template(settings: EntitySettings, send: Sender) -> _Schema:
     if not settings.has("command_on_template") or not settings.has("command_off_template"):
         raise NotUnderstood("it lacks a template for on or off")
     turn_on, turn_off = (Sender(send.topic, settings.text(f"command_{word}_template")) for word in ("on", "off"))
@@ -210,7 +210,7 @@ def _template(settings: Settings, send: Sender) -> _Schema:
     return schema
 
 
-def _basic(settings: Settings, send: Sender) -> _Schema:
+def _basic(settings: EntitySettings, send: Sender) -> _Schema:
     on, off = settings.text("payload_on", "ON"), settings.text("payload_off", "OFF")
     commands = _BasicCommands(settings, send, on)
     mode, is_dimmed = commands.mode, settings.has("brightness_command_topic")
@@ -246,7 +246,7 @@ def _basic(settings: Settings, send: Sender) -> _Schema:
 class _BasicCommands:
     """Turns on a light that has a topic for each feature. Without one for brightness, its colour is scaled."""
 
-    def __init__(self, settings: Settings, send: Sender, payload_on: str) -> None:
+    def __init__(self, settings: EntitySettings, send: Sender, payload_on: str) -> None:
         names = ("brightness", "color_temp", "effect", *MODES)
         found = {name: settings.sender(f"{name}_command_topic", f"{name}_command_template") for name in names}
         self._senders: Final = {name: sender for name, sender in found.items() if sender is not None}

@@ -82,7 +82,7 @@ class Sender:
         return [(self.topic, context.render(self.template, {"value": value, **variables}, None))]
 
 
-class Settings:
+class EntitySettings:
     """An entity's settings, with abbreviations expanded. Its methods raise :class:`NotUnderstood`."""
 
     def __init__(self, values: Mapping[str, Any]) -> None:
@@ -266,7 +266,7 @@ def one_of(options: tuple[str, ...]) -> Callable[[Any], str]:
 
 
 def choice(
-    name: str, settings: Settings, keys: tuple[str, str, str, str], options: tuple[str, ...], kind: str = "choice"
+    name: str, settings: EntitySettings, keys: tuple[str, str, str, str], options: tuple[str, ...], kind: str = "choice"
 ) -> Part:
     """Return a choice. `keys` name the settings for its state topic and template, and command topic and template."""
     if not options:

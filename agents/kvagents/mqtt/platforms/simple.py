@@ -15,11 +15,11 @@ from .parts import (
     STATE,
     UNKNOWN,
     Context,
+    EntitySettings,
     Messages,
     NotUnderstood,
     Part,
     Reader,
-    Settings,
     as_number,
     choice,
     compact,
@@ -37,7 +37,7 @@ _VALUE = ("state_topic", "value_template")
 _COMMAND = ("command_topic", "command_template")
 
 
-def sensor(settings: Settings) -> Iterator[Part]:
+def sensor(settings: EntitySettings) -> Iterator[Part]:
     """A number, a time or a text."""
     device_class, unit = settings.text("device_class"), settings.text("unit_of_measurement").strip()
     meaning = meaning_of(device_class, unit)
@@ -72,26 +72,26 @@ def _time(text: str) -> datetime | None:
     raise Failed("bad_message", f"the message has an invalid value: {shown(text)} is not a time with a zone")
 
 
-def _on_and_off(settings: Settings) -> tuple[str, str, dict[str, bool]]:
+def _on_and_off(settings: EntitySettings) -> tuple[str, str, dict[str, bool]]:
     """Return the payloads that switch on and off, and the meanings of the states."""
     on, off = settings.text("payload_on", "ON"), settings.text("payload_off", "OFF")
     return on, off, {settings.text("state_off") or off: False, settings.text("state_on") or on: True}
 
 
-def binary_sensor(settings: Settings) -> Iterator[Part]:
+def binary_sensor(settings: EntitySettings) -> Iterator[Part]:
     """True or false."""
     states = {settings.text("payload_off", "OFF"): False, settings.text("payload_on", "ON"): True}
     yield Part(STATE, settings.readers(*_VALUE, words(states)), kind=BINARY_KINDS.get(settings.text("device_class")))
 
 
-def switch(settings: Settings) -> Iterator[Part]:
+def switch(settings: EntitySettings) -> Iterator[Part]:
     """On or off."""
     on, off, states = _on_and_off(settings)
     write = writer(settings.sender(*_COMMAND), either(on, off))
     yield Part(STATE, settings.readers(*_VALUE, words(states)), write, "switch")
 
 
-def siren(settings: Settings) -> Iterator[Part]:
+def siren(settings: EntitySettings) -> Iterator[Part]:
     """On or off. Without a template, its commands are JSON."""
     on, off, states = _on_and_off(settings)
     start = settings.sender(*_COMMAND)
@@ -108,7 +108,7 @@ def siren(settings: Settings) -> Iterator[Part]:
     yield Part(STATE, readers, write if start else None, "switch")
 
 
-def lock(settings: Settings) -> Iterator[Part]:
+def lock(settings: EntitySettings) -> Iterator[Part]:
     """Locked or not, with the latch as a button. A jammed lock has no valid state."""
     meanings = {"jammed": None, "open": False, "opening": False, "unlocking": False, "unlocked": False, "locked": True}
     states = {settings.text(f"state_{name}", name.upper()): value for name, value in meanings.items()}
@@ -122,14 +122,14 @@ def lock(settings: Settings) -> Iterator[Part]:
         yield Part("open", (), presser(send, settings.text("payload_open"), code=None), "button", is_action=True)
 
 
-def button(settings: Settings) -> Iterator[Part]:
+def button(settings: EntitySettings) -> Iterator[Part]:
     """A button, or a scene to recall."""
     is_scene = settings.text("platform") == "scene"
     payload = settings.text("payload_on", "ON") if is_scene else settings.text("payload_press", "PRESS")
     yield Part(STATE, (), presser(settings.sender(*_COMMAND), payload), "button", is_action=True)
 
 
-def number(settings: Settings) -> Iterator[Part]:
+def number(settings: EntitySettings) -> Iterator[Part]:
     """A number to set."""
     meaning = meaning_of(settings.text("device_class"), settings.text("unit_of_measurement"), is_setting=True)
     low, high = meaning.to_tree(settings.number("min", 0)), meaning.to_tree(settings.number("max", 100))
@@ -143,14 +143,14 @@ def number(settings: Settings) -> Iterator[Part]:
     yield Part(STATE, readers, writer(settings.sender(*_COMMAND), convert), meaning.kind, meaning.unit, low, high)
 
 
-def select(settings: Settings) -> Iterator[Part]:
+def select(settings: EntitySettings) -> Iterator[Part]:
     """One of several texts."""
     if not settings.texts("options"):
         raise NotUnderstood("it has no options")
     yield choice(STATE, settings, (*_VALUE, *_COMMAND), settings.texts("options"))
 
 
-def text(settings: Settings) -> Iterator[Part]:
+def text(settings: EntitySettings) -> Iterator[Part]:
     """A text to set, or a notification to send."""
     is_message = settings.text("platform") == "notify"
     shortest, longest = settings.number("min", 0), settings.number("max", 65_535 if is_message else 255)
@@ -165,14 +165,14 @@ def text(settings: Settings) -> Iterator[Part]:
     yield Part(STATE, settings.readers(*_VALUE, _text), write, "text", is_action=is_message)
 
 
-def event(settings: Settings) -> Iterator[Part]:
+def event(settings: EntitySettings) -> Iterator[Part]:
     """The type of each event, such as ``single`` or ``hold``."""
     types = settings.texts("event_types")
     parse = in_field("event_type", lambda name: name if name in types else NOTHING, or_whole=False)
     yield Part(STATE, settings.readers(*_VALUE, parse), kind="text", options=types, is_event=True)
 
 
-def trigger(settings: Settings) -> Iterator[Part]:
+def trigger(settings: EntitySettings) -> Iterator[Part]:
     """A press for each message, or for each one with the given payload."""
     if settings.has("payload"):
         wanted = settings.text("payload")
@@ -182,7 +182,7 @@ def trigger(settings: Settings) -> Iterator[Part]:
     yield Part(STATE, readers, kind="button", is_event=True)
 
 
-def update(settings: Settings) -> Iterator[Part]:
+def update(settings: EntitySettings) -> Iterator[Part]:
     """The installed and the latest version, and a button that installs it."""
     yield Part(STATE, settings.readers(*_VALUE, in_field("installed_version", _text)), kind="text")
     latest = settings.readers(*_VALUE, in_field("latest_version", _text, or_whole=False))

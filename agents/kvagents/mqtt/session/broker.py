@@ -83,6 +83,9 @@ class Broker:
         self.sessions: dict[str, Session] = {}
         self.replaying: dict[Connection, None] = {}
         """Connections that are ready for more retained messages. See :meth:`replay`."""
+        self.on_filter: Callable[[Filter], None] = lambda parsed: None
+        """Called for each new subscription."""
+        self.is_replay_paused: Callable[[], bool] = lambda: False
         self._dirty: list[Connection] = []
         self._filters: FilterIndex[Granted | Group] = FilterIndex()
         self._groups: dict[str, Group] = {}
@@ -243,6 +246,7 @@ class Broker:
         session.changes += 1
         session.filters[text] = granted
         self._routes.clear()
+        self.on_filter(parsed)
         if parsed.group:
             group = self._groups.setdefault(text, Group())
             group.members[session] = granted
@@ -289,6 +293,8 @@ class Broker:
     def replay(self, now: float) -> bool:
         """Send a chunk of retained messages to new subscriptions. Return True if more can be sent now."""
         self.now = now
+        if self.is_replay_paused():
+            return False
         left = self.limits.replay
         while self.replaying and left > 0:
             connection = next(iter(self.replaying))

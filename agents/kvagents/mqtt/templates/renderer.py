@@ -12,6 +12,7 @@ from contextlib import contextmanager, suppress
 from typing import Any, Final
 
 from kvagents.framework.errors import Failed
+from kvagents.mqtt.templates.plain import render_plain
 from kvnode.data.clock import SYSTEM
 
 ANSWER_S: Final = 20.0
@@ -26,6 +27,20 @@ class TemplateFailed(Failed):
     def __init__(self, why: str, *, is_undefined: bool = False) -> None:
         super().__init__("template", f"its template fails: {why}")
         self.is_undefined: Final = is_undefined
+
+
+class NeedsWorker(Exception):
+    """A template cannot be rendered at once."""
+
+
+def render_at_once(template: str, variables: Mapping[str, Any], payload: str | None = None) -> str:
+    """Like :meth:`Renderer.render`, without blocking. Raises :class:`NeedsWorker` for all but the simplest."""
+    if "{{" not in template and "{%" not in template and "{#" not in template:
+        return template.strip()
+    text = render_plain(template, payload)
+    if text is None:
+        raise NeedsWorker
+    return text
 
 
 class Renderer:
@@ -51,8 +66,8 @@ class Renderer:
 
     def render(self, template: str, variables: Mapping[str, Any], payload: str | None = None) -> str:
         """Render a template. A `payload` becomes ``value`` and ``value_json``. Raises :class:`TemplateFailed`."""
-        if "{{" not in template and "{%" not in template and "{#" not in template:
-            return template.strip()
+        with suppress(NeedsWorker):
+            return render_at_once(template, variables, payload)
         request = json.dumps([template, variables, payload, SYSTEM.wall()], default=str).encode()
         with self._lock:
             left, why = self._skipped.pop(template, (0, ""))

@@ -10,7 +10,7 @@ from kvnode.client import Del, Put
 from kvnode.core.path import Path
 
 
-class Outcome(Enum):
+class WriteResult(Enum):
     """The outcome of a write."""
 
     DONE = "done"
@@ -22,15 +22,26 @@ class Outcome(Enum):
     """The connection to the node was lost. The write may or may not have been applied."""
 
 
-Then = Callable[[Outcome, str], None]
+Outcome = WriteResult  # its former name
+
+
+Then = Callable[[WriteResult, str], None]
 """Called once with the outcome and, for a refused write, the reason."""
+
+
+Post = Callable[[Path, Any, str, Callable[[object], None]], bool]
+"""Sends an event with its author if that is possible at once. The callback gets the reason for a refusal."""
+
+
+class LazyWrites(list[Put | Del]):
+    """Writes that are done once the node has them in memory. It puts them on disk later."""
 
 
 class Node(Protocol):
     """Accepts writes and events, in order and without blocking."""
 
     def write(self, writes: Sequence[Put | Del], author: str, then: Then) -> None:
-        """Apply the writes atomically, and call `then` once they are on disk."""
+        """Apply the writes atomically, and call `then` once they are on disk, unless they are :class:`LazyWrites`."""
         ...
 
     def send(self, path: Path, value: Any, author: str, then: Then | None) -> None:

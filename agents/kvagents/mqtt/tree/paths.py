@@ -68,7 +68,7 @@ def _element(level: str) -> Path:
 def topic_of(path: Path) -> str | None:
     """Return the topic of a path, or None if it has none."""
     if path[0] != EXACT:
-        return None if path[0] in NOT_TYPED else TYPED + "/".join(_level(element) for element in path)
+        return None if path[0] in NOT_TYPED else TYPED + "/".join(map(_level, path))
     try:
         topic = "/".join(path[1:])  # type: ignore[arg-type]  # a TypeError if one of the elements is an integer
     except TypeError:
@@ -86,6 +86,7 @@ def _upsets_clients(topic: str) -> bool:
     )
 
 
+@lru_cache(maxsize=4096)
 def _level(element: str | int) -> str:
     text = str(Path((element,)))
     if text.isalnum():

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import json
+import math
 from datetime import UTC, datetime
 from typing import Any, Final
 
@@ -30,6 +31,8 @@ def payload_of(value: Any) -> bytes:
         return value.encode()
     if isinstance(value, bytes):
         return value
+    if type(value) is float and math.isfinite(value):  # the most common value, as JSON has it
+        return repr(value).encode()
     if value is ABSENT:
         return b""
     if isinstance(value, (datetime, Path)):

@@ -8,8 +8,10 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
-from datetime import datetime
-from typing import Any, Final, NamedTuple
+from datetime import UTC, datetime
+from typing import Any, Final
+
+from msgspec.structs import replace
 
 from kvagents.mqtt.session import Message
 from kvagents.mqtt.tree.paths import EXACT, TYPED, topic_of
@@ -21,21 +23,11 @@ from kvnode.data.about import ABOUT as ABOUT
 from kvnode.data.errors import ERRORS
 from kvnode.data.outcomes import COMMANDS
 from kvnode.data.points import Points
+from kvnode.data.quality import LONGEST_VERDICT
 from kvnode.data.sources import STATUS, Quality
 
 _SHOWN: Final = frozenset({Quality.FRESH, Quality.UNKNOWN})
 """A new subscriber gets only values of these qualities."""
-
-
-class _Written(NamedTuple):
-    """A write without its value."""
-
-    time: datetime
-    author: str
-    until: datetime | None
-    expired: bool
-    dot: object
-    lease: object
 
 
 class TypedValues:
@@ -46,11 +38,12 @@ class TypedValues:
         self._wall: Final = wall
         self._points: Final = Points()
         self._types: Final[dict[Path, str]] = {}
-        self._written: Final[dict[Path, _Written]] = {}
+        self._written: Final[dict[Path, Change]] = {}
         self._commanded: Final[dict[Path, Path]] = {}
         """The point for each command path."""
         self._qualities: Final[dict[Path, Quality]] = {}
         self._due: Final[set[Path]] = set()
+        self._judged_at = self._valid_until = datetime.min.replace(tzinfo=UTC)
         self._reports: Final[dict[str, Any]] = {}
         self.statuses: Final = RetainedIndex()
         """The messages below ``$kv/``."""
@@ -125,10 +118,8 @@ class TypedValues:
         if change.deleted:
             self._written.pop(path, None)
         else:
-            self._written[path] = _Written(
-                change.time, change.author, change.until, change.expired, change.dot, change.lease
-            )
-        if path in self._qualities and (change.deleted or self._qualities[path] is not Quality.FRESH):
+            self._written[path] = replace(change, value=None, others=(), own=None)
+        if path in self._qualities and (change.deleted or change.expired or self._qualities[path] is not Quality.FRESH):
             self._due.add(path)
         self._touch(path)
         source = self._points.sources.get(path)
@@ -145,11 +136,17 @@ class TypedValues:
         return verdict.quality not in _SHOWN or self._points.point(path).is_event
 
     def judge_all(self) -> None:
-        """Have the next :meth:`news` look at all points, because time alone changes their quality."""
-        self._due.update(self._points.sources)
+        """Have the next :meth:`news` look at all points, if time alone may have changed a quality."""
+        now = self._wall()
+        if self._points.sources and not self._judged_at <= now < self._valid_until:
+            self._due.update(self._points.sources)
+            self._valid_until = now + LONGEST_VERDICT
+        self._judged_at = now
 
     def news(self) -> Iterator[tuple[Message, bool]]:
         """Yield the messages below ``$kv/`` that have changed, each with True if its value is no longer withheld."""
+        if not self._due:
+            return
         due, now = list(self._due), self._wall()
         self._due.clear()
         for path, topic in _with_topics(due):
@@ -170,6 +167,7 @@ class TypedValues:
             return b""
         verdict = self._points.judge(path, self._written.get(path), now)
         self._qualities[path] = verdict.quality
+        self._valid_until = min(self._valid_until, self._points.next_change(path, self._written.get(path), now))
         command = None if source.set is None else self._written.get(source.set)
         result = None if command is None else self._points.result(path, command, now)
         row = verdict.row() | ({} if result is None else result.row())

@@ -12,11 +12,12 @@ from kvagents.mqtt.tree.paths import STATUSES
 from kvnode.client import ABSENT, Change, Del, EventItem, Put, Uptodate
 from kvnode.core.path import Path
 
+from .demand import EVERYTHING, Demand
 from .held import MOST_WAITING as MOST_WAITING
 from .held import Held, Item
 from .lanes import Lanes, Sent
 from .large import LARGEST_VALUE, PARTS
-from .node import Node, Outcome
+from .node import LazyWrites, Node, Post, WriteResult
 from .paths import EXACT, TYPED, TopicError, path_of, topic_of
 from .presence import BEAT_S, BROKERS, GRACE_S, WILLS, Presence, Present
 from .records import event_message, event_value
@@ -54,6 +55,9 @@ class TreeUpstream:
         """This broker's name in the tree. Defaults to the name of the first node."""
         self.presence: Final = Presence(lambda: self.host, run, grace_s)
         self._wills: Final = Wills(self.presence, view, lambda will: self._publish(Item(will, "", None, None)), problem)
+        self.demand: Final = Demand()
+        self.post: Post | None = None
+        """A cheaper way to send an event that no client waits for."""
         self._view: Final = view
         self._run: Final = run
         self._problem: Final = problem
@@ -76,9 +80,13 @@ class TreeUpstream:
     @property
     def is_full(self) -> bool:
         """See :class:`~kvagents.mqtt.session.Upstream`."""
-        is_reading = self.broker.now < self._reading_until
+        is_reading = self.broker.now < self._reading_until or bool(self.demand.waiting)
         is_heavy = self._in_flight_bytes + self._lanes.waiting_bytes > MAX_IN_FLIGHT_BYTES
         return is_reading or is_heavy or self._in_flight + self._lanes.waiting > MAX_IN_FLIGHT
+
+    def uses(self, first_level: str) -> None:
+        """Note the first level of a topic or filter that is in use."""
+        self.demand.use(first_level, can_wait=self._node is not None)
 
     def connected(self, connection: Connection) -> None:
         """Announce a connected client to all hosts (R6)."""
@@ -134,6 +142,11 @@ class TreeUpstream:
         message = item.message
         topic = message.topic
         stored = message.retain or topic.startswith(TYPED)
+        if not self.demand.has_values and topic.startswith(TYPED):
+            self.uses(topic.partition("/")[0])
+            if self.demand.is_awaited:
+                self.demand.waiting.append(partial(self._publish, item))
+                return
         if self._lanes.is_blocked(topic, partial(self._publish, item), live=not stored, size=_size(item)):
             return
         try:
@@ -161,11 +174,12 @@ class TreeUpstream:
 
     def _refuse(self, item: Item, reason: Reason, why: str) -> None:
         """Refuse a message. MQTT 3.1.1 cannot signal this, so it is acknowledged and only reported."""
-        self._problem(
-            item.message.source, reason.name.lower(), f"refused: a message to {item.message.topic[:200]}: {why}"
-        )
+        self._report_refusal(item.message.source, item.message.topic, reason, why)
         if item.answer is not None:
             item.answer(reason)
+
+    def _report_refusal(self, client: str, topic: str, reason: Reason, why: object) -> None:
+        self._problem(client, reason.name.lower(), f"refused: a message to {topic[:200]}: {why}")
 
     def _live(self, item: Item, path: Path, value: Any) -> None:
         """Deliver a live message locally, then send it as an event (R1)."""
@@ -177,18 +191,28 @@ class TreeUpstream:
             )
             self._problem(item.message.source, "too_large", why)
         if self._node is not None and not is_large:
-            self._count(item, 1)
-            self._node.send(path, value, author_of(item.user), partial(self._sent, item))
+            self._send(self._node, item, path, value)
         elif item.answer is not None:
             item.answer(0)
+
+    def _send(self, node: Node, item: Item, path: Path, value: Any) -> None:
+        author = author_of(item.user)
+        if item.answer is None and self.post is not None:
+            refused = partial(
+                self._report_refusal, item.message.source, item.message.topic, Reason.IMPLEMENTATION_ERROR
+            )
+            if self.post(path, value, author, refused):
+                return
+        self._count(item, 1)
+        node.send(path, value, author, partial(self._sent, item))
 
     def _count(self, item: Item, change: int) -> None:
         self._in_flight += change
         self._in_flight_bytes += change * _size(item)
 
-    def _sent(self, item: Item, outcome: Outcome, why: str) -> None:
+    def _sent(self, item: Item, outcome: WriteResult, why: str) -> None:
         self._count(item, -1)
-        if outcome is Outcome.REFUSED:
+        if outcome is WriteResult.REFUSED:
             self._refuse(item, Reason.IMPLEMENTATION_ERROR, why)
         elif item.answer is not None:
             item.answer(0)
@@ -217,20 +241,23 @@ class TreeUpstream:
         value = last.value if isinstance(last, Put) else ABSENT
         sent = self._lanes.sent(item.message.topic, value, item.message.source)
         self._count(item, 1)
-        self._node.write(guard + writes, author_of(item.user), partial(self._written, item, sent))
+        if not guard and len(writes) == 1 and self._view.is_reading(item.message):
+            self._node.write(LazyWrites(writes), author_of(item.user), partial(self._written, item, sent))
+        else:
+            self._node.write(guard + writes, author_of(item.user), partial(self._written, item, sent))
 
-    def _written(self, item: Item, sent: Sent, outcome: Outcome, why: str) -> None:
+    def _written(self, item: Item, sent: Sent, outcome: WriteResult, why: str) -> None:
         self._count(item, -1)
-        if outcome is Outcome.DONE:
+        if outcome is WriteResult.DONE:
             sent.written = self.broker.now
             if item.answer is not None:
                 item.answer(0)
             return
         self._view.not_written(item.message.topic)
         self._lanes.drop(item.message.topic, sent)
-        if outcome is Outcome.LOST:
+        if outcome is WriteResult.LOST:
             self._wait(item)
-        elif outcome is Outcome.REFUSED:
+        elif outcome is WriteResult.REFUSED:
             self._refuse(item, Reason.IMPLEMENTATION_ERROR, why)
 
     # -- while the node is unreachable (R5) --------------------------------------------------------------------
@@ -277,9 +304,15 @@ class TreeUpstream:
     def node_lost(self) -> None:
         """Handle the loss of the node."""
         self._node = None
+        self.demand.release()
 
-    def _caught_up(self) -> None:
+    def _caught_up(self, patterns: Sequence[str]) -> None:
         """Handle the end of the node's backlog."""
+        if EVERYTHING in patterns and not self.demand.has_values:
+            self.demand.has_values = True
+            if self.demand.is_awaited:
+                list(self._view.typed.news())  # the replay delivers these
+            self.demand.release()
         if not self._is_caught_up:  # just started: the first clients have received no retained messages yet
             self._is_caught_up = True
             for connection in self.broker.connections:
@@ -298,13 +331,13 @@ class TreeUpstream:
                 if topic is not None and not self._view.typed.repeats_a_write(item.path, item.author):
                     self.broker.deliver(event_message(topic, item.value))
             elif isinstance(item, Uptodate):
-                self._caught_up()
+                self._caught_up(item.patterns)
         if self._is_caught_up:
             self._report_points()
 
     def _report_points(self) -> None:
         """Publish changes of quality and outcome. Subscribers that came while a value was withheld get it now."""
-        for status, is_back in self._view.typed.news():
+        for status, is_back in self._view.typed.news() if self.demand.has_values else ():
             self.broker.deliver(status)
             if is_back and (message := self._view.index.get(status.topic.removeprefix("$"))) is not None:
                 self.broker.deliver(message)
@@ -317,7 +350,7 @@ class TreeUpstream:
         if is_news and change.author != WILL:
             self._waiting.changed_elsewhere(message.topic)
         message.source = self._lanes.echoed(message.topic, change.value)
-        if self._is_caught_up:
+        if self._is_caught_up and not (self.demand.is_awaited and change.path[0] != EXACT):
             self._show(message, change)
         self._lanes.release(message.topic)
 
@@ -340,6 +373,8 @@ class TreeUpstream:
         place = path[:3]
         if place == WILLS:
             self._judged(str(path[-1]), self.presence.entry_changed(change, self.broker.now))
+            if (entry := self.presence.entries.get(str(path[-1]))) is not None and entry.will is not None:
+                self.uses(entry.will.topic.partition("/")[0])
             self._publish_wills()  # a client may have been lost before its entry came back
         elif place == PARTS:
             if (head := self._view.large.take_part(change, self.broker.now)) is not None:
@@ -382,7 +417,8 @@ class TreeUpstream:
             self._last_heartbeat = now
             self._view.typed.judge_all()
             self._report_points()
-            self._node.write([Put(BROKERS / self.host, {"run": self._run, "beat": int(now)})], EXACT, _ignore)
+            beat = Put(BROKERS / self.host, {"run": self._run, "beat": int(now)})
+            self._node.write(LazyWrites([beat]), EXACT, _ignore)
         if (self._waiting or self._goodbyes) and now - self._since > GRACE_S:
             self._write_waiting()
         self._publish_wills()
@@ -405,7 +441,7 @@ def _size(item: Item) -> int:
     return len(item.message.payload) + len(item.message.properties)
 
 
-def _ignore(outcome: Outcome, why: str) -> None:
+def _ignore(outcome: WriteResult, why: str) -> None:
     """Ignore the outcome: a failure shows up in the tree's updates and is retried."""
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable
 from typing import Any, Final
 
@@ -18,6 +19,8 @@ from .typed import TypedValues
 
 WILL: Final = "will"
 """The author of wills."""
+FREQUENT_S: Final = 330.0
+"""Tasmota reports every five minutes by default, and most other devices more often."""
 RETAINED: Final = Path(("@", "mqtt", "retained"))
 
 
@@ -31,6 +34,7 @@ class TreeView:
         self._metas: dict[str, Any] = {}
         """QoS and properties by topic, including pending writes."""
         self._by_will: set[str] = set()
+        self._taken_at: dict[str, float] = {}
         self.large: Final = LargeMessages()
         self.dots: Final[dict[str, object]] = {}
         """Identifies the write behind each retained message."""
@@ -45,6 +49,7 @@ class TreeView:
             return None
         if change.path[0] == EXACT:
             self.large.take_entry(change, self._clock())
+            self._taken_at[topic] = self._clock()
             payload = self.large.payload(change.value) if is_head(change.value) else payload_of(change.value)
             if payload is None:
                 return None
@@ -56,6 +61,7 @@ class TreeView:
             self.dots[topic] = change.dot
         else:
             self.dots.pop(topic, None)
+            self._taken_at.pop(topic, None)
             self.index.remove(topic)
         (self._by_will.add if change.author == WILL else self._by_will.discard)(topic)
         return message
@@ -78,6 +84,11 @@ class TreeView:
     def word(self, topic: str) -> Message | None:
         """Return the value at a topic, unless a will wrote it."""
         return None if topic in self._by_will else self.index.get(topic)
+
+    def is_reading(self, message: Message) -> bool:
+        """Return True if a retained message need not be on disk at once: it has QoS 0, and its topic changes often."""
+        is_frequent = self._clock() - self._taken_at.get(message.topic, -math.inf) < FREQUENT_S
+        return is_frequent and not message.qos and bool(message.payload) and message.topic not in self._by_will
 
     def writes(self, message: Message, path: Path, name: str = "") -> list[Put | Del]:
         """Return the writes for a message: its QoS and properties if they changed, then its entry.

@@ -9,7 +9,7 @@ from typing import Final
 from kvagents.mqtt.session import Message
 from kvnode.client import Del, Put
 
-from .node import Node, Outcome
+from .node import Node, WriteResult
 from .paths import path_of
 from .presence import Presence
 from .records import Entry
@@ -56,11 +56,11 @@ class Wills:
         if writes:
             node.write(writes, WILL, then)
         else:
-            then(Outcome.DONE, "")
+            then(WriteResult.DONE, "")
 
-    def _fired(self, client: str, loss: object, will: Message | None, outcome: Outcome, why: str) -> None:
-        self._presence.fired(client, loss if outcome in (Outcome.DONE, Outcome.REFUSED) else None)
-        if will is not None and will.retain and outcome is not Outcome.DONE:
+    def _fired(self, client: str, loss: object, will: Message | None, outcome: WriteResult, why: str) -> None:
+        self._presence.fired(client, loss if outcome in (WriteResult.DONE, WriteResult.REFUSED) else None)
+        if will is not None and will.retain and outcome is not WriteResult.DONE:
             self._view.not_written(will.topic)
-        if outcome is Outcome.DONE and will is not None and not will.retain:
+        if outcome is WriteResult.DONE and will is not None and not will.retain:
             self._publish(will)
