@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import time
-
 from kvnode.data.clock import SYSTEM
 
 
 def steady() -> float:
-    """Like ``SYSTEM.steady``, but also usable in the transport's callbacks, which run outside of any task."""
-    return time.monotonic() + SYSTEM.suspended()
+    """Return the steady time of the running task's machine."""
+    return SYSTEM.steady()
