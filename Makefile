@@ -4,7 +4,11 @@
 PYTHON ?= python3
 VENV := .venv
 BIN := $(VENV)/bin
-PIP := $(BIN)/python -m pip install -qq --disable-pip-version-check
+PIP := $(BIN)/python -m pip install --disable-pip-version-check --progress-bar off
+# Installs the project with the extras $(1), and prints one line for each package. pip's errors go to standard error.
+pip_install = { $(PIP) --editable '.[$(1)]' || echo failed; } | while read -r word what rest; do case $$word in \
+	Collecting) echo "  fetching $$what";; Installing) [ $$what != collected ] || echo "  installing them";; failed) exit 1;; esac; done
+COMMA := ,
 RUN := $(VENV)/.run
 DEV := $(VENV)/.dev
 BENCH := $(VENV)/.bench
@@ -28,22 +32,22 @@ $(RUN): pyproject.toml
 	@command -v $(PYTHON) >/dev/null || { echo "make: $(PYTHON) is missing; on Debian: apt-get install python3 python3-venv" >&2; exit 1; }
 	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11))' || { echo "make: $$($(PYTHON) --version) is too old, 3.11 or newer is needed: make PYTHON=python3.11" >&2; exit 1; }
 	@$(PYTHON) -c 'import ensurepip, venv' 2>/dev/null || { echo "make: Python's venv is missing; on Debian: apt-get install python3-venv" >&2; exit 1; }
-	@echo "make: building $(VENV), once"
+	@echo "make: building $(VENV); this takes a minute or two, once"
 	@test -x $(BIN)/python || $(PYTHON) -m venv $(VENV)
-	@$(PIP) --editable '.[all]'
+	@$(call pip_install,all)
 	@touch $@
 
 $(DEV): $(RUN)
 	@echo "make: installing the development tools; this takes a minute"
-	@$(PIP) --editable '.[all,dev]'
+	@$(call pip_install,all$(COMMA)dev)
 	@touch $@
 
 $(BENCH): $(RUN)
 	@echo "make: installing the clients of the other systems"
-	@$(PIP) --editable '.[all,bench]'
+	@$(call pip_install,all$(COMMA)bench)
 	@touch $@
 
-demo: $(RUN) ## a simulated house on three nodes, a cut link, a crash; ARGS=--web serves it to your browser
+demo: $(RUN) ## a simulated house through a storm and a power cut; ARGS=--web shows a larger one in your browser
 	@$(BIN)/kv demo $(ARGS)
 
 test: $(DEV) ## run all tests except the long ones; TESTS=tests/unit/core selects some
