@@ -35,6 +35,7 @@ from kvagents.framework.running.bindings import STAND_BY_S, Bindings
 from kvagents.framework.running.config_watch import CAS_ATTEMPTS, QUIET_S, Configuration, override
 from kvagents.framework.running.connection import Connections
 from kvagents.framework.running.machine import Machine, default_data
+from kvagents.framework.running.recent_log import LOG_CALL, recent_log
 from kvagents.framework.running.retry import DEFAULT_POLICY, UNTRIED, RetryPolicy
 from kvagents.framework.tree.followed_points import FollowedPoints
 from kvagents.framework.tree.follower import Follower
@@ -109,7 +110,7 @@ class Agent(Generic[Spec]):
         """Run until cancelled, waiting indefinitely for a node if necessary."""
         await self._retry(partial(override, self._kv, self.root, self._overrides), "configure")
         log.info("connected", extra={"configuration": str(self.root)})
-        with running(self._keeper.session):
+        with running(self._keeper.session), recent_log(f"{self.kind.kind}/{self.name}") as self._tell_log:
             if self._home is None:
                 await self._compete()
                 return
@@ -185,8 +186,9 @@ class Agent(Generic[Spec]):
             try:
                 async with anyio.create_task_group() as inner:
                     bindings = Bindings(inner, self.kind, services, connections, self._keeper, self._buses, volatile)
-                    while True:
-                        await bindings.apply(await configuration.changed())
+                    with services.questions.answering(LOG_CALL, self._tell_log):
+                        while True:
+                            await bindings.apply(await configuration.changed())
             finally:
                 connections.close()
 
