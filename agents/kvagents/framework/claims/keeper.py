@@ -18,8 +18,9 @@ import anyio
 
 from kvagents.framework.claims.claim import WRITE_TIMEOUT_S, Claim, Claimant, Terms
 from kvagents.framework.tree.kv import Kv, WatchItem
-from kvnode.client import ABSENT, AckTimeout, CasFailed, Change, Expect, KvError, NotFound
+from kvnode.client import ABSENT, AckTimeout, CasFailed, Change, Expect, KvError, NotFound, Reading
 from kvnode.core.path import Path
+from kvnode.core.ticks import name_of
 from kvnode.data.clock import SYSTEM
 
 log = logging.getLogger(__name__)
@@ -50,6 +51,11 @@ class Process:
     def runs_here(self, claim: Claim) -> bool:
         """Return True if the claim was made by this process."""
         return (claim.host, claim.pid) == (self.host, self.pid)
+
+    def ran_before_boot(self, claim: Claim) -> bool:
+        """Return whether a claim names this machine's host name, with another boot."""
+        (name, _, boot), (its_name, _, its_boot) = self.host.partition("/"), claim.host.partition("/")
+        return name == its_name and bool(boot and its_boot) and boot != its_boot
 
     def knows_dead(self, claim: Claim) -> bool:
         """Return whether a claim's process is certainly dead: a local one that has exited, or had our PID."""
@@ -107,7 +113,13 @@ class Keeper:
         self._process = where = process or Process.own()
         self.session: Final = session or where.new_session()
         mine = Claim(holder, self.session, 0, wall(), terms.lease_s, host=where.host, pid=where.pid)
-        self._claimant = Claimant(mine, terms, lambda claim: where.knows_dead(claim) or is_dead(claim.session))
+        self._before_boot: list[Claim] | None = None
+        """The claims that this host left before it booted, as found by the first read."""
+        self._claimant = Claimant(
+            mine,
+            terms,
+            lambda claim: where.knows_dead(claim) or is_dead(claim.session) or claim in (self._before_boot or ()),
+        )
         self._expect: Expect = ABSENT
         self._changed = anyio.Event()
         self._drives_changed = anyio.Event()
@@ -213,12 +225,23 @@ class Keeper:
         try:
             reading = await self._kv.get(self._path)
         except NotFound:
-            self._expect = ABSENT
+            self._expect, self._before_boot = ABSENT, []
             self._claimant.read((), SYSTEM.steady())
             return
         self._expect = reading.dots
+        if self._before_boot is None:
+            self._before_boot = self._left_before_boot(reading)
         claims = [Claim.from_value(sibling.value) for sibling in reading.siblings]
         self._claimant.read([claim for claim in claims if claim is not None], SYSTEM.steady())
+
+    def _left_before_boot(self, reading: Reading) -> list[Claim]:
+        """Two machines can have one host name, so such a claim must also have been made at this agent's node.
+
+        If even that misleads, the claim changes hands once, because only the first read counts.
+        """
+        node = getattr(self._kv, "node", "")
+        claims = (Claim.from_value(one.value) for one in reading.siblings if name_of(one.dot.inc) == node)
+        return [claim for claim in claims if claim is not None and self._process.ran_before_boot(claim)]
 
     async def _write(self) -> None:
         began = SYSTEM.steady()

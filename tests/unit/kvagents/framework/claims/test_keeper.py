@@ -107,6 +107,26 @@ async def test_a_process_that_is_known_to_be_dead_is_not_waited_for():
             tasks.cancel_scope.cancel()
 
 
+@pytest.mark.parametrize(("host", "is_at_the_same_node"), [("pi/2", True), ("pi/2", False), ("other/2", True)])
+async def test_a_claim_from_before_a_boot_is_not_waited_for(host: str, is_at_the_same_node: bool):
+    kv, far = tree(), VirtualNode()
+    kv.join(far)
+    async with running(kv, Toy(), process=Process("pi/1", 1), crash=True):
+        await anyio.sleep(1)
+    async with running(kv if is_at_the_same_node else far, Toy(), process=Process(host, 1)) as agent:
+        await anyio.sleep(1)
+        assert agent.drives is (host == "pi/2" and is_at_the_same_node)
+
+
+async def test_two_machines_of_one_name_do_not_take_the_claim_in_turns():
+    kv = tree()
+    async with running(kv, Toy(), process=Process("pi/1", 1)) as first:
+        await anyio.sleep(1)
+        async with running(kv, Toy(), process=Process("pi/2", 1)) as second:
+            await anyio.sleep(40)
+            assert (first.drives, second.drives, kv.at(CLAIM)["token"]) == (False, True, 2)
+
+
 async def test_the_loser_of_a_healed_cut_stops_at_once_and_stays_away():
     kv = tree()
     async with two(kv) as (one, other):
