@@ -3,18 +3,19 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from typing import TYPE_CHECKING, Final
+from typing import Final, Protocol
 
 from . import coverage, system
+from .dot_index import DotIndex
 from .effects import Loaded, Now
-from .entry import Siblings, decode_record, plain
-from .path import key_range_end
+from .entry import Siblings, Version, decode_record, plain
+from .hlc import Clock
+from .path import Pattern, key_range_end
 from .policy import in_conflict
+from .quarantine import Quarantine
 from .ticks import Incarnation, Known, Ticks, is_incarnation, is_volatile
+from .tree import Tree
 from .view import VIEW_META, WHOLE_TREE, encode_view, may_be_wider
-
-if TYPE_CHECKING:
-    from .state import State
 
 MARKS_META: Final = "marks"
 """The meta key for the list of closed incarnations."""
@@ -22,7 +23,60 @@ DOUBTED_META: Final = "doubted"
 """The meta key that is ``1`` while the store has lost data that no peer has replaced yet, and otherwise ``0``."""
 
 
-def load(state: State, loaded: Loaded, now: Now) -> None:
+class Restorable(Protocol):
+    """The parts of a replica's state that loading reads or fills. They are described in state.py."""
+
+    known: Known
+    known_changed: dict[Incarnation, None]
+    durable: Known
+    closed: frozenset[Incarnation]
+    durable_marks: frozenset[Incarnation]
+    members: frozenset[str]
+    live: dict[Incarnation, DotIndex]
+    unsettled: dict[bytes, None]
+    conflicts: dict[bytes, None]
+    view_changed: bool
+    behind: bool
+    doubted: bool
+    doubted_changed: bool
+
+    @property
+    def name(self) -> str:
+        """The node's name."""
+
+    @property
+    def view(self) -> tuple[Pattern, ...] | None:
+        """The patterns of a partial replica."""
+
+    @property
+    def tree(self) -> Tree:
+        """The entries."""
+
+    @property
+    def clock(self) -> Clock:
+        """The source of stamps."""
+
+    @property
+    def quarantine(self) -> Quarantine:
+        """The versions that were set aside."""
+
+    def index(self, key: bytes, version: Version) -> None:
+        """Enter a version of the tree into the indexes."""
+
+    def learn(self, inc: Incarnation, ticks: Ticks) -> bool:
+        """Add ticks to those known."""
+
+    def read_system(self, key: bytes) -> None:
+        """Apply a system entry."""
+
+    def rewrite(self, key: bytes) -> None:
+        """Store a path's row again."""
+
+    def report(self, kind: str, subject: str, text: str) -> None:
+        """Make a report for the operator."""
+
+
+def load(state: Restorable, loaded: Loaded, now: Now) -> None:
     """Fill a new state."""
     doubts = list(loaded.doubts)
     _load_tree(state, loaded, doubts, now)
@@ -52,7 +106,7 @@ def load(state: State, loaded: Loaded, now: Now) -> None:
                     state.learn(inc, Ticks((tick, tick + 1)))
 
 
-def _load_tree(state: State, loaded: Loaded, doubts: list[str], now: Now) -> None:
+def _load_tree(state: Restorable, loaded: Loaded, doubts: list[str], now: Now) -> None:
     """Load the entries and derived state. Unreadable records are removed and put the store in doubt."""
     several: list[bytes] = []
 
@@ -87,7 +141,7 @@ def _load_tree(state: State, loaded: Loaded, doubts: list[str], now: Now) -> Non
     state.conflicts.update((key, None) for key in several if in_conflict(state.tree.get(key)))
 
 
-def _knows_what_it_holds(state: State) -> bool:
+def _knows_what_it_holds(state: Restorable) -> bool:
     for inc, places in state.live.items():
         ticks = state.known[inc]
         if not ((ticks.is_whole and max(places) <= ticks.highest) or all(tick in ticks for tick in places)):
@@ -95,7 +149,7 @@ def _knows_what_it_holds(state: State) -> bool:
     return True
 
 
-def doubt(state: State, doubts: Iterable[str]) -> None:
+def doubt(state: Restorable, doubts: Iterable[str]) -> None:
     """Reset *known* to exactly the dots still held (R6). The rejoin recovers the rest."""
     coverage.hit("doubt")
     state.doubted_changed = True

@@ -6,11 +6,10 @@ effect is therefore counted where it occurs, and a long run must show all of the
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
-if TYPE_CHECKING:
-    from .host import Process
-    from .world import World
+from .cluster import Cluster
+from .host import Process
 
 ALL: Final = frozenset(
     {
@@ -65,7 +64,7 @@ _YEAR_MS: Final = 364 * 86_400_000
 _MANY: Final = 12
 
 
-def look_at_plan(world: World) -> None:
+def look_at_plan(world: Cluster) -> None:
     """Count the conditions that follow from the plan alone."""
     hosts = {h.name: h for h in world.plan.hosts}
     if len(hosts) > _MANY:
@@ -77,19 +76,19 @@ def look_at_plan(world: World) -> None:
             world.happened["link between partial replicas"] += sum(hosts[n].view is not None for n in near)
 
 
-def stood_still(world: World, duration: int) -> None:
+def stood_still(world: Cluster, duration: int) -> None:
     """Record that a process was paused for `duration` milliseconds."""
     if duration >= _MINUTE_MS:
         world.happened["stood still for a minute"] += 1
 
 
-def clock_set(world: World, offset_ms: int) -> None:
+def clock_set(world: Cluster, offset_ms: int) -> None:
     """Record a host's new clock offset."""
     if abs(offset_ms) >= _YEAR_MS:
         world.happened["clock a year ahead" if offset_ms > 0 else "clock a year behind"] += 1
 
 
-def wrote(world: World, process: Process, path: str) -> None:
+def wrote(world: Cluster, process: Process, path: str) -> None:
     """Record an accepted write."""
     if process.label != process.host.name and process.host.name in world.cloned:
         world.happened["clone wrote beside the original"] += 1

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from copy import deepcopy
 from dataclasses import dataclass, field
 from random import Random
-from typing import TYPE_CHECKING, Final
+from typing import Final, Protocol
 
 from kvnode.core.effects import Acked, Close, Deliver, Effect, LinkId, Notify, Now, Persist, Report, Send
 from kvnode.core.messages import End, Event, PathTell, PeerMessage, Versions
@@ -14,15 +14,11 @@ from kvnode.core.path import pattern
 from kvnode.core.replica import Replica
 
 from .disk import Disk, Image
-from .laws import check_known
-from .net import Connection
+from .net import Connection, Network
 from .readings import Readings
 from .releases import Dialect
+from .timeline import WALL_0 as WALL_0  # it used to live here
 
-if TYPE_CHECKING:
-    from .world import World
-
-WALL_0: Final = 1_700_000_000_000
 _RETRY_MS: Final = 200
 """A store that failed is tried again after this time."""
 _REFUSED: Final = {"full": "commit refused by a full disk", "readonly": "commit refused by a read-only disk"}
@@ -80,10 +76,52 @@ class _Inbox:
     waiting: list[Callable[[], None]] = field(default_factory=list)
 
 
+class Observer(Protocol):
+    """Receives all that processes do, to check it against the laws; see watch.py."""
+
+    reports: list[tuple[str, Report]]
+
+    def started(self, process: Process) -> None:
+        """A process has started."""
+
+    def applied(self, process: Process) -> None:
+        """A process has applied ranges or verdicts."""
+
+    def after_input(self, process: Process) -> None:
+        """A process has carried out the effects of an input."""
+
+    def notified(self, process: Process, effect: Notify) -> None:
+        """A path has changed."""
+
+    def delivered(self, process: Process, effect: Deliver) -> None:
+        """An event has arrived."""
+
+    def reported(self, process: Process, effect: Report) -> None:
+        """A process has made a report."""
+
+    def sent(self, process: Process, effect: Send) -> None:
+        """A message is leaving."""
+
+    def bounded(self, kind: str, size: int) -> None:
+        """A message has been encoded to this size."""
+
+    def staged(self, process: Process, effect: Persist) -> None:
+        """A transaction is waiting for the disk."""
+
+    def on_disk(self, host: Host) -> None:
+        """A host's durable state has changed."""
+
+
+class ObservedNetwork(Network):
+    """All that a process needs of the world."""
+
+    watch: Observer
+
+
 class Process:
     """One run of a node, started from its disk or a snapshot. It feeds the replica and carries out its effects."""
 
-    def __init__(self, world: World, host: Host, snapshot: Snapshot | None = None) -> None:
+    def __init__(self, world: ObservedNetwork, host: Host, snapshot: Snapshot | None = None) -> None:
         host.runs += 1
         self.world: Final = world
         self.host: Final = host
@@ -101,7 +139,7 @@ class Process:
         self._mono_0: Final = snapshot.mono_0 if snapshot is not None else rng.randrange(1_000_000)
         self._dialects: dict[LinkId, Dialect] = {}
         self.replica: Final = snapshot.replica if snapshot is not None else self._load()
-        self.readings: Final = Readings(self)
+        self.readings: Final = Readings(world, self.label, self.run, self.replica)
         world.watch.started(self)
         if snapshot is not None:
             self._go_on()
@@ -212,7 +250,7 @@ class Process:
                 self.world.log("got", self.label, link, seq, type(message).__name__)
                 replica.receive(link, seq, message, now)
                 if isinstance(message, (End, PathTell)):
-                    check_known(self.world, self)
+                    self.world.watch.applied(self)
 
         self.feed(take)
 

@@ -6,22 +6,18 @@ every write from outside.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
-from collections.abc import Set as AbstractSet
 from hashlib import blake2b
-from typing import TYPE_CHECKING
 
 from kvnode.core.entry import Version
 from kvnode.core.path import Path, pattern
-from kvnode.core.ticks import Dot, Incarnation, Ticks, name_of
+from kvnode.core.ticks import Dot, name_of
 
-from .ledger import has
+from .host import Process
+from .known import check_known, forgotten_deletes, set_aside
+from .known import without_effect as without_effect  # it used to live here
+from .ledger import Write
 from .watch import SYSTEM_KEY, Pending, live_dots
-
-if TYPE_CHECKING:
-    from .host import Process
-    from .ledger import Write
-    from .world import World
+from .world import World
 
 Dump = dict[bytes, tuple[tuple[Dot, int, str], ...]]
 
@@ -164,71 +160,6 @@ def check(world: World) -> None:
     _check_conflicts(world)
 
 
-def check_known(world: World, process: Process, *, final: bool = False) -> None:
-    """Check that every known write is shown, is superseded by a known write, or is a delete or expired value.
-
-    A violation means that the process applied ranges without their versions. It would never request them, and would
-    make others drop them. The final state reveals this only if the last other holder happened to die, so the check also
-    runs whenever ranges or verdicts are applied.
-
-    A clone or a retired node may be silent for so long that its ticks are voided before it returns (R3). Its writes are
-    then quarantined, which is checked only at the end.
-    """
-    if process.host.view is not None:
-        return  # a version dropped by a full peer's verdict may have been forgotten everywhere (R8)
-    tree = process.replica.tree
-    for write in without_effect(world, process.replica.known.map, lambda key: {v.dot for v in tree.get(key)}):
-        if not final and name_of(write.dot.inc) in world.cloned | world.retired:
-            continue
-        where = Path.from_key(write.key)
-        world.broken("known", f"{process.label} knows {write.dot} at {where}, and has nothing of it")
-
-
-def without_effect(
-    world: World, known: Mapping[Incarnation, Ticks], shown: Callable[[bytes], AbstractSet[Dot]]
-) -> Iterator[Write]:
-    """Yield the writes that `known` falsely claims: they are not shown, and nothing known supersedes them."""
-    ledger, wall = world.ledger, world.wall(latest=True)
-    # A store in doubt no longer knows the deletes that it had forgotten (R6), and may relearn older ticks first.
-    forgotten = _forgotten(world) if world.doubted else frozenset()
-    for key, dots in ledger.by_key.items():
-        here = shown(key)
-        for dot in dots:
-            if dot in here or not has(known, dot):
-                continue
-            write = ledger.writes[dot]
-            if any(s in here or s in forgotten or has(known, s) for s in write.successors) or write.deletes_at(wall):
-                continue
-            if not (_may_be_lost(world, write) or any(_is_forgotten_delete(world, s) for s in write.successors)):
-                yield write
-
-
-def _is_forgotten_delete(world: World, dot: Dot) -> bool:
-    """Return whether a running node has already forgotten this delete.
-
-    A node that joined later need not know it yet: it may learn the superseded ticks one session earlier.
-    """
-    write = world.ledger.writes[dot]
-    return write.deletes and any(
-        has(process.replica.known.map, dot) and all(v.dot != dot for v in process.replica.tree.get(write.key))
-        for process in world.processes()
-        if process.host.view is None
-    )
-
-
-def _forgotten(world: World) -> frozenset[Dot]:
-    """Return the deletes that any store has forgotten."""
-    return frozenset(dot for host in world.hosts.values() for dot in host.disk.forgotten)
-
-
-def _may_be_lost(world: World, write: Write) -> bool:
-    """Return whether a write may be lost: it was volatile, destroyed, unsynced at a crash, or reported."""
-    host = world.hosts.get(write.host)
-    running = host is not None and host.process is not None and host.process.run == write.run
-    lost = write.volatile or write.excused or not (write.durable or running)
-    return lost or world.ledger.is_blurred(write.dot) or set_aside(world, write)
-
-
 def _check_writes(world: World) -> None:
     """Check laws 3 and 4 against the ledger."""
     full = [p for p in world.processes() if p.host.view is None]
@@ -269,7 +200,7 @@ def _check_conflicts(world: World) -> None:
     Forgetting it would hide an unresolved conflict. It is enough that one node shows it. A node that forgot it before
     the value arrived may make the others drop it (R2, R5).
     """
-    forgotten = _forgotten(world)
+    forgotten = forgotten_deletes(world)
     full = [p for p in world.processes() if p.host.view is None]
     wall = world.wall(latest=True)
     for key, dots in world.ledger.by_key.items():
@@ -289,14 +220,3 @@ def _raced(world: World, delete: Write, value: Write) -> bool:
     joined = [world.joined.get(write.host, write.at) for write in (delete, value)]
     earlier = max(joined) < min(delete.at, value.at)
     return apart and earlier and delete.durable and not (world.harmed or delete.volatile or value.volatile)
-
-
-def set_aside(world: World, write: Write) -> bool:
-    """Return whether a write was reported or quarantined, as is allowed after a clone, restore or retirement."""
-    names = {h.name for h in world.hosts.values() if h.disk.rewound} | world.cloned | world.retired
-    if not names:
-        return False
-    text = str(write.dot)
-    if any(text == report.subject or text in report.text for _, report in world.watch.reports):
-        return True
-    return any(q.version.dot == write.dot for p in world.processes() for q in p.replica.state.quarantine)

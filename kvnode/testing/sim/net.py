@@ -8,18 +8,20 @@ keep-alive would.
 
 from __future__ import annotations
 
+from abc import ABC, abstractmethod
 from collections import deque
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 from random import Random
-from typing import TYPE_CHECKING, Final
+from typing import Final, Protocol
 
+from kvnode.codec import peer as codec
+from kvnode.core.effects import LinkId
 from kvnode.core.messages import PeerMessage
 
+from .plan import Plan
 from .releases import TOO_NEW
-
-if TYPE_CHECKING:
-    from .host import Process
-    from .world import World
+from .timeline import Timeline
 
 TIMEOUT_MS: Final = 4_000
 """A stalled connection is dropped after this time."""
@@ -97,10 +99,44 @@ _LINE_BYTES_PER_S: Final = 5_000
 """An edge with a latency of `_LINE_MS` or more is treated as a serial line with this bandwidth."""
 
 
+class Machine(Protocol):
+    """The properties of a host that affect its connections."""
+
+    release: int
+    reading_ms: int
+
+
+class End(Protocol):
+    """A process, as its connections see it."""
+
+    @property
+    def label(self) -> str:
+        """The label of its host."""
+
+    @property
+    def host(self) -> Machine:
+        """The machine that it runs on."""
+
+    def new_link(self, conn: Connection, side: int) -> LinkId:
+        """Register a connection and return its link id."""
+
+    def linked(self, link: LinkId, dialled: bool, bytes_per_s: int | None) -> None:
+        """Handle a new connection."""
+
+    def unlinked(self, link: LinkId) -> None:
+        """Handle a lost connection."""
+
+    def receive(self, link: LinkId, seq: int, data: bytes | PeerMessage) -> None:
+        """Handle an incoming message."""
+
+    def drained(self, link: LinkId) -> None:
+        """Signal that a link's output has drained."""
+
+
 class Connection:
     """A link between two processes. `ends` are the processes, `ids` their own numbers for it."""
 
-    def __init__(self, world: World, edge: Edge, ends: tuple[Process, Process], number: int) -> None:
+    def __init__(self, world: Network, edge: Edge, ends: tuple[End, End], number: int) -> None:
         self.world: Final = world
         self.edge: Final = edge
         self.ends: Final = ends
@@ -236,3 +272,84 @@ class Connection:
             self.open[side] = False
             self.ends[side].unlinked(self.ids[side])
         self.cut()
+
+
+class Network(Timeline, ABC):
+    """The edges of a run, and the faults on them."""
+
+    def __init__(self, plan: Plan, *, keep_trace: bool, most_broken: int) -> None:
+        super().__init__(plan, keep_trace=keep_trace, most_broken=most_broken)
+        self.noise: Noise = QUIET
+        self.noise_until = 0
+        self.edges: Final[dict[tuple[str, str], Edge]] = {}
+
+    @abstractmethod
+    def connect(self, edge: Edge) -> None:
+        """Make a connection, if both hosts are up."""
+
+    def decode(self, seq: int, data: bytes | PeerMessage) -> PeerMessage:
+        """Decode an incoming message, unless it bypassed the codec."""
+        if isinstance(data, PeerMessage):
+            return data
+        framed = codec.decode(data)
+        assert framed.seq == seq
+        return framed.message
+
+    def about_to_send(self, conn: Connection, side: int, message: PeerMessage) -> None:
+        """Do nothing. Scenarios override this to hold messages back."""
+
+    def edge(self, a: str, b: str) -> Edge | None:
+        """Return the edge between two hosts, or None."""
+        return self.edges.get((a, b) if a < b else (b, a))
+
+    def latency(self, edge: Edge, rng: Random) -> int:
+        """Choose the latency of one message."""
+        return edge.base_ms + rng.choice((0, 0, 1, 3))
+
+    def dial_later(self, edge: Edge) -> None:
+        """Try to connect after a back-off."""
+        if edge.dial_at <= self.now:
+            edge.dial_at = self.now + edge.rng.choice((1, 10, 100, 700))
+            self.at(edge.dial_at, self._dial, edge)
+
+    def _dial(self, edge: Edge) -> None:
+        edge.dial_at = -1
+        if edge.is_open and not edge.conns:
+            self.connect(edge)
+
+    def take_down(self, pairs: Iterable[tuple[str, str]], duration: int) -> None:
+        """Break the connections on these edges, and prevent new ones for `duration`."""
+        edges = [e for a, b in pairs if (e := self.edge(a, b)) is not None]
+        for edge in edges:
+            edge.down += 1
+            for conn in list(edge.conns):
+                conn.cut()
+        self.after(duration, self._bring_up, edges)
+
+    def _bring_up(self, edges: list[Edge]) -> None:
+        for edge in edges:
+            edge.down = max(edge.down - 1, 0)
+            self.dial_later(edge)
+
+    def block(self, a: str, b: str, duration: int) -> None:
+        """Block messages from `a` to `b` for `duration`. Connections stay open until they time out."""
+        edge = self.edge(a, b)
+        if edge is not None:
+            side = edge.side(a)
+            edge.blocked[side] += 1
+            self.after(duration, self._unblock, edge, side)
+
+    def _unblock(self, edge: Edge, side: int) -> None:
+        edge.blocked[side] = max(edge.blocked[side] - 1, 0)
+        for conn in edge.conns:
+            conn.flush(side)
+        self.dial_later(edge)
+
+    def unslow(self, edge: Edge, side: int, delay: int) -> None:
+        """Remove an extra delay from an edge."""
+        edge.extra_ms[side] = max(edge.extra_ms[side] - delay, 0)
+
+    def calm(self) -> None:
+        """End the noise, unless a later step has extended it."""
+        if self.now >= self.noise_until:
+            self.noise = QUIET

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 from hashlib import blake2b
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kvnode.core.effects import Deliver, Notify, Persist, Report, Send
 from kvnode.core.entry import Siblings, Version, decode_record
@@ -18,11 +18,11 @@ from kvnode.core.policy import live, read
 from kvnode.core.ticks import Dot
 from kvnode.node.acks import missing, parse_ack
 
+from .cluster import Cluster
+from .host import Host, Process
+from .known import check_known
 from .ledger import Ledger, Write, has
-
-if TYPE_CHECKING:
-    from .host import Host, Process
-    from .world import World
+from .watcher import Watcher
 
 _SLACK_BYTES: Final = 4096
 SYSTEM_KEY: Final = b"\x02@\x00"
@@ -57,7 +57,7 @@ class _View:
 class Watch:
     """The observer of one run."""
 
-    def __init__(self, world: World, ledger: Ledger) -> None:
+    def __init__(self, world: Cluster, ledger: Ledger) -> None:
         self._world: Final = world
         self._ledger: Final = ledger
         self._views: dict[tuple[str, int], _View] = {}
@@ -65,6 +65,7 @@ class Watch:
         self.reports: list[tuple[str, Report]] = []
         self.sent_kinds: dict[str, int] = {}
         self.persists = 0
+        self.watchers: Final[dict[int, Watcher]] = {}
 
     def view(self, process: Process) -> _View:
         """Return the observed state of a process."""
@@ -96,7 +97,7 @@ class Watch:
                 self._world.broken("false-sibling", f"{process.label} shows {dot} beside what superseded it")
         past |= self._ledger.past_of(here) | (shown - here)
         view.shown[effect.key] = here
-        for watcher in self._world.watchers.values():
+        for watcher in self.watchers.values():
             watcher.notified(process, effect)
         self._show(process, view, effect.key, effect.siblings)
 
@@ -206,9 +207,13 @@ class Watch:
         view = self.view(process)
         view.pending = [p for p in view.pending if not parse_ack(p.level).needs_disk]
 
+    def applied(self, process: Process) -> None:
+        """Check a process that has just applied ranges or verdicts."""
+        check_known(self._world, process)
+
     def after_input(self, process: Process) -> None:
         """Serve the watchers, and check the writes that have reached their ack level."""
-        for watcher in self._world.watchers.values():
+        for watcher in self.watchers.values():
             watcher.pump(process)
         view = self.view(process)
         done = [p for p in view.pending if self._reached(process, p)]

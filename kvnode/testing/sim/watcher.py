@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable
 from random import Random
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kvnode.client.items import Change, Gap, Uptodate
 from kvnode.client.resume import Item, Mirror
@@ -24,9 +24,8 @@ from kvnode.node.clients.rows import RowEncoder, Scope
 from kvnode.node.clients.validation import obtainable
 from kvnode.node.clients.watch import WatchStream
 
-if TYPE_CHECKING:
-    from .host import Process
-    from .world import World
+from .cluster import Cluster
+from .host import Process
 
 _WAIT_MS: Final = 4_000
 _POLL_MS: Final = 100
@@ -41,7 +40,7 @@ Reading = tuple[frozenset[Dot], bool, object]
 class Watcher:
     """A watching client. With `latest`, it asks for the latest values only."""
 
-    def __init__(self, world: World, number: int, *, latest: bool) -> None:
+    def __init__(self, world: Cluster, number: int, *, latest: bool) -> None:
         self._world: Final = world
         self._number: Final = number
         self._latest: Final = latest

@@ -10,6 +10,7 @@ from kvnode.core.entry import Run, Version
 from kvnode.core.messages import End
 from kvnode.core.path import Pattern
 from kvnode.core.peer_state import PeerState, Sending
+from kvnode.core.restore import Restorable
 from kvnode.core.state import State
 from kvnode.core.sync import Sync
 from kvnode.core.ticks import Incarnation, Known, Ticks, durable_twin
@@ -46,7 +47,7 @@ def add_and_persist_volatile(self: State, key: bytes, version: Version) -> bool:
     return added
 
 
-def doubt_nothing(state: State, doubts: Iterable[str]) -> None:
+def doubt_nothing(state: Restorable, doubts: Iterable[str]) -> None:
     """A damaged store keeps its known ticks."""
     known = state.known.copy()
     _doubt(state, doubts)

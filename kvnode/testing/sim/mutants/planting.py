@@ -16,7 +16,7 @@ from dataclasses import dataclass, field
 from types import FrameType, FunctionType, ModuleType
 from typing import Any, Final
 
-_CHECKERS: Final = frozenset(f"kvnode.testing.sim.{name}" for name in ("laws", "ledger", "disk", "readings"))
+_CHECKERS: Final = frozenset(f"kvnode.testing.sim.{name}" for name in ("laws", "known", "ledger", "disk", "readings"))
 _SIMULATOR: Final = "kvnode.testing.sim."
 _MUTANTS: Final = "kvnode.testing.sim.mutants."
 
