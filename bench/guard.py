@@ -1,7 +1,9 @@
 """A guard against slow creep: how many function calls an operation takes, which no load of the machine changes.
 
-Two linked nodes, their client and its watcher run in this process, on stores and a network in memory, and Python counts
-each call of a function, its own and those in C. ``python -m bench.guard`` prints the counts beside those on record in
+Two linked nodes and their clients run in this process, on stores and a network in memory, and Python counts each call
+of a function, its own and those in C. Time is virtual, so the same timers fire in every run.
+
+``python -m bench.guard`` prints the counts beside those on record in
 guard.json, with ``--write`` they go on record. A test (tests/unit/bench/test_guard.py) fails where a count is more than
 a fifth above: then either the change is worth its price and the new counts go on record, or it is not.
 
@@ -10,6 +12,7 @@ What a call costs is not seen here, nor the disk and the kernel: for these there
 
 from __future__ import annotations
 
+import asyncio
 import json
 import sys
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
@@ -23,19 +26,24 @@ import anyio
 from kvnode.cli.benchmark.kv import KvStore
 from kvnode.cli.benchmark.store import BATCH
 from kvnode.cli.benchmark.timing import in_flight
-from kvnode.client import connect
+from kvnode.client import Client, Put, connect
 from kvnode.core.path import Path as KvPath
+from kvnode.data.clock import SET_SINCE_S, Clock, running_on
 from kvnode.node.peers.dial import DialLimits
 from kvnode.node.peers.liveness import LivenessLimits
+from kvnode.testing.house.loop import VirtualLoop
 from kvnode.testing.inprocess import running_node
 from kvnode.testing.served import ServedNode
 from kvnode.transport.memory import MemoryTransport
 
 RECORD: Final = Path(__file__).with_name("guard.json")
 SLACK: Final = 1.2
-"""Versions of Python and of libraries differ by a few calls; so do the timers that happen to fire."""
+"""Versions of Python and of libraries differ by a few calls."""
 COUNT: Final = 200
-SETTLE_S: Final = 0.05
+PACE_S: Final = 0.05
+"""The time between two messages of a house."""
+DEVICES: Final = 10
+SETTLE_S: Final = 0.2
 """Follow-up work counts for this long after the last operation."""
 
 
@@ -61,11 +69,10 @@ class Calls:
 
 
 @asynccontextmanager
-async def _pair() -> AsyncIterator[tuple[KvStore, KvStore]]:
-    """Stores on two linked nodes."""
+async def _pair() -> AsyncIterator[tuple[Client, Client]]:
+    """Clients of two linked nodes."""
     network = MemoryTransport()
     calm: dict[str, Any] = {"liveness": LivenessLimits(), "dial": DialLimits()}  # as in service: few timers fire
-    root = KvPath.parse("bench")
     async with (
         running_node(ServedNode("a"), network, **calm) as a,
         running_node(ServedNode("b"), network, seeds=["a"], **calm) as b,
@@ -74,7 +81,7 @@ async def _pair() -> AsyncIterator[tuple[KvStore, KvStore]]:
     ):
         await b.until_linked("a")
         await a.until_linked("b")
-        yield KvStore(near, root), KvStore(far, root)
+        yield near, far
 
 
 async def _puts(near: KvStore, far: KvStore, width: int) -> int:
@@ -104,6 +111,33 @@ async def _scanned(near: KvStore, far: KvStore) -> int:
     return sum([await near.scan(COUNT) for _ in range(5)])
 
 
+async def _messages(near: Client, far: Client) -> int:
+    """Send three readings at a time, at a house's pace, to a follower at the other node."""
+    async with far.follow(["home.#"], initial=False) as changes:
+        await anext(changes)
+        for number in range(5 * DEVICES):
+            readings = [Put(f"home.device{number % DEVICES}.{name}", number) for name in ("volts", "amps", "watts")]
+            await near.batch(readings, ack="lazy")
+            await changes.take()
+            await anyio.sleep(PACE_S)
+    return 5 * DEVICES
+
+
+async def _commands(near: Client, far: Client) -> int:
+    """Send commands at a house's pace, to a follower at the other node."""
+    async with far.follow(["home.lamp.set"], initial=False) as changes:
+        await anext(changes)
+        for number in range(DEVICES):
+            await near.set("home.lamp.set", number)
+            await anext(changes)
+            await anyio.sleep(PACE_S)
+    return DEVICES
+
+
+HOUSE: Final[dict[str, Callable[[Client, Client], Awaitable[int]]]] = {
+    "message of three readings, followed at the other node": _messages,
+    "command, followed at the other node": _commands,
+}
 OPERATIONS: Final[dict[str, Callable[[KvStore, KvStore], Awaitable[int]]]] = {
     "put, one at a time": partial(_puts, width=1),
     "put, 64 in flight": partial(_puts, width=64),
@@ -114,23 +148,32 @@ OPERATIONS: Final[dict[str, Callable[[KvStore, KvStore], Awaitable[int]]]] = {
 }
 
 
+async def _count(operation: Callable[[], Awaitable[int]]) -> float:
+    await operation()  # caches fill, pools grow
+    calls = Calls()
+    with calls.counted():
+        done = await operation()
+        await anyio.sleep(SETTLE_S)
+    return calls.count / done
+
+
 async def _counts() -> dict[str, float]:
     found = {}
-    async with _pair() as (near, far):
-        await near.put_batch(range(COUNT))
-        for name, operation in OPERATIONS.items():
-            await operation(near, far)  # caches fill, pools grow
-            calls = Calls()
-            with calls.counted():
-                done = await operation(near, far)
-                await anyio.sleep(SETTLE_S)
-            found[name] = calls.count / done
+    loop = asyncio.get_running_loop()
+    with running_on(Clock(lambda: SET_SINCE_S + loop.time())):
+        async with _pair() as clients:
+            near, far = (KvStore(client, KvPath.parse("bench")) for client in clients)
+            await near.put_batch(range(COUNT))
+            for name, operation in OPERATIONS.items():
+                found[name] = await _count(partial(operation, near, far))
+            for name, work in HOUSE.items():
+                found[name] = await _count(partial(work, *clients))
     return found
 
 
 def counts() -> dict[str, float]:
     """Calls for one operation, both nodes and both clients together."""
-    return anyio.run(_counts)
+    return anyio.run(_counts, backend_options={"loop_factory": VirtualLoop})
 
 
 def on_record() -> dict[str, float]:
