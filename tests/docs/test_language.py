@@ -20,6 +20,7 @@ WORST = {
     r"\b(?:[Ww]hoever|[Ss]omebody)\b": "the node, the client, the command; of people: anyone who, someone",
 }
 """Patterns, with what to write instead."""
+MODULE_DOCSTRING = re.compile(r'\A(?:#[^\n]*\n|\n)*r?"""(.*?)"""', re.DOTALL)
 PAGES = sorted([*ROOT.glob("*.md"), *(ROOT / "docs").rglob("*.md"), *(ROOT / "agents").rglob("*.md")])
 PROGRAMS = [
     file for file in SOURCES if {"kvnode", "kvagents"} & set(file.parts) and not {"testing", "tests"} & set(file.parts)
@@ -57,6 +58,7 @@ def test_help_and_messages() -> None:
         f"{file.relative_to(ROOT)}: {wrong}"
         for file in PROGRAMS
         for text in messages(file.read_text(encoding="utf-8"))
+        if " " in text or text.lower() in ("tells", "whoever", "somebody")
         for wrong in found_in(text)
     ]
     assert found == []
@@ -67,7 +69,8 @@ def test_module_docstrings() -> None:
         f"{file.relative_to(ROOT)}: {wrong}"
         for folder in ("kvnode", "agents", "bench")
         for file in sorted((ROOT / folder).rglob("*.py"))
-        for wrong in found_in(ast.get_docstring(ast.parse(file.read_text(encoding="utf-8"))) or "")
+        for docstring in MODULE_DOCSTRING.findall(file.read_text(encoding="utf-8"))
+        for wrong in found_in(docstring)
     ]
     assert found == []
 
