@@ -23,7 +23,7 @@ from .errors import ERRORS, ErrorRecord
 from .kinds import Kind, kinds
 from .outcomes import COMMANDS, Command, Last, Result, record_of, result_of
 from .quality import AgentStatus, Verdict, Version, down_of, judge, next_change
-from .sources import SOURCES, STATUS, Source, Withdrawn, agent_path, number_in
+from .sources import SOURCES, STATUS, Source, Withdrawn, agent_path, number_in, state_of
 from .units import unit_in_force
 
 K = TypeVar("K")
@@ -133,6 +133,13 @@ class Points:
         elif top == COMMANDS:
             _keep(self._last, path, Last.from_record(value))
         return None
+
+    def is_renewal(self, path: Path, value: Any, now: datetime) -> bool:
+        """Return True if an entry, not yet taken, is the heartbeat of a running agent and changes no verdict."""
+        old = self.statuses.get(_name(path[len(STATUS) :])) if path.is_below(STATUS) else None
+        if old is None or not isinstance(value, dict) or {**old.entry, "seen": None} != {**value, "seen": None}:
+            return False
+        return state_of(old.entry, now) == state_of(value, now) == "running"
 
     def point(self, path: Path) -> Point:
         """Describe the value at `path`."""

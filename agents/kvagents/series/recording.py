@@ -66,8 +66,7 @@ class Recording:
     def take(self, item: Change, now: datetime) -> None:
         """Note a change of the tree."""
         path = item.path
-        self._changed[path] = None
-        if path[:1] == ("@",):
+        if path[:1] == ("@",) and not self.catalogue.points.is_renewal(path, item.value, now):
             self.due = 0
         if path[:1] == ("@",) and (about := self.catalogue.take(path, item.value)) is not None:
             if about in self._current:
@@ -75,6 +74,8 @@ class Recording:
             return
         before, self._current[path] = self._current.get(path), item
         found = self._recorded.get(path)
+        if found is None or before is None or not _stays_fresh(found, before, item):
+            self._changed[path] = None
         if found is None:
             self._review(path, now)
         elif item.deleted and (before is None or item.stamp <= before.stamp):  # expired, or deleted long ago
@@ -189,6 +190,11 @@ class Recording:
     def _add(self, path: Path, points: list[TimedValue]) -> None:
         for time, value in points:
             self._batches[-1][1].append((path, time, value))
+
+
+def _stays_fresh(found: _Recorded, before: Change, item: Change) -> bool:
+    """Return True if a change cannot begin a gap or an interval, or bring the next one closer."""
+    return not (found.is_gap or found.rule.interval or item.lease or item.deleted) and item.time >= before.time
 
 
 def _sampler(rule: Rule, last: TimedValue | None) -> Sampler:
