@@ -10,6 +10,7 @@ import msgspec
 
 from kvagents.job.config import Spec
 from kvnode.core.path import Path
+from kvnode.data.backoff import backoff_s
 
 RECORDS: Final = Path(("@", "jobs"))
 FIRST_RETRY_S: Final = 1.0
@@ -119,4 +120,4 @@ class Record:
         if spec.is_service and (now - (self.started or now)).total_seconds() >= STEADY_S:
             self.attempts = 0
         if spec.is_service or (outcome.problem is not None and self.attempts < spec.retries):
-            self.retry = now + timedelta(seconds=min(FIRST_RETRY_S * 2 ** min(self.attempts, 20), LONGEST_RETRY_S))
+            self.retry = now + timedelta(seconds=backoff_s(self.attempts, FIRST_RETRY_S, LONGEST_RETRY_S))
