@@ -14,7 +14,7 @@ from kvagents.framework import AgentKind, Config, Link, Plan
 from kvagents.framework.toolbox.alarms import Alarms
 from kvagents.framework.toolbox.steps import Alarm, read_steps
 from kvagents.job import runner
-from kvagents.job.record import Outcome
+from kvagents.job.record import RunEnd
 from kvnode.core.path import Path
 from kvnode.testing.house import House, play, run_house
 from kvnode.testing.house.house import NOON
@@ -120,9 +120,9 @@ def job(tmp_path: FilePath, monkeypatch: pytest.MonkeyPatch) -> Job:
     starts: list[int] = []
     (tmp_path / "task").touch(0o755)
 
-    async def run_program(*_: Any, **__: Any) -> Outcome:
+    async def run_program(*_: Any, **__: Any) -> RunEnd:
         starts.append(round(anyio.current_time()))
-        return Outcome(None, 0)
+        return RunEnd(None, 0)
 
     def run(entry: dict[str, Any], periods: list[tuple[float, float]]) -> tuple[list[int], list[set[str]]]:
         async def story(house: House) -> list[set[str]]:

@@ -15,7 +15,7 @@ import anyio
 from anyio.abc import ByteReceiveStream, ByteSendStream, Process
 
 from kvagents.framework.errors import Failed
-from kvagents.job.record import Outcome
+from kvagents.job.record import RunEnd
 
 MAX_OUTPUT: Final = 4096
 """How many bytes are kept from the end of each stream."""
@@ -70,7 +70,7 @@ async def run_program(
     variables: Mapping[str, str],
     secrets: Mapping[str, str],
     timeout_s: float,
-) -> Outcome:
+) -> RunEnd:
     """Run a program until it exits, times out, or this task is cancelled.
 
     `variables` and `secrets` are added to its environment. The values of `secrets` are masked in its output.
@@ -91,7 +91,7 @@ async def run_program(
             tasks.cancel_scope.deadline = anyio.current_time() + GRACE_S  # a detached child may hold the pipes open
     except (OSError, ValueError) as error:
         hint = "; check its #! line" if getattr(error, "errno", None) in (errno.ENOEXEC, errno.ENOENT) else ""
-        return Outcome(f"could not start: {error}{hint}")
+        return RunEnd(f"could not start: {error}{hint}")
     code = process.returncode or 0
     problem = None
     if limit.cancelled_caught:
@@ -100,7 +100,7 @@ async def run_program(
         problem = f"was killed by signal {-code}"
     elif code:
         problem = f"exited with {code}"
-    return Outcome(problem, code, out.text(), err.text())
+    return RunEnd(problem, code, out.text(), err.text())
 
 
 @asynccontextmanager

@@ -22,13 +22,16 @@ INTERRUPTED: Final = "was interrupted"
 
 
 @dataclass(frozen=True, slots=True)
-class Outcome:
+class RunEnd:
     """How a run ended. `problem` is None on success; `stdout` and `stderr` are the ends of the output."""
 
     problem: str | None = None
     exit: int | None = None
     stdout: str = ""
     stderr: str = ""
+
+
+Outcome = RunEnd  # its former name
 
 
 @dataclass(slots=True)
@@ -51,7 +54,7 @@ class Record:
     checked: datetime | None = None
     retry: datetime | None = None
     next: datetime | None = None
-    last: Outcome | None = None
+    last: RunEnd | None = None
     schedule: list[str] = field(default_factory=list)
 
     @staticmethod
@@ -111,7 +114,7 @@ class Record:
         self.restarts += cause == "retry"
         self.attempts = self.attempts + 1 if cause == "retry" else 0
 
-    def end(self, spec: Spec, outcome: Outcome, now: datetime) -> None:
+    def end(self, spec: Spec, outcome: RunEnd, now: datetime) -> None:
         """Record the end of a run, and schedule a retry if one is needed."""
         self.running, self.ended, self.last = False, now, outcome
         if spec.is_service and outcome.problem == INTERRUPTED:

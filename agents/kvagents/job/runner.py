@@ -19,7 +19,7 @@ from kvagents.framework.toolbox.text import printable
 from kvagents.framework.tree.kv import WatchItem
 from kvagents.job.config import EACH, Spec
 from kvagents.job.process import find_program, run_program
-from kvagents.job.record import INTERRUPTED, RECORDS, STEADY_S, Outcome, Record
+from kvagents.job.record import INTERRUPTED, RECORDS, STEADY_S, Record, RunEnd
 from kvnode.client import ABSENT, Change, EventItem, Uptodate
 from kvnode.core.path import Path
 from kvnode.data.clock import CLOCK, SYSTEM
@@ -70,7 +70,7 @@ class _Runner:
     async def run(self) -> None:
         link, record = self._link, self._record
         if record.running:  # the agent, or its host, died during the run
-            record.end(self._spec, Outcome(INTERRUPTED), link.wall())
+            record.end(self._spec, RunEnd(INTERRUPTED), link.wall())
         record.adopt_schedule(self._spec, link.wall())
         self._report()
         with ExitStack() as stack:
@@ -172,7 +172,7 @@ class _Runner:
         link, record, spec = self._link, self._record, self._spec
         record.start(cause, self._now())
         self._keep_check()
-        outcome = Outcome(INTERRUPTED)
+        outcome = RunEnd(INTERRUPTED)
         try:
             await self._state.commit(record.value())  # first, so that a program which reboots the host runs only once
             outcome = await run_program(
@@ -184,7 +184,7 @@ class _Runner:
                 timeout_s=spec.timeout_s,
             )
         except Failed as error:
-            outcome = Outcome(f"could not start: {error.message}")
+            outcome = RunEnd(f"could not start: {error.message}")
         finally:
             record.end(spec, outcome, self._now())
             self._state.save(record.value())

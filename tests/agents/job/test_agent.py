@@ -16,7 +16,7 @@ from kvagents.framework.planning.config import Config, Plan
 from kvagents.framework.running.machine import Machine
 from kvagents.job import runner
 from kvagents.job.agent import Job
-from kvagents.job.record import Outcome, Record
+from kvagents.job.record import Record, RunEnd
 from kvnode.core.path import Path
 from tests.support.virtual_node import VirtualNode, anyio_backend, running
 
@@ -34,11 +34,11 @@ class Hosts:
         self.tree = VirtualNode()
         self.runs: list[tuple[str, int]] = []
         self.inputs: list[bytes] = []
-        self.outcome, self.takes_s = Outcome(None, 0, "noise\n42\n"), 0.0
+        self.outcome, self.takes_s = RunEnd(None, 0, "noise\n42\n"), 0.0
         monkeypatch.setattr(runner, "run_program", self._run)
         monkeypatch.setattr(Process, "knows_dead", lambda *_: False)
 
-    async def _run(self, argv: Any, *, cwd: FilePath, stdin: bytes, **_: Any) -> Outcome:
+    async def _run(self, argv: Any, *, cwd: FilePath, stdin: bytes, **_: Any) -> RunEnd:
         self.runs.append((cwd.parent.name, int(anyio.current_time())))
         self.inputs.append(stdin)
         await anyio.sleep(self.takes_s)
@@ -126,7 +126,7 @@ async def test_a_run_that_a_crash_interrupted_is_reported_and_not_repeated(hosts
 
 async def test_a_service_restarts_with_growing_pauses_and_recovers(hosts: Hosts):
     hosts.job(service=True)
-    hosts.outcome = Outcome("exited with 3", 3, "", "no disk\n")
+    hosts.outcome = RunEnd("exited with 3", 3, "", "no disk\n")
     async with hosts.agent("a"):
         await anyio.sleep(10)
         assert hosts.tree.error("job.house.a.one") == "task exited with 3: no disk"
@@ -146,7 +146,7 @@ async def test_changes_and_events_run_in_turn_and_retries_get_the_same_input(hos
         hosts.tree.put("home.go", 2)
         await hosts.tree.send("home.go", "x")
         await anyio.sleep(7)
-        hosts.outcome = Outcome("exited with 1", 1)
+        hosts.outcome = RunEnd("exited with 1", 1)
         await anyio.sleep(60)
     assert hosts.inputs == [b"2\n", *[b'"x"\n'] * 3]
     assert [second for _, second in hosts.runs] == [1, 6, 12, 19]

@@ -12,13 +12,13 @@ import pytest
 
 from kvagents.framework.errors import Failed
 from kvagents.job import process
-from kvagents.job.record import Outcome
+from kvagents.job.record import RunEnd
 
 pytestmark = pytest.mark.anyio
 Script = Callable[..., Path]
 
 
-async def run(file: Path, *args: str, **options: Any) -> Outcome:
+async def run(file: Path, *args: str, **options: Any) -> RunEnd:
     defaults = {"cwd": file.parent, "stdin": b"", "variables": {}, "secrets": {}, "timeout_s": 60}
     return await process.run_program([str(file), *args], **defaults | options)
 
@@ -27,7 +27,7 @@ async def test_arguments_stay_text_and_secrets_stay_hidden(script: Script, monke
     monkeypatch.setenv("PRIVATE", "of the agent")
     file = script('echo "$1"; cat; echo "$KEY/$PRIVATE" >&2; exit 3')
     outcome = await run(file, "$(echo x); *", stdin=b"in\xff", secrets={"KEY": "abcd"})
-    assert outcome == Outcome("exited with 3", 3, "$(echo x); *\nin\ufffd", "****/\n")
+    assert outcome == RunEnd("exited with 3", 3, "$(echo x); *\nin\ufffd", "****/\n")
 
 
 async def test_long_output_is_cut_and_unread_input_does_no_harm(script: Script):
@@ -40,7 +40,7 @@ async def test_a_timeout_stops_the_program(script: Script):
 
 
 async def test_a_background_child_does_not_keep_the_run_open(script: Script):
-    assert await run(script("sleep 600 & echo done")) == Outcome(None, 0, "done\n")
+    assert await run(script("sleep 600 & echo done")) == RunEnd(None, 0, "done\n")
 
 
 async def test_cancelling_kills_children_that_ignore_sigterm(script: Script, monkeypatch: pytest.MonkeyPatch):
