@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 import anyio
+import anyio.abc
 import pytest
 
-from kvagents.framework import AgentKind, Config, Link, Plan
+from kvagents.framework import AgentKind, Config, Feed, Input, Link, Plan, read_input
 from kvnode.core.path import Path
-from kvnode.testing.house import House, Program, ScenarioError, play, run_house
+from kvnode.data.clock import SYSTEM
+from kvnode.testing.house import Channel, Device, House, Program, ScenarioError, play, run_house
 
 
 class Diarist(AgentKind[None]):
@@ -47,7 +51,7 @@ def test_a_killed_agent_cleans_nothing_up(verb: str, diary: str) -> None:
     assert run_house(story) == (diary, verb == "stop")
 
 
-@pytest.mark.parametrize("fault", ["cut a", "cut a from b loudly", "power off b", "slow a by 20 s"])
+@pytest.mark.parametrize("fault", ["cut a", "cut a from b loudly", "power off b", "slow a by 20 s", "suspend b"])
 def test_a_fault_holds_a_write_back_until_it_ends(fault: str) -> None:
     start = f"hosts a b\nentry x 1\n{fault}\nentry x 2\nrun 3 s\n"
     play(start + "recover\nexpect x = 2 on b")
@@ -92,7 +96,7 @@ def test_a_crash_is_raised() -> None:
     [
         ("dance", "this is not a step"),
         ("kill rules/house", "there is no program 'rules/house'; there are: node@pi"),
-        ("device box zigbee on pi", "there is no kind of device 'zigbee'; there are: gpio, modbus, knx"),
+        ("device box zigbee on pi", "there is no kind of device 'zigbee'; there are: gpio, modbus, knx, mqtt"),
         ("agent nothing one on pi", "there is no agent 'nothing'"),
         ("entry x {a", "line 2"),
         ("expect x = 1", "it has no value"),
@@ -119,3 +123,75 @@ def test_a_standby_is_marked_until_it_takes_over() -> None:
         return [before, await marks(house)]
 
     assert run_house(story) == [1, 0]
+
+
+def test_a_suspension_stops_timers_but_not_the_steady_clock() -> None:
+    ends: dict[str, float] = {}
+
+    async def story(house: House) -> None:
+        class Sleeper(Program):
+            async def main(self) -> None:
+                await (SYSTEM.sleep if self.name == "steady" else anyio.sleep)(30)
+                ends[self.name] = house.age_s
+
+        await house.add_host("laptop")
+        for name in ("timer", "steady"):
+            await house.add(Sleeper(name, house.place("laptop")))
+        await anyio.sleep(10)
+        house.suspend("laptop")
+        await anyio.sleep(100)
+        house.wake("laptop")
+        await anyio.sleep(30)
+
+    run_house(story)
+    assert ends == {"timer": pytest.approx(130, abs=0.1), "steady": pytest.approx(110.5, abs=0.6)}
+
+
+class Gauge(Device):
+    """A plug-in's device. It answers each connection with the value of its only sensor."""
+
+    kind, roles = "gauge", ("sensor",)
+
+    def entry(self, channel: Channel) -> dict[str, Any]:
+        return {"dest": channel.path, "stale_after": 15}
+
+    async def main(self) -> None:
+        async def answer(stream: anyio.abc.SocketStream) -> None:
+            async with stream:
+                await stream.send(str(self.channels[0].value).encode())
+
+        async with await anyio.create_tcp_listener(local_host="127.0.0.1", local_port=self.place.port) as listener:
+            await listener.serve(answer)
+
+
+class GaugeAgent(AgentKind[tuple[str, Input]]):
+    kind = "gauge"
+
+    def plan(self, config: Config) -> Plan[tuple[str, Input]]:
+        inputs = {path: read_input(config, path) for path in config}
+        return Plan({path: (config.inherited(path)["host"], one) for path, one in inputs.items() if one})
+
+    async def run(self, path: Path, spec: tuple[str, Input], link: Link) -> None:
+        feed, (host, port) = Feed(link, spec[1]), spec[0].split(":")
+        while True:
+            with anyio.fail_after(3):
+                async with await anyio.connect_tcp(host, int(port)) as stream:
+                    await feed.take(float(await stream.receive()))
+            link.up()
+            await anyio.sleep(3)
+
+
+def test_a_plug_in_brings_its_own_device_and_is_held_to_the_laws() -> None:
+    text = """
+        hosts pi
+        device tank gauge on pi
+        sensor home.level on tank
+        turn home.level 7
+        within 15 s expect home.level = 7
+        cut tank
+        turn home.level 8
+        within 20 s expect home.level is stale
+        check laws
+        expect home.level = 8
+    """
+    play(text, kinds={"gauge": GaugeAgent}, devices=[Gauge])

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import argparse
 import asyncio
+import gc
 import logging
 import os
 import sys
@@ -23,7 +24,10 @@ from .generate import generate
 from .laws import Broken
 from .network import OWNER
 from .scenario import ScenarioError, play
-from .search import breaches, shrink
+from .search import Trial, breaches, judge, shrink
+
+_GC_EVERY = 100_000
+"""The allocations between two garbage collections. The default costs a twentieth of the time."""
 
 
 def main(argv: list[str] | None = None) -> int:
@@ -85,22 +89,39 @@ def _one(seed: int, budget: int) -> int:
     return int(bool(broken))
 
 
-def _judge(seed: int) -> list[Broken]:
-    return breaches(generate(seed), seed)
+def _judge(seed: int) -> Trial:
+    try:
+        return judge(generate(seed), seed)
+    except ScenarioError as error:  # one house must not end a long run
+        return Trial([Broken("steps_work", str(error))], [])
+
+
+def _set_up_worker() -> None:
+    _set_up_logging(False)
+    gc.freeze()
+    gc.set_threshold(_GC_EVERY)
 
 
 def _many(seeds: range, jobs: int) -> int:
-    laws, failed = Counter[str](), 0
-    with ProcessPoolExecutor(jobs, initializer=_set_up_logging, initargs=(False,)) as pool:
-        for done, (seed, broken) in enumerate(zip(seeds, pool.map(_judge, seeds), strict=True), 1):
-            failed += bool(broken)
-            laws.update(one.law for one in broken)
-            for one in broken:
+    laws, faults, failed = Counter[str](), Counter[str](), 0
+    with ProcessPoolExecutor(jobs, initializer=_set_up_worker) as pool:
+        for done, (seed, trial) in enumerate(zip(seeds, pool.map(_judge, seeds), strict=True), 1):
+            failed += bool(trial.broken)
+            laws.update(one.law for one in trial.broken)
+            faults.update(fault.kind for fault in trial.faults)
+            for one in trial.broken:
                 say(f"--seed {seed}: {one}")
             if done % 50 == 0:
-                say(f"{done} of {len(seeds)} houses")
-    say(f"{len(seeds)} houses, {failed} broke a law" + "".join(f"\n  {law}: {count}" for law, count in laws.items()))
+                say(f"{done} of {len(seeds)} houses, {failed} broke a law")
+    say(f"houses: {len(seeds)}, of which {failed} broke a law")
+    say(_tally("faults", faults))
+    say(_tally("violations", laws))
     return int(bool(failed))
+
+
+def _tally(what: str, counts: Counter[str]) -> str:
+    parts = ", ".join(f"{name} {count}" for name, count in counts.most_common())
+    return f"{what}: {counts.total()}" + (f" ({parts})" if parts else "")
 
 
 if __name__ == "__main__":

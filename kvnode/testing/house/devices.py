@@ -46,6 +46,10 @@ class Device(Program):
         """Return the entry of its agent."""
         return {"host": self.place.address}
 
+    def servers(self, host: Place) -> list[Program]:
+        """Return the programs that it needs on its agent's host, such as a broker."""
+        return []
+
     def entry(self, channel: Channel) -> dict[str, Any]:
         """Return the entry that binds a channel to its path."""
         raise NotImplementedError
@@ -56,7 +60,7 @@ class Device(Program):
             raise ValueError(f"a {self.kind} device has up to {CHANNELS} channels of: {', '.join(self.roles)}")
         channel = Channel(path, role, self.name, len(self.channels), dict(attributes))
         self.channels.append(channel)
-        self.record(channel, 0 if role in ("sensor", "counter") else False, "power")
+        self.record(channel, 0 if role in ("setpoint", "sensor", "counter") else False, "power")
         return channel
 
     def record(self, channel: Channel, value: Any, cause: Cause) -> None:
@@ -65,7 +69,7 @@ class Device(Program):
 
     async def turn(self, channel: Channel, value: Any) -> None:
         """Change an input, or operate the wall switch of an output. Raises ValueError."""
-        if self.is_running or channel.role not in ("relay", "action"):
+        if self.is_running or channel.role not in ("relay", "action", "setpoint"):
             self.record(channel, value, "hand")
 
     def _keep_state(self) -> None:
@@ -124,10 +128,10 @@ class Gpio(Device):
 
 
 class Modbus(Device):
-    """A Modbus TCP unit. A sensor is a float in two input registers, and all else a coil or a holding register."""
+    """A Modbus TCP unit. A sensor is a float in two input registers, a setpoint a holding register, all else a coil."""
 
     kind = "modbus"
-    roles = ("relay", "action", "contact", "sensor")
+    roles = ("relay", "action", "setpoint", "contact", "sensor")
 
     def entry(self, channel: Channel) -> dict[str, Any]:
         """Return the entry of a register."""
@@ -135,6 +139,8 @@ class Modbus(Device):
         if channel.role == "sensor":
             place = {"register": 2 * channel.number, "register_type": "input", "type": "f32"}
             return place | read | {"stale_after": STALE_AFTER_S}
+        if channel.role == "setpoint":
+            return {"register": channel.number, "register_type": "holding", "src": True} | read
         coil = {"register": channel.number, "register_type": "coil"}
         if channel.role == "action":
             return coil | {"state": channel.path, "src": True, "action": True}
@@ -240,6 +246,3 @@ class Knx(Device):
         if channel.role != "sensor":
             return DPTBinary(int(channel.value))
         return DPTArray((0x7F, 0xFF)) if self.garbles else DPTTemperature.to_knx(channel.value)  # "invalid data"
-
-
-DEVICES: Final[dict[str, type[Device]]] = {device.kind: device for device in (Gpio, Modbus, Knx)}

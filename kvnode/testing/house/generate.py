@@ -21,12 +21,19 @@ class _Author:
     def __init__(self, rng: random.Random) -> None:
         self._rng: Final = rng
         self._hosts: Final = HOSTS[: rng.choice((1, 2, 2, 2, 3))]
-        self._devices: Final = {"bus": rng.choice(("modbus", "knx")), "box": rng.choice(("gpio", "gpio", "modbus"))}
+        self._devices: Final = {
+            "bus": rng.choice(("modbus", "modbus", "knx", "knx", "mqtt")),
+            "box": rng.choice(("gpio", "gpio", "modbus")),
+        }
         self._programs: Final = [f"node@{host}" for host in self._hosts]
         self._levels: Final[dict[str, bool]] = {}
         """The contacts, with their present values."""
         self._deeds: Final[list[str]] = []
         """The steps that people take. ``?`` stands for true or false, and ``@`` for a host."""
+        self._mishaps: Final[list[list[str]]] = []
+        """Faults that strike in the middle of something, which chance alone would rarely arrange."""
+        self._agents: Final[dict[str, str]] = {}
+        """The agent of each device."""
 
     def lines(self) -> Iterator[str]:
         rng = self._rng
@@ -37,6 +44,8 @@ class _Author:
             for _ in range(rng.choice((1, 1, 2, 3))):
                 yield from self._fault()
                 yield from self._live(rng.randint(1, 3), (1, 1, 4, 9, 20))
+            if self._mishaps and rng.random() < 0.4:
+                yield from (self._fill_in(line) for line in rng.choice(self._mishaps))
             yield f"run {rng.choice((1, 5, 5, 35, 80))} s"
             yield rng.choice(("mend", "recover"))
         yield CHECK
@@ -46,9 +55,14 @@ class _Author:
         yield f"hosts {' '.join(self._hosts)}"
         for name, kind in self._devices.items():
             host = rng.choice(self._hosts)
-            self._programs.append(f"{kind}/{name}@{host}")
+            self._agents[name] = f"{kind}/{name}@{host}"
+            self._programs.append(self._agents[name])
+            if kind == "mqtt":
+                self._programs.append(f"broker/{name}@{host}")
             yield f"device {name} {kind} on {host}"
-        parts = (self._lamp, self._heater, self._door, self._stairs, self._pump, self._meters, self._charger)
+        parts = [self._lamp, self._heater, self._door, self._stairs, self._pump, self._meters, self._charger]
+        if "modbus" in self._devices.values():
+            parts.append(self._wallbox)
         lines = [line for part in rng.sample(parts, 2) for line in part()]
         yield from lines
         if not any(line.startswith("rule ") for line in lines):
@@ -70,6 +84,8 @@ class _Author:
         self._deeds.append(f"try set {path} ? on @")
         if self._devices[device] != "gpio":
             self._deeds.append(f"turn {path} ?")
+            refused = [f"turn {path} false", "run 9 s", f"{device} refuses", f"try set {path} true on @"]
+            self._mishaps.append([*refused, f"turn {path} true", "run 4 s", f"turn {path} false", "run 4 s", "mend"])
         return self._wire("relay", path, attributes, device)
 
     def _lamp(self) -> Iterator[str]:
@@ -94,17 +110,29 @@ class _Author:
         yield self._wire("action", "home.door", device="bus")
         yield "rule home.door fires at home.bell"
         self._deeds.extend(["press home.bell", "press home.bell", "try set home.door true on @"])
+        agent, order = self._agents["bus"], "try set home.door true on @"
+        self._mishaps.extend([[order, f"kill {agent}", f"start {agent}"], [f"stop {agent}", order, "run 80 s"]])
 
     def _stairs(self) -> Iterator[str]:
         yield self._wire("contact", "home.button")
         yield self._wire("relay", "home.stairs")
         yield "rule home.stairs runs 30 s at home.button"
         self._deeds.extend(["press home.button", "press home.button", "try hold home.stairs false for 60 s on @"])
+        self._mishaps.append(["recover", "run 9 s", "press home.button", f"clock of @ is {self._rng.choice(_CLOCKS)}"])
 
     def _charger(self) -> Iterator[str]:
         yield self._wire("relay", "home.charger", "{fail_safe: false, turn: home.turn}")
         for value in ("true", "false"):
             yield f"controller home.charger {value} on {self._rng.choice(self._hosts)}"
+
+    def _wallbox(self) -> Iterator[str]:
+        device = next(name for name, kind in self._devices.items() if kind == "modbus")
+        yield self._wire("setpoint", "home.current", "{min: 6, max: 16}", device)
+        self._deeds.extend(["try set home.current # on @", "try hold home.current # for 60 s on @"])
+        if self._rng.random() < 0.5:
+            yield self._wire("sensor", "home.surplus", device=device)
+            yield "rule home.current copies home.surplus"
+            self._deeds.extend(["turn home.surplus #"] * 2)
 
     def _pump(self) -> Iterator[str]:
         yield self._wire("relay", "home.pump", "{fail_safe: false}")
@@ -125,9 +153,13 @@ class _Author:
             if (path := deed.removeprefix("turn ")) in self._levels:
                 self._levels[path] = not self._levels[path]
                 deed += f" {str(self._levels[path]).lower()}"
-            deed = deed.replace("?", rng.choice(("true", "false"))).replace("@", rng.choice(self._hosts))
-            yield deed.replace("#", str(rng.randint(1, 20)))
+            yield self._fill_in(deed)
             yield f"run {rng.choice(pauses_s)} s"
+
+    def _fill_in(self, line: str) -> str:
+        rng = self._rng
+        line = line.replace("?", rng.choice(("true", "false"))).replace(" @", f" {rng.choice(self._hosts)}")
+        return line.replace("#", str(rng.randint(1, 20)))
 
     def _fault(self) -> list[str]:
         rng = self._rng
@@ -147,6 +179,7 @@ class _Author:
                 [f"power off {place}"],
                 [f"power off {place}", f"power on {place}"],
                 [f"{rng.choice(list(self._devices))} refuses"],
+                [f"suspend {host}"],
                 [f"{device} garbles"],
                 [f"disk of {host} is full"],
                 [f"clock of {host} is {clock}"],

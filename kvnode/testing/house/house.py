@@ -18,11 +18,13 @@ from anyio.abc import TaskGroup
 from kvagents.framework.kind import AgentKind
 from kvagents.framework.running import registry
 from kvnode.client import Client, Put, connect
+from kvnode.client.errors import unavailable
 from kvnode.core.path import Path
 from kvnode.store.base import StoreFull
 
-from .devices import DEVICES, Device
+from .devices import Device, Gpio, Knx, Modbus
 from .loop import VirtualLoop
+from .mqtt import Mqtt
 from .programs import AgentProgram, NodeProgram, Place, Program
 from .wiring import Channel, Role
 
@@ -31,6 +33,7 @@ T = TypeVar("T")
 NOON: Final = datetime(2027, 3, 1, 12, tzinfo=UTC)
 """The default time at which a house starts. It is a Monday."""
 USER: Final = "user"
+DEVICES: Final[dict[str, type[Device]]] = {device.kind: device for device in (Gpio, Modbus, Knx, Mqtt)}
 
 
 def run_house(story: Callable[[House], Awaitable[T]], *, seed: int = 0, start: datetime = NOON) -> T:
@@ -52,6 +55,8 @@ def run_house(story: Callable[[House], Awaitable[T]], *, seed: int = 0, start: d
                     result = error
                 finally:
                     crashes.extend(error for program in house.programs.values() for error in program.crashes)
+                    for name in house.places:
+                        house.wake(name)
                     for program in house.programs.values():
                         program.kill()
         return result
@@ -96,7 +101,12 @@ class House:
     @property
     def now(self) -> datetime:
         """The true time."""
-        return datetime.fromtimestamp(self._epoch_s + self._loop.time(), UTC)
+        return datetime.fromtimestamp(self._epoch_s + self._loop.now, UTC)
+
+    @property
+    def age_s(self) -> float:
+        """The true time since the house started."""
+        return self._loop.now
 
     # -- building ----------------------------------------------------------------------------------------------
 
@@ -119,14 +129,17 @@ class House:
         await self.add(agent)
         return agent
 
-    async def add_device(self, name: str, kind: str | type[Device], host: str) -> Device:
-        """Add a device, and an agent of the same name for it on `host`."""
+    async def add_device(
+        self, name: str, kind: str | type[Device], host: str, agent: Callable[[], AgentKind[Any]] | None = None
+    ) -> Device:
+        """Add a device, and an agent of the same name for it on `host`. `agent` is for a kind that is not installed."""
         make = _find(DEVICES, kind, "kind of device") if isinstance(kind, str) else kind
         self.devices[name] = device = make(self._add_place(name))
         self.host_of[name] = host
-        await self.add(device)
+        for program in (*device.servers(self._node(host).place), device):
+            await self.add(program)
         await self.load({f"agent.{device.kind}.{name}": device.agent_entry()}, host)
-        await self.add_agent(device.kind, name, host)
+        await self.add_agent(agent or device.kind, name, host)
         return device
 
     async def wire(self, role: Role, path: str, device: str, attributes: Mapping[str, Any] | None = None) -> Channel:
@@ -147,7 +160,7 @@ class House:
     def _add_place(self, name: str) -> Place:
         if name in self.places:
             raise ValueError(f"{name} exists already")
-        self.places[name] = Place(name, self.network, self._epoch_s, self._loop.time)
+        self.places[name] = Place(name, self._loop, self._epoch_s)
         return self.places[name]
 
     def _rng(self, name: str) -> random.Random:
@@ -159,6 +172,8 @@ class House:
     async def client(self, host: str | None = None) -> AsyncIterator[Client]:
         """Connect to the node of a host, by default the first, as a person at that host. Raises KvError."""
         place = self._node(host or next(iter(self.nodes), "")).place
+        if place.name in self.network.asleep:
+            raise unavailable(f"{place.name} is suspended")
         with place.running(USER):
             async with connect(place.address, author=USER) as kv:
                 yield kv
@@ -205,9 +220,18 @@ class House:
             if far != self.place(one).name:
                 self.network.cut(one, far, loudly=loudly)
 
+    def suspend(self, host: str) -> None:
+        """Put a host to sleep, like a laptop. Its programs stand still, and the other places are not told."""
+        self._loop.suspend(self._node(host).place.name)
+
+    def wake(self, host: str) -> None:
+        """Wake a host, if it is suspended."""
+        self._loop.wake(self.place(host).name)
+
     def power_off(self, name: str) -> None:
         """Cut the power of a place. A host takes its GPIO chips with it. The other places are not told."""
         for place in self._powered_by(name):
+            self.wake(place.name)
             self.network.off.add(place.name)
             for program in self.programs.values():
                 if program.place is place:
@@ -216,6 +240,7 @@ class House:
     async def power_on(self, name: str) -> None:
         """Bring the power back, and start all programs there."""
         for place in self._powered_by(name):
+            self.wake(place.name)
             if place.name in self.network.off:
                 self.network.off.remove(place.name)
                 place.boots += 1

@@ -15,11 +15,11 @@ RECOVERY_S: Final = 40.0
 class Rule(NamedTuple):
     """A rule that the laws understand.
 
-    The output `follows` its input, is `locked` off while the input is true, `fires` at each press, or `runs` for some
-    seconds after it.
+    The output `follows` its input, `copies` each new number, is `locked` off while the input is true, `fires` at each
+    press, or `runs` for some seconds after it.
     """
 
-    form: Literal["follows", "locked", "fires", "runs"]
+    form: Literal["follows", "copies", "locked", "fires", "runs"]
     output: str
     input: str
     seconds: float = 0.0

@@ -61,7 +61,7 @@ def commands_work(journal: Journal) -> Iterator[str]:
         output, until = journal.channels.get(command.path), command.time + REACTION_S
         if output is None or command.form == "release" or not _is_calm_around(journal, command.time):
             continue
-        if _is_locked(journal, output, command.time - REACTION_S, until):
+        if _is_locked(journal, output, command.time - REACTION_S, until) or not _is_allowed(output, command.value):
             continue
         for listener in _listeners(journal, output):
             if command.value not in listener.between(command.time, until):
@@ -108,6 +108,20 @@ def interlocks_hold(journal: Journal) -> Iterator[str]:
                         yield f"{output.path} was locked at {edge.time:.1f} s, and switched on at {move.time:.1f} s"
         if source.value and output.value:
             yield f"{output.path} is on although {source.path} locks it"
+
+
+def limits_hold(journal: Journal) -> Iterator[str]:
+    """A setpoint gets no number beyond its limits, and none that nobody has asked for."""
+    for output in _channels(journal, "setpoint"):
+        asked = [(one.time, one.value) for one in journal.commands if one.path == output.path]
+        for _, target, source in _rules(journal, "copies"):
+            asked += [(move.time, move.value) for move in source.moves if target is output]
+        for move in output.writes:
+            is_asked = any(time <= move.time and value == move.value for time, value in asked)
+            if not _is_allowed(output, move.value):
+                yield f"{output.path} was set to {move.value} at {move.time:.1f} s, which is beyond its limits"
+            elif not is_asked and move.value != output.attributes.get("fail_safe"):
+                yield f"{output.path} was set to {move.value} at {move.time:.1f} s, which nobody has asked for"
 
 
 def delays_last(journal: Journal) -> Iterator[str]:
@@ -172,7 +186,7 @@ def fresh_is_true(journal: Journal) -> Iterator[str]:
     """A value that is shown as fresh was true a moment ago. In a healthy house, every input is fresh."""
     for look in journal.looks:
         troubles = journal.troubles(look.time - REACTION_S, look.time)
-        for channel in _channels(journal, "relay", "contact", "sensor"):
+        for channel in _channels(journal, "relay", "setpoint", "contact", "sensor"):
             age_s = _age_limit_s(channel, troubles)
             if channel.path in look.fresh:
                 if look.values.get(channel.path) not in channel.between(look.time - age_s, look.time):
@@ -189,12 +203,12 @@ def errors_tell(journal: Journal) -> Iterator[str]:
         for device in {channel.device for channel in _channels(journal, "sensor")}:
             kind = journal.kinds[device]
             away = [one for one in troubles if one.kind == "off" and one.end > look.time and device in one.places]
-            is_due = away and look.time - away[0].begin > REPORT_S[kind]
+            is_due = away and look.time - away[0].begin > REPORT_S.get(kind, ABSENCE_S)
             is_reported = any(path.startswith(f"{kind}.{device}") for path in look.errors)
             if is_due and not is_reported and all(device in one.places for one in troubles):
                 yield f"{look.host} shows no error at {look.time:.1f} s, although {device} is off"
     for path, text in journal.looks[-1].errors.items() if journal.looks else ():
-        if not path.endswith((".command", ".clock")) or not journal.faults:
+        if not path.endswith((".command", ".clock")) or not (journal.faults or _channels(journal, "setpoint")):
             yield f"{path} is still open: {text}"
 
 
@@ -215,7 +229,7 @@ def retries_end(journal: Journal) -> Iterator[str]:
     """Writes and connection attempts are bounded, and writes end."""
     reasons = 1 + len(journal.commands) + len(journal.faults)
     reasons += sum(move.cause == "hand" for channel in journal.channels.values() for move in channel.moves)
-    for output in _channels(journal, "relay", "action"):
+    for output in _channels(journal, "relay", "action", "setpoint"):
         if output.attributes.keys() & {"repeat", "turn"}:
             continue
         if len(output.writes) > RETRIES * reasons:
@@ -233,6 +247,7 @@ LAWS: Final[tuple[Callable[[Journal], Iterator[str]], ...]] = (
     choices_stand,
     holds_hold,
     interlocks_hold,
+    limits_hold,
     delays_last,
     leases_end,
     one_controller,
@@ -279,6 +294,11 @@ def _clear_edges(channel: Channel) -> list[Move]:
     return [edge for edge in edges if all(other is edge or abs(other.time - edge.time) > POLL_S for other in edges)]
 
 
+def _is_allowed(output: Channel, value: float) -> bool:
+    low, high = output.attributes.get("min", -math.inf), output.attributes.get("max", math.inf)
+    return output.role != "setpoint" or bool(low <= value <= high)
+
+
 def _is_calm_around(journal: Journal, time: float, after_s: float = REACTION_S) -> bool:
     return not journal.troubles(time - REACTION_S, time + after_s)
 
@@ -323,7 +343,9 @@ def _last_choice(journal: Journal, output: Channel, undoing: Move) -> Move | Non
     if last.cause == "hand":
         is_hidden = len(edges) > 1 and _may_act_until(journal, edges[-2].time) > last.time  # there and back, or a race
         is_crash = any(
-            fault.kind != "cut" for fault in journal.troubles(last.time, last.time) if fault.begin > last.time
+            not fault.kind.endswith("cut")
+            for fault in journal.troubles(last.time, last.time)
+            if fault.begin > last.time
         )
         return None if is_hidden or is_crash else last
     commands = [one for one in journal.commands if one.path == output.path and one.form in ("set", "hold")]

@@ -3,11 +3,14 @@
 Sockets are real, on the loopback interface, where the kernel delivers data before ``send`` returns. The loop shows each
 of them to a :class:`~.network.Network`, which decides when their data may be read. The clock stands still while a
 worker thread of anyio has work.
+
+A host can be suspended. As on Linux, the clock of its timers stops meanwhile, so each host has a time of its own.
 """
 
 from __future__ import annotations
 
 import asyncio
+import heapq
 import itertools
 import math
 import selectors
@@ -17,7 +20,7 @@ import time
 from collections.abc import Callable, Coroutine
 from typing import Any, Final
 
-from .network import Network
+from .network import OWNER, Network
 
 THREAD_WAIT_S: Final = 10.0
 """The real time for which a worker thread can hold the clock."""
@@ -92,11 +95,14 @@ class _NumberedTask(asyncio.Task[Any]):
 
 
 class VirtualLoop(asyncio.SelectorEventLoop):
-    """The loop. `now` is its time in seconds, from 0."""
+    """The loop. `now` is the true time in seconds, from 0."""
 
     def __init__(self) -> None:
         self.now = 0.0
         self.network: Final = Network()
+        self._slept_s: Final[dict[str, float]] = {}
+        self._frozen: Final[dict[str, list[Any]]] = {}
+        """The timers of each suspended place."""
         super().__init__(_Selector(self))
         self._clock_resolution = 0.0  # a timer that fired early would be set again and again
         numbers = itertools.count()
@@ -112,8 +118,54 @@ class VirtualLoop(asyncio.SelectorEventLoop):
         return bool(self._ready)  # type: ignore[attr-defined]  # not in the stubs
 
     def time(self) -> float:
-        """Return the virtual time."""
+        """Return the time of the running task's place."""
+        if self._slept_s and (owner := OWNER.get()) is not None:
+            return self.now - self.slept_s(owner.place)
         return self.now
+
+    def slept_s(self, place: str) -> float:
+        """Return the total time for which a place was suspended."""
+        return self._slept_s.get(place, 0.0) + (self.now - self.network.asleep.get(place, self.now))
+
+    def call_at(self, when: float, callback: Any, *args: Any, **options: Any) -> asyncio.TimerHandle:  # type: ignore[override]  # variadic in the base
+        """Set a timer, by the time of the running task's place."""
+        owner = OWNER.get() if self._slept_s else None
+        if owner is None:
+            return super().call_at(when, callback, *args, **options)
+        slept_s = self._slept_s.get(owner.place, 0.0)
+        timer = super().call_at(when + slept_s, callback, *args, **options)
+        if owner.place in self._frozen:
+            self._freeze(owner.place)
+        return timer
+
+    def suspend(self, place: str) -> None:
+        """Stop the timers of a place, and cut it off in silence."""
+        self._slept_s.setdefault(place, 0.0)
+        self.network.asleep.setdefault(place, self.now)
+        self._freeze(place)
+
+    def _freeze(self, place: str) -> None:
+        timers: list[Any] = self._scheduled  # type: ignore[attr-defined]  # not in the stubs
+        frozen = self._frozen.setdefault(place, [])
+        for timer in timers:
+            owner = timer._context.get(OWNER)
+            if owner is not None and owner.place == place and not timer.cancelled():
+                timer._scheduled = False
+                frozen.append(timer)
+        timers[:] = [timer for timer in timers if timer._scheduled]
+        heapq.heapify(timers)
+
+    def wake(self, place: str) -> None:
+        """End a suspension, if there is one. Each timer goes on with the time that it had left."""
+        if place not in self._frozen:
+            return
+        slept_s = self.now - self.network.asleep.pop(place)
+        self._slept_s[place] += slept_s
+        for timer in self._frozen.pop(place):
+            if not timer.cancelled():
+                timer._when += slept_s
+                timer._scheduled = True
+                heapq.heappush(self._scheduled, timer)  # type: ignore[attr-defined]  # not in the stubs
 
     def run_in_executor(self, executor: Any, func: Callable[..., Any], *args: Any) -> asyncio.Future[Any]:  # type: ignore[override]  # variadic in the base
         """Run the function at once, in this thread."""

@@ -66,6 +66,8 @@ class Network:
     def __init__(self) -> None:
         self.off: Final[set[str]] = set()
         """The places without power."""
+        self.asleep: Final[dict[str, float]] = {}
+        """The suspended places, each with the time at which it fell asleep."""
         self.delay_s: Final[dict[str, float]] = {}
         """The extra time that data from each slow place takes."""
         self.dials: Final = Counter[str]()
@@ -113,6 +115,10 @@ class Network:
     def cuts(self) -> list[frozenset[str]]:
         """The pairs of places that are separated."""
         return list(self._cuts)
+
+    def is_loud(self, pair: frozenset[str]) -> bool:
+        """Return whether one of the cuts is loud."""
+        return self._cuts[pair]
 
     def kill(self, owner: Owner) -> None:
         """End a program's connections, as the kernel does when it dies."""
@@ -176,7 +182,9 @@ class Network:
         return min((end.due for end in self._delayed if end.due is not None and end.due > now), default=math.inf)
 
     def _connects(self, one: str, other: str) -> bool:
-        return one not in self.off and other not in self.off and frozenset((one, other)) not in self._cuts
+        if one in self.off or other in self.off or one in self.asleep or other in self.asleep:
+            return False
+        return not self._cuts or frozenset((one, other)) not in self._cuts
 
     def _peer(self, end: _End) -> _End | None:
         return self._by_ports.get((end.ports[1], end.ports[0]))

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import anyio
+from collections.abc import Iterable
 
-from kvnode.client import Client
-from kvnode.client.points import load_points, visible
+from kvnode.client import Client, Reading
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM
 from kvnode.data.errors import ERRORS, ErrorRecord
+from kvnode.data.points import Points
 from kvnode.data.sources import Quality
 
 from .house import House
@@ -18,38 +18,48 @@ from .journal import Look
 def faults_of(house: House) -> set[tuple[str, frozenset[str]]]:
     """Return the kind and the places of each present fault."""
     network = house.network
+    down = [one for one in house.programs.values() if not one.is_running and one.place.name not in network.off]
     places = {
         "off": network.off,
+        "asleep": network.asleep,
         "slow": network.delay_s,
-        "down": [one.place.name for one in house.programs.values() if not one.is_running],
+        "killed": [one.place.name for one in down if one.was_killed],
+        "stopped": [one.place.name for one in down if not one.was_killed],
         "clock": [name for name, place in house.places.items() if place.clock_error_s],
         "disk": [name for name, node in house.nodes.items() if node.disk.failure is not None],
         "refuses": [name for name, device in house.devices.items() if device.refuses],
         "garbles": [name for name, device in house.devices.items() if device.garbles],
     }
-    cuts = {("cut", pair) for pair in network.cuts}
+    cuts = {("loud cut" if network.is_loud(pair) else "cut", pair) for pair in network.cuts}
     return cuts | {(kind, frozenset([name])) for kind, names in places.items() for name in names}
 
 
 async def open_errors(kv: Client) -> dict[str, ErrorRecord]:
     """Return the open errors, by their paths below ``@.errors``."""
     async with kv.tree(ERRORS) as rows:
-        records = {str(Path(row.path[len(ERRORS) :])): ErrorRecord.from_value(row.value) async for row in rows}
+        return _open_errors([row async for row in rows])
+
+
+def _open_errors(rows: Iterable[Reading]) -> dict[str, ErrorRecord]:
+    records = {str(Path(row.path[len(ERRORS) :])): ErrorRecord.from_value(row.value) for row in rows}
     return {path: record for path, record in records.items() if record is not None and record.is_open}
 
 
 async def look_at(house: House, host: str) -> Look:
     """Read all wired points and the errors at a host. Raises KvError."""
+    async with house.client(host) as kv, kv.tree() as rows:
+        readings = {row.path: row async for row in rows}
+        now = SYSTEM.now()
+    points = Points()
+    for path, reading in readings.items():
+        points.take(path, reading.value)
     paths = {text: Path.parse(text) for text in house.channels}
-    async with house.client(host) as kv:
-        points = await load_points(kv, paths.values())
-        readings = {text: await visible(kv, path) for text, path in paths.items()}
-        verdicts = {text: points.judge(path, readings[text], SYSTEM.now()) for text, path in paths.items()}
-        errors = await open_errors(kv)
+    verdicts = {text: points.judge(path, readings.get(path), now) for text, path in paths.items()}
+    errors = _open_errors(reading for path, reading in readings.items() if path.is_below(ERRORS))
     return Look(
-        anyio.current_time(),
+        house.age_s,
         host,
-        {text: reading.value for text, reading in readings.items() if reading is not None},
+        {text: readings[path].value for text, path in paths.items() if path in readings},
         frozenset(text for text, verdict in verdicts.items() if verdict.quality is Quality.FRESH),
         {path: f"{record.code}: {record.message}" for path, record in errors.items()},
     )

@@ -7,6 +7,7 @@ import random
 import shutil
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import closing, contextmanager
+from functools import partial
 from pathlib import Path as FilePath
 from typing import Any, Final
 
@@ -24,28 +25,32 @@ from kvnode.node.service import Node
 from kvnode.node.startup import listening, load_replica
 from kvnode.store.memory import MemoryDisk, MemoryStore
 
-from .network import HOST, OWNER, Network, Owner
+from .loop import VirtualLoop
+from .network import HOST, OWNER, Owner
 
 
 class Place:
     """A host or a device. `epoch_s` is the true time at which the event loop's clock shows 0."""
 
-    def __init__(self, name: str, network: Network, epoch_s: float, loop_time: Callable[[], float]) -> None:
+    def __init__(self, name: str, loop: VirtualLoop, epoch_s: float) -> None:
         self.name: Final = name
-        self.network: Final = network
-        self.port: Final = network.reserve(name)
+        self.network: Final = loop.network
+        self.port: Final = loop.network.reserve(name)
         self.address: Final = f"{HOST}:{self.port}"
         self.clock_error_s = 0.0
         """How far its clock is ahead."""
         self.boots = 0
         self._epoch_s: Final = epoch_s
-        self._loop_time: Final = loop_time
+        self._loop: Final = loop
 
     @contextmanager
     def running(self, name: str) -> Iterator[Owner]:
         """Run the block, and the tasks that it starts, as a new process at this place."""
         owner = Owner(name, self.name)
-        clock = Clock(lambda: self._epoch_s + self._loop_time() + self.clock_error_s, uptime=self._loop_time)
+        loop = self._loop
+        clock = Clock(
+            lambda: self._epoch_s + loop.now + self.clock_error_s, partial(loop.slept_s, self.name), lambda: loop.now
+        )
         token = OWNER.set(owner)
         try:
             with running_on(clock):
@@ -67,6 +72,11 @@ class Program:
         self._scope = anyio.CancelScope()
         self._ended = anyio.Event()
         self._ended.set()
+
+    @property
+    def was_killed(self) -> bool:
+        """Whether its last run was killed."""
+        return self._owner is not None and self._owner.is_dead
 
     async def main(self) -> None:
         """Do the program's work until cancelled."""

@@ -6,7 +6,7 @@ Each line is one step, and a line that begins with ``#`` is a comment. docs/how-
 from __future__ import annotations
 
 import re
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime
 from typing import Any, Final, TypeVar, cast
@@ -21,6 +21,7 @@ from kvnode.data.times import parse_duration
 from kvnode.data.yaml_text import native_documents
 
 from .controller import Controller
+from .devices import Device
 from .house import NOON, House, run_house
 from .journal import Command, Journal, Rule
 from .laws import COMMAND_AGE_S, Broken, broken_laws
@@ -46,6 +47,7 @@ _PARTS: Final = {
     "[": "(?:",
     "]": ")?",
 }
+Kinds = Mapping[str, Callable[[], AgentKind[Any]]]
 _Step = TypeVar("_Step", bound=Callable[..., Awaitable[None]])
 _STEPS: Final[list[tuple[re.Pattern[str], Callable[..., Awaitable[None]]]]] = []
 
@@ -57,17 +59,21 @@ class ScenarioError(AssertionError):
 class LawsBroken(ScenarioError):
     """The step ``check laws`` has failed."""
 
-    def __init__(self, broken: list[Broken]) -> None:
+    def __init__(self, broken: list[Broken], journal: Journal) -> None:
         super().__init__("\n".join(map(str, broken)))
         self.broken: Final = broken
+        self.journal: Final = journal
 
 
 class _Unmet(Exception):
     """An expectation is not met. The message says what was found."""
 
 
-def play(text: str, *, seed: int = 0, kinds: Mapping[str, Callable[[], AgentKind[Any]]] | None = None) -> Journal:
-    """Run a scenario, and return its record. `kinds` adds agent kinds that are not installed. Raises ScenarioError."""
+def play(text: str, *, seed: int = 0, kinds: Kinds | None = None, devices: Sequence[type[Device]] = ()) -> Journal:
+    """Run a scenario, and return its record. Raises ScenarioError.
+
+    `kinds` adds agent kinds that are not installed, and `devices` adds kinds of devices.
+    """
     stripped = enumerate((line.strip() for line in text.splitlines()), 1)
     lines = [(number, line) for number, line in stripped if line and not line.startswith("#")]
     start = NOON
@@ -79,7 +85,7 @@ def play(text: str, *, seed: int = 0, kinds: Mapping[str, Callable[[], AgentKind
             raise ScenarioError(f"line {number}: {line}: {error}") from None
 
     async def story(house: House) -> Journal:
-        player = _Player(house, kinds or {}, watches=any(line == CHECK for _, line in lines))
+        player = _Player(house, kinds or {}, devices, watches=any(line == CHECK for _, line in lines))
         for number, line in lines:
             try:
                 await player.take(line)
@@ -136,10 +142,11 @@ class _Listener(Program):
 class _Player:
     """Takes the steps. If it `watches`, it looks at the house at intervals, for the laws."""
 
-    def __init__(self, house: House, kinds: Mapping[str, Callable[[], AgentKind[Any]]], *, watches: bool) -> None:
+    def __init__(self, house: House, kinds: Kinds, devices: Sequence[type[Device]], *, watches: bool) -> None:
         self.journal: Final = Journal(house.channels)
         self._house: Final = house
         self._kinds: Final = kinds
+        self._devices: Final = {device.kind: device for device in devices}
         self._watches: Final = watches
         self._listeners: Final[dict[str, _Listener]] = {}
 
@@ -167,10 +174,10 @@ class _Player:
 
     @_step("device NAME NAME on NAME")
     async def _device(self, name: str, kind: str, host: str) -> None:
-        await self._house.add_device(name, kind, host)
+        await self._house.add_device(name, self._devices.get(kind, kind), host, self._kinds.get(kind))
         self.journal.kinds[name] = kind
 
-    @_step("(relay|action|contact|sensor|counter) NAME on NAME[ TEXT]")
+    @_step("(relay|action|setpoint|contact|sensor|counter) NAME on NAME[ TEXT]")
     async def _wire(self, role: str, path: str, device: str, attributes: str | None) -> None:
         await self._house.wire(cast("Role", role), path, device, _value(attributes or "{}"))
 
@@ -189,6 +196,10 @@ class _Player:
     async def _follows(self, output: str, source: str) -> None:
         entry = {"while": "input", "stale": "keep", "do": {output: True}, "else": {output: False}}
         await self._add_rule(Rule("follows", output, source), entry)
+
+    @_step("rule NAME copies NAME")
+    async def _copies(self, output: str, source: str) -> None:
+        await self._add_rule(Rule("copies", output, source), {"when": "input", "do": {output: {"expr": "value"}}})
 
     @_step("rule NAME is locked while NAME")
     async def _locked(self, output: str, source: str) -> None:
@@ -240,6 +251,7 @@ class _Player:
     async def _look(self) -> None:
         """Look from each running host in turn."""
         hosts = [host for host, node in self._house.nodes.items() if node.is_running]
+        hosts = [host for host in hosts if host not in self._house.network.asleep]
         if hosts:
             with suppress(KvError):
                 self.journal.looks.append(await look_at(self._house, hosts[len(self.journal.looks) % len(hosts)]))
@@ -267,22 +279,20 @@ class _Player:
     async def _set(self, path: str, text: str, lease: str | None, host: str | None) -> None:
         value, ttl = _value(text), parse_duration(lease) if lease else None
         async with self._house.client(host) as kv:
-            self.journal.commands.append(
-                Command(anyio.current_time(), "lease" if ttl else "set", path, value, ttl or 0)
-            )
+            self.journal.commands.append(Command(self._house.age_s, "lease" if ttl else "set", path, value, ttl or 0))
             await kv.command(path, value, ttl=ttl)
 
     @_step("hold NAME TEXT for TIME[ on NAME]")
     async def _hold(self, path: str, text: str, length: str, host: str | None) -> None:
         value, seconds = _value(text), parse_duration(length)
         async with self._house.client(host) as kv:
-            self.journal.commands.append(Command(anyio.current_time(), "hold", path, value, seconds))
+            self.journal.commands.append(Command(self._house.age_s, "hold", path, value, seconds))
             await kv.hold(path, value, seconds)
 
     @_step("release NAME[ on NAME]")
     async def _release(self, path: str, host: str | None) -> None:
         async with self._house.client(host) as kv:
-            self.journal.commands.append(Command(anyio.current_time(), "release", path))
+            self.journal.commands.append(Command(self._house.age_s, "release", path))
             await kv.release(path)
 
     @_step("send NAME TEXT[ on NAME]")
@@ -311,6 +321,7 @@ class _Player:
     @_step("(stop|kill|start|restart) NAME")
     async def _control(self, verb: str, name: str) -> None:
         program = self._house.program(name)
+        self._house.wake(program.place.name)
         if verb == "kill":
             program.kill()
         elif verb != "start":
@@ -325,6 +336,13 @@ class _Player:
             self._house.power_off(name)
         else:
             await self._house.power_on(name)
+
+    @_step("(suspend|wake) NAME")
+    async def _sleep(self, verb: str, host: str) -> None:
+        if verb == "suspend":
+            self._house.suspend(host)
+        else:
+            self._house.wake(host)
 
     @_step("disk of NAME is (full|free)")
     async def _disk(self, host: str, state: str) -> None:
@@ -426,8 +444,8 @@ class _Player:
         ends += [anyio.current_time() + rule.seconds for rule in journal.rules]
         await self._run_until(max([anyio.current_time(), *ends]) + QUIET_S)
         for path, channel in journal.channels.items():
-            if channel.role in ("relay", "action") and "turn" not in channel.attributes:
+            if channel.role in ("relay", "action", "setpoint") and "turn" not in channel.attributes:
                 journal.outcomes[path] = await self._outcome(path)
         journal.dials, journal.end = dict(self._house.network.dials), anyio.current_time()
         if broken := broken_laws(journal):
-            raise LawsBroken(broken)
+            raise LawsBroken(broken, journal)

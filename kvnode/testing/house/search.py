@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from typing import Final
+from typing import Final, NamedTuple
 
+from .journal import Fault
 from .laws import Broken
 from .scenario import LawsBroken, ScenarioError, play
 
@@ -12,17 +13,28 @@ _KEPT: Final = ("hosts ", "agent ", "check ", "run 16 s")
 """Without these lines, laws break for a dull reason: there are no rules, or the house has not started."""
 
 
-def breaches(text: str, seed: int = 0) -> list[Broken]:
-    """Play a scenario, and return the laws that it breaks. Raises ScenarioError if one of its steps fails."""
+class Trial(NamedTuple):
+    """The laws that a run has broken, and its faults. After a crash, these are not known."""
+
+    broken: list[Broken]
+    faults: list[Fault]
+
+
+def judge(text: str, seed: int = 0) -> Trial:
+    """Play a scenario. Raises ScenarioError if one of its steps fails."""
     try:
-        play(text, seed=seed)
+        return Trial([], play(text, seed=seed).faults)
     except LawsBroken as error:
-        return error.broken
+        return Trial(error.broken, error.journal.faults)
     except ScenarioError:
         raise
     except Exception as error:  # from a node, an agent or a device
-        return [Broken(NO_CRASH, repr(error))]
-    return []
+        return Trial([Broken(NO_CRASH, repr(error))], [])
+
+
+def breaches(text: str, seed: int = 0) -> list[Broken]:
+    """Play a scenario, and return the laws that it breaks. Raises ScenarioError if one of its steps fails."""
+    return judge(text, seed).broken
 
 
 def shrink(text: str, law: str, seed: int = 0, budget: int = 60) -> str:

@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import Any, Literal, NamedTuple
 
-Role = Literal["relay", "action", "contact", "sensor", "counter"]
-"""Outputs are a `relay`, or an `action` such as a door opener. Inputs are true or false, a number, or pulses."""
+Role = Literal["relay", "action", "setpoint", "contact", "sensor", "counter"]
+"""Outputs are a `relay`, an `action` such as a door opener, or a numeric `setpoint`. The others are inputs."""
 Cause = Literal["agent", "hand", "power"]
 
 

@@ -1,0 +1,136 @@
+"""An MQTT device, and the broker that it uses."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any, Final
+
+import anyio
+
+from kvnode.transport.address import parse_address
+
+from .devices import POLL_S, STALE_AFTER_S, Device
+from .network import HOST
+from .programs import Place, Program
+from .wiring import Channel, Role
+
+if TYPE_CHECKING:
+    from kvagents.mqtt.io.client import MqttClient
+
+KEEP_ALIVE_S: Final = 10
+REDIAL_S: Final = 5
+_MQTT_3_1_1: Final = 4
+
+
+class BrokerProgram(Program):
+    """``kv mqtt serve`` on a host."""
+
+    def __init__(self, name: str, place: Place) -> None:
+        super().__init__(f"broker/{name}@{place.name}", place)
+        self.address: Final = parse_address(f"{HOST}:{place.network.reserve(place.name)}")
+        self._broker_name: Final = name
+
+    async def main(self) -> None:
+        """Run the broker."""
+        from kvagents.mqtt.io import listeners, serve
+
+        await serve.serve(serve.Options([listeners.Place(self.address)], [self.place.address], name=self._broker_name))
+
+
+class Mqtt(Device):
+    """Like a Tasmota plug: channel N retains its state at ``NAME/N``, and takes commands at ``NAME/N/set``.
+
+    The device's will says that it is offline. It has a broker of its own, on its agent's host.
+    """
+
+    kind = "mqtt"
+    roles = ("relay", "action", "contact", "sensor")
+    _broker: BrokerProgram
+
+    def __init__(self, place: Place) -> None:
+        super().__init__(place)
+        self._online: Final = f"{self.name}/online"
+        self._unsent: list[Channel] = []
+        self._news = anyio.Event()
+
+    def servers(self, host: Place) -> list[Program]:
+        """Return its broker."""
+        self._broker = BrokerProgram(self.name, host)
+        return [self._broker]
+
+    def agent_entry(self) -> dict[str, Any]:
+        """Return the entry of its agent."""
+        return {"discovery": False}
+
+    def entry(self, channel: Channel) -> dict[str, Any]:
+        """Return the entry of a topic."""
+        topic = f"{self.name}/{channel.number}"
+        read = {"topic": topic, "available": self._online, "dest": channel.path}
+        write = {"command_topic": f"{topic}/set", "src": True}
+        if channel.role == "action":
+            return write | {"state": channel.path, "action": True}
+        if channel.role == "sensor":
+            return read | {"kind": "temperature", "stale_after": STALE_AFTER_S}
+        return read | write if channel.role == "relay" else read
+
+    def wire(self, path: str, role: Role, attributes: Mapping[str, Any]) -> Channel:
+        """Add a channel, and publish its state."""
+        channel = super().wire(path, role, attributes)
+        self._report(channel)
+        return channel
+
+    async def turn(self, channel: Channel, value: Any) -> None:
+        """Change a value, and publish it."""
+        await super().turn(channel, value)
+        self._report(channel)
+
+    async def main(self) -> None:
+        """Stay connected to the broker."""
+        from kvagents.mqtt.codec import Connect, Will
+        from kvagents.mqtt.io.client import ClientError, connected
+
+        will = Will(self._online, b"offline", retain=True)
+        hello = Connect(_MQTT_3_1_1, self.name, keep_alive=KEEP_ALIVE_S, will=will)
+        while True:
+            with suppress(ClientError):
+                async with connected(self._broker.address, hello) as client, anyio.create_task_group() as tasks:
+                    tasks.start_soon(self._publish, client)
+                    async for message in client.messages:
+                        self._obey(self.channels[int(message.topic.split("/")[1])], json.loads(message.payload))
+                    tasks.cancel_scope.cancel()
+            await anyio.sleep(REDIAL_S)
+
+    def _obey(self, channel: Channel, value: Any) -> None:
+        if not self.refuses:
+            self.record(channel, value, "agent")
+            self._report(channel)
+
+    def _report(self, channel: Channel) -> None:
+        self._unsent.append(channel)
+        self._news.set()
+
+    async def _publish(self, client: MqttClient) -> None:
+        """Publish all states, then each change, and the sensors at intervals."""
+        from kvagents.mqtt.codec import Publish, Subscription
+        from kvagents.mqtt.io.client import ClientError
+
+        async def publish(channels: list[Channel]) -> None:
+            for channel in channels:
+                is_garbled = self.garbles and channel.role == "sensor"
+                payload = b"nan" if is_garbled else json.dumps(channel.value).encode()
+                await client.publish(Publish(f"{self.name}/{channel.number}", payload, retain=True))
+
+        with suppress(ClientError):
+            await client.subscribe([Subscription(f"{self.name}/+/set")])
+            self._unsent = []
+            await publish(self.channels)
+            await client.publish(Publish(self._online, b"online", retain=True))
+            while True:
+                with anyio.move_on_after(POLL_S):
+                    while True:
+                        unsent, self._unsent, self._news = self._unsent, [], anyio.Event()
+                        await publish(unsent)
+                        await self._news.wait()
+                await publish([channel for channel in self.channels if channel.role == "sensor"])
