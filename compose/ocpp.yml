@@ -1,5 +1,14 @@
-# The OCPP agent. For real wallboxes, publish port 8887 and add --secrets FILE with their passwords.
+# A simulated wallbox, and the OCPP agent that it dials. The wallbox makes up the password that they share.
+# For real wallboxes, publish port 8887, and mount a secrets file with their passwords in place of that volume.
 services:
+  ocpp-wallbox:
+    profiles: [ocpp]
+    image: kvnode-ocpp:local
+    entrypoint: [/opt/kvnode/bin/python, -m, kvagents.ocpp.simulated, --host, ocpp, --secrets, /var/lib/kvnode/secrets.yaml]
+    volumes: ["ocpp-secrets:/var/lib/kvnode"]
+    restart: unless-stopped
+    networks: [cluster]
+
   ocpp:
     profiles: [ocpp]
     build:
@@ -7,7 +16,12 @@ services:
       target: agent
       args: {KIND: ocpp}
     image: kvnode-ocpp:local
-    command: [agent, run, ocpp, house, --node, "attic:27590", --listen, "0.0.0.0:8887", --dest, home]
-    depends_on: [attic]
+    command: [agent, run, ocpp, house, --node, "attic:27590", --listen, "0.0.0.0:8887", --id, garage, --dest, home.car,
+              --secrets, /var/lib/kvnode/secrets.yaml]
+    volumes: ["ocpp-secrets:/var/lib/kvnode"]
+    depends_on: [attic, ocpp-wallbox]
     restart: unless-stopped
     networks: [cluster]
+
+volumes:
+  ocpp-secrets:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from contextlib import AbstractAsyncContextManager
+from functools import partial
 from typing import Any, ClassVar, Final
 
 import anyio
@@ -18,6 +19,7 @@ from kvagents.framework.planning.config import Config, Plan
 from kvagents.framework.planning.schema_check import checker_for
 from kvagents.framework.readings.feed import Feed
 from kvagents.framework.running.connection import Connection
+from kvagents.framework.running.machine import Machine
 from kvagents.ocpp.box import Box
 from kvagents.ocpp.bus import Server, serve
 from kvagents.ocpp.config import LIVE, MAX_CURRENT, MIN_CURRENT, PORT, Charger, listen_address, read_charger
@@ -40,6 +42,9 @@ class Ocpp(AgentKind[Charger]):
     options: ClassVar[tuple[Option, ...]] = (
         Option("listen", "HOST:PORT", "the address that wallboxes dial", lambda text: str(listen_address(text))),
         Option("dest", "PATH", "write values below this path", path_text),
+        Option("id", "ID", "the charge point ID, if there is only one wallbox"),
+        Option("certfile", "FILE", "serve TLS with this certificate chain, in PEM format", local=True),
+        Option("keyfile", "FILE", "its private key, unless that is in the same file", local=True),
     )
 
     def plan(self, config: Config) -> Plan[Charger]:
@@ -48,9 +53,9 @@ class Ocpp(AgentKind[Charger]):
         volatile = (f"{Pattern.exact(spec.dest / kind).text}.#" for spec in plan.bindings.values() for kind in LIVE)
         return Plan(plan.bindings, plan.problems, tuple(volatile))
 
-    def flows(self, spec: Charger) -> tuple[Input | Output, ...]:
+    def flows(self, spec: Charger) -> tuple[Input | Output | None, ...]:
         """The parts that every wallbox has. Others are declared when it sends them."""
-        return (*map(spec.input, ("state", "connected", "power")), spec.output)
+        return (*map(spec.input, ("state", "connected", "power")), spec.output, spec.phases_output)
 
     def bus(self, spec: Charger) -> Path:
         """The listening port."""
@@ -61,15 +66,17 @@ class Ocpp(AgentKind[Charger]):
         """The server."""
         return Connection(spec.server / "listen", spec.listen)
 
-    def open(self, connection: Connection) -> AbstractAsyncContextManager[Server]:
+    def open_with(self, connection: Connection, machine: Machine) -> AbstractAsyncContextManager[Server]:
         """Start the server."""
         assert isinstance(connection.spec, Address)
-        return serve(connection.spec)
+        return serve(connection.spec, machine.options.get("certfile"), machine.options.get("keyfile"))
 
     async def run(self, path: Path, spec: Charger, link: Link) -> None:
         """Serve one wallbox until it hangs up."""
         password = link.machine.secret(spec.id).get("password")
-        if not isinstance(password, str) or not password:
+        if password is not None and not isinstance(password, str):
+            raise Failed("secrets", f"put the password of {spec.id} in quotes")
+        if not password:
             raise Failed("secrets", f'the secrets file needs a line such as {spec.id}: {{password: "..."}}')
         server: Server = link.shared
         box = await server.box(spec, password, link)
@@ -89,7 +96,8 @@ class _Attendant:
         self._box: Final = box
         self._link: Final = link
         self._feeds: Final = {part: Feed(link, charger.input(part)) for part in ("state", "connected", "power")}
-        self._current: float | None = None
+        self._current = charger.safe_current
+        self._phases: int | None = None
         self._setting: Final = anyio.Lock()
 
     async def report(self) -> None:
@@ -119,7 +127,9 @@ class _Attendant:
         self._link.up()
         self._link.works(self._charger.path)
         async with anyio.create_task_group() as tasks:
-            tasks.start_soon(lambda: drive(self._link, self._charger.output, self._apply, resume=True))
+            if self._charger.phases_output is not None:
+                tasks.start_soon(partial(drive, self._link, self._charger.phases_output, self._switch, resume=True))
+            tasks.start_soon(partial(drive, self._link, self._charger.output, self._apply, resume=True))
             await anyio.sleep(BOOT_S)
             while True:
                 await self._renew()
@@ -131,19 +141,28 @@ class _Attendant:
             raise Failed("bad_value", f"expected a current from 0 to {MAX_CURRENT} A, not {shown(value)}")
         current = round(current, 1) if current >= MIN_CURRENT else 0
         async with self._setting:
-            await self._set(current)
+            await self._set(current, self._phases)
         return current
+
+    async def _switch(self, value: Any) -> int:
+        if isinstance(value, bool) or value not in (1, 3):
+            raise Failed("bad_value", f"expected 1 or 3 phases, not {shown(value)}")
+        if not self._box.can_switch_phases:
+            raise Failed("rejected", f"{self._box.id} says that it cannot switch phases; remove switch_phases")
+        async with self._setting:
+            await self._set(self._current, int(value))
+        return int(value)
 
     async def _renew(self) -> None:
         async with self._setting:
             try:
-                await self._set(self._charger.safe_current if self._current is None else self._current)
+                await self._set(self._current, self._phases)
             except Failed as error:
                 self._condition("safe_current", error.message, Severity.ERROR)
 
-    async def _set(self, current: float) -> None:
-        await self._box.set_limit(current)
-        self._current = current
+    async def _set(self, current: float, phases: int | None) -> None:
+        await self._box.set_limit(current, phases)
+        self._current, self._phases = current, phases
         warning = f"{self._box.id} takes no timed profile, so it keeps its last limit if the agent is gone"
         self._condition("safe_current", "" if self._box.has_time_out else warning, Severity.WARNING)
 

@@ -35,6 +35,7 @@ SAMPLE_S: Final = 10
 VOLTAGE: Final = 230
 OWN_TAG: Final = "kvnode"
 RATE_UNIT: Final = "ChargingScheduleAllowedChargingRateUnit"
+PHASE_SWITCH: Final = "ConnectorSwitch3to1PhaseSupported"
 
 
 class Socket:
@@ -69,6 +70,8 @@ class Box(ChargePoint):  # type: ignore[misc]  # the library ships no types
         self.closed: Final = anyio.Event()
         self.has_time_out = True
         """False if it takes only profiles that last for ever."""
+        self.can_switch_phases = True
+        """False if it says that it cannot. Many boxes that can do not say so."""
         self._unit = "A"
         self._calls = 0
 
@@ -82,22 +85,26 @@ class Box(ChargePoint):  # type: ignore[misc]  # the library ships no types
 
     async def set_up(self) -> None:
         """Ask for its state and for regular readings. A box may refuse any of this."""
-        reply = await self._ask(call.GetConfiguration(key=[RATE_UNIT]))
-        for entry in getattr(reply, "configuration_key", None) or ():
-            if entry.get("key") == RATE_UNIT and str(entry.get("value")).strip().lower() in ("power", "w"):
-                self._unit = "W"
+        if await self._setting(RATE_UNIT) in ("power", "w"):
+            self._unit = "W"
+        if self.charger.phases_output is not None:
+            self.can_switch_phases = await self._setting(PHASE_SWITCH) != "false"
         await self._accepts(call.TriggerMessage("StatusNotification", self.charger.connector))
         await self._accepts(call.ChangeConfiguration("MeterValueSampleInterval", str(SAMPLE_S)))
         for count in range(len(MEASURANDS), 0, -1):
             if await self._accepts(call.ChangeConfiguration("MeterValuesSampledData", ",".join(MEASURANDS[:count]))):
                 break
 
-    async def set_limit(self, current: float) -> None:
-        """Offer this current until the time-out, and the safe current after it. Raises :class:`Failed`."""
+    async def set_limit(self, current: float, phases: int | None = None) -> None:
+        """Offer this current until the time-out, and the safe current after it. Raises :class:`Failed`.
+
+        The `phases` stay after the time-out, so that the contactor is not switched under load.
+        """
         charger, unit = self.charger, self._unit
-        factor = VOLTAGE * charger.phases if unit == "W" else 1
-        timed = timed_profile(current * factor, charger.safe_current * factor, unit, SYSTEM.now(), charger.timeout_s)
-        for profile in (timed, lasting_profile(current * factor, unit)):
+        factor = VOLTAGE * (phases or charger.phases) if unit == "W" else 1
+        limit, safe = current * factor, charger.safe_current * factor
+        timed = timed_profile(limit, safe, unit, SYSTEM.now(), charger.timeout_s, phases=phases)
+        for profile in (timed, lasting_profile(limit, unit, phases=phases)):
             if await self._accepts(call.SetChargingProfile(charger.connector, profile)):
                 self.has_time_out = profile is timed
                 return
@@ -106,6 +113,14 @@ class Box(ChargePoint):  # type: ignore[misc]  # the library ships no types
     async def start_charging(self) -> None:
         """Start a transaction, for a box that waits for a card."""
         await self._accepts(call.RemoteStartTransaction(OWN_TAG, self.charger.connector))
+
+    async def _setting(self, key: str) -> str:
+        """One of its configuration keys in lower case, or an empty string."""
+        reply = await self._ask(call.GetConfiguration(key=[key]))
+        for entry in getattr(reply, "configuration_key", None) or ():
+            if entry.get("key") == key:
+                return str(entry.get("value")).strip().lower()
+        return ""
 
     async def _accepts(self, request: object) -> bool:
         return getattr(await self._ask(request), "status", None) in ("Accepted", "RebootRequired")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hmac
+import ssl
 from base64 import b64decode
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
@@ -21,6 +22,7 @@ from kvnode.client import Address
 MAX_MESSAGE_BYTES: Final = 1 << 16
 PING_S: Final = 30.0
 CLOSE_S: Final = 0.5
+RELOAD_S: Final = 3600.0
 
 
 class Berth:
@@ -100,21 +102,52 @@ def _is_authorised(request: web.BaseRequest, id: str, password: str) -> bool:
         given = b64decode(encoded)
     except ValueError:
         return False
-    return scheme.lower() == "basic" and hmac.compare_digest(given, f"{id}:{password}".encode())
+    keys = [password.encode()]
+    with suppress(ValueError):  # OCPP 1.6 has the box decode its AuthorizationKey from hexadecimal
+        keys.append(bytes.fromhex(password))
+    return scheme.lower() == "basic" and any(hmac.compare_digest(given, f"{id}:".encode() + key) for key in keys if key)
+
+
+def _tls_context(certfile: str, keyfile: str | None) -> ssl.SSLContext:
+    context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
+    try:
+        context.load_cert_chain(certfile, keyfile, password=lambda: "")  # never prompt
+    except OSError as error:
+        reason = (
+            "expected a certificate and its key in PEM format" if isinstance(error, ssl.SSLError) else error.strerror
+        )
+        files = f"{certfile} and {keyfile}" if keyfile else certfile
+        raise Failed("secrets", f"cannot use {files}: {reason}") from None
+    return context
+
+
+async def _follow_renewals(context: ssl.SSLContext, certfile: str, keyfile: str | None) -> None:
+    while True:
+        await anyio.sleep(RELOAD_S)
+        with suppress(Failed, OSError):  # the files may be half written
+            _tls_context(certfile, keyfile)
+            context.load_cert_chain(certfile, keyfile, password=lambda: "")
 
 
 @asynccontextmanager
-async def serve(address: Address) -> AsyncIterator[Server]:
-    """Listen until the block ends. Raises :class:`Failed`."""
+async def serve(address: Address, certfile: str | None = None, keyfile: str | None = None) -> AsyncIterator[Server]:
+    """Listen until the block ends; with `certfile`, for TLS only. Raises :class:`Failed`."""
+    if keyfile and not certfile:
+        raise Failed("secrets", "keyfile needs a certfile")
+    context = _tls_context(certfile, keyfile) if certfile else None
     server = Server()
     runner = web.ServerRunner(web.Server(server.handle, access_log=None), shutdown_timeout=CLOSE_S)
     await runner.setup()
     try:
         try:
-            await web.TCPSite(runner, address.host, address.port).start()
+            await web.TCPSite(runner, address.host, address.port, ssl_context=context).start()
         except OSError as error:
             raise Failed("unreachable", f"cannot listen on {address}: {error.strerror}") from None
-        yield server
+        async with anyio.create_task_group() as tasks:
+            if context is not None and certfile:
+                tasks.start_soon(_follow_renewals, context, certfile, keyfile)
+            yield server
+            tasks.cancel_scope.cancel()
     finally:
         server.hang_up()
         with anyio.CancelScope(shield=True):

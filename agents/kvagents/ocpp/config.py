@@ -47,6 +47,7 @@ class Charger:
     phases: int
     remote_start: bool
     tags: tuple[str, ...] | None
+    phases_output: Output | None = None
 
     def input(self, part: str) -> Input:
         """The flow of one reading, such as ``current.l1``."""
@@ -103,4 +104,13 @@ def read_charger(config: Config, path: Path) -> Charger | None:
         phases=given.get("phases", 3),
         remote_start=given.get("remote_start", False),
         tags=tuple(tag.upper() for tag in given["tags"]) if "tags" in given else None,
+        phases_output=_phases_output(path, dest) if given.get("switch_phases") else None,
+    )
+
+
+def _phases_output(path: Path, dest: Path) -> Output:
+    """It has no fail-safe value, because the safe current is safe on any number of phases."""
+    state, details = dest / "phases", Details(1, 3, PartOf(dest, "charger"))
+    return Output(
+        path / "phases", state / "set", state, IDENTITY, read_rules({"restore": True}), None, "count", None, details
     )

@@ -54,20 +54,24 @@ def _maps(value: object) -> list[dict[str, Any]]:
     return [one for one in value if isinstance(one, dict)] if isinstance(value, list) else []
 
 
-def timed_profile(limit: float, safe: float, unit: str, now: datetime, lasts_s: float) -> dict[str, Any]:
+def timed_profile(
+    limit: float, safe: float, unit: str, now: datetime, lasts_s: float, *, phases: int | None = None
+) -> dict[str, Any]:
     """A profile that the box itself ends: `limit` for `lasts_s`, and `safe` from then on."""
     start = now - timedelta(seconds=CLOCK_MARGIN_S)
     periods = {0: limit, CLOCK_MARGIN_S + round(lasts_s): safe}
-    return _profile("Absolute", unit, periods, start_schedule=time_text(start))
+    return _profile("Absolute", unit, periods, phases, start_schedule=time_text(start))
 
 
-def lasting_profile(limit: float, unit: str) -> dict[str, Any]:
+def lasting_profile(limit: float, unit: str, *, phases: int | None = None) -> dict[str, Any]:
     """The simplest profile, for boxes that take no other."""
-    return _profile("Relative", unit, {0: limit})
+    return _profile("Relative", unit, {0: limit}, phases)
 
 
-def _profile(kind: str, unit: str, periods: dict[int, float], **schedule: str) -> dict[str, Any]:
+def _profile(kind: str, unit: str, periods: dict[int, float], phases: int | None, **schedule: str) -> dict[str, Any]:
     steps = [{"start_period": start_s, "limit": round(limit, 1)} for start_s, limit in periods.items()]
+    if phases is not None:
+        steps = [step | {"number_phases": phases} for step in steps]
     return {
         "charging_profile_id": PROFILE_ID,
         "stack_level": 0,

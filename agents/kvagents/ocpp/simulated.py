@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import sys
 from base64 import b64encode
 from collections.abc import Sequence
@@ -9,6 +10,7 @@ from contextlib import suppress
 from datetime import datetime
 from functools import partial
 from pathlib import Path
+from secrets import token_urlsafe
 from typing import Any, Final
 from urllib.parse import quote
 
@@ -25,6 +27,7 @@ from kvagents.ocpp.box import VOLTAGE, Socket, library_log
 from kvagents.ocpp.config import PORT
 from kvagents.ocpp.messages import SUBPROTOCOL, time_text
 from kvnode.data.clock import SYSTEM
+from kvnode.data.private_files import write_private
 
 RATED_A: Final = 16.0
 
@@ -48,6 +51,13 @@ class Wallbox:
         elapsed_s = (now - datetime.fromisoformat(start)).total_seconds() if start else 0
         begun = [one for one in self.schedule["charging_schedule_period"] if one["start_period"] <= elapsed_s]
         return min(float(begun[-1]["limit"]), RATED_A) if begun else RATED_A
+
+    @property
+    def phases(self) -> int:
+        """The number of phases that its profile allows."""
+        if self.schedule is None:
+            return 3
+        return int(self.schedule["charging_schedule_period"][0].get("number_phases", 3))
 
     async def run(self, host: str, port: int) -> None:
         """Keep dialling until cancelled."""
@@ -79,16 +89,20 @@ class _Call(ChargePoint):  # type: ignore[misc]  # the library ships no types
             await self.call(call.BootNotification("simulated", "kvnode"))
             while True:
                 current = box.limit(SYSTEM.now())
-                power, state = 3 * VOLTAGE * current, "Charging" if current else "SuspendedEVSE"
+                power, state = box.phases * VOLTAGE * current, "Charging" if current else "SuspendedEVSE"
                 box.energy_wh += power * box.every_s / 3600
                 if state != self._state:
                     self._state = state
                     await self.call(call.StatusNotification(1, "NoError", state))
+                currents = {f"L{n}": current if n <= box.phases else 0 for n in (1, 2, 3)}
                 samples = [
                     {"value": f"{box.energy_wh:.0f}"},
                     {"value": str(box.soc), "measurand": "SoC"},
                     {"value": f"{power:.0f}", "measurand": "Power.Active.Import"},
-                    *({"value": str(current), "measurand": "Current.Import", "phase": f"L{n}"} for n in (1, 2, 3)),
+                    *(
+                        {"value": str(amps), "measurand": "Current.Import", "phase": phase}
+                        for phase, amps in currents.items()
+                    ),
                 ]
                 await self.call(call.MeterValues(1, [{"timestamp": time_text(SYSTEM.now()), "sampled_value": samples}]))
                 await anyio.sleep(box.every_s)
@@ -104,7 +118,16 @@ class _Call(ChargePoint):  # type: ignore[misc]  # the library ships no types
         return call_result.TriggerMessage("Accepted")
 
 
+def _make_secrets(file: Path, id: str) -> None:
+    try:
+        write_private(file, json.dumps({id: {"password": token_urlsafe(15)}}).encode())
+    except OSError as error:
+        raise Failed("secrets", f"cannot write {file}: {error.strerror}") from None
+
+
 async def _run(id: str, secrets: Path, host: str, port: int) -> None:
+    if not await anyio.Path(secrets).exists():
+        _make_secrets(secrets, id)
     password = Machine(secrets.parent, secrets).secret(id).get("password")
     if password is None:
         raise Failed("secrets", f"{secrets} has no password for {id}")
@@ -117,7 +140,9 @@ def main(argv: Sequence[str] | None = None) -> int:
     """Run until interrupted, and return the exit status."""
     parser = simulator_parser("ocpp", __doc__, PORT, "the agent's port")
     parser.add_argument("--id", default="garage", help="charge point ID (default: %(default)s)")
-    parser.add_argument("--secrets", type=Path, required=True, help="a secrets file with its password")
+    parser.add_argument(
+        "--secrets", type=Path, required=True, help="a secrets file; made with a random password if missing"
+    )
     args = parser.parse_args(argv)
     return run_simulator(partial(_run, args.id, args.secrets), args)
 

@@ -2,6 +2,7 @@
 
 import json
 import os
+import subprocess
 from contextlib import asynccontextmanager
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
@@ -11,7 +12,10 @@ import pytest
 from anyio.streams.buffered import BufferedByteReceiveStream
 
 from kvagents.energy.ems.agent import Ems
+from kvagents.framework.errors import Failed
 from kvagents.ocpp.agent import Ocpp
+from kvagents.ocpp.bus import serve
+from kvagents.ocpp.config import listen_address
 from kvagents.ocpp.messages import readings_of, timed_profile
 from kvagents.ocpp.simulated import Wallbox
 from kvnode.cli.ports import free_port
@@ -27,21 +31,23 @@ def anyio_backend():
 
 
 @asynccontextmanager
-async def central_system(node, folder, dest, **attributes):
+async def central_system(node, folder, dest, options=None, **attributes):
     secrets, port = folder / "secrets.yaml", free_port()
-    secrets.write_text("garage: {password: sesame}")
+    secrets.write_text("garage: {password: c0ffee}")
     secrets.chmod(0o600)
     entries = {"": {"listen": f"127.0.0.1:{port}"}, "box": {"id": "garage", "dest": dest, **attributes}}
-    async with live_agent(Ocpp(), node, entries, {"data": str(folder)}) as agent:
+    async with live_agent(Ocpp(), node, entries, {"data": str(folder), **(options or {})}) as agent:
         await agent.error("box", "unreachable")
         yield agent, port
 
 
 @asynccontextmanager
-async def independent_wallbox(port, password):
-    """Yields a function that waits for the next line with a key."""
+async def independent_wallbox(port, password, authority):
+    """Yields a function that waits for the next line with a key. The wallbox decodes its password from hexadecimal."""
     environ = {**os.environ, "NODE_PATH": f"{MODULES}:{os.environ.get('NODE_PATH', '')}", "PASSWORD": password}
-    async with await anyio.open_process(["node", HERE / "wallbox.js", str(port)], env=environ, stderr=None) as process:
+    environ["NODE_EXTRA_CA_CERTS"] = authority
+    command = ["node", HERE / "wallbox.js", f"wss://127.0.0.1:{port}/ocpp"]
+    async with await anyio.open_process(command, env=environ, stderr=None) as process:
         lines = BufferedByteReceiveStream(process.stdout)
 
         async def printed(key):
@@ -57,15 +63,25 @@ async def independent_wallbox(port, password):
                 process.kill()
 
 
+@pytest.fixture
+def tls(tmp_path):
+    command = (
+        "openssl req -x509 -newkey ed25519 -nodes -subj /CN=t -addext subjectAltName=IP:127.0.0.1 -keyout k -out c"
+    )
+    subprocess.run(command.split(), cwd=tmp_path, check=True, capture_output=True)
+    return {"certfile": str(tmp_path / "c"), "keyfile": str(tmp_path / "k")}
+
+
 @pytest.mark.anyio
 @pytest.mark.integration
-@pytest.mark.needs("node")
-async def test_a_session_with_a_strict_wallbox_of_another_make(node, tmp_path):
-    async with central_system(node, tmp_path, "strict", remote_start=True, tags=["CAFE"]) as (agent, port):
-        async with independent_wallbox(port, "wrong") as printed:
+@pytest.mark.needs("node", "openssl")
+async def test_a_session_over_tls_with_a_strict_wallbox_of_another_make(node, tmp_path, tls):
+    attributes = {"remote_start": True, "tags": ["CAFE"], "switch_phases": True}
+    async with central_system(node, tmp_path, "strict", tls, **attributes) as (agent, port):
+        async with independent_wallbox(port, "decade", tls["certfile"]) as printed:
             assert await printed("refused") == 401
             await agent.until(f"@.errors.{agent.place}.box", lambda error: "password" in error["message"])
-        async with independent_wallbox(port, "sesame") as printed:
+        async with independent_wallbox(port, "c0ffee", tls["certfile"]) as printed:
             assert (await printed("stranger"))["idTagInfo"]["status"] == "Invalid"
             assert (await printed("started"))["idTagInfo"]["status"] == "Accepted"
             await agent.until("strict.power", 4600)
@@ -77,7 +93,22 @@ async def test_a_session_with_a_strict_wallbox_of_another_make(node, tmp_path):
                 schedule = (await printed("profile"))["chargingSchedule"]
                 limits = [period["limit"] for period in schedule["chargingSchedulePeriod"]]
             assert schedule["chargingRateUnit"] == "W"
+            assert (await agent.kv.command("strict.phases", 1, timeout=30)).is_carried_out
+            periods = (await printed("profile"))["chargingSchedule"]["chargingSchedulePeriod"]
+            while "numberPhases" not in periods[0]:
+                periods = (await printed("profile"))["chargingSchedule"]["chargingSchedulePeriod"]
+            assert [(one["limit"], one["numberPhases"]) for one in periods] == [(2369, 1), (1380, 1)]
+            assert not (await agent.kv.command("strict.phases", 2, timeout=30)).is_carried_out
         await agent.error("box", "unreachable")
+
+
+@pytest.mark.anyio
+async def test_a_certificate_that_cannot_be_used_opens_no_port(tmp_path):
+    (tmp_path / "text").write_text("no certificate")
+    for name, reason in (("text", "PEM format"), ("missing", "No such file")):
+        with pytest.raises(Failed, match=reason):
+            async with serve(listen_address(f"127.0.0.1:{free_port()}"), str(tmp_path / name)):
+                pass
 
 
 @pytest.mark.anyio
@@ -89,7 +120,7 @@ async def test_ems_drives_the_wallbox_which_is_safe_when_ems_ends(node, tmp_path
         "car": {"type": "car", "at": "driven", "mode": "fast", "max_current": 11},
     }
     async with central_system(node, tmp_path, "driven") as (agent, port), anyio.create_task_group() as tasks:
-        tasks.start_soon(Wallbox("garage", "sesame", 0.2).run, "127.0.0.1", port)
+        tasks.start_soon(Wallbox("garage", "c0ffee", 0.2).run, "127.0.0.1", port)
         await agent.kv.set("driven_grid.power", 0)
         async with live_agent(Ems(), node, site):
             await agent.until("driven.power", 11 * 690)

@@ -2,11 +2,12 @@
 // It prints each request that it accepts, and each refusal, as a line of JSON.
 const { RPCClient } = require("ocpp-rpc");
 
+const SETTINGS = { ChargingScheduleAllowedChargingRateUnit: "Power", ConnectorSwitch3to1PhaseSupported: "true" };
 const print = (what) => console.log(JSON.stringify(what));
 const box = new RPCClient({
-  endpoint: `ws://127.0.0.1:${process.argv[2]}/ocpp`,
+  endpoint: process.argv[2],
   identity: "garage",
-  password: process.env.PASSWORD,
+  password: Buffer.from(process.env.PASSWORD, "hex"),
   protocols: ["ocpp1.6"],
   strictMode: true,
   reconnect: false,
@@ -22,7 +23,7 @@ async function charge(idTag) {
 }
 
 box.on("strictValidationFailure", ({ error }) => print({ invalid: error.message }));
-box.handle("GetConfiguration", ({ params }) => ({ configurationKey: [{ key: params.key[0], readonly: true, value: "Power" }] }));
+box.handle("GetConfiguration", ({ params }) => ({ configurationKey: [{ key: params.key[0], readonly: true, value: SETTINGS[params.key[0]] }] }));
 box.handle("ChangeConfiguration", ({ params }) => ({ status: params.value.includes("Current") ? "Rejected" : "Accepted" }));
 box.handle("SetChargingProfile", ({ params }) => {
   print({ profile: params.csChargingProfiles });
