@@ -20,6 +20,7 @@ from kvagents.framework.kind import AgentKind
 from kvagents.framework.link import Link
 from kvagents.framework.planning.config import Config, Plan, Problem
 from kvnode.core.path import Path, PathError, Pattern
+from kvnode.data.clock import CLOCK, SYSTEM
 
 SAVE_EVERY_S: Final = 900
 LAST_GOOD: Final = Path(("@", "heat"))
@@ -74,10 +75,10 @@ class Heat(AgentKind[Plant]):
                 stack.enter_context(link.explaining(cycle.reason))
                 stack.callback(link.on_connection(note))
                 while True:
-                    now = anyio.current_time()
+                    next_cycle = anyio.current_time() + spec.cycle_s
                     if is_connected:
-                        await cycle.run(inputs.image(wiring.max_ages, wiring.units), now)
-                    await anyio.sleep_until(now + spec.cycle_s)
+                        await cycle.run(inputs.image(wiring.max_ages, wiring.units), SYSTEM.steady())
+                    await anyio.sleep_until(next_cycle)
 
 
 def _stored_plant(config: Config) -> Plant | None:
@@ -88,9 +89,9 @@ def _stored_plant(config: Config) -> Plant | None:
         entries = {Path.parse(str(path)): value for path, value in stored.items()}
     except PathError:
         return None
-    return read_plant(Config(config.root, {path: one for path, one in entries.items() if path.is_below(config.root)}))[
-        0
-    ]
+    own = {path: value for path, value in entries.items() if path.is_below(config.root)}
+    plant, _ = read_plant(Config(config.root, own))
+    return plant
 
 
 class _Cycle:
@@ -101,7 +102,7 @@ class _Cycle:
         self._devices: Final = {part.name: Leases(link) for part in plant.parts}
         self._reports: Final = Leases(link)
         self._conditions: Final = Conditions(link)
-        self._controller: Final = Controller(plant, anyio.current_time(), self._local())
+        self._controller: Final = Controller(plant, SYSTEM.steady(), self._local())
         self._turns: Final[dict[str, Turn]] = {}
         self._saved_for: object = None
         self._rows: dict[str, Any] = {}
@@ -115,6 +116,10 @@ class _Cycle:
     async def run(self, image: Image, now: float) -> None:
         plant, controller, wall = self._plant, self._controller, self._link.wall().timestamp()
         inputs = self._wiring.read(image, wall)
+        lacks_time = inputs.mode == "auto" and not SYSTEM.is_set()
+        if lacks_time:
+            inputs.mode = "day"
+        self._conditions.report(CLOCK, "the clock has not been set, so the rooms are kept warm" if lacks_time else "")
         self._follow_turns(image, now)
         setpoints = controller.step(inputs, now, self._local())
         self._save(now)

@@ -145,8 +145,9 @@ def is_still_wanted(plant: Plant, config: Config) -> bool:
 
 def _part(name: str, given: Mapping[str, Any], has_buffer: bool) -> Part:
     kind = required(given, "type")
-    for key in sorted(given.keys() - {"type", "at", "paths", "max_age", "enabled", *_ATTRIBUTES.get(kind, "").split()}):
-        raise AttributeProblem(key, f"does not apply to type {kind}")
+    known = {"type", "at", "paths", "max_age", "enabled", *_ATTRIBUTES.get(kind, "").split()}
+    if unknown := given.keys() - known:
+        raise AttributeProblem(min(unknown), f"does not apply to type {kind}")
     for key, value in given.items():
         if isinstance(value, float) and not math.isfinite(value):
             raise AttributeProblem(key, "must be a finite number")
@@ -234,8 +235,8 @@ def _check_layout(parts: list[Part]) -> None:
 
 
 def _plant(given: Mapping[str, Any], parts: list[Part]) -> Plant:
-    for key in sorted(given.keys() - {"dest", "outside", "forecast", "plan", "zone", "cycle", "home", "enabled"}):
-        raise AttributeProblem(key, "belongs in the entry of a part, below this one")
+    if misplaced := given.keys() - {"dest", "outside", "forecast", "plan", "zone", "cycle", "home", "enabled"}:
+        raise AttributeProblem(min(misplaced), "belongs in the entry of a part, below this one")
     dest, cycle_s = path_of(given, "dest"), cycle_of(given, 5)
     reads = {key: path_of(given, key) for key in ("outside", "forecast", "plan") if key in given or key == "outside"}
     reads |= {key: dest / key for key in ("mode", "test", "saved")}

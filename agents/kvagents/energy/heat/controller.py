@@ -15,6 +15,7 @@ from kvagents.energy.times import DAY_S, HOUR_S
 from kvagents.framework.control import clamp
 
 GAP_S: Final = 20
+CLOCK_STEP_S: Final = 60
 MEAN_S: Final = 12 * HOUR_S
 SEASON_HOLD_S: Final = 3 * HOUR_S
 SHORT_S: Final = 5400
@@ -50,8 +51,10 @@ class Controller:
         self.now, self.local = now, local
         self.mean: float | None = None
         self.supply: float | None = None
-        self.outside = self.start = self.lift = self._deficit = self._short_s = 0.0
-        self.is_boiler_season = self.needs_help = self._is_charging = self._is_frost = False
+        self.outside = self.start = self.lift = 0.0
+        self.is_boiler_season = self.needs_help = False
+        self._deficit = self._short_s = 0.0
+        self._is_charging = self._is_frost = False
         self._season_since = -math.inf
 
     def step(self, inputs: Inputs, now: float, local: float) -> dict[str, Setpoints]:
@@ -89,11 +92,20 @@ class Controller:
         if dt >= GAP_S:  # the setpoints may have expired
             for part in self.plant.parts:
                 self.interrupt(part.name, now)
+        if abs(step_s := local - self.local - dt) > CLOCK_STEP_S:
+            self._follow_clock_step(step_s)
         if local // DAY_S != self.local // DAY_S:
             for one in self.sources:
                 one.starts = 0
         self.now, self.local = now, local
         return clamp(dt, 0, GAP_S)
+
+    def _follow_clock_step(self, step_s: float) -> None:
+        """The program follows the new time at once. The last hygiene cycle keeps its age, and nothing is learned."""
+        if self.water:
+            self.water.disinfected += step_s
+        for circuit in self.circuits:
+            circuit.is_preheating = False
 
     def _weather(self, inputs: Inputs, dt: float) -> None:
         if (outside := inputs.outside) is not None:
@@ -147,7 +159,11 @@ class Controller:
         self.lead = lead = self._first(
             self._boilers_first if self.is_boiler_season or is_blind else self.sources, inputs
         )
-        hot = self.layers[1] if self.layers else inputs.parts[lead.source.name].get("out") if lead else None
+        hot = None
+        if self.layers:
+            hot = self.layers[1]
+        elif lead is not None:
+            hot = inputs.parts[lead.source.name].get("out")
         is_short = self.supply is not None and hot is not None and hot < self.supply - 2.5 and self._deficit > 0.25
         self._short_s = self._short_s + dt if is_short or (self.water and self.water.is_short) else 0
         self.needs_help = self._short_s >= SHORT_S
@@ -177,7 +193,7 @@ class Controller:
         if reason == "hot" and one.state in FIRING and max(self.layers, default=0) > BUFFER_LIMIT:
             one.stop(self.now)
         else:
-            one.step(readings, reason in JOBS, reason == "test", self.now)
+            one.step(readings, is_wanted=reason in JOBS, is_test=reason == "test", now=self.now)
         outlet, load = (None, 0) if one.state in IDLE else self._effort(one, readings, reason)
         setpoints = one.setpoints(readings, outlet, load, dt)
         if source.fuel is None and self.layers and self.water and "water" in setpoints:
@@ -186,7 +202,7 @@ class Controller:
 
     def _job(self, one: Sequencer, readings: Readings, inputs: Inputs) -> str:
         """The highest-priority demand that this source should serve."""
-        source, water, is_firing = one.source, self.water, one.state in FIRING
+        source, water = one.source, self.water
         if inputs.test == source.name:
             return "test"
         wants_water = water is not None and water.is_wanted and not self._is_frost
@@ -200,6 +216,11 @@ class Controller:
             return "water"
         if self.buffer is not None and not self.layers:
             return "blind" if self._tries_blind(one, readings, inputs) else "idle"
+        return self._heating_job(one, readings)
+
+    def _heating_job(self, one: Sequencer, readings: Readings) -> str:
+        """The demand of the rooms or the buffer."""
+        source, is_firing = one.source, one.state in FIRING
         if self.layers:
             is_needed = self._is_charging
         else:
@@ -248,7 +269,8 @@ class Controller:
         if one.to_water and self.water and not (is_pellets and self.layers):
             return self.water.goal + 4, 90
         if not self.layers:
-            return None, 60 if self.buffer else MIN_LOAD + 12 * (goal + 2 - (readings.get("out") or 0))
+            load = 60 if self.buffer else MIN_LOAD + 12 * (goal + 2 - (readings.get("out") or 0))
+            return None, load
         _, heat, mid, low = self.layers
         if is_pellets:
             return None, MIN_LOAD + 4 * (goal + 8 - mid)

@@ -39,11 +39,14 @@ def restore(controller: Controller, saved: object) -> None:
     """Restore the result of :func:`save`. Missing or invalid values are ignored. Busy sources begin in ``down``."""
     now, local, saved = controller.now, controller.local, _map(saved)
     then = _number(saved, "local", 0)
+    # A clock that is behind, as before it is set, cannot tell how long the pause was. It counts as none.
+    behind_s = max(then - local, 0)
+    local += behind_s
     if abs(local - then) < DAY_S and finite(saved.get("mean")) is not None:
         controller.mean = clamp(saved["mean"], -60, 60)
         controller.is_boiler_season = saved.get("boiler_season") is True
     if controller.water:
-        controller.water.disinfected = _number(saved, "disinfected", local)
+        controller.water.disinfected = _number(saved, "disinfected", local) - behind_s
     for circuit in controller.circuits:
         kept = _map(_map(saved.get("circuits")).get(circuit.circuit.name))
         circuit.integral = clamp(_number(kept, "integral", circuit.integral), *INTEGRAL_RANGE)

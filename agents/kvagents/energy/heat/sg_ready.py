@@ -25,7 +25,12 @@ class SgReady:
         """The state, as a number and as its two contacts."""
         age_s = now - self._blocked
         may_block = is_comfortable and (age_s < MAX_BLOCK_S if self.state == BLOCKED else age_s >= BLOCK_EVERY_S)
-        state = RAISED if planned == "now" else BLOCKED if planned == "later" and may_block else NORMAL
+        if planned == "now":
+            state = RAISED
+        elif planned == "later" and may_block:
+            state = BLOCKED
+        else:
+            state = NORMAL
         if state != self.state and now - self.since >= HOLD_S:
             self.state, self.since = state, now
             if state == BLOCKED:

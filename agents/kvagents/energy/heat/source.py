@@ -18,6 +18,8 @@ PELLETS_WARM: Final = 55
 PELLETS_COOL: Final = 62
 TAKEOVER_S: Final = 6 * HOUR_S
 MIN_LOAD: Final = 30
+PUMP_FIRST_S: Final = 20
+PUMP_AFTER_S: Final = 60
 VALVE_DELAY_S: Final = 1200
 MIN_SPREAD: Final = 0.5
 """A source whose outlet is not this much warmer than its inlet gives no heat."""
@@ -126,21 +128,33 @@ class Sequencer:
     def _next(self, readings: Readings, is_wanted: bool, is_test: bool, now: float) -> str:
         state, power = self.state, readings.get("power")
         if state == "wait_time":
-            return "off" if not is_wanted else "wait_flow" if now >= self.ready_at(is_test) else state
-        if state == "wait_flow":
-            is_ready = now - self.since >= 20 and not hazard(self.source, readings)
-            return "down" if not is_wanted else "wait_power" if is_ready else state
-        if state == "wait_power":
-            return "wait_temp" if power is None or power > RUNNING_W else state
-        if state == "down":
-            return "off" if now - self.since >= 60 and self._is_cool(readings) else state
+            if not is_wanted:
+                state = "off"
+            elif now >= self.ready_at(is_test):
+                state = "wait_flow"
+        elif state == "wait_flow":
+            if not is_wanted:
+                state = "down"
+            elif now - self.since >= PUMP_FIRST_S and not hazard(self.source, readings):
+                state = "wait_power"
+        elif state == "wait_power":
+            if power is None or power > RUNNING_W:
+                state = "wait_temp"
+        elif state == "down":
+            if now - self.since >= PUMP_AFTER_S and self._is_cool(readings):
+                state = "off"
+        else:
+            state = self._next_while_firing(readings, is_wanted, now)
+        return state
+
+    def _next_while_firing(self, readings: Readings, is_wanted: bool, now: float) -> str:
         if readings.get("ice"):
             return "ice"
-        if state == "wait_temp":
-            return "run" if self._is_warm(readings) else state
-        if state == "run" and now - self._fired >= self.source.timing.min_run_s:
+        if self.state == "wait_temp" and not self._is_warm(readings):
+            return "wait_temp"
+        if self.state == "run" and now - self._fired >= self.source.timing.min_run_s:
             self.errors, self.error = 0, ""
-            return state if is_wanted else "down"
+            return "run" if is_wanted else "down"
         return "run"
 
     def _enter(self, state: str, readings: Readings, now: float) -> None:
@@ -201,5 +215,7 @@ class Sequencer:
             return {"pump": 100 if speed else 0}
         if is_on:
             headroom = (source.cutout + 0.5 - (out or 0)) * (12.5 if source.fuel else 25)
-            load = clamp(min(load if state == "run" else 60 if source.fuel else 50, headroom), MIN_LOAD, 100)
+            if state != "run":
+                load = 60 if source.fuel else 50
+            load = clamp(min(load, headroom), MIN_LOAD, 100)
         return {"on": is_on, "pump": round(speed), "load": round(load) if is_on else 0, "water": self.to_water}
