@@ -19,6 +19,8 @@ from kvagents.framework.control import clamp, finite
 COLUMNS: Final = ("energy", "cost", "solar", "unpriced")
 SESSION_GAP_S: Final = 4 * HOUR_S
 """Ends a session at a wallbox that does not report whether a car is plugged in."""
+EXPORTING_W: Final = 200.0
+"""More export than this shows that the site has PV."""
 Key = tuple[str, ...]
 """A path below the site's ``dest``."""
 
@@ -71,6 +73,7 @@ class Accounts:
         self._dimming: dict[str, Any] | None = saved["dimming"] if _is_open(saved.get("dimming")) else None
         stored = as_map(saved.get("stored"))
         self._stored = Mix(*(finite(stored.get(name)) or 0.0 for name in Mix._fields)) if stored else SUN
+        self._has_exported = False
         self._drawn_at: Final[dict[str, float]] = {}
         self.amounts: Final[dict[Key, dict[str, dict[str, Any]]]] = defaultdict(dict)
         """The amounts to add to each period's entry, by account. The writer removes them."""
@@ -82,32 +85,24 @@ class Accounts:
         stored = {name: round(value, 3) for name, value in self._stored._asdict().items()}
         return {"sessions": dict(self._sessions), "dimming": self._dimming, "stored": stored}
 
+    @property
+    def open_records(self) -> tuple[frozenset[str], bool]:
+        """The cars that have a session, and whether the connection is dimmed."""
+        return frozenset(self._sessions), self._dimming is not None
+
     def charged(self, car: str) -> float:
         """The kWh of a car's present session."""
         return round(finite(self._sessions.get(car, {}).get("energy")) or 0.0, 2)
 
     def add(self, now: Situation, cars: Mapping[str, tuple[float, bool | None]]) -> None:
         """Book one cycle. `cars` has the power of each car, and whether it is plugged in."""
-        kwh, grid, battery = now.dt_s / HOUR_S / 1000, now.grid, now.battery
-        flows, mix = {"pv": (now.pv, SUN)}, Mix.at(None)
-        if grid is not None:
-            bought, discharged, charged = max(grid, 0), max(battery, 0), max(-battery, 0)
-            used = max(grid + self._site.losses.to_ac(now.pv + battery), 0)
-            # The sun goes to the consumers first, then to the battery, then to the grid.
-            sun_used = min(now.pv, used)
-            from_battery = min(discharged, used - sun_used)
-            from_grid = min(bought, used - sun_used - from_battery)
-            mix = Mix.of((sun_used, SUN), (from_battery, self._stored), (from_grid, Mix.at(now.buy)))
-            grid_stored = clamp(bought - from_grid, 0, charged)
-            incoming = Mix.of((grid_stored, Mix.at(now.buy)), (charged - grid_stored, SUN))
-            sold = Mix.of((now.pv - sun_used, SUN), (discharged - from_battery, self._stored))
-            flows |= {
-                "import": (bought, Mix.at(now.buy)),
-                "export": (max(-grid, 0), Mix.at(now.sell and -now.sell, sold.solar)),
-                "charge": (charged, incoming),
-                "discharge": (discharged, self._stored),
-                "house": (max(used - sum(power for power, _ in cars.values()), 0), mix),
-            }
+        kwh = now.dt_s / HOUR_S / 1000
+        flows = {"pv": (now.pv, SUN)}
+        mix = Mix.at(None)
+        if now.grid is not None:
+            flows |= self._balance(now, now.grid, cars_w=sum(power for power, _ in cars.values()))
+            _, mix = flows["house"]
+            charged, incoming = flows["charge"]
             if charged:
                 held = self._capacity * (self._site.soc(now.image) or 50) / 100
                 self._stored = Mix.of((held, self._stored), (charged * kwh, incoming))
@@ -121,6 +116,34 @@ class Accounts:
                 if power:
                     period[name] = added(period.get(name), kind.amounts(power * kwh))
         self._log_dimming(now)
+
+    def _balance(self, now: Situation, grid: float, cars_w: float) -> dict[str, tuple[float, Mix]]:
+        """The power and mix of each account. The sun goes to the consumers first, then to the battery."""
+        bought, exported = max(grid, 0), max(-grid, 0)
+        discharged, charged = max(now.battery, 0), max(-now.battery, 0)
+        supplied = grid + self._site.losses.to_ac(now.pv + now.battery)
+        sun = now.pv
+        self._has_exported |= exported > discharged + EXPORTING_W
+        if self._has_exported and not now.pv:  # PV that has no reading supplies at least what is missing
+            sun = max(cars_w - supplied, 0)
+            supplied += sun
+        used = max(supplied, 0)
+        sun_used = min(sun, used)
+        from_battery = min(discharged, used - sun_used)
+        from_grid = min(bought, used - sun_used - from_battery)
+        grid_stored = clamp(bought - from_grid, 0, charged)
+        purchase = Mix.at(now.buy)
+        sold = Mix.of((sun - sun_used, SUN), (discharged - from_battery, self._stored))
+        return {
+            "import": (bought, purchase),
+            "export": (exported, Mix.at(None if now.sell is None else -now.sell, solar=sold.solar)),
+            "charge": (charged, Mix.of((grid_stored, purchase), (charged - grid_stored, SUN))),
+            "discharge": (discharged, self._stored),
+            "house": (
+                max(used - cars_w, 0),
+                Mix.of((sun_used, SUN), (from_battery, self._stored), (from_grid, purchase)),
+            ),
+        }
 
     def _log_session(self, now: Situation, car: str, amounts: Mapping[str, float], is_connected: bool | None) -> None:
         session = self._sessions.get(car)

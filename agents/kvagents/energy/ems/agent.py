@@ -9,7 +9,7 @@ from typing import ClassVar, Final
 
 import anyio
 
-from kvagents.energy.ems.controller import Controller, Decision
+from kvagents.energy.ems.controller import Decision, SiteController
 from kvagents.energy.ems.ledger import Ledger
 from kvagents.energy.ems.quarters import ENERGIES, PRICES
 from kvagents.energy.outputs import Conditions, Leases
@@ -22,6 +22,7 @@ from kvagents.framework.link import Link
 from kvagents.framework.planning.config import Config, Plan, Problem
 from kvnode.client import ABSENT
 from kvnode.core.path import Path, Pattern
+from kvnode.data.clock import SYSTEM
 from kvnode.data.sources import Source, source_of
 
 QUARTER_STALE_S: Final = QUARTER_S + 120
@@ -51,14 +52,17 @@ class Ems(AgentKind[Site]):
         async with link.inputs(spec.inputs()) as inputs, anyio.create_task_group() as tasks:
             link.up()
             link.outputs.declare_manual(spec.dest / "mode")
-            controller = Controller(spec, inputs.image(max_ages, units), link.wall().timestamp())
-            tasks.start_soon(Ledger(spec, controller.accounts, link).run)
+            controller = SiteController(spec, inputs.image(max_ages, units), link.wall().timestamp())
+            ledger = Ledger(spec, controller.accounts, link)
+            tasks.start_soon(ledger.run)
             with link.explaining(outputs.reasons.get), ExitStack() as stack:
                 stack.callback(outputs.release)
                 while True:
-                    now, image = anyio.current_time(), inputs.image(max_ages, units)
-                    await outputs.write(controller.step(image, now, link.wall().timestamp()), image)
-                    await anyio.sleep_until(now + spec.cycle_s)
+                    next_cycle = anyio.current_time() + spec.cycle_s
+                    image = inputs.image(max_ages, units)
+                    await outputs.write(controller.step(image, SYSTEM.steady(), link.wall().timestamp()), image)
+                    ledger.write_news()
+                    await anyio.sleep_until(next_cycle)
 
 
 def _slow_inputs(site: Site, config: Config) -> Iterator[Problem]:

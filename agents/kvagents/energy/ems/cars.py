@@ -16,12 +16,14 @@ from kvagents.energy.ems.vehicle import CHARGING_W, MAX_POWER_W, Vehicle
 from kvagents.energy.ems.wishes import Goal, Wishes, read_wishes
 from kvagents.energy.site import Car
 from kvagents.energy.times import HOUR_S, moment
-from kvagents.framework.control import Image, finite
+from kvagents.framework.control import Image, clamp, finite
 
 STOP_AFTER_S: Final = 180.0
 RESTART_AFTER_S: Final = 60.0
 """The shortest pause after a limit has stopped a car."""
 SMALLEST_RISE_A: Final = 0.3
+SOME_W: Final = 1.0
+"""A wish for the minimum current."""
 MORE_PHASES_AFTER_S: Final = 60.0
 ONE_PHASE_AFTER_S: Final = 180.0
 PHASES_EVERY_S: Final = 90.0
@@ -52,28 +54,37 @@ class CarControl:
         self._current = 0.0
         self._observed: Situation | None = None
         self._switched_at = self._stopped_at = -math.inf
-        self._has_started = self._has_meter = self._on_surplus = self._are_phases_unknown = self._has_drawn = False
-        self._surplus_timer, self._phases_timer, self._asleep_timer = Timer(), Timer(), Timer()
+        self._has_started = False
+        self._has_meter = False
+        self._has_drawn = False
+        self._on_surplus = False
+        self._are_phases_unknown = False
+        self._surplus_timer = Timer()
+        self._phases_timer = Timer()
+        self._asleep_timer = Timer()
 
     @property
     def watts_per_amp(self) -> float:
         """The power of one ampere on the phases in use."""
-        return self.part.voltage * min(self._phases, self.vehicle.phases)
+        return self.part.voltage * self.vehicle.phases_on(self._phases)
 
     @property
     def rank(self) -> tuple[float, int]:
         """Cars are served in this order: pressing deadlines first, then by priority."""
-        return self.need.by if self.need and self.is_late else math.inf, -self.part.priority
+        deadline = self.need.by if self.need and self.is_late else math.inf
+        return deadline, -self.part.priority
 
     def power(self, image: Image) -> float:
         """The charging power. Standby power and an unknown one count as 0."""
         return image.number(self.part.key("power"), CHARGING_W, MAX_POWER_W) or 0.0
 
     def not_from_battery(self, now: Situation) -> float:
-        """The power that the house battery must not supply. If the reading is lost, that is all that is on offer."""
+        """The power that the house battery must not supply. If a charging car's reading is lost, that is its offer."""
         if self.part.from_battery or (self._on_surplus and now.battery_keeps_car and not self.is_late):
             return 0.0
-        return self._current * self.watts_per_amp if self._lost_reading(now) else self.power(now.image)
+        if self._lost_reading(now) and not self.vehicle.is_idle:
+            return self._current * self.watts_per_amp
+        return self.power(now.image)
 
     def observe(self, now: Situation) -> None:
         """Take the readings and settings of this cycle."""
@@ -99,7 +110,7 @@ class CarControl:
             self.is_late = False
             return
         # A car that has not charged yet may use only one phase. Starting it in time for that will tell.
-        phases = 1 if self._has_meter and not self.vehicle.is_counted else self.vehicle.phases
+        phases = 1 if self._has_meter and not self.vehicle.is_counted else self.vehicle.phases_on(self.part.phases)
         lowest, highest = self.part.power_range(phases)
         room = max(budget.most(self.part.voltage * phases)[0], lowest)
         hours = 1000 * max(self.need.energy / min(highest, room), (self.need.energy + others_kwh) / room)
@@ -108,38 +119,53 @@ class CarControl:
 
     def decide(self, now: Situation, budget: Budget) -> Order:
         """Choose current and phases. `budget` does not count what this car or later ones draw at present."""
-        part = self.part
         if self._observed is not now:  # it is the only consumer
             self.observe(now)
-            self.check_deadline(now, budget, 0)
-        if self.is_connected is False:
-            return self._pause("no car")
-        if self._wishes.car.mode == "off":
-            return self._pause("mode off")
-        if self._are_phases_unknown:
-            return self._pause("switching phases")
+            self.check_deadline(now, budget, others_kwh=0)
+        if obstacle := self._obstacle():
+            return self._pause(obstacle)
         wish, reason = self._wish(now, budget.surplus)
         lost = budget.blind or now.blind or self._lost_reading(now)
         if self._switches_phases(now, 0 if lost else wish, budget):
             return self._pause("switching phases")
         if not wish:
             return self._pause(lost or reason)
-        current = min(max(wish / self.watts_per_amp, part.min_current), part.max_current)
+        return self._offer(now, budget, *self._allowed(now, budget, wish, reason, lost))
+
+    def _obstacle(self) -> str:
+        """The reason not to charge whatever the surplus, or an empty string."""
+        if self.is_connected is False:
+            return "no car"
+        if self._wishes.car.mode == "off":
+            return "mode off"
+        return "switching phases" if self._are_phases_unknown else ""
+
+    def _allowed(self, now: Situation, budget: Budget, wish: float, reason: str, lost: str) -> tuple[float, str]:
+        """The current nearest to the wish that is safe, and the reason for it."""
+        part = self.part
+        current = clamp(wish / self.watts_per_amp, part.min_current, part.max_current)
         if self.vehicle.is_idle:
             current, reason = part.min_current, "the car takes no power"
-        if lost:
-            current = min(current, self._current, part.min_current if budget.blind else math.inf)
-            reason = f"{'minimum current' if budget.blind and current else 'not raised'}: {lost}"
+        if budget.blind and self._current:
+            current, reason = min(self._current, part.min_current), f"minimum current: {lost}"
+        elif lost:
+            current, reason = min(current, self._current), f"not raised: {lost}"
         most, limit = budget.most(self.watts_per_amp)
-        if current * self.watts_per_amp > most or now.now - self._stopped_at < RESTART_AFTER_S:
-            current, reason = min(current, most / self.watts_per_amp), budget.blind or f"limited by {limit}"
-        if current < part.min_current or now.now - self._stopped_at < RESTART_AFTER_S:
+        is_resting = now.now - self._stopped_at < RESTART_AFTER_S
+        if is_resting or current * self.watts_per_amp > most:
+            current = 0 if is_resting else most / self.watts_per_amp
+            reason = budget.blind or f"limited by {limit}"
+        return current, reason
+
+    def _offer(self, now: Situation, budget: Budget, current: float, reason: str) -> Order:
+        """Offer a current and take it from the budget, or pause if it is too low."""
+        if current < self.part.min_current:
             if self._current:
                 self._stopped_at = now.now
             return self._pause(reason)
         if self._is_waking(now):
             return self._order(0, "waking the car")
-        if 0 < current - self._current < SMALLEST_RISE_A and current < part.max_current:
+        if 0 < current - self._current < SMALLEST_RISE_A and current < self.part.max_current:
             current = self._current
         budget.take(self.vehicle.share(current * self.watts_per_amp, self.watts_per_amp), self.watts_per_amp)
         return self._order(current, reason)
@@ -176,8 +202,9 @@ class CarControl:
         if need is None:
             energy = goal.energy
         else:
-            energy = need.energy + (0 if need.goal is None else goal.energy - need.goal)
-            energy -= (self.vehicle.power or 0) / 1000 * now.dt_s / HOUR_S if self.vehicle.is_charging else 0
+            energy = need.energy - self.power(now.image) / 1000 * now.dt_s / HOUR_S
+            if need.goal is not None:
+                energy += goal.energy - need.goal
         by_level = self._energy_to_level(now, goal)
         return Need(goal.by, max(energy if by_level is None else by_level, 0), goal=goal.energy)
 
@@ -192,27 +219,48 @@ class CarControl:
         car, soc = self._wishes.car, self.vehicle.soc
         if soc is not None and car.max_soc < 100 and soc >= car.max_soc:
             return 0, f"charged to {car.max_soc:g} %"
-        if car.mode == "fast":
-            return math.inf, "mode fast"
-        if (now.image.number(car.key("soc"), 0, 100) is not None) and (soc or 0) < car.min_soc:
-            return math.inf, f"below {car.min_soc:g} %"
-        if self.need is not None and not self.need.energy:
+        if hurry := self._reason_to_hurry(now):
+            return math.inf, hurry
+        if self._is_target_reached:
             return 0, "target reached"
-        if self.is_late:
-            return math.inf, "the deadline is near"
-        if now.buy is not None and car.price_limit is not None and now.buy <= car.price_limit:
-            return math.inf, f"the price is at most {car.price_limit:g}"
         if car.mode == "min+pv":
-            return max(surplus, 1), "mode min+pv"
+            return max(surplus, SOME_W), "mode min+pv"
+        return self._wish_on_surplus(now, surplus)
+
+    @property
+    def _is_target_reached(self) -> bool:
+        return self.need is not None and not self.need.energy
+
+    def _reason_to_hurry(self, now: Situation) -> str:
+        """The reason to charge at full power, or an empty string."""
+        car = self._wishes.car
+        soc = now.image.number(car.key("soc"), 0, 100)
+        is_cheap = now.buy is not None and car.price_limit is not None and now.buy <= car.price_limit
+        if car.mode == "fast":
+            reason = "mode fast"
+        elif soc is not None and soc < car.min_soc:
+            reason = f"below {car.min_soc:g} %"
+        elif self.is_late:
+            reason = "the deadline is near"
+        elif is_cheap and not self._is_target_reached:
+            reason = f"the price is at most {car.price_limit:g}"
+        else:
+            reason = ""
+        return reason
+
+    def _wish_on_surplus(self, now: Situation, surplus: float) -> tuple[float, str]:
         is_on = self._follow_surplus(now, surplus)
-        if self.need is not None and now.slot and (planned := now.slot.loads.get(car.name, 0)) > max(surplus, 0):
+        planned = now.slot.loads.get(self.part.name, 0) if self.need is not None and now.slot else 0
+        if planned > max(surplus, 0):
             return planned, "planned"
         if not is_on:
             return 0, "waiting for PV surplus"
-        return max(surplus, 1), "on the house battery" if surplus <= 0 and now.battery_keeps_car else "PV surplus"
+        is_on_battery = surplus <= 0 and now.battery_keeps_car
+        return max(surplus, SOME_W), "on the house battery" if is_on_battery else "PV surplus"
 
     def _follow_surplus(self, now: Situation, surplus: float) -> bool:
-        lowest = self.part.power_range(1 if self.part.switch_phases else self.vehicle.phases)[0]
+        fewest_phases = self.vehicle.phases_on(1 if self.part.switch_phases else self.part.phases)
+        lowest, _ = self.part.power_range(fewest_phases)
         has_battery = now.battery_keeps_car if self._on_surplus else now.battery_starts_car
         is_enough = surplus >= lowest or has_battery
         delay_s = STOP_AFTER_S if self._on_surplus else START_AFTER_S
@@ -222,16 +270,19 @@ class CarControl:
 
     def _switches_phases(self, now: Situation, wish: float, budget: Budget) -> bool:
         part, vehicle = self.part, self.vehicle
-        if not part.switch_phases:
+        if not part.switch_phases or vehicle.forced_phases:
             return False
         available = min(wish, budget.most(part.voltage * vehicle.phases)[0])
         best = part.phases if available >= part.power_range(vehicle.phases)[0] else 1
         if not wish or vehicle.phases == 1 or budget.most(part.voltage)[0] < part.power_range(1)[0]:
             best = self._wanted_phases  # switching would change nothing
         is_paused = not self._current and not vehicle.is_charging
-        delay_s = ONE_PHASE_AFTER_S if best == 1 else 0 if wish == math.inf else MORE_PHASES_AFTER_S
+        if is_paused or (best > 1 and wish == math.inf):
+            delay_s = 0.0
+        else:
+            delay_s = ONE_PHASE_AFTER_S if best == 1 else MORE_PHASES_AFTER_S
         held_s = self._phases_timer.held_s(best != self._wanted_phases, now.now)
-        if held_s >= (0 if is_paused else delay_s) and now.now - self._switched_at >= PHASES_EVERY_S:
+        if held_s >= delay_s and now.now - self._switched_at >= PHASES_EVERY_S:
             self._wanted_phases, self._switched_at = best, now.now
         paused_s = now.now - self._switched_at
         if paused_s >= PHASES_PAUSE_S / 2 and is_paused:
@@ -249,14 +300,25 @@ class CarControl:
         return self._order(0, reason)
 
     def _order(self, current: float, reason: str) -> Order:
-        part, problem = self.part, self._wishes.problem
-        self._current, self._has_started = math.floor(round(current * 10, 6)) / 10, True
+        part, problem = self.part, self._wishes.problem or self._wallbox_problem()
+        self._current = math.floor(round(current * 10, 6)) / 10
+        self._has_started = True
         setpoints = {part.paths["set.current"]: self._current}
         if part.switch_phases and not self._are_phases_unknown:
             setpoints[part.paths["set.phases"]] = self._phases
-        verb, phases = "ready" if self.vehicle.is_idle else "charging", min(self._phases, self.vehicle.phases)
+        verb = "ready" if self.vehicle.is_idle else "charging"
+        phases = self.vehicle.phases_on(self._phases)
         state = f"{verb} at {phases} x {self._current:g} A" if current else "paused"
-        return Order(part, state, problem or reason, setpoints, {"car": self._details(phases)}, bool(problem))
+        return Order(
+            part, state, problem or reason, setpoints, details={"car": self._details(phases)}, problem=bool(problem)
+        )
+
+    def _wallbox_problem(self) -> str:
+        if self.vehicle.excess:
+            return "the car draws more than it is offered; look for a hold, and check the wallbox's agent"
+        if self.part.switch_phases and self.vehicle.forced_phases:
+            return "the wallbox does not switch to one phase"
+        return ""
 
     def _details(self, phases: int) -> dict[str, Any]:
         car, power = self._wishes.car, self.vehicle.power

@@ -96,7 +96,7 @@ class CircuitControl:
         if blind:
             is_limited = math.isfinite(min(max_power, part.max_current))
             if is_limited and (self._heard_at is None or now.now - self._heard_at >= SILENT_S):
-                return Room(self._name, 0, 0, blind)
+                return Room(self._name, power=0, current=0, blind=blind)
         else:
             age_s = reading_age_s(image, part.key("power"), MAX_METER_PERIOD_S)
             self._heard_at, window_s = now.now - min(age_s, MAX_PERIOD_S), age_s + part.lag + now.slack_s

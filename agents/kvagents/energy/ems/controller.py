@@ -45,7 +45,7 @@ class Decision(NamedTuple):
     quarter: Mapping[str, float | None]
 
 
-class Controller:
+class SiteController:
     """Controls a site. `image` is its first process image, which has the needs of an earlier run."""
 
     def __init__(self, site: Site, image: Image, wall: float) -> None:
@@ -79,8 +79,9 @@ class Controller:
     def step(self, image: Image, now: float, wall: float) -> Decision:
         """Run one cycle. `now` is monotonic time and `wall` Unix time, both in seconds."""
         situation = self._situation(image, now, wall)
-        for load in self._loads if situation.jump_s else ():
-            load.follow_jump(situation)
+        if situation.jump_s:
+            for load in self._loads:
+                load.follow_jump(situation)
         for car in self._cars:
             car.observe(situation)
         orders = list(self._drive_batteries(situation))
@@ -114,14 +115,7 @@ class Controller:
         pv = sum(self._pv(array, image) or 0 for array in self._arrays)
         self._supply = Span.total(one.span(image, now) for one in self._batteries)
         battery = self._supply.measured
-        plausible = 10 * max(meter.import_max, meter.feed_max if math.isfinite(meter.feed_max) else 0, 10_000)
-        grid = image.number(meter.key("power"), -plausible, plausible)
-        blind = fault_of(meter, "power", image) if grid is None else ""
-        if grid is not None and self._is_stuck(grid, pv + battery, now):
-            grid, blind = None, f"{meter.paths['power']} is stuck"
-        for one in self._batteries:
-            if not blind and one.power(image) is None:
-                blind = fault_of(one.part, "power", image)
+        grid, blind = self._read_grid(image, sources=pv + battery, now=now)
         mode = mode_of(image.value("mode"))
         priced = self._plan.slot_at(wall) if self._plan else None
         slot = priced if mode == "auto" else None
@@ -160,6 +154,18 @@ class Controller:
             battery_keeps_car=not blind and any(soc >= part.buffer_soc for part, soc in levels),
             battery_starts_car=not blind and any(soc >= part.start_soc for part, soc in levels),
         )
+
+    def _read_grid(self, image: Image, sources: float, now: float) -> tuple[float | None, str]:
+        """The grid power, and the fault of the first lost reading that the balance needs."""
+        meter = self._site.grid
+        plausible = 10 * max(meter.import_max, meter.feed_max if math.isfinite(meter.feed_max) else 0, 10_000)
+        grid = image.number(meter.key("power"), -plausible, plausible)
+        if grid is None:
+            return None, fault_of(meter, "power", image)
+        if self._is_stuck(grid, sources, now):
+            return None, f"{meter.paths['power']} is stuck"
+        faults = (fault_of(one.part, "power", image) for one in self._batteries if one.power(image) is None)
+        return grid, next(faults, "")
 
     def _window_s(self, image: Image, slack_s: float) -> float:
         """How long ago the grid meter may have been read."""
@@ -203,7 +209,10 @@ class Controller:
         value = image.last("plan")
         if value is not self._plan_value and value != self._plan_value:
             self._plan_value, self._plan = value, EnergyPlan.from_value(value)
-            self._no_plan = "the plan has expired" if self._plan else "no plan" if value is None else "invalid plan"
+            if self._plan is not None:
+                self._no_plan = "the plan has expired"
+            else:
+                self._no_plan = "no plan" if value is None else "invalid plan"
         if has_jumped:
             self._plan, self._no_plan = None, "the clock jumped"
 
@@ -254,9 +263,14 @@ class Controller:
         def budget_of(name: str) -> Budget:
             return Budget.within([rooms[self._root.part.name], *(rooms[one] for one in self._chains[name])], surplus)
 
+        for car in self._cars:  # power that cannot be controlled comes first
+            budget = budget_of(car.part.name)
+            budget.take(car.vehicle.excess, car.watts_per_amp)
+            surplus = budget.surplus
         for load in self._loads:
             ages = (one.running_s(now) for one in self._loads)
-            budget, is_starting = budget_of(load.part.name), any(age is not None and age < UNSEEN_S for age in ages)
+            is_starting = any(age is not None and age < UNSEEN_S for age in ages)
+            budget = budget_of(load.part.name)
             yield load.decide(now, budget, is_another_starting=is_starting)
             surplus = budget.surplus
         for car in self._cars:
@@ -283,9 +297,10 @@ class Controller:
             assert isinstance(part, Circuit)
             cars = [car for car in self._cars if part.name in self._chains[car.part.name]]
             rooms[part.name] = room = circuit.room(now, part.max_power, *_draw(cars))
-            for load in () if part.is_metered else self._loads:
-                if part.name in self._chains[load.part.name] and load.running_s(now) is not None:
-                    Budget.within([room], 0).take(max(load.part.profile))
+            for load in self._loads:
+                is_running_here = part.name in self._chains[load.part.name] and load.running_s(now) is not None
+                if is_running_here and not part.is_metered:
+                    Budget.within([room], surplus=0).take(max(load.part.profile))
         return rooms, surplus
 
     def _curtail(self, now: Situation) -> list[Order]:
@@ -315,17 +330,21 @@ class Controller:
         consumers = (part for part in self._site.parts if isinstance(part, (Car, Load, HeatPump)))
         flexible = sum(image.number(part.key("power"), 0) or 0 for part in consumers)
         battery = None if now.demand is None else now.battery
+        load = None
+        if grid is not None and battery is not None:
+            load = max(grid + self._losses.to_ac(now.pv + battery) - flexible, 0)
         return {
             "import": None if grid is None else max(grid, 0),
             "export": None if grid is None else max(-grid, 0),
             "pv": now.pv,
             "battery": battery,
-            "load": None
-            if grid is None or battery is None
-            else max(grid + self._losses.to_ac(now.pv + battery) - flexible, 0),
+            "load": load,
             "flexible": flexible,
             "soc": self._site.soc(image),
         }
+
+
+Controller = SiteController
 
 
 def _soc(battery: Storage, image: Image) -> float:

@@ -24,6 +24,13 @@ class Ledger:
         self._link: Final = link
         self._totals: dict[Key, dict[str, Any]] = {}
         self._written: dict[Key, Any] = {}
+        self._open_records = accounts.open_records
+
+    def write_news(self) -> None:
+        """Write at once if a session or an episode of dimming has begun or ended."""
+        if self._accounts.open_records != self._open_records:
+            self._open_records = self._accounts.open_records
+            self._tell(self._records())
 
     async def run(self) -> None:
         """Write at intervals, and once more when cancelled."""
@@ -39,14 +46,26 @@ class Ledger:
             self._write()
 
     def _write(self) -> None:
-        accounts = self._accounts
-        entries: dict[Key, Any] = {**accounts.records, ("ongoing",): accounts.ongoing()}
-        accounts.records.clear()
-        self._totals = {key: self._totals[key] for key in accounts.amounts if key in self._totals}
+        self._tell(self._records() | self._periods())
+
+    def _records(self) -> dict[Key, Any]:
+        entries: dict[Key, Any] = {**self._accounts.records, ("ongoing",): self._accounts.ongoing()}
+        self._accounts.records.clear()
+        return entries
+
+    def _periods(self) -> dict[Key, Any]:
+        """The entries of the periods with new amounts. One whose total has not been read yet waits."""
+        amounts = self._accounts.amounts
+        entries: dict[Key, Any] = {}
+        self._totals = {key: self._totals[key] for key in amounts if key in self._totals}
         for key, totals in self._totals.items():
-            totals |= {name: added(totals.get(name), amounts) for name, amounts in accounts.amounts.pop(key).items()}
+            _, length, period = key
+            totals |= {name: added(totals.get(name), new) for name, new in amounts.pop(key).items()}
             entries[key] = {"currency": self._site.currency, "accounts": dict(totals)}
-            entries["accounts", RUNNING[key[1]]] = entries[key] | {"period": key[2]}
+            entries["accounts", RUNNING[length]] = entries[key] | {"period": period}
+        return entries
+
+    def _tell(self, entries: dict[Key, Any]) -> None:
         for key, value in entries.items():
             if self._written.get(key) != value:
                 self._link.tell(self._site.dest / key, value)

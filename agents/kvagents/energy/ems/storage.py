@@ -72,48 +72,65 @@ class StorageControl:
 
     def decide(self, now: Situation, share: float, spared: float) -> Order:
         """Choose setpoints. `share` is its fraction of all battery power; `spared` is car power it must not supply."""
-        part, image = self.part, now.image
         last, self._last = self._last, None
         self._pv_peak = max(now.pv, self._pv_peak * math.exp(-now.dt_s / PV_MEMORY_S))
+        return self._safe_state(now) or self._drive(now, share, spared, last)
+
+    def _safe_state(self, now: Situation) -> Order | None:
+        """The order for a battery that must not be driven; None if it may be."""
+        part, image = self.part, now.image
         blind = now.blind or (fault_of(part, "soc", image) if self._soc(image) is None else "")
         self._has_started |= not blind
         fault = self._bms_fault(image)
+        order = None
         if fault and (self._has_started or image.last(part.key("alarm"))):
-            return self._order(
-                now, "blocked", fault, self._setpoints(now, wanted=0, value=0, low=0, high=0), problem=True
-            )
-        if now.mode == "off":
-            return self._release(now, "mode off", problem=False)
-        if blind or now.demand is None:
-            return self._release(now, blind, problem=True)
-        if self._is_contested(now):
-            return Order(part, "released", "another controller writes to the inverter", problem=True)
+            standstill = self._setpoints(now, wanted=0, value=0, low=0, high=0)
+            order = self._order(now, "blocked", fault, standstill, problem=True)
+        elif now.mode == "off":
+            order = self._release(now, "mode off", problem=False)
+        elif blind or now.demand is None:
+            order = self._release(now, blind, problem=True)
+        elif self._is_contested(now):
+            order = Order(part, "released", "another controller writes to the inverter", problem=True)
+        return order
 
+    def _drive(self, now: Situation, share: float, spared: float, last: float | None) -> Order:
+        assert now.demand is not None
         wanted = wish = now.demand * share
-        last = (self.power(image) or 0.0) if last is None else last
-        if part.control == "power":
+        if last is None:
+            last = self.power(now.image) or 0.0
+        if self.part.control == "power":
             wish = last + LOOP_GAIN * (wanted - last)
-        advice, advice_reason = now.advice, now.advice_reason
-        if now.mode == "auto" and image.flag(part.key("full_charge")) and (self._soc(image) or 0) >= TOP_UP_FROM:
-            advice, advice_reason = Advice("charge", high=-part.max_power / 10), "finishing a full charge"
-        if now.clipped < advice.low:
-            advice, advice_reason = advice._replace(low=now.clipped), "storing what would be clipped"
-        if now.is_dimmed and advice.high < 0:
-            advice, advice_reason = advice._replace(high=0), "the grid operator dims the connection"
-        limits = [*self._limits(now, wanted, share, last), Limit("plan", advice.low * share, advice.high * share)]
+        advice, advice_reason = self._advice(now)
+        planned = Limit("plan", low=advice.low * share, high=advice.high * share)
+        limits = [*self._limits(now, wanted, share, last), planned]
         if spared:
             limits.append(Limit("car", high=max(wanted - spared * share, 0)))
-        result, standing = limit(wish, limits), limit(0, (one for one in limits if one.rule in STANDING))
+        result = limit(wish, limits)
+        standing = limit(0, (one for one in limits if one.rule in STANDING))
         self._last = value = result.value
-        setpoints = self._setpoints(now, wanted, value, min(standing.low, value, 0), max(standing.high, value, 0))
+        low, high = min(standing.low, value, 0), max(standing.high, value, 0)
+        setpoints = self._setpoints(now, wanted=wanted, value=value, low=low, high=high)
         rule = result.rule
         if rule == "plan":  # if another rule restricts the plan, report that rule
             rule = limit(clamp(wish, advice.low * share, advice.high * share), limits).rule or rule
         reason = advice_reason if rule in (None, "plan") else f"limited by {rule}"
-        rules = [self._explained(one, image) for one in limits]
+        rules = [self._explained(one, now.image) for one in limits]
         return self._order(
             now, "driving", reason, setpoints, power=round(value), wanted=round(wanted), rule=rule, rules=rules
         )
+
+    def _advice(self, now: Situation) -> tuple[Advice, str]:
+        """The plan's advice and its reason, corrected for what the plan could not know."""
+        advice, reason = now.advice, now.advice_reason
+        is_nearly_full = (self._soc(now.image) or 0) >= TOP_UP_FROM
+        if now.mode == "auto" and is_nearly_full and now.image.flag(self.part.key("full_charge")):
+            advice, reason = Advice("charge", high=-self.part.max_power / 10), "finishing a full charge"
+        if now.clipped < advice.low:
+            advice, reason = advice._replace(low=now.clipped), "storing what would be clipped"
+        if now.is_dimmed and advice.high < 0:
+            advice, reason = advice._replace(high=0), "the grid operator dims the connection"
+        return advice, reason
 
     def _soc(self, image: Image) -> float | None:
         return image.number(self.part.key("soc"), 0, 100)
@@ -127,7 +144,7 @@ class StorageControl:
 
     def _bms(self, image: Image) -> Limit:
         if self._bms_fault(image):
-            return Limit("bms", 0, 0)
+            return Limit("bms", low=0, high=0)
         if not self.part.bms:
             return Limit("bms")
         return Limit("bms", -image.value(self.part.key("limit.charge")), image.value(self.part.key("limit.discharge")))
@@ -135,7 +152,7 @@ class StorageControl:
     def _soc_limits(self, image: Image) -> list[Limit]:
         part, soc = self.part, self._soc(image)
         if soc is None:
-            return [Limit("full", 0, 0)]
+            return [Limit("full", low=0, high=0)]
         # At 100 % the BMS ends the charge; it needs the tail current for balancing.
         is_full = part.full < 100 and soc >= part.full and not image.flag(part.key("full_charge"))
         return [
@@ -145,7 +162,8 @@ class StorageControl:
 
     def _limits(self, now: Situation, wanted: float, share: float, last: float) -> list[Limit]:
         part, bms = self.part, self._bms(now.image)
-        through, all_phases = now.pv if part.dc_pv else 0, part.phase_max * part.phases
+        through = now.pv if part.dc_pv else 0
+        all_phases = part.phase_max * part.phases
         limits = [
             bms,
             Limit("rating", -part.max_power, part.max_power),
@@ -184,11 +202,12 @@ class StorageControl:
     def _release(self, now: Situation, reason: str, *, problem: bool) -> Order:
         """Return control to the inverter. It may have no link to the BMS, so limits below its rating still apply."""
         part, setpoints = self.part, {}
-        _, _, low, high = limit(0, [self._bms(now.image), Limit("rating", -part.max_power, part.max_power)])
+        allowed = limit(0, [self._bms(now.image), Limit("rating", -part.max_power, part.max_power)])
+        charge, discharge = -allowed.low, allowed.high
         if part.control == "power" and self._has_started:
             setpoints = self._power_setpoints(now, 0)
-        elif part.control != "power" and not self._bms_fault(now.image) and min(-low, high) < part.max_power:
-            setpoints = {"charge": -low, "discharge": high}
+        elif part.control != "power" and not self._bms_fault(now.image) and min(charge, discharge) < part.max_power:
+            setpoints = {"charge": charge, "discharge": discharge}
         return self._order(now, "released", reason, setpoints, problem=problem)
 
     def _order(
@@ -211,16 +230,24 @@ class StorageControl:
         """True while backing off because another controller has been overwriting the setpoints."""
         if now.now < self._retry_at:
             return True
-        tolerance = READ_BACK_TOLERANCE * self.part.max_power
-        is_foreign = now.image.flag(self.part.key("set.contested")) or any(
-            all(abs(sent.get(name, math.inf) - held) > tolerance for _, sent in self._sent)
-            for name in (self._sent[-1][1] if self._sent else ())
-            if (held := now.image.number(self.part.key(f"state.{name}"))) is not None
-        )
+        is_foreign = now.image.flag(self.part.key("set.contested")) or self._holds_foreign_setpoint(now.image)
         self._contested_since = min(self._contested_since, now.now) if is_foreign else math.inf
         if now.now - self._contested_since >= CONTESTED_S:
             self._retry_at, self._contested_since = now.now + RETRY_S, math.inf
         return now.now < self._retry_at
+
+    def _holds_foreign_setpoint(self, image: Image) -> bool:
+        """True if a read-back matches none of the recent setpoints."""
+        if not self._sent:
+            return False
+        tolerance = READ_BACK_TOLERANCE * self.part.max_power
+        _, latest = self._sent[-1]
+        for name in latest:
+            held = image.number(self.part.key(f"state.{name}"))
+            recent = [sent[name] for _, sent in self._sent if name in sent]
+            if held is not None and all(abs(value - held) > tolerance for value in recent):
+                return True
+        return False
 
     def _explained(self, one: Limit, image: Image) -> dict[str, Any]:
         low, high = (round(end) if math.isfinite(end) else None for end in one.interval())

@@ -19,6 +19,9 @@ REACTION_S: Final = 30.0
 FEWER_PHASES_S: Final = 10.0
 """Some cars start one phase after the other."""
 PHASE_TOLERANCE: Final = 0.15
+OVERDRAW_FACTOR: Final = 1.15
+OVERDRAW_W: Final = 500.0
+"""A car may exceed its offer by that factor and this power, to allow for a high voltage and a coarse meter."""
 MAX_POWER_W: Final = 1e6
 
 
@@ -31,14 +34,22 @@ class Vehicle:
         """The phases that the car uses if the wallbox offers all."""
         self.is_counted = False
         """True once it has charged for long enough to tell its phases."""
-        self._counting = Timer()
+        self.forced_phases: int | None = None
+        """The phases in use, if they are more than the wallbox was meant to offer."""
+        self.excess = 0.0
+        """The power that it keeps drawing beyond its offer, as under a hold or with a wallbox that does not obey."""
         self.power: float | None = None
         self.soc: float | None = None
         """The last known charge level."""
         self.span = Span.exactly(0)
         self.is_idle = self.is_holding_back = False
         self._commands: Final = Commands(REACTION_S)
-        self._idle, self._holding_back, self._fewer_phases = Timer(), Timer(), Timer()
+        self._counting: Final = Timer()
+        self._idle: Final = Timer()
+        self._holding_back: Final = Timer()
+        self._overdrawing: Final = Timer()
+        self._fewer_phases: Final = Timer()
+        self._more_phases: Final = Timer()
         self._recent_a, self._recent_at = 0.0, -math.inf
         """The highest offer that the car may still be following."""
 
@@ -49,8 +60,13 @@ class Vehicle:
 
     def unplug(self) -> None:
         """Forget the car, since the next one may be another."""
-        self.phases, self.soc, self.is_idle = self._part.phases, None, False
-        self.is_counted = False
+        self.phases = self._part.phases
+        self.soc = self.forced_phases = None
+        self.is_idle = self.is_counted = False
+
+    def phases_on(self, box_phases: int) -> int:
+        """The phases that it uses while the wallbox is set to this many."""
+        return self.forced_phases or min(self.phases, box_phases)
 
     def observe(self, now: Situation, offered_a: float, box_phases: int) -> None:
         """Take the readings of this cycle."""
@@ -64,17 +80,21 @@ class Vehicle:
         self.is_counted |= self._counting.held_s(can_count, now.now) >= 3 * REACTION_S
         if can_count:
             self._count_phases(now, offered_a)
-        watts_per_amp = part.voltage * min(self.phases, box_phases)
+        self._notice_forced_phases(now, box_phases)
+        watts_per_amp = part.voltage * self.phases_on(box_phases)
         offered, age_s = offered_a * watts_per_amp, reading_age_s(image, part.key("power"))
         if power is None:
-            self.span = Span(0, 0, self._recent_a * watts_per_amp)
-            self.is_holding_back = False
+            self.span = Span(measured=0, low=0, high=self._recent_a * watts_per_amp)
+            self.is_holding_back, self.excess = False, 0.0
             return
         self.span = self._commands.span(power, age_s, 0 if self.is_idle else offered, now.now)
         is_unused = self._idle.held_s(offered > 0 and not self.is_charging, now.now) >= REACTION_S + age_s
         self.is_idle = (self.is_idle or is_unused) and not self.is_charging
         is_below = power < offered - SPARE_A * watts_per_amp
         self.is_holding_back = self._holding_back.held_s(is_below, now.now) >= REACTION_S + age_s
+        is_above = power > OVERDRAW_FACTOR * offered + OVERDRAW_W
+        is_overdrawing = self._overdrawing.held_s(is_above, now.now) >= REACTION_S + age_s
+        self.excess = power - offered if is_overdrawing else 0.0
 
     def share(self, offered: float, watts_per_amp: float) -> float:
         """The part of an offer, in W, that other consumers cannot have."""
@@ -82,12 +102,30 @@ class Vehicle:
             return 0
         return min(offered, (self.power or 0) + SPARE_A * watts_per_amp) if self.is_holding_back else offered
 
+    def _active_phases(self, now: Situation) -> int | None:
+        """The number of phases that carry current, if the wallbox measures that."""
+        currents = [now.image.number(self._part.key(f"current.{phase}")) for phase in PHASES]
+        if None in currents:
+            return None
+        return sum(abs(current or 0) > ACTIVE_A for current in currents)
+
+    def _notice_forced_phases(self, now: Situation, box_phases: int) -> None:
+        """Notice a wallbox that does not switch, or a car with more phases than configured."""
+        count = self._active_phases(now)
+        wait_s = FEWER_PHASES_S
+        if count is None:
+            multiple = (self.power or 0) / self._part.voltage / self._recent_a if self._recent_a else 0
+            count = min(math.ceil(multiple - 2 * PHASE_TOLERANCE), len(PHASES))
+            wait_s = REACTION_S
+        is_more = self.is_charging and count > (self.forced_phases or box_phases)
+        if self._more_phases.held_s(is_more, now.now) >= wait_s:
+            self.forced_phases = count
+
     def _count_phases(self, now: Situation, offered_a: float) -> None:
         """Count by the measured currents, or else by how many times the offered current the power is."""
         part, count, wait_s = self._part, self.phases, FEWER_PHASES_S
-        currents = [now.image.number(part.key(f"current.{phase}")) for phase in PHASES]
-        if None not in currents:
-            count = sum(abs(current or 0) > ACTIVE_A for current in currents) or count
+        if (active := self._active_phases(now)) is not None:
+            count = active or count
         elif offered_a:
             amps, wait_s = (self.power or 0) / part.voltage, 2 * REACTION_S
             if amps / self._recent_a > count + PHASE_TOLERANCE * count:

@@ -8,7 +8,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
-from kvagents.energy.ems.controller import Controller, Decision
+from kvagents.energy.ems.controller import Decision, SiteController
 from kvagents.energy.simulated.faults import Fault, Sensors
 from kvagents.energy.simulated.plant import INVERTER_SETPOINTS, OTHER_SETPOINTS, Plant
 from kvagents.energy.simulated.scenario import PLACE
@@ -55,7 +55,7 @@ class Simulation:
         self._setpoints: Final = {name: Path.parse(f"home.{name}") for name in (*INVERTER_SETPOINTS, *OTHER_SETPOINTS)}
         self._max_ages: Final = site.max_ages()
         self._values: Final[dict[str, tuple[Any, float]]] = {}
-        self._controller: Final = Controller(replace(site, cycle_s=COARSE_S), Image({}), plant.scenario.start)
+        self._controller: Final = SiteController(replace(site, cycle_s=COARSE_S), Image({}), plant.scenario.start)
         self._outcome: Final = SimulationResult()
         self._offered_at = -math.inf
         self._problems: set[str] = set()
