@@ -22,6 +22,7 @@ from kvagents.http.fields import select
 from kvagents.http.forecast import Forecast
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
+from kvnode.data.backoff import backoff_s
 from kvnode.data.errors import Severity
 from kvnode.data.private_files import rewrite
 
@@ -56,12 +57,11 @@ async def fetch(http: HttpClient, request: Request, now: datetime) -> tuple[Any,
 
 def retry_delay_s(request: Request, error: Failed, failures: int) -> float:
     """Return the delay before the next request, after `failures` failures in a row."""
-    backoff_s = 2.0 ** min(failures, 20)
     if isinstance(error, HttpError) and error.retry_after_s:
         return max(error.retry_after_s, request.min_interval_s)
     if error.code == "rate_limited":
-        return max(request.interval_s, min(backoff_s * 15, RATE_LIMIT_PAUSE_S))
-    soon_s = min(backoff_s, MAX_RETRY_S, request.interval_s)
+        return max(request.interval_s, backoff_s(failures, 15, RATE_LIMIT_PAUSE_S))
+    soon_s = min(backoff_s(failures, 1, MAX_RETRY_S), request.interval_s)
     if error.code in ("unreachable", "secrets"):  # these do not count against a quota
         return soon_s
     return max(soon_s, request.min_interval_s) if error.code in ("timeout", "server_error") else request.interval_s

@@ -10,6 +10,7 @@ from typing import Any, Final, NamedTuple
 
 from kvagents.energy.ems.accounts import Key, as_map
 from kvagents.framework.control import finite
+from kvnode.data.csv_text import inert
 
 Row = dict[str, Any]
 Entries = Mapping[tuple[Any, ...], Mapping[str, Any]]
@@ -81,7 +82,5 @@ def csv_text(columns: Sequence[str], rows: Sequence[Row]) -> str:
     writer.writerow(columns)
     for row in rows:
         values = (row[column] for column in columns)
-        writer.writerow(
-            f"'{one}" if isinstance(one, str) and one.startswith(tuple("=+-@\t\r")) else one for one in values
-        )
+        writer.writerow(inert(one) if isinstance(one, str) else one for one in values)
     return text.getvalue()
