@@ -14,7 +14,7 @@ from kvagents.framework.planning.convert import IDENTITY, AttributeProblem
 from kvagents.framework.planning.schema_check import checker_for
 from kvagents.framework.readings.deadband import Filter
 from kvagents.framework.readings.feed import Feed
-from kvagents.meter.line import TIMEOUT_S, Line, listen
+from kvagents.meter.line import TIMEOUT_S, MeterLine, listen
 from kvagents.meter.telegram import Telegram, kind_of
 from kvnode.core.path import Path, Pattern
 from kvnode.data.sources import PartOf
@@ -32,7 +32,7 @@ class Spec:
     """One meter."""
 
     path: Path
-    line: Line
+    line: MeterLine
     dest: Path
     is_grid: bool
 
@@ -52,7 +52,9 @@ class Meter(AgentKind[Spec]):
     schema: ClassVar[str] = "agent-meter"
     devices: ClassVar[tuple[str, ...]] = ("serial",)
     options: ClassVar[tuple[Option, ...]] = (
-        Option("port", "DEVICE|HOST:PORT", "the serial port, or a network adapter", lambda text: str(Line.parse(text))),
+        Option(
+            "port", "DEVICE|HOST:PORT", "the serial port, or a network adapter", lambda text: str(MeterLine.parse(text))
+        ),
         Option("dest", "PATH", "write values below this path", path_text),
     )
 
@@ -102,7 +104,7 @@ def _read_meter(config: Config, path: Path) -> Spec | None:
     if dest is None:
         raise AttributeProblem("dest", "missing: give the path to write the values below")
     try:
-        line = Line.parse(given["port"], given.get("baud"), given.get("timeout", TIMEOUT_S))
+        line = MeterLine.parse(given["port"], given.get("baud"), given.get("timeout", TIMEOUT_S))
     except ValueError as error:
         raise AttributeProblem("port", str(error)) from None
     return Spec(path, line, dest, given.get("grid", True))

@@ -13,7 +13,7 @@ async def _scan(ctx: click.Context, port: str, baud: int | None) -> int:
     load_kind("meter")
     from kvagents.framework.errors import Failed
     from kvagents.framework.planning.attributes import read_meaning
-    from kvagents.meter.line import Line, listen
+    from kvagents.meter.line import MeterLine, listen
     from kvagents.meter.telegram import Telegram, kind_of
 
     console, found = console_of(ctx), list[Telegram]()
@@ -23,7 +23,7 @@ async def _scan(ctx: click.Context, port: str, baud: int | None) -> int:
         return False
 
     try:
-        line = Line.parse(port, baud)
+        line = MeterLine.parse(port, baud)
     except ValueError as error:
         raise click.UsageError(str(error)) from None
     try:

@@ -27,7 +27,7 @@ Receive = Callable[[], Awaitable[bytes]]
 
 
 @dataclass(frozen=True, slots=True)
-class Line:
+class MeterLine:
     """A serial `device`, or else a TCP `address`. Without `baud`, the usual rates are tried."""
 
     device: str = ""
@@ -36,7 +36,7 @@ class Line:
     timeout_s: float = TIMEOUT_S
 
     @classmethod
-    def parse(cls, port: str, baud: int | None = None, timeout_s: float = TIMEOUT_S) -> Line:
+    def parse(cls, port: str, baud: int | None = None, timeout_s: float = TIMEOUT_S) -> MeterLine:
         """Read ``/dev/NAME`` or ``HOST:PORT``. Raises ValueError."""
         if port.startswith("/"):
             return cls(port, None, baud, timeout_s)
@@ -52,7 +52,7 @@ class Line:
         return self.device or str(self.address)
 
 
-async def listen(line: Line, take: Callable[[Telegram], bool]) -> None:
+async def listen(line: MeterLine, take: Callable[[Telegram], bool]) -> None:
     """Pass each telegram to `take`, until that returns False. Raises :class:`Failed` when no more arrive."""
     reader, has_worked = Reader(), False
     for baud in BAUD_RATES if line.device and line.baud is None else (line.baud or 0,):
@@ -73,7 +73,7 @@ async def listen(line: Line, take: Callable[[Telegram], bool]) -> None:
 
 
 @asynccontextmanager
-async def _open(line: Line, baud: int) -> AsyncIterator[Receive]:
+async def _open(line: MeterLine, baud: int) -> AsyncIterator[Receive]:
     try:
         if line.address is None:
             with closing(SerialPort(line.device, LineSettings(baud))) as port:

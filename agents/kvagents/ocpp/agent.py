@@ -21,7 +21,7 @@ from kvagents.framework.readings.feed import Feed
 from kvagents.framework.running.connection import Connection
 from kvagents.framework.running.machine import Machine
 from kvagents.ocpp.box import Box
-from kvagents.ocpp.bus import Server, serve
+from kvagents.ocpp.bus import CentralSystem, serve
 from kvagents.ocpp.config import LIVE, MAX_CURRENT, MIN_CURRENT, PORT, Charger, listen_address, read_charger
 from kvnode.client import Address
 from kvnode.core.path import Path, Pattern
@@ -66,7 +66,7 @@ class Ocpp(AgentKind[Charger]):
         """The server."""
         return Connection(spec.server / "listen", spec.listen)
 
-    def open_with(self, connection: Connection, machine: Machine) -> AbstractAsyncContextManager[Server]:
+    def open_with(self, connection: Connection, machine: Machine) -> AbstractAsyncContextManager[CentralSystem]:
         """Start the server."""
         assert isinstance(connection.spec, Address)
         return serve(connection.spec, machine.options.get("certfile"), machine.options.get("keyfile"))
@@ -78,7 +78,7 @@ class Ocpp(AgentKind[Charger]):
             raise Failed("secrets", f"put the password of {spec.id} in quotes")
         if not password:
             raise Failed("secrets", f'the secrets file needs a line such as {spec.id}: {{password: "..."}}')
-        server: Server = link.shared
+        server: CentralSystem = link.shared
         box = await server.box(spec, password, link)
         async with anyio.create_task_group() as tasks:
             attendant = _Attendant(spec, box, link)

@@ -36,7 +36,7 @@ class Berth:
         self.arrived = anyio.Event()
 
 
-class Server:
+class CentralSystem:
     """Admits wallboxes by the last part of the URL's path."""
 
     def __init__(self) -> None:
@@ -130,12 +130,14 @@ async def _follow_renewals(context: ssl.SSLContext, certfile: str, keyfile: str 
 
 
 @asynccontextmanager
-async def serve(address: Address, certfile: str | None = None, keyfile: str | None = None) -> AsyncIterator[Server]:
+async def serve(
+    address: Address, certfile: str | None = None, keyfile: str | None = None
+) -> AsyncIterator[CentralSystem]:
     """Listen until the block ends; with `certfile`, for TLS only. Raises :class:`Failed`."""
     if keyfile and not certfile:
         raise Failed("secrets", "keyfile needs a certfile")
     context = _tls_context(certfile, keyfile) if certfile else None
-    server = Server()
+    server = CentralSystem()
     runner = web.ServerRunner(web.Server(server.handle, access_log=None), shutdown_timeout=CLOSE_S)
     await runner.setup()
     try:

@@ -344,6 +344,9 @@ class SiteController:
         }
 
 
+Controller = SiteController  # its former name
+
+
 Controller = SiteController
 
 

@@ -9,7 +9,7 @@ from typing import Any, ClassVar, Final
 import anyio
 
 from kvagents.energy.heat.config import SCHEMA, Plant, is_still_wanted, read_plant
-from kvagents.energy.heat.controller import Controller
+from kvagents.energy.heat.controller import HeatController
 from kvagents.energy.heat.inputs import Wiring
 from kvagents.energy.heat.saved import restore, save
 from kvagents.energy.heat.why import explain, level
@@ -102,7 +102,7 @@ class _Cycle:
         self._devices: Final = {part.name: Leases(link) for part in plant.parts}
         self._reports: Final = Leases(link)
         self._conditions: Final = Conditions(link)
-        self._controller: Final = Controller(plant, SYSTEM.steady(), self._local())
+        self._controller: Final = HeatController(plant, SYSTEM.steady(), self._local())
         self._turns: Final[dict[str, Turn]] = {}
         self._saved_for: object = None
         self._rows: dict[str, Any] = {}

@@ -30,7 +30,7 @@ JOBS: Final = frozenset(("test", "frost", "hygiene", "water", "rooms", "fill", "
 """The reasons for which a source runs. The others are ``manual``, ``unknown``, ``hot``, ``standby`` and ``idle``."""
 
 
-class Controller:
+class HeatController:
     """The state of a plant. `now` is a monotonic clock, `local` the local time; both are in seconds."""
 
     def __init__(self, plant: Plant, now: float, local: float) -> None:
@@ -275,3 +275,6 @@ class Controller:
         if is_pellets:
             return None, MIN_LOAD + 4 * (goal + 8 - mid)
         return max(goal + 2, low + 5), MIN_LOAD + 12 * (goal - mid) + 12 * max(0, goal - 1.5 - heat)
+
+
+Controller = HeatController  # its former name

@@ -6,13 +6,13 @@ from collections.abc import Mapping
 from typing import Any
 
 from kvagents.energy.heat.circuit import INTEGRAL_RANGE, SLOPE_RANGE
-from kvagents.energy.heat.controller import Controller
+from kvagents.energy.heat.controller import HeatController
 from kvagents.energy.heat.source import IDLE
 from kvagents.energy.times import DAY_S
 from kvagents.framework.control import clamp, finite
 
 
-def save(controller: Controller) -> dict[str, Any]:
+def save(controller: HeatController) -> dict[str, Any]:
     """The value of the entry ``saved``. Its times are local times."""
     offset = controller.local - controller.now
     return {
@@ -35,7 +35,7 @@ def save(controller: Controller) -> dict[str, Any]:
     }
 
 
-def restore(controller: Controller, saved: object) -> None:
+def restore(controller: HeatController, saved: object) -> None:
     """Restore the result of :func:`save`. Missing or invalid values are ignored. Busy sources begin in ``down``."""
     now, local, saved = controller.now, controller.local, _map(saved)
     then = _number(saved, "local", 0)

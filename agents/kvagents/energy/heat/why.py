@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from kvagents.energy.heat.circuit import CircuitControl
 from kvagents.energy.heat.config import FROST
-from kvagents.energy.heat.controller import BUFFER_LIMIT, JOBS, PLAN_LIFT, STOP, Controller
+from kvagents.energy.heat.controller import BUFFER_LIMIT, JOBS, PLAN_LIFT, STOP, HeatController
 from kvagents.energy.heat.inputs import Inputs, Setpoints
 from kvagents.energy.heat.manual import Manual
 from kvagents.energy.heat.sg_ready import BLOCKED, NORMAL, RAISED
@@ -39,7 +39,7 @@ def figure(value: float | None) -> str:
     return "unknown" if value is None else f"{value:.1f}"
 
 
-def level(controller: Controller) -> int | None:
+def level(controller: HeatController) -> int | None:
     """The buffer's charge in percent of its working range, for the planner."""
     if not controller.layers:
         return None
@@ -48,7 +48,9 @@ def level(controller: Controller) -> int | None:
     return round(clamp(100 * (fmean(controller.layers[1:]) - controller.supply) / (STOP + PLAN_LIFT), 0, 100))
 
 
-def explain(controller: Controller, inputs: Inputs, setpoints: Mapping[str, Setpoints], wall: float) -> dict[str, Any]:
+def explain(
+    controller: HeatController, inputs: Inputs, setpoints: Mapping[str, Setpoints], wall: float
+) -> dict[str, Any]:
     """Describe the step that has just turned `inputs` into `setpoints`."""
     parts: dict[str, dict[str, Any]] = {}
     for one in controller.sources:
@@ -86,15 +88,15 @@ def explain(controller: Controller, inputs: Inputs, setpoints: Mapping[str, Setp
     }
 
 
-def _clock(controller: Controller, time: float) -> str:
+def _clock(controller: HeatController, time: float) -> str:
     return f"{moment(controller.local + time - controller.now):%H:%M}"
 
 
-def _by_hand(controller: Controller, manual: Manual) -> str:
+def _by_hand(controller: HeatController, manual: Manual) -> str:
     return f"switched by hand, left alone until {_clock(controller, manual.until)}" if manual.is_active else ""
 
 
-def _source(controller: Controller, one: Sequencer, inputs: Inputs, wall: float) -> dict[str, Any]:
+def _source(controller: HeatController, one: Sequencer, inputs: Inputs, wall: float) -> dict[str, Any]:
     job = controller.reasons[one.source.name]
     reason = _reason(controller, one, job, inputs)
     if one.state == "wait_time" and (ready := one.ready_at(job == "test")) > controller.now:
@@ -117,7 +119,7 @@ def _source(controller: Controller, one: Sequencer, inputs: Inputs, wall: float)
     }
 
 
-def _reason(controller: Controller, one: Sequencer, job: str, inputs: Inputs) -> str:
+def _reason(controller: HeatController, one: Sequencer, job: str, inputs: Inputs) -> str:
     layers, water, out = controller.layers, controller.water, inputs.parts[one.source.name].get("out")
     has = f"buffer {layers[1]:.1f}" if layers else f"outlet {figure(out)}"
     match job:
@@ -156,7 +158,7 @@ def _water(water: WaterControl, local: float) -> dict[str, Any]:
     return {"state": "on" if water.is_wanted else "off", "reason": reason, "temp": water.temp, "problem": problem}
 
 
-def _circuit(controller: Controller, one: CircuitControl) -> dict[str, Any]:
+def _circuit(controller: HeatController, one: CircuitControl) -> dict[str, Any]:
     seen = f"outside {controller.outside:.1f}" if one.deficit is None else f"room {one.target - one.deficit:.1f}"
     frost = f"the room is below the frost limit of {FROST:g} °C" if one.is_frost else ""
     reason = f"{seen}, target {one.target:.1f}{' and rising' if one.is_preheating else ''}"

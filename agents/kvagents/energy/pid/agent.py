@@ -7,7 +7,7 @@ from typing import Any, ClassVar, Final
 
 import anyio
 
-from kvagents.energy.pid.loop import Controller, Loop, read_loop
+from kvagents.energy.pid.loop import Loop, PidLoop, read_loop
 from kvagents.framework.driving.turns import Turn
 from kvagents.framework.errors import Failed
 from kvagents.framework.kind import AgentKind
@@ -51,9 +51,7 @@ class Pid(AgentKind[Loop]):
         async with link.inputs({**spec.inputs, **({"turn": spec.turn} if spec.turn else {})}) as inputs:
             link.up()
             link.outputs.declare_manual(spec.inputs["manual"], spec.output)
-            controller = Controller(
-                spec, inputs.image(units=_units(inputs)), self._edited.pop(spec.inputs["saved"], None)
-            )
+            controller = PidLoop(spec, inputs.image(units=_units(inputs)), self._edited.pop(spec.inputs["saved"], None))
             try:
                 with link.explaining(partial(_reason, spec, inputs)):
                     await _control(spec, controller, inputs, link)
@@ -78,7 +76,7 @@ def _units(inputs: Inputs) -> dict[str, str | None]:
     return {"goal": inputs.point("input").unit}
 
 
-async def _control(loop: Loop, controller: Controller, inputs: Inputs, link: Link) -> None:
+async def _control(loop: Loop, controller: PidLoop, inputs: Inputs, link: Link) -> None:
     lease_s = max(SHORTEST_LEASE_S, 3 * loop.interval_s)
     saved_at = stepped_at = anyio.current_time() - loop.interval_s
     if controller.goal_change:  # save at once, or a crash would apply the change again

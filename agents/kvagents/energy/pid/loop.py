@@ -61,7 +61,7 @@ def read_loop(config: Config, path: Path) -> Loop | None:
     return Loop(inputs, goal, output, turn, gains, low, high, given.get("digits", 2), interval_s, max_age_s)
 
 
-class Controller:
+class PidLoop:
     """A running loop. It continues from the output in `image` if there is one, else from the saved state."""
 
     def __init__(self, loop: Loop, image: Image, saved: Any = None) -> None:
@@ -107,3 +107,6 @@ class Controller:
                 message += "; if the goal is a number, write it without quotes"
             raise Failed("stale_input", message)
         return number
+
+
+Controller = PidLoop  # its former name

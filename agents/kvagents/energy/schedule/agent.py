@@ -9,7 +9,7 @@ import anyio
 import anyio.to_thread
 
 from kvagents.energy.outputs import Conditions
-from kvagents.energy.schedule.config import Settings, read_settings
+from kvagents.energy.schedule.config import ScheduleSettings, read_settings
 from kvagents.energy.schedule.forecast import KEPT_DAYS, RECORDED
 from kvagents.energy.schedule.history import read_quarters
 from kvagents.energy.schedule.scheduler import Scheduler
@@ -36,7 +36,7 @@ HISTORY_READS_S: Final = (0, 300, 3600)
 """Seconds after the start at which the history is read. After a power cut, ``series`` may start later."""
 
 
-class Schedule(AgentKind[Settings]):
+class Schedule(AgentKind[ScheduleSettings]):
     """Agent kind ``schedule``."""
 
     kind: ClassVar[str] = "schedule"
@@ -44,11 +44,11 @@ class Schedule(AgentKind[Settings]):
     schema: ClassVar[str] = "agent-schedule"
     reads: ClassVar[tuple[str, ...]] = ("agent.ems.#",)
 
-    def plan(self, config: Config) -> Plan[Settings]:
+    def plan(self, config: Config) -> Plan[ScheduleSettings]:
         """Read the agent's single entry."""
         return plan_bindings(config, checker_for(self.schema), read_settings, EXAMPLE)
 
-    async def run(self, path: Path, spec: Settings, link: Link) -> None:
+    async def run(self, path: Path, spec: ScheduleSettings, link: Link) -> None:
         """Keep the plan current. When planning fails, the last plan stays and expires by itself."""
         site, scheduler, conditions = spec.site, Scheduler(spec), Conditions(link)
         totals = {f"quarter.{name}": site.dest / ("quarter", name) for name in RECORDED}
@@ -71,7 +71,7 @@ class Schedule(AgentKind[Settings]):
                     await inputs.changed()
 
 
-def _triggers(settings: Settings, image: Image, wall: float) -> list[Any]:
+def _triggers(settings: ScheduleSettings, image: Image, wall: float) -> list[Any]:
     """The values that trigger a new plan when they change."""
     needs = [image.last(part.key("need")) for part in settings.site.parts]
     return [
@@ -98,7 +98,7 @@ def _learn_latest(scheduler: Scheduler, image: Image, wall: float) -> None:
             scheduler.record(round((wall - age_s) / QUARTER_S) - 1, {name: image.last(f"quarter.{name}")})
 
 
-async def _learn_history(scheduler: Scheduler, settings: Settings, link: Link) -> None:
+async def _learn_history(scheduler: Scheduler, settings: ScheduleSettings, link: Link) -> None:
     now = int(link.wall().timestamp() // QUARTER_S)
     try:
         found = await read_quarters(

@@ -20,7 +20,7 @@ Timetable = Mapping[int, float]
 
 
 @dataclass(frozen=True, slots=True)
-class Settings:
+class ScheduleSettings:
     """A schedule's settings. Each of :data:`SERIES` comes from `paths` or `timetables`, or is unknown.
 
     A series with several paths is their sum.
@@ -38,7 +38,10 @@ class Settings:
         return {f"{series}.{n}" if n else series: path for n, path in enumerate(self.paths.get(series, ()))}
 
 
-def read_settings(config: Config, path: Path) -> Settings:
+Settings = ScheduleSettings  # its former name
+
+
+def read_settings(config: Config, path: Path) -> ScheduleSettings:
     """Read the agent's entry and the site that it refers to. Raises :class:`AttributeProblem`."""
     if path != config.root:
         raise AttributeProblem("type", "a schedule has a single entry; devices belong below the ems")
@@ -57,7 +60,7 @@ def read_settings(config: Config, path: Path) -> Settings:
         key: _timetable(key, given[key]) for key in SERIES if key in given and key not in paths
     }
     time_limit_s = seconds_of(given, "time_limit", 2, least=0.1)
-    return Settings(site, (latitude, longitude), paths, timetables, given.get("demand_charge", 0), time_limit_s)
+    return ScheduleSettings(site, (latitude, longitude), paths, timetables, given.get("demand_charge", 0), time_limit_s)
 
 
 def _paths(key: str, given: Any) -> tuple[Path, ...]:

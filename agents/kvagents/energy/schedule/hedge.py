@@ -44,13 +44,16 @@ _RATES, _MODES = (part.real for part in np.linalg.eig(_GENERATOR))  # NumPy 2.5 
 _INVERSE_MODES: Final = np.linalg.inv(_MODES)
 
 
-class Step(NamedTuple):
+class SlotDecision(NamedTuple):
     """One slot, as in :class:`Solution`."""
 
     grid: float
     battery: float
     stored: float
     value: float
+
+
+Step = SlotDecision  # its former name
 
 
 def _transitions(problem: Problem) -> Array:
@@ -125,7 +128,7 @@ class Hedge:
             after[:] = weights[slot] @ np.maximum(np.minimum(before, buying[slot]), charged)
         return values
 
-    def steps(self) -> Iterator[Step]:
+    def steps(self) -> Iterator[SlotDecision]:
         """Follow the plan's rule as if the forecast came true. Slots are computed on demand."""
         problem, hardware, stored = self._problem, self._problem.hardware, self._problem.stored
         losses, draws = hardware.losses, self._draws(problem.pv, self._load)
@@ -143,4 +146,4 @@ class Hedge:
             battery = round(min(drawn * losses.battery, drawn / losses.battery), 4)
             grid = self._load[slot] - losses.to_ac(min(problem.pv[slot] + battery, hardware.inverter))
             value = values[np.searchsorted(edges, usual, "right") - 1]
-            yield Step(max(grid, 0 if problem.sell[slot] < 0 else -hardware.feed_max), battery, stored, value)
+            yield SlotDecision(max(grid, 0 if problem.sell[slot] < 0 else -hardware.feed_max), battery, stored, value)

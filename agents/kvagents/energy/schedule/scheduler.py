@@ -12,7 +12,7 @@ import numpy as np
 from kvagents.energy.ems.loads import Need
 from kvagents.energy.ems.quarters import PRICES
 from kvagents.energy.plan import VALID_S, EnergyPlan, Slot
-from kvagents.energy.schedule.config import DEFAULTS, Settings
+from kvagents.energy.schedule.config import DEFAULTS, ScheduleSettings
 from kvagents.energy.schedule.curves import by_quarter
 from kvagents.energy.schedule.forecast import HORIZON, RECORDED
 from kvagents.energy.schedule.milp import Array
@@ -31,7 +31,7 @@ RUNNING_W: Final = 200.0
 class Scheduler:
     """Plans for one site."""
 
-    def __init__(self, settings: Settings) -> None:
+    def __init__(self, settings: ScheduleSettings) -> None:
         self._settings: Final = settings
         self._site: Final = settings.site
         self._planner: Final = Planner(settings.site, settings.place, settings.time_limit_s)

@@ -28,7 +28,7 @@ REACTION_S: Final = 15
 
 
 @dataclass
-class SimulationResult:
+class RunTotals:
     """The cost of a run, and counts of its events."""
 
     cost: float = 0.0
@@ -41,7 +41,10 @@ class SimulationResult:
     """The state of charge with which a car left, each time."""
 
 
-Outcome = SimulationResult
+Outcome = RunTotals  # its former name
+
+
+Outcome = RunTotals
 
 
 class Simulation:
@@ -56,19 +59,19 @@ class Simulation:
         self._max_ages: Final = site.max_ages()
         self._values: Final[dict[str, tuple[Any, float]]] = {}
         self._controller: Final = SiteController(replace(site, cycle_s=COARSE_S), Image({}), plant.scenario.start)
-        self._outcome: Final = SimulationResult()
+        self._outcome: Final = RunTotals()
         self._offered_at = -math.inf
         self._problems: set[str] = set()
         self._scheduler = None
         if with_plan:  # the solver is an extra
-            from kvagents.energy.schedule.config import Settings
+            from kvagents.energy.schedule.config import ScheduleSettings
             from kvagents.energy.schedule.scheduler import Scheduler
 
-            self._scheduler = Scheduler(Settings(site, PLACE))
+            self._scheduler = Scheduler(ScheduleSettings(site, PLACE))
             for quarter, totals in self._scenario.history():
                 self._scheduler.record(quarter, totals)
 
-    def run(self, progress: Callable[[float], None] = lambda elapsed_s: None) -> SimulationResult:
+    def run(self, progress: Callable[[float], None] = lambda elapsed_s: None) -> RunTotals:
         """Run to the end."""
         plant, start = self._plant, self._scenario.start
         edges = [start + edge for fault in self._sensors.faults for edge in (fault.start_s, fault.end_s)]

@@ -2,7 +2,7 @@
 
 from typing import NamedTuple
 
-from kvagents.energy.ems.controller import Controller
+from kvagents.energy.ems.controller import SiteController
 from kvagents.energy.simulated.faults import Sensors, Timing
 from kvagents.energy.simulated.plant import INVERTER_SETPOINTS
 from kvagents.energy.simulated.scenario import home_site
@@ -37,7 +37,7 @@ class Loop:
         self.site = home_site(**parts)
         self._names = {str(path).removeprefix("home."): name for name, path in self.site.inputs().items()}
         self._max_ages, self._has_battery = self.site.max_ages(), parts["battery"] is not NO_BATTERY
-        self.controller = Controller(self.site, self._image(), NOW + self.time)
+        self.controller = SiteController(self.site, self._image(), NOW + self.time)
 
     def weather(self, **powers):
         for name, watts in powers.items():

@@ -8,7 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from kvagents.energy.ems.agent import Ems
-from kvagents.energy.ems.controller import Controller
+from kvagents.energy.ems.controller import SiteController
 from kvagents.energy.ems.storage import split_phases
 from kvagents.energy.simulated.scenario import CAR, HOME, ROOT, home_entries, home_site
 from kvagents.energy.words import MODES
@@ -36,7 +36,7 @@ class Rig:
         return Image({name: Sample(value) for name, value in self.values.items()})
 
     def restart(self):
-        self.controller = Controller(self.site, self.image(), self.now)
+        self.controller = SiteController(self.site, self.image(), self.now)
 
     def run(self, values, seconds=5):
         """The setpoints after so long, by their paths below home."""

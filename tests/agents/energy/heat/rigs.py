@@ -3,7 +3,7 @@
 import math
 from functools import cache
 
-from kvagents.energy.heat.controller import Controller
+from kvagents.energy.heat.controller import HeatController
 from kvagents.energy.heat.inputs import Inputs, plausible
 from kvagents.energy.heat.saved import restore, save
 from kvagents.energy.heat.simulated.house import home_entries, plant_of
@@ -45,7 +45,7 @@ class Desk:
 
     def __init__(self, plant=None, **changes):
         self.now, self.local = 0, START + 12 * HOUR
-        self.controller = Controller(plant or plant_of(home_entries(**changes)), self.now, self.local)
+        self.controller = HeatController(plant or plant_of(home_entries(**changes)), self.now, self.local)
         self.read = {part.name: {} for part in self.controller.plant.parts} | {
             "pump": {"out": 40, "in": 35, "flow": 1, "power": 1000, "ice": False},
             "pellet": {"out": 70, "in": 35, "flow": 1, "power": 9000},
@@ -117,7 +117,7 @@ class Trial(Simulation):
         saved = save(self.controller)
         for second in range(0, seconds, 10):
             self.house.step(self.setpoints if second < 30 else {})
-        self.controller = Controller(self.controller.plant, self.house.time, START + self.house.time)
+        self.controller = HeatController(self.controller.plant, self.house.time, START + self.house.time)
         self.setpoints = {}
         restore(self.controller, saved)
 

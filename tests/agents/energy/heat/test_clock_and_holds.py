@@ -2,7 +2,7 @@
 
 import pytest
 
-from kvagents.energy.heat.controller import Controller
+from kvagents.energy.heat.controller import HeatController
 from kvagents.energy.heat.saved import restore, save
 from kvnode.testing.house import play
 from tests.agents.energy.heat.rigs import DAY, HOUR, Desk
@@ -90,7 +90,7 @@ def test_a_clock_step_neither_postpones_hygiene_nor_makes_it_overdue(step_s):
 def test_a_start_before_the_clock_is_set_keeps_the_age_of_the_last_hygiene_cycle():
     before = Desk().run().controller
     before.water.disinfected -= 3 * DAY
-    after = Controller(before.plant, now=0, local=HOUR)
+    after = HeatController(before.plant, now=0, local=HOUR)
     restore(after, save(before))
     assert hygiene_age(after) == hygiene_age(before)
 

@@ -14,7 +14,7 @@ from bench.energy import ALL_DEVICES
 from kvagents.energy.ems.consumers import Need
 from kvagents.energy.plan import EnergyPlan
 from kvagents.energy.schedule import agent
-from kvagents.energy.schedule.config import Settings
+from kvagents.energy.schedule.config import ScheduleSettings
 from kvagents.energy.schedule.milp import Model, Result, Solver
 from kvagents.energy.schedule.scheduler import Scheduler
 from kvagents.energy.simulated.scenario import CAR, PLACE, ZONE, home_site
@@ -30,7 +30,7 @@ CHEAP = range(16, 36)  # slots, counted from 20:00
 def planned(values=None, now=NOW, settings=None, **parts):
     """A plan for two dark days with 400 W of load."""
     scheduler = Scheduler(
-        Settings(home_site(**parts), PLACE, **{"timetables": NIGHT, "time_limit_s": 60, **(settings or {})})
+        ScheduleSettings(home_site(**parts), PLACE, **{"timetables": NIGHT, "time_limit_s": 60, **(settings or {})})
     )
     values = {"battery/soc": 10, "pv": 0, **(values or {})}
     return scheduler.plan(Image({name: Sample(value) for name, value in values.items()}), now)

@@ -6,7 +6,7 @@ import math
 from typing import Any, Final, NamedTuple
 
 from kvagents.energy.heat.config import Circuit, Plant
-from kvagents.energy.heat.controller import Controller
+from kvagents.energy.heat.controller import HeatController
 from kvagents.energy.heat.inputs import Inputs, Setpoints
 from kvagents.energy.heat.simulated.devices import BOILER_EFFICIENCY, STEP_S, WATER, capacity, cop, icing
 from kvagents.energy.heat.simulated.house import CIRCUIT_FLOW, LOSS, MASS, RADIATORS, House
@@ -36,7 +36,7 @@ class Simulation:
         self._began: Final = round(day * 24) * HOUR_S
         self._rooms: Final = plant.all(Circuit)[0]
         self.house: Final = House(plant, winter, self._began)
-        self.controller = Controller(plant, self._began, START + self._began)
+        self.controller = HeatController(plant, self._began, START + self._began)
         self.setpoints: dict[str, Setpoints] = {}
         self.inputs = Inputs({})
         self._cold_s = 0
