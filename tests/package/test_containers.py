@@ -20,6 +20,8 @@ pytestmark = PROOF
 
 PROFILES = os.environ.get("PROFILES", "*")
 """Which agents to build and run, besides onewire; separated by commas."""
+SIMULATED = {"meter": "home.grid.power", "ocpp": "home.car.power"}
+"""A value that these agents get from their simulated devices."""
 
 
 def build_images(podman: Podman, compose: Callable[..., str]) -> dict[str, dict]:
@@ -54,6 +56,9 @@ def test_compose_runs_open_and_then_secured(podman: Podman, tmp_path: Path) -> N
         agents = [s["command"][2] for s in services.values() if (s.get("command") or [""])[0] == "agent"]
         checks = "; ".join(f"grep '^{kind}/.* running' /tmp/status" for kind in agents)
         eventually(sh, "garage", f"kv agent status | tee /tmp/status; {checks}")
+        for service, path in SIMULATED.items():
+            if service in services:
+                eventually(sh, "garage", f"kv why {path} | grep 'quality *fresh'")
         admin = partial(compose, "run", "--rm", "--no-TTY", "admin")
         assert admin("may", "onewire", "write", "home.sensors.x").startswith("yes")
         with pytest.raises(BuildError, match="\nno"):

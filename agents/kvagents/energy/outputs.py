@@ -38,7 +38,9 @@ class Leases:
         self._written = None
         writes = {self._held[path]: values.get(path, ABSENT) for path in sorted(self._held)}
         if await self._link.write(writes, ttl=self._lease_s, answers=turn) is not None:
-            self._written, self._held, self._renew_at = (values, turn), targets, now + self._lease_s / 3
+            self._written = values, turn
+            self._held = targets
+            self._renew_at = now + self._lease_s / 3
 
     async def _targets(self, values: Mapping[Path, Any]) -> dict[Path, Path] | None:
         """The command paths. A setpoint that takes no commands is an error of this device, and stops no other."""

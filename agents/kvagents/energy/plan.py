@@ -52,10 +52,12 @@ def advise(planned: float, value: float, buy: float, sell: float, losses: Losses
         return Advice("charge", high=planned)
     if planned > 0 and (sell * inverter - wear) * battery > value - ROUNDING:
         return Advice("sell", low=planned)
-    holds = value > (buy * inverter - wear) * battery + MARGIN
-    feeds = sell * inverter > value * battery + MARGIN
-    action = "hold" if holds else "feed" if feeds else "self"
-    return Advice(action, min(planned, 0) if feeds else -math.inf, max(planned, 0) if holds else math.inf)
+    advice = Advice()
+    if sell * inverter > value * battery + MARGIN:
+        advice = Advice("feed", low=min(planned, 0))
+    if value > (buy * inverter - wear) * battery + MARGIN:
+        advice = advice._replace(action="hold", high=max(planned, 0))
+    return advice
 
 
 class Slot(NamedTuple):

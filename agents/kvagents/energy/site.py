@@ -261,7 +261,9 @@ class Site:
     def losses(self) -> Losses:
         """The losses of the largest battery. The plan treats all batteries as one."""
         one = max(self.all(Storage), key=lambda battery: battery.capacity, default=None)
-        return Losses(one.efficiency / 100, one.inverter_efficiency / 100, one.wear) if one else Losses(1, 1, 0)
+        if one is None:
+            return Losses(battery=1, inverter=1, wear=0)
+        return Losses(battery=one.efficiency / 100, inverter=one.inverter_efficiency / 100, wear=one.wear)
 
     def soc(self, image: Image) -> float | None:
         """The combined state of charge; None if there is no battery, or if any reading is unknown."""
@@ -313,10 +315,9 @@ def _read_part(name: str, given: Mapping[str, Any], tree: Mapping[Path, Any]) ->
     values = {key: value for key, value in given.items() if key not in ("type", "at", "enabled")}
     if unknown := values.keys() - {one.name for one in fields(kind)}:
         raise AttributeProblem(min(unknown), f"does not apply to type {given['type']}")
-    paths, ages, signals = given.get("paths", {}), given.get("max_age", {}), (*kind.reads, *kind.writes)
-    for key, known in (("paths", signals), ("max_age", tuple(kind.reads))):
-        if unknown := given.get(key, {}).keys() - set(known):
-            raise AttributeProblem(key, f"unknown name {min(unknown)!r}; expected one of {', '.join(known)}")
+    signals = (*kind.reads, *kind.writes)
+    paths = _by_signal(given, "paths", signals)
+    ages = _by_signal(given, "max_age", tuple(kind.reads))
     values["name"] = name
     values["paths"] = {signal: path_of(paths, signal, _usual_path(at, signal, tree)) for signal in signals}
     values["max_age"] = {
@@ -339,6 +340,14 @@ def _read_part(name: str, given: Mapping[str, Any], tree: Mapping[Path, Any]) ->
     return kind(**values)
 
 
+def _by_signal(given: Mapping[str, Any], key: str, signals: tuple[str, ...]) -> Mapping[str, Any]:
+    """An attribute that is a map from some of these signals."""
+    found: Mapping[str, Any] = given.get(key, {})
+    if unknown := found.keys() - set(signals):
+        raise AttributeProblem(key, f"unknown name {min(unknown)!r}; expected one of {', '.join(signals)}")
+    return found
+
+
 def _departure(given: Mapping[str, Any]) -> Departure:
     days = frozenset(DAYS.index(day) for day in given.get("days", DAYS))
     return Departure(clock_of("plans", given["by"]), days, given.get("target"), given.get("energy"))
@@ -351,8 +360,9 @@ def _usual_path(at: Path, signal: str, tree: Mapping[Path, Any]) -> Path:
         return usual
     part = at / CHARGER_PARTS[signal]
     source = Source.from_value(tree.get(source_of(part)))
-    is_charger = source is not None and source.device is not None and source.device.type == "charger"
-    return source.set if source is not None and is_charger and source.set is not None else usual
+    if source is None or source.set is None or source.device is None:
+        return usual
+    return source.set if source.device.type == "charger" else usual
 
 
 def _assemble(given: Mapping[str, Any], parts: list[Part]) -> Site:

@@ -39,7 +39,9 @@ def select(document: Any, field: Field) -> list[Any]:
 
 def _children(parent: Any, name: str) -> list[Any]:
     if isinstance(parent, dict):
-        return list(parent.values()) if name == "*" else list(parent) if name == "~" else [parent.get(name)]
+        if name == "*":
+            return list(parent.values())
+        return list(parent) if name == "~" else [parent.get(name)]
     if name in _WILDCARDS:
         return parent if isinstance(parent, list) else []
     if isinstance(parent, list) and name.removeprefix("-").isdecimal() and -len(parent) <= int(name) < len(parent):

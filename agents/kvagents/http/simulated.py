@@ -70,7 +70,9 @@ class Services:
     def _auction(self, step: int) -> range:
         """Today in Central Europe, and tomorrow from 13:00."""
         day, seconds = divmod(int(self._clock()) + HOUR, DAY)
-        days = 0 if self.empty else 1 if seconds < 13 * HOUR else 2
+        if self.empty:
+            return range(0)
+        days = 1 if seconds < 13 * HOUR else 2
         return range(day * DAY - HOUR, (day + days) * DAY - HOUR, step)
 
     def _energy_charts(self, request: Request) -> Response:

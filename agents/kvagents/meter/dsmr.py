@@ -28,7 +28,7 @@ _VERSION: Final = "1-3:0.2.8("
 
 def checksum(frame: bytes) -> int:
     """The CRC of a frame from its slash to its exclamation mark."""
-    return crc16(frame, 0xA001, 0)
+    return crc16(frame, polynomial=0xA001, start=0)
 
 
 def split(data: bytes) -> tuple[bytes, bytes] | None:

@@ -55,7 +55,8 @@ class MeterLine:
 async def listen(line: MeterLine, take: Callable[[Telegram], bool]) -> None:
     """Pass each telegram to `take`, until that returns False. Raises :class:`Failed` when no more arrive."""
     reader, has_worked = Reader(), False
-    for baud in BAUD_RATES if line.device and line.baud is None else (line.baud or 0,):
+    rates = BAUD_RATES if line.device and line.baud is None else (line.baud or 0,)
+    for baud in rates:
         async with _open(line, baud) as receive:
             with anyio.move_on_after(line.timeout_s) as silence:
                 while True:

@@ -26,7 +26,7 @@ class _Integer(NamedTuple):
 
 def checksum(frame: bytes) -> bytes:
     """The CRC of a frame up to its last two bytes."""
-    return (crc16(frame, 0x8408, 0xFFFF) ^ 0xFFFF).to_bytes(2, "little")
+    return (crc16(frame, polynomial=0x8408, start=0xFFFF) ^ 0xFFFF).to_bytes(2, "little")
 
 
 def split(data: bytes) -> tuple[bytes, bytes] | None:
@@ -46,7 +46,7 @@ def _is_escaped(data: bytes, at: int) -> bool:
 
 def parse(frame: bytes) -> Telegram:
     """Check and read a frame. Raises :class:`Garbled`."""
-    kermit = crc16(frame[:-2], 0x8408, 0).to_bytes(2, "big")  # some Holley meters use this one
+    kermit = crc16(frame[:-2], polynomial=0x8408, start=0).to_bytes(2, "big")  # some Holley meters use this one
     if frame[-2:] not in (checksum(frame[:-2]), kermit):
         raise Garbled("wrong CRC")
     data, at = frame[len(START) : -_TRAILER].replace(ESCAPE * 2, ESCAPE), 0

@@ -110,7 +110,7 @@ def read_charger(config: Config, path: Path) -> Charger | None:
 
 def _phases_output(path: Path, dest: Path) -> Output:
     """It has no fail-safe value, because the safe current is safe on any number of phases."""
-    state, details = dest / "phases", Details(1, 3, PartOf(dest, "charger"))
-    return Output(
-        path / "phases", state / "set", state, IDENTITY, read_rules({"restore": True}), None, "count", None, details
-    )
+    state = dest / "phases"
+    rules = read_rules({"restore": True})
+    details = Details(min=1, max=3, device=PartOf(dest, "charger"))
+    return Output(path / "phases", state / "set", state, IDENTITY, rules, kind="count", details=details)

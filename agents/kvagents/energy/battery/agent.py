@@ -70,7 +70,9 @@ def _outputs(pack: Pack) -> dict[str, Path]:
 
 
 async def _watch(pack: Pack, monitor: Monitor, inputs: Inputs, link: Link) -> None:
-    relay, readings, conditions = Leases(link, LEASE_S), Leases(link, LEASE_S), Conditions(link)
+    relay = Leases(link, LEASE_S)
+    readings = Leases(link, LEASE_S)
+    conditions = Conditions(link)
     paths, max_ages = _outputs(pack), dict.fromkeys(pack.readings(), pack.max_age)
     units = {name: UNITS[name.partition(".")[0]] for name in pack.readings()}
     saved_at, saved_soc = -math.inf, monitor.soc

@@ -89,7 +89,8 @@ class Monitor:
         if isinstance(saved, dict):
             if isinstance(trips := saved.get("trips"), list):
                 self.trips = tuple(map(str, trips))
-            soc, error, time = finite(saved.get("soc")), finite(saved.get("error")), timestamp(saved.get("time"))
+            soc, error = finite(saved.get("soc")), finite(saved.get("error"))
+            time = timestamp(saved.get("time"))
             if soc is not None and error is not None and time is not None:
                 self.soc, self.soc_error = clamp(soc, 0, 100), error
                 self._drift(abs(wall - time))

@@ -62,7 +62,9 @@ class SiteController:
         self._root: Final = CircuitControl(site.grid, IMPORT_LIMIT)
         consumers = (part for part in site.parts if isinstance(part, (Car, Load)))
         self._chains: Final = {part.name: site.circuits_of(part) for part in consumers}
-        self._demand, self._house, self._without_cars = Rest(CAUGHT_UP), Rest(CAUGHT_UP), Rest()
+        self._demand: Final = Rest(CAUGHT_UP)
+        self._house: Final = Rest(CAUGHT_UP)
+        self._without_cars: Final = Rest()
         self._supply = Span.exactly(0)
         self._is_dimmed = False
         self._clipped_at = -math.inf

@@ -67,32 +67,49 @@ class LoadControl:
 
     def decide(self, now: Situation, budget: Budget, *, is_another_starting: bool = False) -> Order:
         """Start the run when planned, or on PV surplus if there is no plan, and at the latest to meet the deadline."""
-        part, need = self.part, self.need
-        length_s, peak, request = len(part.profile) * QUARTER_S, max(part.profile), now.image.flag(part.key("request"))
         if self.running_s(now) is not None:
             return self._order("running", "a run is not interrupted")
-        if request is False or not (request or need):
-            self.need = None
-            return self._order("idle", "no request")
-        self.need = need = need or Need(next_time(part.by, now.wall, self._zone))
-        if need.started is not None:
-            self.need = need._replace(by=next_time(part.by, now.wall, self._zone))  # keeps the entry from expiring
-            return self._order("idle", "done")
-        if need.by > now.wall or next_time(part.by, need.by - 1, self._zone) != need.by:
-            self.need = need = Need(next_time(part.by, now.wall, self._zone))  # the deadline may have been changed
-        has_surplus = self._surplus_timer.held_s(budget.surplus >= peak, now.now) >= START_AFTER_S
-        is_planned = now.slot is not None and now.slot.loads.get(part.name, 0) > 0
-        is_due = now.wall + length_s >= need.by
-        if not (is_due or is_planned or (has_surplus and now.slot is None)):
+        self.need = need = self._need(now)
+        if need is None or need.started is not None:
+            return self._order("idle", "no request" if need is None else "done")
+        reason = self._reason_to_start(now, need, budget.surplus)
+        if not reason:
             return self._order("waiting", "planned for later" if now.slot else "waiting for PV surplus")
-        most, limit = budget.most(VOLTAGE)
-        if blind := now.blind or budget.blind:
-            return self._order("waiting", blind)
-        if peak > most or (is_another_starting and math.isfinite(most)):
-            return self._order("waiting", f"limited by {limit}")
+        if obstacle := self._obstacle(now, budget, is_another_starting):
+            return self._order("waiting", obstacle)
         self.need = need._replace(started=now.wall)
-        budget.take(peak)
-        return self._order("running", "the deadline is near" if is_due else "planned" if is_planned else "PV surplus")
+        budget.take(max(self.part.profile))
+        return self._order("running", reason)
+
+    def _need(self, now: Situation) -> Need | None:
+        """The need of a load that is not running. A missed deadline stays in force, unless it has been changed."""
+        part, need = self.part, self.need
+        request = now.image.flag(part.key("request"))
+        if request is False or not (request or need):
+            return None
+        deadline = next_time(part.by, now.wall, self._zone)
+        if need is None:
+            return Need(deadline)
+        if need.started is not None:
+            return need._replace(by=deadline)  # keeps the entry from expiring
+        is_missed = need.by <= now.wall and next_time(part.by, need.by - 1, self._zone) == need.by
+        return need if is_missed else Need(deadline)
+
+    def _reason_to_start(self, now: Situation, need: Need, surplus: float) -> str:
+        part = self.part
+        has_surplus = self._surplus_timer.held_s(surplus >= max(part.profile), now.now) >= START_AFTER_S
+        if now.wall + len(part.profile) * QUARTER_S >= need.by:
+            return "the deadline is near"
+        if now.slot is None:
+            return "PV surplus" if has_surplus else ""
+        return "planned" if now.slot.loads.get(part.name, 0) > 0 else ""
+
+    def _obstacle(self, now: Situation, budget: Budget, is_another_starting: bool) -> str:
+        if blind := now.blind or budget.blind:
+            return blind
+        most, limit = budget.most(VOLTAGE)
+        is_limited = max(self.part.profile) > most or (is_another_starting and math.isfinite(most))
+        return f"limited by {limit}" if is_limited else ""
 
     def _order(self, state: str, reason: str) -> Order:
         return Order(self.part, state, reason, {self.part.paths["set.on"]: state == "running"})

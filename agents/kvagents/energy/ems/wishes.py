@@ -50,7 +50,7 @@ class Wishes(NamedTuple):
 def read_wishes(part: Car, image: Image) -> Wishes:
     """Read the overrides. They are settings, so the last value counts however old it is."""
     changes: dict[str, Any] = {}
-    once, problem = None, ""
+    problem = ""
     if (mode := image.last(part.key("mode"))) is not None:
         changes["mode"] = str(mode or "off").strip().lower()
         if changes["mode"] not in CAR_MODES:
@@ -63,7 +63,9 @@ def read_wishes(part: Car, image: Image) -> Wishes:
                 problem = f"{part.paths[name]} is ignored: expected {expected}, not {shown(given)}"
             else:
                 changes[name] = number
-    if (by := image.last(part.key("by"))) is not None and (finite(by) is not None or (once := timestamp(by)) is None):
+    by = image.last(part.key("by"))
+    once = None if finite(by) is not None else timestamp(by)
+    if by is not None and once is None:
         try:
             changes |= {"by": clock_of("by", by), "plans": ()}
         except AttributeProblem as error:

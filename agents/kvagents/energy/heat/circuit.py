@@ -41,7 +41,7 @@ class CircuitControl:
         self.target = self.supply = self.demand = 0.0
         self.deficit: float | None = None
         self.is_on = self.is_preheating = self.is_frost = False
-        self._mixer: Final = Pid(Gains(1, 1 / 60))
+        self._mixer: Final = Pid(Gains(kp=1, ki=1 / 60))
 
     def step(self, room: float | None, outside: float, mode: str, reserve: float, local: float, dt: float) -> None:
         """Update the heat demand. `reserve`, up to 1, is the share of the usual slope that the source can deliver."""

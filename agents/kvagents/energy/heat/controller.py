@@ -212,14 +212,12 @@ class HeatController:
             wants_water = (water.temp or 0) < water.water.target - (0 if one.to_water else 2)
         if self.lead is not None and one is not self.lead and not self.needs_help:
             return "standby"
-        if wants_water:
-            return "water"
+        return "water" if wants_water else self._heating_job(one, readings, inputs)
+
+    def _heating_job(self, one: Sequencer, readings: Readings, inputs: Inputs) -> str:
+        """The demand of the rooms or the buffer."""
         if self.buffer is not None and not self.layers:
             return "blind" if self._tries_blind(one, readings, inputs) else "idle"
-        return self._heating_job(one, readings)
-
-    def _heating_job(self, one: Sequencer, readings: Readings) -> str:
-        """The demand of the rooms or the buffer."""
         source, is_firing = one.source, one.state in FIRING
         if self.layers:
             is_needed = self._is_charging
@@ -252,14 +250,13 @@ class HeatController:
             return "manual"
         if out is None:
             return "unknown"
-        if job not in JOBS and one.state in IDLE:
-            return ""
-        if self.layers and max(self.layers) > BUFFER_LIMIT:
-            return "hot"
-        if one.state in FIRING or job not in JOBS:
-            return ""
-        inlet = self.layers[1 if job == "water" else 3] if self.layers else out
-        return "hot" if out >= source.cutout or (source.fuel is None and inlet > source.max - 6) else ""
+        is_hot = False
+        if job in JOBS or one.state not in IDLE:
+            is_hot = max(self.layers, default=0) > BUFFER_LIMIT
+        if job in JOBS and one.state not in FIRING:
+            inlet = self.layers[1 if job == "water" else 3] if self.layers else out
+            is_hot |= out >= source.cutout or (source.fuel is None and inlet > source.max - 6)
+        return "hot" if is_hot else ""
 
     def _effort(self, one: Sequencer, readings: Readings, reason: str) -> tuple[float | None, float]:
         """The outlet temperature to hold by pump speed, and the load."""

@@ -44,7 +44,8 @@ def plausible(signal: str, value: object) -> float | None:
     """The reading, or None if it is outside the plausible range for its signal."""
     if signal in SWITCHES and isinstance(value, bool):
         return value
-    number, (low, high) = finite(value), (0, 100) if signal in SWITCHES else _RANGES.get(signal, _WATER_RANGE)
+    number = finite(value)
+    low, high = (0, 100) if signal in SWITCHES else _RANGES.get(signal, _WATER_RANGE)
     return number if number is not None and low <= number <= high else None
 
 
@@ -94,7 +95,8 @@ class Wiring:
 def _forecast(value: Any, wall: float) -> float | None:
     if not isinstance(value, dict):
         return plausible("outside", value)
-    start, step, values = timestamp(value.get("start")), finite(value.get("step")), value.get("values")
+    start, step = timestamp(value.get("start")), finite(value.get("step"))
+    values = value.get("values")
     if start is None or step is None or step < 1 or not isinstance(values, list):
         return None
     places = (int((wall + hour * HOUR_S - start) // step) for hour in range(12))

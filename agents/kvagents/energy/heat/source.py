@@ -73,7 +73,7 @@ class Sequencer:
         self._heated_at = now
         self._valve_delay_s: float = VALVE_DELAY_S
         self.passed: dict[str, tuple[float, float | None]] = {}
-        self._speed: Final = Pid(Gains(-6, -2 / 60), 35, 100)
+        self._speed: Final = Pid(Gains(kp=-6, ki=-2 / 60), low=35, high=100)
         self._speed.integral = 60
 
     def ready_at(self, is_test: bool = False) -> float:

@@ -27,6 +27,7 @@ _DOING: Final = {
     "ice": "defrosts",
     "down": "cools down",
 }
+_PLAIN_REASONS: Final = {"test": "test run", "manual": "switched by hand", "unknown": "outlet temperature unknown"}
 _SG_READY: Final = {
     BLOCKED: ("blocked", "heat is planned for later"),
     NORMAL: ("normal", "under its own control"),
@@ -120,31 +121,33 @@ def _source(controller: HeatController, one: Sequencer, inputs: Inputs, wall: fl
 
 
 def _reason(controller: HeatController, one: Sequencer, job: str, inputs: Inputs) -> str:
-    layers, water, out = controller.layers, controller.water, inputs.parts[one.source.name].get("out")
-    has = f"buffer {layers[1]:.1f}" if layers else f"outlet {figure(out)}"
+    layers, water = controller.layers, controller.water
+    has = f"buffer {layers[1]:.1f}" if layers else f"outlet {figure(inputs.parts[one.source.name].get('out'))}"
     match job:
         case "water" | "hygiene" if water:
-            return f"{'hot water' if job == 'water' else job} wants {water.goal:.1f} °C, has {figure(water.temp)}"
+            who = "hot water" if job == "water" else job
+            reason = f"{who} wants {water.goal:.1f} °C, has {figure(water.temp)}"
         case "rooms" | "frost":
             who = "rooms want" if job == "rooms" else "frost protection wants"
             ahead = "; storing heat as planned" if controller.lift else ""
-            return f"{who} {figure(controller.supply)} °C, {has}{ahead}"
+            reason = f"{who} {figure(controller.supply)} °C, {has}{ahead}"
         case "fill":
-            return f"filling the buffer to {controller.full(one.source):.1f} °C, bottom {layers[3]:.1f}"
+            reason = f"filling the buffer to {controller.full(one.source):.1f} °C, bottom {layers[3]:.1f}"
         case "standby" if controller.lead:
             reason = f"{controller.lead.source.name} leads"
             if math.isfinite(controller.below) and one.errors < 2:
                 forecast = "" if inputs.forecast is None else f", forecast {inputs.forecast:.1f}"
                 reason += f": mean {figure(controller.mean)}{forecast}, boiler below {controller.below:g}"
-            return reason
         case "hot":
             is_full = max(layers, default=0) > BUFFER_LIMIT
-            return f"buffer above {BUFFER_LIMIT} °C" if is_full else f"water too hot to start into, {has}"
+            reason = f"buffer above {BUFFER_LIMIT} °C" if is_full else f"water too hot to start into, {has}"
         case "blind" | "idle" if controller.buffer is not None and not layers:
-            return "buffer temperatures unknown, trying once an hour"
+            reason = "buffer temperatures unknown, trying once an hour"
         case "idle":
-            return "no heat wanted" if controller.supply is None else f"{has}, starts at {controller.start:.1f}"
-    return {"test": "test run", "manual": "switched by hand", "unknown": "outlet temperature unknown"}[job]
+            reason = "no heat wanted" if controller.supply is None else f"{has}, starts at {controller.start:.1f}"
+        case _:
+            reason = _PLAIN_REASONS[job]
+    return reason
 
 
 def _water(water: WaterControl, local: float) -> dict[str, Any]:

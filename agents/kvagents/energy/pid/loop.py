@@ -87,7 +87,9 @@ class PidLoop:
         loop, pid = self._loop, self.pid
         manual = pid.output if image.value("manual") is True else image.number("manual")
         if manual is not None:
-            pid.output, self._resumes, self.goal_change = clamp(manual, loop.low, loop.high), True, 0.0
+            pid.output = clamp(manual, loop.low, loop.high)
+            self._resumes = True
+            self.goal_change = 0.0
             return pid.output
         measured = self._number(image, "input")
         goal = self._number(image, "goal") if loop.goal is None else loop.goal

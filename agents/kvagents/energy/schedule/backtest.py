@@ -94,9 +94,9 @@ class Backtest:
         if strategy == PERFECT:
             return self._least_cost(self.tested.start, self._half_full) - self._usual_ending
         cost, stored = self._run(strategy, progress)
-        return (
-            cost if strategy in (NONE, SELF) else cost + self._least_cost(self.tested.stop, stored) - self._usual_ending
-        )
+        if strategy in (NONE, SELF):
+            return cost
+        return cost + self._least_cost(self.tested.stop, stored) - self._usual_ending
 
     @cached_property
     def _half_full(self) -> float:
@@ -113,7 +113,19 @@ class Backtest:
         hours, hardware = np.full(len(pv), 0.25 / self.steps.shape[1]), Hardware.of(self.site)
         # What the house really drew is no breach to be penalised.
         hardware = hardware._replace(import_max=max(hardware.import_max, np.nanmax(self.steps[..., 1])))
-        return optimise(Problem(hardware, 0, hours, pv, load, buy, sell, stored, 0, eagerness=0), Solver()).objective
+        problem = Problem(
+            hardware,
+            first=0,
+            hours=hours,
+            pv=pv,
+            load=load,
+            buy=buy,
+            sell=sell,
+            stored=stored,
+            end_value=0,
+            eagerness=0,
+        )
+        return optimise(problem, Solver()).objective
 
     def _run(self, strategy: str, progress: Callable[[int], None]) -> tuple[float, float]:
         hardware, planner = Hardware.of(self.site), Planner(self.site, self.place)

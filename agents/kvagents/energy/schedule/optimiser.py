@@ -58,9 +58,8 @@ class _Program:
         self.sell = model.columns(size, high=hardware.feed_max, cost=-problem.sell * hours)
         self.overload = self.slack("connection", size, OVERLOAD, hours)
         inverter = hardware.losses.inverter
-        model.rows(
-            [(self.pv, 1), (self.discharge, 1), (self.to_dc, inverter), (self.charge, -1), (self.to_ac, -1)], 0, 0
-        )
+        dc = [(self.pv, 1), (self.discharge, 1), (self.to_dc, inverter), (self.charge, -1), (self.to_ac, -1)]
+        model.rows(dc, low=0, high=0)
         ac = [(self.buy, 1), (self.overload, 1), (self.to_ac, inverter), (self.sell, -1), (self.to_dc, -1)]
         self.ac_bus = model.rows(ac, problem.load, problem.load)
         self.add_battery()
@@ -108,7 +107,8 @@ class _Program:
         return self.loads[name]
 
     def add_battery(self) -> None:
-        problem, model, hardware, hours = self.problem, self.model, self.problem.hardware, self.problem.hours
+        problem, model = self.problem, self.model
+        hardware, hours = problem.hardware, problem.hours
         reward = problem.eagerness * hours
         reward[-1] = problem.end_value
         top = max(hardware.full if problem.full_within is None else hardware.capacity, problem.stored)
@@ -161,12 +161,13 @@ class _Program:
         used = np.concatenate([[0], np.cumsum(run.profile) / 4])
         fits = self.starts + times[-1] <= min(run.within, self.ends[-1])
         slots = np.flatnonzero(self.is_first if run.has_begun or not fits.any() else fits)
-        shape = model.rows([(self.consumer(run.name, max(run.profile)), -self.problem.hours)], 0, 0)
+        shape = model.rows([(self.consumer(run.name, max(run.profile)), -self.problem.hours)], low=0, high=0)
         if run.has_begun:
-            starts = model.columns(1, 1, 1)
+            starts = model.columns(size=1, low=1, high=1)
         else:
             starts = self.switches(f"{run.name}/start", slots)
-            model.add(model.rows([(self.slack(run.name, 1, UNFINISHED, used[-1]), 1)], 1, 1), (starts, 1))
+            unfinished = self.slack(run.name, 1, UNFINISHED, used[-1])
+            model.add(model.rows([(unfinished, 1)], low=1, high=1), (starts, 1))
             if not fits.any():
                 self.breaches[f"{run.name} late"] = lambda _: used[-1] - np.interp(run.within, times, used)
         for column, begin in zip(starts, self.starts[slots], strict=True):

@@ -62,10 +62,11 @@ class PlantAgent(AgentKind[str]):
             tasks.start_soon(self._publish_outlook, link)
             if spec == "sunspec":
                 tasks.start_soon(self._follow_registers, link)
-            for name in (*INVERTER_SETPOINTS, *OTHER_SETPOINTS) if spec == "tree" else ():
-                turn = _home("battery.turn") if name in INVERTER_SETPOINTS else None
-                output = Output(path / name, _home(name), None, IDENTITY, OutputRules(fail_safe=None), turn)
-                tasks.start_soon(drive, link, output, partial(self._set, name))
+            else:
+                for name in (*INVERTER_SETPOINTS, *OTHER_SETPOINTS):
+                    turn = _home("battery.turn") if name in INVERTER_SETPOINTS else None
+                    output = Output(path / name, _home(name), None, IDENTITY, OutputRules(fail_safe=None), turn)
+                    tasks.start_soon(drive, link, output, partial(self._set, name))
             start = anyio.current_time()
             while True:
                 self.plant.advance(link.wall().timestamp(), STEP_S)

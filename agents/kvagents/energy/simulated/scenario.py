@@ -147,14 +147,15 @@ class Scenario:
                 front, next_front = next_front, random.gauss(0, 0.25)
             cloud = memory * cloud + random.gauss(0, math.sqrt(1 - memory**2))
             day, slow = self._clearness[step // STEPS_A_DAY], front + (next_front - front) * (step / front_steps % 1)
-            clear = PEAK * clear_sky(self.origin + (step + 0.5) * STEP_S, PLACE, 30, 180)
+            clear = PEAK * clear_sky(self.origin + (step + 0.5) * STEP_S, PLACE, tilt=30, azimuth=180)
             yield clear * clamp(day * (1 + slow + (1 - day) * cloud), 0.03, 1.05)
 
     def _household(self, random: Random) -> list[float]:
         load = [220 + 60 * math.sin((clock.hour - 15) * math.pi / 12) for clock in self._clocks]
         for noon in self._noons:
-            is_away = random.random() < 0.06
-            for working_day, weekend, spread, minutes, power in () if is_away else HABITS:
+            if random.random() < 0.06:  # the house is empty
+                continue
+            for working_day, weekend, spread, minutes, power in HABITS:
                 hour, probability = weekend if noon.weekday() >= 5 else working_day
                 if random.random() < probability:
                     begin = self.index(noon.timestamp() + (random.gauss(hour, spread) - noon.hour) * HOUR_S)

@@ -94,7 +94,12 @@ class House:
     def _source(self, heater: Heater, outputs: Setpoints, circuit: Setpoints) -> dict[str, Any]:
         is_boiler = type(heater) is Boiler
         if self._has_buffer or outputs["water"]:
-            inlet, outlet = (0, 3) if is_boiler and self._has_buffer else (0, 1) if outputs["water"] else (1, 3)
+            if is_boiler and self._has_buffer:
+                inlet, outlet = 0, 3
+            elif outputs["water"]:
+                inlet, outlet = 0, 1
+            else:
+                inlet, outlet = 1, 3
             temp, flow = heater.step(outputs, self.tank.layers[outlet], self.air)
             if flow:
                 self.tank.flush(inlet, outlet, temp, flow)
@@ -119,7 +124,7 @@ class House:
         if outputs["pump"] and self._has_buffer:
             supply += (self.tank.layers[1] - mean) * self._mixer / (2 - self._mixer)
             back = 2 * mean - supply
-            self.tank.flush(3, 1, back, CIRCUIT_FLOW * self._mixer)
+            self.tank.flush(inlet=3, outlet=1, temp=back, flow=CIRCUIT_FLOW * self._mixer)
         emitted = RADIATORS * math.pow(max(0, mean - self.room) / 50, 1.3)
         self.radiators += STEP_H * (CIRCUIT_FLOW * WATER * (supply - back) - emitted) / 0.25
         self.room += STEP_H * (emitted + self._gains - LOSS * (self.room - self.air)) / MASS
@@ -131,7 +136,7 @@ class House:
         """Mains water at 10 °C is heated to 45 °C, or to 4 K below the top layer."""
         (_, end, litres), top = self._draws[0], self.tank.layers[0]
         power = litres * 0.06 * WATER * clamp(top - 14, 0, 35)
-        self.tank.flush(3, 0, 22, power / WATER / max(10, top - 22))
+        self.tank.flush(inlet=3, outlet=0, temp=22, flow=power / WATER / max(10, top - 22))
         self.water_kwh += power * STEP_H
         self.cold_water_s += STEP_S * (top - 4 < 45)
         if self.time >= end:
