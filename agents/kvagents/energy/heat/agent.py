@@ -121,7 +121,9 @@ class _Cycle:
             inputs.mode = "day"
         self._conditions.report(CLOCK, "the clock has not been set, so the rooms are kept warm" if lacks_time else "")
         self._follow_turns(image, now)
-        setpoints = controller.step(inputs, now, self._local())
+        local = self._local()
+        controller.notice_clock_step(now, local)
+        setpoints = controller.step(inputs, now, local)
         self._save(now)
         for part in plant.parts:
             values = {part.writes[key]: one for key, one in setpoints.get(part.name, {}).items() if key in part.writes}

@@ -87,25 +87,29 @@ class HeatController:
             if circuit.circuit.name == name:
                 circuit.manual.command = None
 
+    def notice_clock_step(self, now: float, local: float) -> None:
+        """Call this before a step if the local time can jump.
+
+        The program follows a jump at once. The last hygiene cycle keeps its age, and preheating learns nothing.
+        """
+        step_s = (local - self.local) - (now - self.now)
+        if abs(step_s) <= CLOCK_STEP_S:
+            return
+        if self.water:
+            self.water.disinfected += step_s
+        for circuit in self.circuits:
+            circuit.is_preheating = False
+
     def _tick(self, now: float, local: float) -> float:
         dt = now - self.now
         if dt >= GAP_S:  # the setpoints may have expired
             for part in self.plant.parts:
                 self.interrupt(part.name, now)
-        if abs(step_s := local - self.local - dt) > CLOCK_STEP_S:
-            self._follow_clock_step(step_s)
         if local // DAY_S != self.local // DAY_S:
             for one in self.sources:
                 one.starts = 0
         self.now, self.local = now, local
         return clamp(dt, 0, GAP_S)
-
-    def _follow_clock_step(self, step_s: float) -> None:
-        """The program follows the new time at once. The last hygiene cycle keeps its age, and nothing is learned."""
-        if self.water:
-            self.water.disinfected += step_s
-        for circuit in self.circuits:
-            circuit.is_preheating = False
 
     def _weather(self, inputs: Inputs, dt: float) -> None:
         if (outside := inputs.outside) is not None:

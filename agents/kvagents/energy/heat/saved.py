@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from kvagents.energy.heat.circuit import INTEGRAL_RANGE, SLOPE_RANGE
-from kvagents.energy.heat.controller import HeatController
+from kvagents.energy.heat.controller import CLOCK_STEP_S, HeatController
 from kvagents.energy.heat.source import IDLE
 from kvagents.energy.times import DAY_S
 from kvagents.framework.control import clamp, finite
@@ -40,7 +40,7 @@ def restore(controller: HeatController, saved: object) -> None:
     now, local, saved = controller.now, controller.local, _map(saved)
     then = _number(saved, "local", 0)
     # A clock that is behind, as before it is set, cannot tell how long the pause was. It counts as none.
-    behind_s = max(then - local, 0)
+    behind_s = then - local if then - local > CLOCK_STEP_S else 0
     local += behind_s
     if abs(local - then) < DAY_S and finite(saved.get("mean")) is not None:
         controller.mean = clamp(saved["mean"], -60, 60)

@@ -125,8 +125,8 @@ def _reason(controller: HeatController, one: Sequencer, job: str, inputs: Inputs
     has = f"buffer {layers[1]:.1f}" if layers else f"outlet {figure(inputs.parts[one.source.name].get('out'))}"
     match job:
         case "water" | "hygiene" if water:
-            who = "hot water" if job == "water" else job
-            reason = f"{who} wants {water.goal:.1f} °C, has {figure(water.temp)}"
+            who = "hot water wants" if job == "water" else f"{job} wants"
+            reason = f"{who} {water.goal:.1f} °C, has {figure(water.temp)}"
         case "rooms" | "frost":
             who = "rooms want" if job == "rooms" else "frost protection wants"
             ahead = "; storing heat as planned" if controller.lift else ""

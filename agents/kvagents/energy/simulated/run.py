@@ -44,9 +44,6 @@ class RunTotals:
 Outcome = RunTotals  # its former name
 
 
-Outcome = RunTotals
-
-
 class Simulation:
     """Runs a site on a plant for the days of its scenario."""
 

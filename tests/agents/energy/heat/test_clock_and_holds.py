@@ -73,6 +73,11 @@ def test_the_rooms_are_kept_warm_until_the_clock_is_set_and_no_step_stops_the_bo
     """)
 
 
+def step_clock(desk, step_s):
+    desk.local += step_s
+    desk.controller.notice_clock_step(desk.now, desk.local)
+
+
 def hygiene_age(controller):
     return controller.local - controller.water.disinfected
 
@@ -82,7 +87,7 @@ def test_a_clock_step_neither_postpones_hygiene_nor_makes_it_overdue(step_s):
     desk = Desk().run()
     desk.controller.water.disinfected -= 3 * DAY
     age_s = hygiene_age(desk.controller)
-    desk.local += step_s
+    step_clock(desk, step_s)
     assert hygiene_age(desk.run().controller) == age_s + 10
     assert not desk.why("water")["problem"]
 
@@ -100,5 +105,5 @@ def test_a_clock_step_into_the_day_is_not_taken_for_slow_preheating():
     desk.read["rooms"]["room"] = 18
     slope = desk.run().rooms.slope
     assert desk.rooms.is_preheating
-    desk.local += 3 * HOUR
+    step_clock(desk, 3 * HOUR)
     assert desk.run().rooms.slope == slope
