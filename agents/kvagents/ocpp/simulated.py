@@ -118,17 +118,20 @@ class _Call(ChargePoint):  # type: ignore[misc]  # the library ships no types
         return call_result.TriggerMessage("Accepted")
 
 
-def _make_secrets(file: Path, id: str) -> None:
+def _write_secrets(file: Path, secrets: dict[str, Any]) -> None:
     try:
-        write_private(file, json.dumps({id: {"password": token_urlsafe(15)}}).encode())
+        write_private(file, json.dumps(secrets).encode())
     except OSError as error:
         raise Failed("secrets", f"cannot write {file}: {error.strerror}") from None
 
 
-async def _run(id: str, secrets: Path, host: str, port: int) -> None:
+async def _run(id: str, secrets: Path, is_house: bool, host: str, port: int) -> None:
     if not await anyio.Path(secrets).exists():
-        _make_secrets(secrets, id)
-    password = Machine(secrets.parent, secrets).secret(id).get("password")
+        made = {id: {"password": token_urlsafe(15)}}
+        _write_secrets(secrets, {"ocpp": made} if is_house else made)
+    machine = Machine(secrets.parent, secrets)
+    own = machine.secret("ocpp").get(id) if is_house else machine.secret(id)
+    password = own.get("password") if isinstance(own, dict) else None
     if password is None:
         raise Failed("secrets", f"{secrets} has no password for {id}")
     async with until_signal() as tasks:
@@ -143,8 +146,9 @@ def main(argv: Sequence[str] | None = None) -> int:
     parser.add_argument(
         "--secrets", type=Path, required=True, help="a secrets file; made with a random password if missing"
     )
+    parser.add_argument("--house", action="store_true", help="it is the secrets file of a house, with a key ocpp")
     args = parser.parse_args(argv)
-    return run_simulator(partial(_run, args.id, args.secrets), args)
+    return run_simulator(partial(_run, args.id, args.secrets, args.house), args)
 
 
 if __name__ == "__main__":

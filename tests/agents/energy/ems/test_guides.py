@@ -5,33 +5,37 @@ import re
 from pathlib import Path as FilePath
 
 import pytest
+from ruamel.yaml import YAML
 
 from kvagents.dbus.access import Address
 from kvagents.dbus.agent import Dbus
 from kvagents.dbus.bus import connect
 from kvagents.dbus.simulated import SETPOINT, Driver, private_daemon, simulated_gx
 from kvagents.energy.ems.agent import Ems
-from kvagents.framework.planning.config import Config
-from kvagents.framework.running import registry
-from kvnode.core.path import Path
 from kvnode.testing.processes import free_port
 from tests.support.live_agent import live_agent
 
 
-def entries_of(guide, root="agent"):
+def house_of(guide):
+    """The house file, after all the changes that the guide makes to it."""
     page = (FilePath(__file__).parents[4] / f"docs/how-to/energy-{guide}.md").read_text()
-    return {path: json.loads(value) for path, value in re.findall(rf"kv set {root}\.?(\S*) '([^']+)'", page)}
+    house = {}
+    for block in re.findall(r"(?s)```yaml\n(.*?)```", page):
+        for section, entries in YAML(typ="safe").load(block).items():
+            house.setdefault(section, {}).update(entries)
+    return house
+
+
+def entries_of(guide, kind):
+    agents = house_of(guide)["agents"].items()
+    return {".".join(key.split(".")[2:]): value for key, value in agents if key.partition(".")[0] == kind}
 
 
 @pytest.mark.parametrize("guide", ["modbus", "victron"])
-def test_the_entries_pass_the_check(guide):
-    entries = {Path.parse(f"agent.{path}"): value for path, value in entries_of(guide).items()}
-    roots = {Path(path[:3]) for path in entries}
-    assert len(roots) == 3
-    for root in roots:
-        own = {path: value for path, value in entries.items() if path.is_below(root)}
-        plan = registry.load(root[1]).plan(Config(root, own, entries))
-        assert (bool(plan.bindings), plan.problems) == (True, ())
+def test_the_house_passes_the_check(guide, tmp_path, kv_here):
+    (tmp_path / "house.yaml").write_text(json.dumps(house_of(guide)))
+    result = kv_here("plan", str(tmp_path), "--node", f"unix:{tmp_path}/none.sock")
+    assert "has no mistakes" in result.err
 
 
 @pytest.mark.proof
@@ -48,7 +52,7 @@ def test_the_demo_drives_the_plant_over_modbus(kv_here):
 @pytest.mark.parametrize("anyio_backend", ["asyncio"])
 async def test_a_victron_inverter_is_driven_within_its_bms_limit_and_released(node):
     bus = f"tcp:host=127.0.0.1,port={free_port()}"
-    cerbo = entries_of("victron", "agent.dbus.cerbo") | {"": {"bus": bus}}
+    cerbo = entries_of("victron", "dbus") | {"": {"bus": bus}}
     cerbo["seen"] = {"item": f"vebus/276{SETPOINT}", "dest": "seen"}
     with private_daemon(bus):
         async with simulated_gx(bus) as gx, connect(Address.parse(bus)) as meter:
@@ -57,7 +61,7 @@ async def test_a_victron_inverter_is_driven_within_its_bms_limit_and_released(no
             gx["solarcharger"].update({"/Yield/Power": 500})
             async with live_agent(Dbus(), node, cerbo) as live:
                 await live.kv.set("home.energy.mode", "charge")
-                async with live_agent(Ems(), node, entries_of("victron", "agent.ems.home")) as ems:
+                async with live_agent(Ems(), node, entries_of("victron", "ems")) as ems:
                     await live.until("seen", 40 * 50 - 500)
                     await ems.until(f"@.status.agent.{ems.place}", lambda status: status["errors"] == 0)
                 await live.until("seen", 0)
