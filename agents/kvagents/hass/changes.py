@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from kvagents.hass.components import Config
-from kvagents.hass.messages import Message, entity_key
+from kvagents.hass.messages import DiscoveryMessage, entity_key
 from kvagents.hass.removed import KEPT, Removed
 
 Place = tuple[str, str]
@@ -24,7 +24,7 @@ Place = tuple[str, str]
 
 
 @dataclass(frozen=True, slots=True)
-class Step:
+class ChangeStep:
     """The writes of one step. None in `messages` clears a topic; `refresh` lists value topics to resend.
 
     Unless it is the last one, the next step is due when Home Assistant has dealt with this one.
@@ -37,9 +37,15 @@ class Step:
     is_last: bool
 
 
+Step = ChangeStep  # its former name
+
+
 def next_step(
-    shown: Mapping[str, Message], wanted: Mapping[str, Message], removed: Iterable[Removed], now: datetime
-) -> Step:
+    shown: Mapping[str, DiscoveryMessage],
+    wanted: Mapping[str, DiscoveryMessage],
+    removed: Iterable[Removed],
+    now: datetime,
+) -> ChangeStep:
     """Compute the next step by comparing the current and desired messages by topic."""
     present, future = _places(shown), _places(wanted)
     removed = tuple(removed)
@@ -69,15 +75,15 @@ def next_step(
         if payload != (before.payload() if before else None):
             messages[topic] = payload
             refresh.update(_to_refresh(before, after))
-    return Step(messages, leaving, forget, frozenset(refresh), len(possible) == len(future))
+    return ChangeStep(messages, leaving, forget, frozenset(refresh), len(possible) == len(future))
 
 
 def _message(
     topic: str,
-    wanted: Mapping[str, Message],
+    wanted: Mapping[str, DiscoveryMessage],
     possible: Mapping[Place, Config],
     remains: Mapping[str, Mapping[str, Config]],
-) -> Message | None:
+) -> DiscoveryMessage | None:
     """Return the message that a topic should hold now, or None if it has no live entity."""
     message = wanted.get(topic)
     if message is None:
@@ -86,10 +92,10 @@ def _message(
     if not living:
         return None
     gone = remains.get(topic, {}) if message.is_device else {}
-    return Message(topic, message.device, {**gone, **living}, message.origin)
+    return DiscoveryMessage(topic, message.device, {**gone, **living}, message.origin)
 
 
-def _to_refresh(before: Message | None, after: Message | None) -> Iterator[str]:
+def _to_refresh(before: DiscoveryMessage | None, after: DiscoveryMessage | None) -> Iterator[str]:
     """Return the topics of expiring values that are in both messages but differ between them."""
     if before is None or after is None:
         return
@@ -99,7 +105,7 @@ def _to_refresh(before: Message | None, after: Message | None) -> Iterator[str]:
             yield config["stat_t"]
 
 
-def _places(messages: Mapping[str, Message]) -> dict[Place, Config]:
+def _places(messages: Mapping[str, DiscoveryMessage]) -> dict[Place, Config]:
     return {(topic, key): config for topic, message in messages.items() for key, config in message.live.items()}
 
 

@@ -16,7 +16,7 @@ from kvagents.framework.tree.reads import reading_at, values_below
 from kvagents.hass.adopted.command import adopt
 from kvagents.hass.checks import problems_of
 from kvagents.hass.config import Spec, read_plan
-from kvagents.hass.devices import Device, Entity
+from kvagents.hass.devices import Entity, HassDevice
 from kvagents.hass.moving import moved
 from kvagents.hass.setup import setup
 from kvagents.hass.view import View, entries_of
@@ -172,7 +172,7 @@ async def _list(ctx: click.Context, agent: str) -> None:
     console.show(("PATH", "ENTITY", "NAME", "DEVICE", "AREA", "SET"), rows, empty="Home Assistant shows nothing")
 
 
-def _listed(device: Device, entity: Entity) -> tuple[tuple[str, ...], dict[str, Any]]:
+def _listed(device: HassDevice, entity: Entity) -> tuple[tuple[str, ...], dict[str, Any]]:
     value, config = entity.value, device.config
     row = {
         "path": str(value.path),

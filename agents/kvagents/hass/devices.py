@@ -48,7 +48,7 @@ class Entity:
 
 
 @dataclass(frozen=True, slots=True)
-class Device:
+class HassDevice:
     """The entities of one place. `key` identifies the device in topics."""
 
     path: Path
@@ -57,9 +57,12 @@ class Device:
     entities: tuple[Entity, ...]
 
 
+Device = HassDevice  # its former name
+
+
 def devices_of(
     values: Mapping[Path, Value], abouts: Abouts, *, by_agent: bool = False, is_old: bool = False
-) -> tuple[tuple[Device, ...], list[Hidden]]:
+) -> tuple[tuple[HassDevice, ...], list[Hidden]]:
     """Return the devices for `values` in path order, and the values that cannot be shown.
 
     With `by_agent`, values are grouped by the agent that writes them, regardless of path.
@@ -76,7 +79,7 @@ def devices_of(
         if area := _area(place, abouts):
             config["sa"] = area
         entities = tuple(_entities(place, own, parts, identities, is_old=is_old))
-        made.append(Device(place, f"kv_{slug(identity)}" if identity else "kv", config, entities))
+        made.append(HassDevice(place, f"kv_{slug(identity)}" if identity else "kv", config, entities))
     return tuple(made), hidden
 
 

@@ -15,7 +15,7 @@ from importlib.metadata import version
 from typing import Any, Final
 
 from kvagents.hass.components import Config
-from kvagents.hass.devices import Device
+from kvagents.hass.devices import HassDevice
 from kvnode.core.path import Path
 
 ORIGIN: Final = "kvnode"
@@ -23,7 +23,7 @@ DEVICE: Final = "device"
 
 
 @dataclass(frozen=True, slots=True)
-class Message:
+class DiscoveryMessage:
     """The content of one discovery topic: a device and its entities by key."""
 
     topic: str
@@ -51,6 +51,9 @@ class Message:
         return _text({**_without_platform(config), **about}) if is_live(config) else ""
 
 
+Message = DiscoveryMessage  # its former name
+
+
 def is_live(config: Config) -> bool:
     """Return True for an entity, False for the stub of a removed one."""
     return len(config) > 1
@@ -61,21 +64,23 @@ def entity_key(config: Config | None) -> tuple[str, str] | None:
     return None if config is None else (config["p"], config["uniq_id"])
 
 
-def messages_of(devices: Iterable[Device], prefix: str, *, form: str) -> dict[str, Message]:
+def messages_of(devices: Iterable[HassDevice], prefix: str, *, form: str) -> dict[str, DiscoveryMessage]:
     """Build the messages for these devices, by topic."""
     messages = []
     for device in devices:
         entities = {entity.key: entity.config for entity in device.entities}
         if form == DEVICE:
-            messages.append(Message(f"{prefix}/{DEVICE}/{device.key}/config", device.config, entities, _release()))
+            messages.append(
+                DiscoveryMessage(f"{prefix}/{DEVICE}/{device.key}/config", device.config, entities, _release())
+            )
             continue
         for key, config in entities.items():
             topic = f"{prefix}/{config['p']}/{device.key}/{key}/config"
-            messages.append(Message(topic, device.config, {key: config}, _release()))
+            messages.append(DiscoveryMessage(topic, device.config, {key: config}, _release()))
     return {message.topic: message for message in messages}
 
 
-def read_message(path: Path, payload: Any) -> Message | None:
+def read_message(path: Path, payload: Any) -> DiscoveryMessage | None:
     """Parse our own message at `path`, an entry below ``mqtt``. Return None for other publishers' messages."""
     levels = [str(level) for level in path[1:]]
     if len(levels) < 4 or levels[-1] != "config" or not isinstance(payload, str):
@@ -86,7 +91,9 @@ def read_message(path: Path, payload: Any) -> Message | None:
         if origin["name"] != ORIGIN or not str(device["ids"][0]).startswith("kv"):
             return None
         entities = found["cmps"] if levels[-3] == DEVICE else {levels[-2]: {"p": levels[-4], **found}}
-        return Message("/".join(levels), device, {key: dict(config) for key, config in entities.items()}, origin["sw"])
+        return DiscoveryMessage(
+            "/".join(levels), device, {key: dict(config) for key, config in entities.items()}, origin["sw"]
+        )
     except (ValueError, LookupError, TypeError, AttributeError):
         return None
 

@@ -13,7 +13,7 @@ from datetime import datetime, timedelta
 from typing import Any, Final, Self
 
 from kvagents.hass.components import Config
-from kvagents.hass.messages import Message, entity_key
+from kvagents.hass.messages import DiscoveryMessage, entity_key
 from kvnode.core.path import Path
 from kvnode.data.times import aware_time
 
@@ -39,9 +39,9 @@ class Removed:
         return REMOVED / (*self.topic.split("/")[:-1], self.key, str(self.config["p"]))
 
     @property
-    def message(self) -> Message:
+    def message(self) -> DiscoveryMessage:
         """A discovery message with only this entity."""
-        return Message(self.topic, self.device, {self.key: self.config})
+        return DiscoveryMessage(self.topic, self.device, {self.key: self.config})
 
     def value(self) -> str:
         """Encode the record for its entry."""
@@ -59,7 +59,7 @@ class Removed:
             return None
 
 
-def show_again(removed: Iterable[Removed], shown: Iterable[Message]) -> tuple[list[Sent], list[Sent]]:
+def show_again(removed: Iterable[Removed], shown: Iterable[DiscoveryMessage]) -> tuple[list[Sent], list[Sent]]:
     """Return the messages for a newly started Home Assistant: the entities, then their removal.
 
     Entities now `shown` elsewhere were only moved. Each entity gets its own message, because Home Assistant skips

@@ -31,7 +31,7 @@ STEP_TIMEOUT_S: Final = 180.0
 
 
 @dataclass(frozen=True, slots=True)
-class Step:
+class SetupStep:
     """A ``kv`` command and its standard input."""
 
     words: Sequence[str]
@@ -41,29 +41,36 @@ class Step:
         return f"kv {shlex.join(self.words)}"
 
 
-_NEW_TOKEN: Final = Step(("user", "token", USER, "mqtt", "--clear"))
+Step = SetupStep  # its former name
 
 
-def steps(agent: str, users: FilePath, *, node: str | None, password: str | None, more: Sequence[str]) -> list[Step]:
+_NEW_TOKEN: Final = SetupStep(("user", "token", USER, "mqtt", "--clear"))
+
+
+def steps(
+    agent: str, users: FilePath, *, node: str | None, password: str | None, more: Sequence[str]
+) -> list[SetupStep]:
     """Return the commands for an unsecured cluster.
 
     `node` names a node to install and `password` is a new password; None skips that step. `more` holds options for all
     install commands.
     """
-    first = [] if node is None else [Step(("node", "install", "--name", node, *more))]
-    login = [] if password is None else [Step(("mqtt", "user", "add", USER, "--users", str(users)), f"{password}\n")]
-    broker = Step(("mqtt", "install", "--listen", f"0.0.0.0:{PORT}", "--users", str(users), *more))
-    return [*first, *login, broker, Step(("agent", "install", "hass", agent, *more))]
+    first = [] if node is None else [SetupStep(("node", "install", "--name", node, *more))]
+    login = (
+        [] if password is None else [SetupStep(("mqtt", "user", "add", USER, "--users", str(users)), f"{password}\n")]
+    )
+    broker = SetupStep(("mqtt", "install", "--listen", f"0.0.0.0:{PORT}", "--users", str(users), *more))
+    return [*first, *login, broker, SetupStep(("agent", "install", "hass", agent, *more))]
 
 
-def secured_steps(agent: str, *, add_user: bool, new_token: bool, more: Sequence[str]) -> list[Step]:
+def secured_steps(agent: str, *, add_user: bool, new_token: bool, more: Sequence[str]) -> list[SetupStep]:
     """Return the commands for a secured cluster. Home Assistant becomes a cluster user, so it can use any host."""
-    rights = [Step(("grant", USER, mode, "#", "--except", "agent.#")) for mode in ("read", "write")]
+    rights = [SetupStep(("grant", USER, mode, "#", "--except", "agent.#")) for mode in ("read", "write")]
     return [
-        *([Step(("user", "add", USER)), *rights] if add_user else []),
+        *([SetupStep(("user", "add", USER)), *rights] if add_user else []),
         *([_NEW_TOKEN] if new_token else []),
-        Step(("mqtt", "install", "--listen", f"0.0.0.0:{PORT}", "--cluster-users", *more)),
-        Step(("agent", "install", "hass", agent, *more)),
+        SetupStep(("mqtt", "install", "--listen", f"0.0.0.0:{PORT}", "--cluster-users", *more)),
+        SetupStep(("agent", "install", "hass", agent, *more)),
     ]
 
 
@@ -137,7 +144,7 @@ def _addresses() -> list[str]:
     return [address for address in done.stdout.split() if "." in address][:1]
 
 
-def _run(step: Step) -> str:
+def _run(step: SetupStep) -> str:
     command = [sys.executable, "-m", "kvnode", *step.words]
     done = subprocess.run(
         command, input=step.input or "", capture_output=True, text=True, timeout=STEP_TIMEOUT_S, check=False

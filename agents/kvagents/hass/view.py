@@ -7,10 +7,10 @@ from datetime import datetime
 from typing import Any, Final
 
 from kvagents.hass.availability import AGENTS, availability_entries
-from kvagents.hass.changes import Step, next_step
+from kvagents.hass.changes import ChangeStep, next_step
 from kvagents.hass.config import Spec
-from kvagents.hass.devices import Device, devices_of
-from kvagents.hass.messages import DEVICE, Message, messages_of, read_message
+from kvagents.hass.devices import HassDevice, devices_of
+from kvagents.hass.messages import DEVICE, DiscoveryMessage, messages_of, read_message
 from kvagents.hass.removed import REMOVED, Removed, Sent, show_again
 from kvagents.hass.topics import MQTT, message_path
 from kvagents.hass.values import Hidden, read_values
@@ -29,11 +29,11 @@ class View:
     def __init__(self, spec: Spec) -> None:
         self._spec: Final = spec
         self._points: Final = Points()
-        self._messages: Final[dict[Path, Message]] = {}
+        self._messages: Final[dict[Path, DiscoveryMessage]] = {}
         self._removed: Final[dict[Path, Removed]] = {}
         self._agents: Final[dict[Path, Any]] = {}
         """The current payloads of the availability topics."""
-        self._known: tuple[tuple[Device, ...], list[Hidden]] | None = None
+        self._known: tuple[tuple[HassDevice, ...], list[Hidden]] | None = None
         """Cached devices and hidden values. Reset when sources or annotations change."""
         self._takers: Final[Mapping[Path, Callable[[Path, Any], None]]] = {
             **dict.fromkeys((*SUBTREES, TYPES), self._take_point),
@@ -68,7 +68,7 @@ class View:
     # -- derived state -----------------------------------------------------------------------------------------
 
     @property
-    def devices(self) -> tuple[Device, ...]:
+    def devices(self) -> tuple[HassDevice, ...]:
         """The devices that Home Assistant should show."""
         return self._found()[0]
 
@@ -77,7 +77,7 @@ class View:
         """The values that cannot be shown, with reasons."""
         return self._found()[1]
 
-    def _found(self) -> tuple[tuple[Device, ...], list[Hidden]]:
+    def _found(self) -> tuple[tuple[HassDevice, ...], list[Hidden]]:
         if self._known is None:
             spec, points = self._spec, self._points
             values, hidden = read_values(points.sources, points.abouts, spec.patterns, points.limits)
@@ -96,7 +96,7 @@ class View:
         gone = {path: ABSENT for path in self._agents if path not in kept}
         return gone | {path: text for path, text in wanted.items() if self._agents.get(path) != text}
 
-    def next_step(self, now: datetime) -> Step:
+    def next_step(self, now: datetime) -> ChangeStep:
         """Return the next step towards the desired discovery messages."""
         shown = {message.topic: message for message in self._messages.values()}
         wanted = messages_of(self.devices, self._spec.prefix, form=self._spec.form)
@@ -107,7 +107,7 @@ class View:
         return show_again(self._removed.values(), self._messages.values())
 
 
-def entries_of(step: Step) -> dict[Path, Any]:
+def entries_of(step: ChangeStep) -> dict[Path, Any]:
     """Return the entries that a step writes. ABSENT deletes."""
     messages = {message_path(topic): ABSENT if text is None else text for topic, text in step.messages.items()}
     forget = {item.path: ABSENT for item in step.forget}

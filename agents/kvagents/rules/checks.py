@@ -8,9 +8,9 @@ from typing import Any, Final
 
 from kvagents.framework.planning.attributes import plan_bindings
 from kvagents.framework.planning.config import Config, Plan, Problem
-from kvagents.framework.planning.expression import Expression
 from kvagents.framework.planning.schema_check import checker_for
 from kvagents.rules.language import INHERITED, Aggregate, Rule, Send, is_rule, read_rule
+from kvagents.rules.values import expressions_in
 from kvnode.core.path import Path
 
 SCHEMA: Final = "agent-rules"
@@ -112,7 +112,7 @@ def _can_oscillate(path: Path, rules: list[Rule]) -> bool:
         return False
     values: list[Any] = []
     for write in (write for rule in rules for write in rule.writes if write.path == path):
-        if isinstance(write.value, Expression):
+        if any(expressions_in(write.value)):
             return True
         if write.value not in values:
             values.append(write.value)

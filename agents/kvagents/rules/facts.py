@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from kvagents.framework.planning.expression import Expression, ExpressionError, NoValue
 from kvagents.framework.planning.moments import DAYS
-from kvagents.rules.language import CONSTANTS, Aggregate, Rule
+from kvagents.rules.language import CONSTANTS, FIELD, Aggregate, Rule
 from kvnode.core.path import Path
 from kvnode.data.sources import Quality
 
@@ -102,10 +102,11 @@ class Facts:
             values["day_of_week"] = DAYS[rule.place.local(now).weekday()]
         if "sun" in expression.used:
             values["sun"] = rule.place.height(now)
+        values.update(_fields(given.get("value"), expression.used))
         values.update((name, fact.value) for name, fact in facts.items())
         try:
             known = (name for name in expression.used if name in facts or name not in rule.inputs)
-            return expression.of({name: values[name] for name in known})
+            return expression.of({name: values[name] for name in known if name in values})
         except ExpressionError as error:
             raise (doubt if doubt and isinstance(error, NoValue) else Unknown(str(error))) from None
 
@@ -117,6 +118,16 @@ class Facts:
         message = "; ".join(f"{rule.inputs[name]} is {fact.complaint}" for name, fact in bad.items())
         is_undecided = all(fact.trouble == Quality.UNKNOWN for fact in bad.values())
         return Undecided(message) if is_undecided else Unknown(message)
+
+
+def _fields(event: Any, names: Iterable[str]) -> Iterator[tuple[str, Any]]:
+    """Yield those of the names, such as ``value.args.level``, that are fields of the event."""
+    for name in names if isinstance(event, dict) else ():
+        found = event if name.startswith(FIELD) else None
+        for key in name.split(".")[1:]:
+            found = found.get(key) if isinstance(found, dict) else None
+        if found is not None:
+            yield name, found
 
 
 def _combine(how: str, facts: list[Fact]) -> Fact:

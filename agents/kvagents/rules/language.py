@@ -5,9 +5,11 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime
+from functools import cached_property, partial
 from typing import Any, Final
 
 from kvagents.framework.planning.attributes import as_path, attribute_path, read_path
@@ -17,6 +19,7 @@ from kvagents.framework.planning.expression import Expression, ExpressionError, 
 from kvagents.framework.planning.moments import Moment, Place, Span
 from kvagents.framework.planning.time_attributes import read_place, read_seconds, read_span
 from kvagents.rules.every import Every, read_schedule
+from kvagents.rules.values import expressions_in, read_value
 from kvnode.client import Refused
 from kvnode.client.points import command_path
 from kvnode.core.path import Path, PathError, Pattern
@@ -29,10 +32,15 @@ DEFAULT_LATE_S: Final = 600.0
 FRESH_S: Final = 60.0
 """A change that is older than this when it arrives triggers nothing, unless the rule sets ``late``."""
 MAX_STEPS: Final = 50
+ENDLESS_S: Final = 3650 * 86_400.0
+"""The time limit of a wait that has none."""
+_WAIT: Final = re.compile(r"(?:(?P<limit>[^']{1,50}?) or )?until (?P<test>.+)", re.DOTALL)
 CONSTANTS: Final = {"true": True, "false": False, "null": None}
 """Literals that Python spells differently."""
 OWN_NAMES: Final = ("value", "old", "hour", "day_of_week", "sun", *CONSTANTS)
 """Names that an expression may use without ``in`` or ``use``."""
+FIELD: Final = "value."
+"""In a rule with ``when``, a name with this prefix is a field of the event."""
 CAUSES: Final = ("while", "during", "when", "at", "compute")
 INHERITED: Final = ("in", "zone", "place", "hands", "late", "stale", "alone", "enabled")
 AGGREGATES: Final = ("any", "all", "count", "min", "max", "mean")
@@ -58,6 +66,8 @@ class Write:
     path: Path
     command: Path
     value: Any
+    is_action: bool = False
+    """True for a command that is not a state, such as a press. It cannot be undone."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,13 +80,14 @@ class Send:
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """Actions that run together, `wait_s` seconds after the previous step."""
+    """Actions that run together, `wait_s` seconds after the previous step, or as soon as `until` holds."""
 
     wait_s: float = 0.0
     acts: tuple[Write | Send, ...] = ()
+    until: Expression | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class Rule:
     """One rule. A *state* has a condition or a span, a *change* has `when`, a *time* has `at`.
 
@@ -119,7 +130,7 @@ class Rule:
         """Orders the rules that set one value."""
         return self.is_safety, self.rank
 
-    @property
+    @cached_property
     def author(self) -> str:
         """The author recorded with the rule's writes."""
         return AUTHOR + ".".join(map(str, self.path[2:]))
@@ -129,19 +140,23 @@ class Rule:
         """True for a rule that stays active for a period, false for one that acts on a trigger."""
         return self.when is None and not self.at and not self.computes
 
-    @property
+    @cached_property
     def writes(self) -> tuple[Write, ...]:
         """The writes in ``do`` and ``else``."""
         return tuple(act for step in (*self.do, *self.otherwise) for act in step.acts if isinstance(act, Write))
 
-    @property
+    @cached_property
     def expressions(self) -> tuple[Expression, ...]:
         """The expressions in the rule's conditions and actions."""
-        acts = (act for step in (*self.do, *self.otherwise) for act in step.acts)
-        found = (self.condition, self.until, self.only_if, *(act.value for act in acts))
-        return tuple(one for one in found if isinstance(one, Expression))
+        values = [act.value for step in (*self.do, *self.otherwise) for act in step.acts]
+        return tuple(expressions_in([self.condition, self.until, self.only_if, *self.waits, *values]))
 
-    @property
+    @cached_property
+    def waits(self) -> tuple[Expression, ...]:
+        """The conditions that its steps wait for."""
+        return tuple(step.until for step in (*self.do, *self.otherwise) if step.until is not None)
+
+    @cached_property
     def triggers(self) -> frozenset[Path | Aggregate]:
         """The inputs whose changes trigger the rule."""
         if self.computes:
@@ -244,8 +259,7 @@ class _Reader:
         if rule.alone:
             raise AttributeProblem("alone", "a safety rule must not end when its host is cut off: set alone to false")
         for write in (act for step in rule.do for act in step.acts if isinstance(act, Write)):
-            source = Source.from_value(self._config.tree.get(SOURCES / write.path))
-            if source is not None and source.accepts == ACTION:
+            if write.is_action:
                 raise AttributeProblem("do", f"{write.path} is an action, which cannot be held: set a state instead")
 
     def _check_place(self, rule: Rule) -> None:
@@ -305,6 +319,8 @@ class _Reader:
         except ExpressionError as error:
             raise AttributeProblem(key, str(error)) from None
         for name in sorted(found.used):
+            if name.startswith(FIELD) and "when" in self._own:
+                continue
             if name in self._use or name not in OWN_NAMES:
                 self._inputs[name] = self._find(key, name)
             elif name in ("value", "old") and "when" not in self._own:
@@ -339,21 +355,36 @@ class _Reader:
     def _steps(self, key: str) -> tuple[Step, ...]:
         given = self._own.get(key, [])
         steps: list[Step] = []
-        wait_s = 0.0
+        waiting = Step()
         for one in given if isinstance(given, list) else [given]:
             if isinstance(one, dict):
-                steps.append(Step(wait_s, tuple(self._acts(key, one))))
-                wait_s = 0.0
+                steps.append(replace(waiting, acts=tuple(self._acts(key, one))))
+                waiting = Step()
                 continue
-            try:
-                wait_s += read_seconds({key: one}, key)
-            except AttributeProblem as error:
-                raise AttributeProblem(key, f"expected a map such as {{lamp: true}}, or a delay: {error}") from None
+            wait = self._wait(key, one)
+            if wait.until is None and waiting.until is None:
+                wait = Step(waiting.wait_s + wait.wait_s)
+            elif waiting != Step():
+                steps.append(waiting)
+            waiting = wait
         if len(steps) > MAX_STEPS:
             raise AttributeProblem(key, f"the list has {len(steps)} steps, the limit is {MAX_STEPS}")
-        if wait_s:
+        if waiting != Step():
             raise AttributeProblem(key, "the list must not end with a delay")
         return tuple(steps)
+
+    def _wait(self, key: str, given: Any) -> Step:
+        """Parse ``20 min``, ``until full`` or ``20 min or until full``, as a step without actions."""
+        found = _WAIT.fullmatch(given) if isinstance(given, str) else None
+        limit = given if found is None else found["limit"]
+        try:
+            wait_s = ENDLESS_S if found and limit is None else read_seconds({key: limit}, key)
+        except AttributeProblem as error:
+            raise AttributeProblem(key, f"expected a map such as {{lamp: true}}, or a delay: {error}") from None
+        until = None if found is None else self._parse(key, found["test"])
+        if until is not None and (until.used & {"hour", "day_of_week", "sun"}) - self._use.keys():
+            raise AttributeProblem(key, "a step cannot wait for the clock or the sun: write a rule with at")
+        return Step(wait_s, until=until)
 
     def _acts(self, key: str, given: Mapping[Any, Any]) -> Iterator[Write | Send]:
         for name, value in given.items():
@@ -363,15 +394,14 @@ class _Reader:
                 for path, payload in value.items():
                     yield Send(self._target(key, path), self._value(key, payload))
             else:
-                path = self._target(key, name)
-                yield Write(path, self._command(key, path), self._value(key, value))
+                yield self._write(key, self._target(key, name), self._value(key, value))
 
     def _value(self, key: str, given: Any) -> Any:
-        return self._parse(key, given["expr"]) if isinstance(given, dict) and given.keys() == {"expr"} else given
+        return read_value(given, partial(self._parse, key))
 
-    def _command(self, key: str, path: Path) -> Path:
-        """Return the path that takes commands for a value."""
+    def _write(self, key: str, path: Path, value: Any) -> Write:
+        source = Source.from_value(self._config.tree.get(SOURCES / path))
         try:
-            return command_path(path, Source.from_value(self._config.tree.get(SOURCES / path)))
+            return Write(path, command_path(path, source), value, source is not None and source.accepts == ACTION)
         except Refused as error:
             raise AttributeProblem(key, error.message) from None

@@ -8,16 +8,17 @@ from __future__ import annotations
 
 from collections.abc import Callable, Container, Mapping
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from typing import Any, Final
 
 from kvagents.framework.planning.expression import Expression
 from kvagents.rules.facts import Facts, Unknown
-from kvagents.rules.language import Rule, Send, Step, Write
+from kvagents.rules.language import Rule, Send, Write
 from kvagents.rules.outputs import Outputs
 from kvagents.rules.running import Running
 from kvagents.rules.state import MAX_RUNS, Progress
+from kvagents.rules.values import filled
 from kvnode.core.path import Path
 
 
@@ -66,7 +67,7 @@ class Steps:
         rule, state = running.rule, running.state
         steps = rule.do if did == "do" else rule.otherwise
         if only is not None:
-            steps = tuple(Step(step.wait_s, tuple(filter(only, step.acts))) for step in steps)
+            steps = tuple(replace(step, acts=tuple(filter(only, step.acts))) for step in steps)
         own = {act.command for step in steps for act in step.acts if isinstance(act, Write)}
         before = {path: value for path, value in running.before.items() if running.steps}
         undone = dict(state.wants)
@@ -84,7 +85,11 @@ class Steps:
 
     def advance(self, running: Running, now: datetime) -> None:
         """Take the steps that are due."""
-        while running.steps and running.step_at is not None and running.step_at <= now:
+        while running.steps and running.step_at is not None:
+            if running.step_at > now:
+                if not self._holds(running, running.steps[0].until, now):
+                    return
+                running.step_at = now
             step = running.steps.popleft()
             running.is_delayed |= step.wait_s > 0
             for act in step.acts:
@@ -135,6 +140,12 @@ class Steps:
         running.did, running.step_at = progress.did, min(progress.due, now + timedelta(seconds=steps[0].wait_s))
         self._note_progress(running, now)
 
+    def _holds(self, running: Running, test: Expression | None, now: datetime) -> bool:
+        try:
+            return test is not None and bool(self._facts.evaluate(running.rule, test, now, running.given))
+        except Unknown:
+            return False
+
     def _act(self, running: Running) -> Act:
         return self._acts.setdefault(running, Act(running.rule))
 
@@ -157,14 +168,15 @@ class Steps:
         if did is not None:
             state.progress = Progress(did, tuple(step.wait_s for step in running.steps), running.step_at, running.given)
         for act in (act for step in running.steps for act in step.acts):
-            if isinstance(act, Write) and act.path in running.before:
+            if isinstance(act, Write) and not act.is_action and act.path in running.before:
                 with suppress(Unknown):
                     state.finish[act.command] = _undoing(self._value(running, act.value, now), running.before[act.path])
 
     def _value(self, running: Running, value: Any, now: datetime) -> Any:
-        if not isinstance(value, Expression):
-            return value
-        return self._facts.evaluate(running.rule, value, now, running.given, is_action=True)
+        def evaluate(expression: Expression) -> Any:
+            return self._facts.evaluate(running.rule, expression, now, running.given, is_action=True)
+
+        return filled(value, evaluate, Unknown)
 
 
 def _undoing(final: Any, before: Any) -> Any:

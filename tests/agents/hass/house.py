@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from kvagents.hass.devices import Device, devices_of
+from kvagents.hass.devices import HassDevice, devices_of
 from kvagents.hass.values import read_values
 from kvnode.core.path import Path, Pattern
 from kvnode.data.about import About
@@ -21,13 +21,13 @@ def source(kind: str | None, set: str | None = None, *, agent: str = "knx/house"
 
 def show(
     sources: dict[str, Source], abouts: dict[str, Any] | None = None, pattern: str = "#", **options: bool
-) -> list[Device]:
+) -> list[HassDevice]:
     """The devices for these, by the text of their paths."""
     said = {P(path): About.from_value(value) for path, value in (abouts or {}).items()}
     values, _ = read_values({P(path): found for path, found in sources.items()}, said, [Pattern(pattern)])
     return [*devices_of(values, said, **options)[0]]
 
 
-def entities(devices: list[Device]) -> dict[str, dict[str, Any]]:
+def entities(devices: list[HassDevice]) -> dict[str, dict[str, Any]]:
     """The configurations of all entities, by the text of the path of their values."""
     return {str(entity.value.path): entity.config for device in devices for entity in device.entities}

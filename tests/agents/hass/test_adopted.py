@@ -15,8 +15,9 @@ from kvagents.framework.planning.config import Config
 from kvagents.framework.running.agent import Agent
 from kvagents.framework.running.machine import Machine
 from kvagents.framework.testing.contract import QUICK, until
+from kvagents.hass.adopted.config import read_plan
 from kvagents.hass.adopted.entries import Adoption, Entity, choose, entities_of
-from kvagents.hass.adopted.parts import State
+from kvagents.hass.adopted.parts import PARTS, State
 from kvagents.hass.agent import Hass
 from kvagents.hass.values import read_values
 from kvnode.client import Client, Outcome, Put, Quality, connect
@@ -63,6 +64,23 @@ def test_adopting_a_renamed_entity_again_keeps_its_path():
     again = adopted(Entity("switch.new", State("on"), {"id": "Kitchen plug"}), old=first.entries)
     assert again.paths == {"switch.new": P("home.kitchen.plug")}
     assert [entry["entity"] for entry in again.entries.values()] == ["switch.new"]
+
+
+def test_adopting_again_adds_the_parts_that_an_entity_has_gained():
+    first = adopted(plug("light.a", "Kitchen plug"))
+    again = adopted(plug("light.a", "Kitchen plug", supported_features=32), old=first.entries)
+    entries = {ROOT: {"url": "http://127.0.0.1:1"}, **first.entries, **again.entries}
+    plan = read_plan(Config(ROOT, {path: entry for path, entry in entries.items() if path.is_below(ROOT)}))
+    sources = [str(spec.output.src) for spec in plan.bindings.values() if hasattr(spec, "output")]
+    assert (sorted(sources), plan.problems) == (["home.kitchen.plug.fade.set", "home.kitchen.plug.set"], ())
+
+
+@pytest.mark.parametrize("value", [2, {}, {"seconds": -1}, {"seconds": 1, "speed": 2}, {"seconds": 1, "colour": "red"}])
+def test_a_fade_is_checked(value: Any):
+    call = PARTS["light"]["fade"].call
+    assert call({"seconds": 1, "brightness": 0}, State("on")) == ("turn_off", {"transition": 1})
+    with pytest.raises(Failed, match=r"expected|must be"):
+        call(value, State("on"))
 
 
 def test_nothing_goes_round_in_a_circle():

@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kvagents.hass.changes import Step, next_step
+from kvagents.hass.changes import ChangeStep, next_step
 from kvagents.hass.messages import messages_of, read_message
 from kvagents.hass.removed import KEPT, Removed, show_again
 from kvagents.hass.topics import message_path
@@ -36,7 +36,7 @@ class House:
         read = (read_message(message_path(topic), payload) for topic, payload in self.retained.items())
         return {message.topic: message for message in read}
 
-    def step(self, devices, form="device") -> Step:
+    def step(self, devices, form="device") -> ChangeStep:
         """What the agent does once."""
         removed = [Removed.from_value(value) for value in self.removed.values()]
         step = next_step(self.messages(), messages_of(devices, "homeassistant", form=form), removed, self.now)

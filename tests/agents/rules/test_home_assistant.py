@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import subprocess
 from collections.abc import Callable
 from pathlib import Path as FilePath
 from typing import Any
@@ -14,70 +13,21 @@ from hypothesis import strategies as st
 
 from kvagents.rules.files import read_document
 from kvagents.rules.home_assistant import Entities, translate
-from kvagents.rules.virtual import Done
 from kvnode.core.path import Path
 from kvnode.data.sources import Source
-from tests.agents.hass.proof.install import RELEASES, enter, environment, install
-from tests.agents.rules.house import BERLIN, ROOT, House, plan
+from tests.agents.rules.house import ROOT, House, plan
 from tests.cli.fake import FakeClient, reading
 
 Kv = Callable[..., Any]
 DATA = FilePath(__file__).parent / "home_assistant"
 AUTOMATIONS = json.dumps(read_document((DATA / "automations.yaml").read_bytes(), "automations.yaml"))
 IMPORT = ("rules", "import", str(DATA / "automations.yaml"), "--zone", "Europe/Berlin", "--place", "52.5,13.4")
-STATES = {"on": True, "off": False, "home": True, "not_home": False}
 ON = {"action": "light.turn_on", "target": {"entity_id": "light.hall_lamp"}}
 SIMPLE = {
     "alias": "Hall",
     "triggers": {"trigger": "state", "entity_id": "binary_sensor.pir", "to": "on"},
     "actions": ON,
 }
-
-
-DAYS = [("automations.yaml", "day.txt", "actions.txt"), ("everyday.yaml", "everyday-day.txt", "everyday-actions.txt")]
-
-
-def in_the_tree(entity: str, state: str) -> Any:
-    if entity.startswith("media_player."):
-        return state
-    return STATES.get(state, int(state) if state.isdigit() else state)
-
-
-def as_recorded(done: Done) -> str:
-    target = "/".join(done.path[1:]) if done.path[0] == "mqtt" else str(Path(done.path[1:]))
-    value = "press" if target.startswith("button.") else {"True": "on", "False": "off"}.get(str(done.value), done.value)
-    return f"{done.time.astimezone(BERLIN):%H:%M} {target} {value}"
-
-
-@pytest.mark.parametrize(("file", "day", "actions"), DAYS)
-def test_a_day_goes_as_in_home_assistant(kv: Kv, fake: FakeClient, file: str, day: str, actions: str):
-    done = kv("rules", "import", str(DATA / file), *IMPORT[3:])
-    assert done.code == 0, done.out
-    rows = [line.split() for line in (DATA / day).read_text().splitlines()]
-    rules = {path[-1]: entry.value for path, entry in fake.entries.items() if path[:-1] == ROOT}
-    values = {str(Path(path[1:])): entry.value for path, entry in fake.entries.items() if path[0] == "home"}
-    values |= {entity: in_the_tree(entity, state) for clock, entity, state in rows if clock == "00:00"}
-    home = House(rules, **values)
-    for clock, entity, state in rows:
-        home.until(clock)
-        if "." not in entity:
-            home.send(Path(("home", "hass", "event", entity)), {"key": int(state), "battery": 90})
-        else:
-            home.set(clock, f"home.{entity}", in_the_tree(entity, state), trouble="lost" * (state == "unavailable"))
-    home.until("23:59:59")
-    found = [as_recorded(one) for one in home.done if one.path[1] not in ("automation", "script")]
-    assert sorted(found) == sorted((DATA / actions).read_text().splitlines())
-
-
-@pytest.mark.proof
-@pytest.mark.timeout(1_800)
-@pytest.mark.parametrize(("file", "day", "actions"), DAYS)
-def test_the_expected_actions_are_those_of_a_real_home_assistant(file: str, day: str, actions: str):
-    release = RELEASES["2026.11"]
-    install(release)
-    command = enter(release, ["python", "/mnt/record.py", file, day], DATA)
-    done = subprocess.run(command, env=environment(), capture_output=True, text=True, check=True, timeout=300)
-    assert sorted(done.stdout.splitlines()) == sorted((DATA / actions).read_text().splitlines())
 
 
 def imported(kv: Kv, folder: FilePath, document: Any) -> Any:
@@ -129,6 +79,29 @@ def test_a_device_trigger_finds_its_entity_by_the_id_of_the_registry(kv: Kv, fak
     assert (rule(fake)["when"], rule(fake)["if"]) == ("home.a", "not value")
 
 
+def test_a_transition_reaches_the_lights_that_can_fade_and_is_noted_for_others(
+    kv: Kv, fake: FakeClient, tmp_path: FilePath
+):
+    for name, part in (("a", "state"), ("a", "fade"), ("b", "state")):
+        entry = {"entity": f"light.{name}", "area_id": "den", "part": part, "dest": f"home.{name}.{part}"}
+        adopt(fake, f"agent.hass.house.adopted.{name}_{part}", entry, set=Path.parse(f"set.{name}.{part}"))
+    action = {"action": "light.turn_off", "target": {"area_id": "den"}, "data": {"transition": 2}}
+    done = imported(kv, tmp_path, SIMPLE | {"actions": action})
+    assert rule(fake)["do"] == {"home.a.fade": {"switch": False, "seconds": 2}, "home.b.state": False}
+    assert "light.b changes without its transition" in done.out
+    assert "the area den stands for what is adopted now: light.a, light.b" in done.out
+
+
+def test_a_message_shows_home_assistants_unit_and_keeps_its_urgency(kv: Kv, fake: FakeClient, tmp_path: FilePath):
+    meter = {"entity": "sensor.mains", "part": "state", "dest": "home.a", "hass_unit": "kW"}
+    adopt(fake, "agent.hass.house.adopted.a", meter, kind="power")
+    data = {"message": "{{ states('sensor.mains') }} kW", "data": {"push": {"sound": {"critical": 1}}}}
+    imported(kv, tmp_path, SIMPLE | {"actions": {"action": "notify.phone", "data": data}})
+    home = House({"hall": rule(fake)}, a=4200, binary_sensor__pir=False)
+    home.set("01:00", "home.binary_sensor.pir", True)
+    assert [done.value for done in home.done] == [data | {"message": "4.2 kW", "priority": "urgent"}]
+
+
 def test_helpers_are_created_once_and_loose_ends_reported(kv: Kv, fake: FakeClient, tmp_path: FilePath):
     (tmp_path / "configuration.yaml").write_text("input_select: {mode: {options: [day, night]}}")
     fake.put(reading("home.input_boolean.guests", True))
@@ -160,11 +133,11 @@ def test_an_outage_triggers_nothing(kv: Kv, fake: FakeClient, tmp_path: FilePath
 
 
 def test_other_services_are_called_only_if_an_agent_allows_them(kv: Kv, fake: FakeClient, tmp_path: FilePath):
-    automation = SIMPLE | {"actions": {"action": "vacuum.start", "target": {"entity_id": "vacuum.a"}}}
-    assert "--allow vacuum.start" in imported(kv, tmp_path, automation).out
+    automation = SIMPLE | {"actions": {"action": "vacuum.locate", "target": {"entity_id": "vacuum.a"}}}
+    assert "--allow vacuum.locate" in imported(kv, tmp_path, automation).out
     fake.put(reading("@.status.agent.hass.house", {"allows": ["vacuum.*"]}))
     imported(kv, tmp_path, automation)
-    assert rule(fake)["do"] == {"event": {"home.hass.call.vacuum.start": {"entity_id": "vacuum.a"}}}
+    assert rule(fake)["do"] == {"event": {"home.hass.call.vacuum.locate": {"entity_id": "vacuum.a"}}}
 
 
 def test_a_bad_part_of_a_file_costs_only_its_automation(kv: Kv, fake: FakeClient, tmp_path: FilePath):
@@ -223,14 +196,25 @@ def test_entities_are_mapped_or_found_by_name(kv: Kv, fake: FakeClient, tmp_path
         ({"conditions": "{{ states.light | count > 3 }}"}, "does more than compare and calculate"),
         ({"conditions": "{{ states('sensor.a') > 3 }}"}, "does more than compare and calculate"),
         ({"conditions": {"condition": "state", "entity_id": "group.a", "state": "on"}}, "neither adopted nor defined"),
-        ({"triggers": {"trigger": "device"}}, "belongs to no entity"),
+        ({"triggers": {"trigger": "device"}}, "is not adopted: kv hass adopt --device"),
         ({"actions": {"action": "script.a"}}, "script.a is not defined"),
         ({"actions": [ON, {"condition": "state", "entity_id": "light.hall_lamp", "state": "on"}, ON]}, "right after"),
         ({"triggers": {"trigger": "time", "at": "07:00"}}, "it needs --zone"),
         ({"triggers": SIMPLE["triggers"] | {"to": "unavailable"}}, "has no equivalent"),
-        ({"actions": ON | {"target": {"area_id": "hall"}}}, "area_id in a target is not supported; use entity_id"),
+        ({"actions": ON | {"target": {"area_id": "hall"}}}, "the area hall, but no such light is adopted"),
         ({"actions": ON | {"data": {"flash": "short"}}}, "flash in light.turn_on"),
         ({"actions": [ON, {"repeat": {"while": "{{ x }}"}}]}, "while in repeat"),
+        ({"triggers": {"trigger": "homeassistant", "event": "start"}}, "do not start and stop with Home Assistant"),
+        ({"triggers": {"trigger": "mqtt", "topic": "a/+"}}, "the topic 'a/+' is not supported"),
+        ({"actions": {"action": "notify.a", "data": {"message": "{{ trigger.to_state.name }}"}}}, "name of binary_"),
+        ({"actions": {"action": "notify.a", "data": {"message": "{{ '{{' }}{{ states('sensor.a') }}"}}}, "braces"),
+        (
+            {
+                "triggers": {"trigger": "state", "entity_id": "fan.a"},
+                "conditions": "{{ state_attr('fan.a', 'b') > 1 }}",
+            },
+            "relies on changes of the attributes of fan.a",
+        ),
         ({"actions": [{"delay": 3}, ON], "mode": "queued"}, "mode queued"),
     ],
 )

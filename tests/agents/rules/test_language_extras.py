@@ -9,6 +9,7 @@ from hypothesis import strategies as st
 
 from kvagents.framework.planning.moments import Place
 from kvagents.rules.every import Every
+from kvagents.rules.facts import Fact
 from kvnode.core.path import Path
 from tests.agents.rules.house import House, problems
 
@@ -62,3 +63,51 @@ def test_known_gives_a_fallback_but_waits_for_an_agent_that_is_starting():
     assert home.log() == []
     home.set("02:00", "home.lux", 100, trouble="lost")
     assert home.log() == ["02:00:00 home.lamp = True"]
+
+
+def test_a_message_shows_values_and_is_sent_even_if_one_is_lost():
+    message = {"title": "Frost", "message": {"template": '{"now": {{ temp }}, "wind": {{ wind * 3.6 }}}'}}
+    home = House(
+        {"frost": {"in": "home", "when": "bell", "do": {"event": {"home.notify": message}}}}, temp=-2, wind=1.1
+    )
+    home.send(Path.parse("home.bell"), True)
+    home.set("01:00", "home.temp", -2, trouble="lost")
+    home.send(Path.parse("home.bell"), True)
+    home.set("02:00", "home.wind", 1.1, trouble="lost")
+    home.send(Path.parse("home.bell"), True)
+    texts = ['{"now": -2, "wind": 3.96}', '{"now": unavailable, "wind": 3.96}']
+    assert [done.value for done in home.done] == [{"title": "Frost", "message": text} for text in texts]
+
+
+def test_expressions_read_the_fields_of_an_event():
+    home = House({"dial": {"when": "home.dial", "if": "value.args.level > 0", "do": {"home.a": {"expr": "value.id"}}}})
+    for event in ({"id": 1, "args": {"level": 5}}, {"id": 2, "args": {"level": 0}}, {"id": 3}, "text"):
+        home.send(Path.parse("home.dial"), event)
+    assert [done.value for done in home.done] == [1]
+
+
+def test_an_input_that_is_only_read_during_a_run_wakes_no_rule():
+    rule = {"if": "home.lux < 20", "do": {"home.lamp": True}}
+    home = House({"dusk": {"at": "sunset", **rule}, "door": {"when": "home.door", **rule}}, lux=50, door=False)
+    home.engine.hear(Path.parse("home.lux"), Fact(10), home.now)
+    assert home.engine.due(home.now) > home.now
+    home.set("01:00", "home.door", True)
+    assert home.log() == ["01:00:00 home.lamp = True"]
+
+
+def test_a_step_waits_for_a_condition_or_its_time_limit():
+    steps = [{"valve": True}, "20 min or until full", "1 min", {"valve": False}]
+    home = House({"fill": {"in": "home", "at": ["07:00", "08:00", "09:00"], "do": steps}}, full=False)
+    home.set("07:05", "home.full", True)
+    home.set("08:30", "home.full", False)
+    home.set("09:02", "home.full", True, trouble="lost")
+    home.until("10:00")
+    assert [line[:5] for line in home.log() if line.endswith("False")] == ["07:06", "08:01", "09:21"]
+
+
+def test_a_wait_survives_a_restart():
+    home = House({"wash": {"in": "home", "at": "07:00", "do": ["until idle", {"event": {"done": 1}}]}}, idle=False)
+    home.until("08:00")
+    home.restart()
+    home.set("11:00", "home.idle", True)
+    assert home.log() == ["11:00:00 home.done ! 1"]

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack, suppress
 from functools import partial
 from typing import Any, Final
@@ -16,7 +16,7 @@ from kvagents.framework.link import Link
 from kvagents.framework.readings.feed import Feed
 from kvagents.framework.running.connection import Lost
 from kvagents.framework.tree.kv import WatchItem
-from kvagents.hass.adopted.config import CALLS, EVENTS, Adopted, Services, is_allowed
+from kvagents.hass.adopted.config import CALLS, EVENTS, TRIGGERS, Adopted, Services, is_allowed
 from kvagents.hass.adopted.parts import UNAVAILABLE, UNCHANGED, UNKNOWN, State, has_occurred, to_unit, unit_of
 from kvagents.hass.adopted.states import States, Watch
 from kvnode.client import EventItem, KvError
@@ -117,10 +117,24 @@ class ServiceBridge:
                     stack.callback(self._link.subscribe(CALLS, hear, below=True))
                 for event_type in self._spec.events:
                     await self._states.forward(event_type, partial(self._enqueue, queue, EVENTS / (event_type,)))
+                for name, trigger in self._spec.triggers.items():
+                    await self._forward_trigger(name, trigger, partial(self._enqueue, queue, TRIGGERS / (name,)))
                 self._link.facts(allows=list(self._allowed))
                 self._link.up()
                 async for path, data in events:
                     await self._send(path, data)
+
+    async def _forward_trigger(self, name: str, trigger: Mapping[str, Any], hear: Callable[[Any], None]) -> None:
+        """A device that has been removed costs only its own triggers."""
+        place = self._link.path / ("triggers", name)
+        try:
+            await self._states.forward_trigger(trigger, hear)
+        except Lost:
+            raise
+        except Failed as error:
+            self._link.failed(place, error.code, error.message)
+        else:
+            self._link.works(place)
 
     async def _call(self, service: str, data: Any) -> None:
         place = self._link.path / (service,)

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from pathlib import Path as FilePath
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import asyncclick as click
 
@@ -15,8 +16,8 @@ from kvagents.framework.running.agent import ROOT
 from kvagents.framework.running.machine import Machine, default_data
 from kvagents.framework.tree.reads import values_below
 from kvagents.hass.adopted.api import Login, connected, login_for
-from kvagents.hass.adopted.config import ADOPTED, read_plan
-from kvagents.hass.adopted.entries import Adoption, Entity, choose, entities_of
+from kvagents.hass.adopted.config import ADOPTED, TRIGGERS, read_plan
+from kvagents.hass.adopted.entries import Adoption, Entity, choose, entities_of, is_named, trigger_entries
 from kvagents.hass.adopted.parts import State
 from kvnode.client import Put
 from kvnode.core.path import Path
@@ -27,15 +28,33 @@ from kvnode.data.sources import SOURCES
 BATCH: Final = 200
 
 
-async def _entities(login: Login) -> tuple[list[Entity], str]:
-    """Return all entities, and the unit of temperature. Raises Failed."""
+class _Found(NamedTuple):
+    entities: list[Entity]
+    degrees: str
+    devices: list[str]
+    """The names that were asked for, without those of devices that have only triggers."""
+    triggers: list[tuple[str, Any]]
+    """Those of the named devices, each with its device's name."""
+
+
+async def _ask(login: Login, devices: Sequence[str]) -> _Found:
+    """Raises Failed."""
     async with connected(login) as api:
         config = await api.ask("get_config")
         if config["state"] != "RUNNING":
             raise Failed("starting", "Home Assistant is still starting; try again in a minute")
         states = {one["entity_id"]: State(one["state"], one["attributes"]) for one in await api.ask("get_states")}
         registries = [await api.ask(f"config/{what}_registry/list") for what in ("entity", "device", "area")]
-    return entities_of(states, *registries), config["unit_system"]["temperature"]
+        triggers = [
+            (device.get("name_by_user") or device.get("name") or "", trigger)
+            for device in registries[1]
+            if any(is_named(name, device) for name in devices)
+            for trigger in await api.ask("device_automation/trigger/list", device_id=device["id"])
+        ]
+    entities = entities_of(states, *registries)
+    remotes = {trigger["device_id"] for _, trigger in triggers} - {one.device.get("id") for one in entities}
+    named = [name for name in devices if not any(one["id"] in remotes and is_named(name, one) for one in registries[1])]
+    return _Found(entities, config["unit_system"]["temperature"], named, triggers)
 
 
 def _server(root: Path, old: Any, url: str | None, events: tuple[str, ...]) -> dict[str, Any]:
@@ -67,10 +86,12 @@ async def _adopt(
         server = _server(root, old.get(root), given["url"], given["event"])
         machine = Machine(default_data("hass", agent), given["secrets"] and FilePath(given["secrets"]))
         try:
-            entities, degrees = await _entities(login_for(server["url"], machine))
-            chosen = choose(entities, given["area"], given["device"], given["entity"])
+            entities, degrees, devices, triggers = await _ask(login_for(server["url"], machine), given["device"])
+            chosen = choose(entities, given["area"], devices, given["entity"])
         except Failed as error:
             raise click.ClickException(error.message) from None
+        if named := trigger_entries(triggers, server.get("triggers", {})):
+            server["triggers"] = named
         adoption = Adoption(root, below, degrees, {path: old[path] for path in old if path.is_below(root)}, taken)
         adoption.add_all(chosen, {one.registered["id"] for one in entities if one.registered})
         # Names and areas that people have given stay.
@@ -84,6 +105,12 @@ async def _adopt(
     rows: list[dict[str, Any]] = [
         {"entity": one.name, "path": paths.get(one.name), "skipped": adoption.skipped.get(one.name)} for one in chosen
     ]
+    asked = {trigger.get("device_id") for _, trigger in triggers}
+    rows += [
+        {"entity": f"trigger {name}", "path": str(TRIGGERS / (name,)), "skipped": None}
+        for name, trigger in named.items()
+        if trigger["device_id"] in asked
+    ]
     cells = [((row["entity"], str(row["path"] or "-"), row["skipped"] or "-"), row) for row in rows]
     console.show(("ENTITY", "PATH", "SKIPPED"), cells, empty="no entities")
     points = counted(len(adoption.paths), "entity", "entities")
@@ -93,7 +120,7 @@ async def _adopt(
 adopt: Final = command(
     "adopt",
     _adopt,
-    help="Bring entities of Home Assistant below the tree. ENTITY is an entity id, or a pattern such as 'light.*'. "
+    help="Bring entities of Home Assistant into the tree. ENTITY is an entity id, or a pattern such as 'light.*'. "
     "Entities that were adopted before keep their paths.",
     examples=(
         "kv hass adopt --url http://homeassistant.local:8123 --secrets secrets.yaml --area Kitchen",
@@ -102,7 +129,12 @@ adopt: Final = command(
     params=(
         click.Argument(["entity"], nargs=-1),
         click.Option(["--area"], metavar="NAME", multiple=True, help="Take the entities of this area. Repeatable."),
-        click.Option(["--device"], metavar="NAME", multiple=True, help="Take the entities of this device. Repeatable."),
+        click.Option(
+            ["--device"],
+            metavar="NAME",
+            multiple=True,
+            help="Take its entities and triggers. Repeatable.",
+        ),
         click.Option(["--event"], metavar="TYPE", multiple=True, help="Forward events of this type. Repeatable."),
         click.Option(["--url"], metavar="URL", help="The address of Home Assistant; needed the first time."),
         click.Option(["--secrets"], metavar="FILE", help="The file with the token (default: that of the agent)."),

@@ -9,8 +9,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from dataclasses import dataclass, replace
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field, replace
 from fnmatch import fnmatchcase
 from typing import Any, Final
 
@@ -38,6 +38,8 @@ SERVICES: Final = "services"
 CALLS: Final = Path(("home", "hass", "call"))
 """An event at ``DOMAIN.SERVICE`` below this path calls that service."""
 EVENTS: Final = Path(("home", "hass", "event"))
+TRIGGERS: Final = EVENTS / ("device",)
+"""A device trigger sends an event at its name below this path."""
 _ALL_CALLS: Final = Pattern.below(CALLS)
 _ALL_EVENTS: Final = Pattern.below(EVENTS)
 
@@ -73,6 +75,8 @@ class Services:
     calls: Pattern = _ALL_CALLS
     writes: Pattern = _ALL_EVENTS
     """With `calls`, the paths that the agent needs rights for."""
+    triggers: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
+    """The device triggers to forward, by name."""
 
 
 def is_allowed(service: str, allowed: Iterable[str]) -> bool:
@@ -95,7 +99,7 @@ def _read(config: Config, path: Path) -> Adopted | Services | None:
         raise AttributeProblem("url", f"give {config.root} the address of Home Assistant")
     server = Connection(config.root, config.own(config.root)["url"].rstrip("/"))
     if path == config.root:
-        return Services(server, tuple(attributes.get("events", ())))
+        return Services(server, tuple(attributes.get("events", ())), triggers=attributes.get("triggers", {}))
     entity, name = attributes.get("entity", ""), attributes["part"]
     parts = PARTS.get(entity.partition(".")[0])
     if parts is None:

@@ -7,9 +7,10 @@ import unicodedata
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from fnmatch import fnmatchcase
-from itertools import count
+from itertools import chain, count
 from typing import Any, Final
 
+from kvagents.framework.driving.fade import FADE
 from kvagents.framework.errors import Failed
 from kvagents.framework.planning.attributes import as_path
 from kvagents.hass.adopted.parts import PARTS, STATE, Part, State, is_numeric, to_unit, unit_of
@@ -20,6 +21,9 @@ from kvnode.data.kinds import device_types, kind, kinds
 from kvnode.data.units import conversion
 
 _MAIN_BELOW: Final = {"cover": "position", "climate": "mode"}
+_PLACES: Final = ("area_id", "device_id")
+_SHARED: Final = ("entity", "id", "hass_name", "device", "category", "enabled")
+"""The attributes that an entity's entry holds for all its parts."""
 _CATEGORIES: Final = {"config": "setting", "diagnostic": "diagnostic"}
 _CLASSES: Final = {
     **dict.fromkeys(("door", "window", "garage_door"), "open"),
@@ -89,7 +93,7 @@ def choose(
     for name in areas:
         chosen[f"the area {name}"] = [one for one in entities if _is(name, one.area, "area_id", "name")]
     for name in devices:
-        chosen[f"the device {name}"] = [one for one in entities if _is(name, one.device, "id", "name", "name_by_user")]
+        chosen[f"the device {name}"] = [one for one in entities if is_named(name, one.device)]
     for pattern in patterns:
         chosen[f"the name {pattern}"] = [one for one in entities if fnmatchcase(one.name, pattern.lower())]
     for what, found in chosen.items():
@@ -97,6 +101,11 @@ def choose(
             raise Failed("not_found", f"Home Assistant has no entity with {what}")
     names = {one.name for found in chosen.values() for one in found}
     return [one for one in entities if one.name in names]
+
+
+def is_named(name: str, device: Mapping[str, Any]) -> bool:
+    """Return True if this is the id or a name of an entry of the device registry."""
+    return _is(name, device, "id", "name", "name_by_user")
 
 
 def _is(name: str, registered: Mapping[str, Any], *keys: str) -> bool:
@@ -146,13 +155,32 @@ class Adoption:
                 self._add(entity)
 
     def _keep(self, entity: Entity, entry: Path) -> None:
-        self.entries[entry] = self._old[entry] | _identity(entity)
-        main = self._old.get(entry / STATE, self._old[entry])
-        if "dest" in main:
-            self.paths[entity.name] = as_path(main["dest"])
+        """Renew an entity's identity, and add the parts that it has gained."""
+        old = {key: value for key, value in self._old[entry].items() if key not in _PLACES}
+        self.entries[entry] = old | _identity(entity)
+        main = self._old.get(entry / STATE, old)
+        if "dest" not in main:
+            return
+        path = self.paths[entity.name] = as_path(main["dest"])
+        base = path.parent if entity.domain in _MAIN_BELOW else path
+        new = {name: part for name, part in _parts(entity).items() if name != STATE and entry / name not in self._old}
+        if new and "part" in old:  # the entry of the entity was also that of its only part
+            self.entries[entry / STATE] = {key: old[key] for key in old if key not in _SHARED}
+            self.entries[entry] = {key: old[key] for key in old if key in _SHARED} | _identity(entity)
+        for name, part in new.items():
+            self.entries[entry / name] = self._point(entity, name, part, _free(base / name, self._taken))
+
+    def _point(self, entity: Entity, name: str, part: Part, dest: Path) -> dict[str, Any]:
+        self._taken.add(dest)
+        point = {"part": name, "dest" if part.read else "state": str(dest), **self._meaning(entity, name, part)}
+        if part.call is not None:
+            point["src"] = True
+        if name == FADE:
+            point["category"] = "setting"  # it takes a map, so it has no place on the board
+        return point
 
     def _add(self, entity: Entity) -> None:
-        parts = {name: part for name, part in PARTS[entity.domain].items() if _has(entity, name, part)}
+        parts = _parts(entity)
         place, path = self._path(entity)
         type = entity.domain if entity.domain in device_types() else None
         shared = _identity(entity)
@@ -167,15 +195,11 @@ class Adoption:
         self.entries[ABOUT / path] = {"name": entity.title}
         for name, part in parts.items():
             below = _MAIN_BELOW.get(entity.domain) if name == STATE else name
-            dest = path if below is None else path / (below,)
-            self._taken.add(dest)
-            point = {"part": name, "dest" if part.read else "state": str(dest), **self._meaning(entity, name, part)}
-            if part.call is not None:
-                point["src"] = True
+            dest = path if below is None else _free(path / below, self._taken)
             if len(parts) == 1:
-                shared |= point
+                shared |= self._point(entity, name, part, dest)
             else:
-                self.entries[entry / (name,)] = point
+                self.entries[entry / name] = self._point(entity, name, part, dest)
             if name == STATE:
                 self.paths[entity.name] = dest
                 options = entity.state.attributes.get("options") or entity.state.attributes.get("hvac_modes")
@@ -219,7 +243,32 @@ class Adoption:
 
 
 def _identity(entity: Entity) -> dict[str, Any]:
-    return {"entity": entity.name} | ({"id": entity.registered["id"]} if entity.registered else {})
+    """Home Assistant leaves hidden and auxiliary entities out when an action names their area or device."""
+    registered = entity.registered
+    found = {
+        "entity": entity.name,
+        "id": registered.get("id"),
+        "hass_name": entity.state.attributes.get("friendly_name"),
+    }
+    if not registered.get("entity_category") and not registered.get("hidden_by"):
+        found |= {"area_id": entity.area.get("area_id"), "device_id": entity.device.get("id")}
+    return {key: str(value) for key, value in found.items() if value}
+
+
+def _parts(entity: Entity) -> dict[str, Part]:
+    return {name: part for name, part in PARTS[entity.domain].items() if _has(entity, name, part)}
+
+
+def trigger_entries(triggers: Iterable[tuple[str, Mapping[str, Any]]], old: Mapping[str, Any]) -> dict[str, Any]:
+    """Add the triggers that belong to no entity, each with the name of its device, to those adopted before."""
+    found = dict(old)
+    for device, given in triggers:
+        trigger = {key: value for key, value in given.items() if key != "metadata"}
+        if "entity_id" not in trigger and trigger not in found.values():
+            base = slug(f"{device} {trigger.get('subtype', '')} {trigger.get('type', '')}")
+            names = chain([base], (f"{base}_{number}" for number in count(2)))
+            found[next(name for name in names if name not in found)] = trigger
+    return found
 
 
 def _without(name: str, prefix: str) -> str:
@@ -234,7 +283,7 @@ def _free(path: Path, taken: Collection[Path]) -> Path:
 def _has(entity: Entity, name: str, part: Part) -> bool:
     attributes = entity.state.attributes
     modes = set(attributes.get("supported_color_modes") or ())
-    if entity.domain == "light" and name != STATE:
+    if entity.domain == "light" and name != STATE and not part.needs:
         return bool({"brightness": modes - {"onoff"}, "colour_temp": "color_temp" in modes}.get(name, modes & _COLOURS))
     if part.call is None and part.attribute is not None:
         return attributes.get(part.attribute) is not None

@@ -10,6 +10,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final
 
+from kvagents.framework.driving.fade import FADE, Fade
 from kvagents.framework.errors import Failed, shown
 from kvnode.data.times import aware_time
 from kvnode.data.units import conversion
@@ -126,6 +127,16 @@ def _attribute(name: str, otherwise: Any = None) -> Callable[[State], Any]:
     return lambda state: otherwise if state.attributes.get(name) is None else _as_number(state.attributes[name])
 
 
+def _label(name: str) -> Callable[[State], Any]:
+    """Read a text that is often absent, such as the title of a song."""
+    return lambda state: str(state.attributes.get(name) or "")
+
+
+def _volume(state: State) -> Any:
+    level = state.attributes.get("volume_level")
+    return UNCHANGED if level is None else round(_as_number(level) * 100)
+
+
 def _brightness(state: State) -> Any:
     level = state.attributes.get("brightness")
     if state.text == "off" or level == 0:
@@ -181,6 +192,16 @@ def _rgb(value: Any) -> list[int]:
     return [_whole(value[channel]) for channel in CHANNELS]
 
 
+def _fade(value: Any, state: State) -> Call:
+    fade = Fade.from_value(value)
+    data: dict[str, Any] = {"transition": fade.seconds}
+    for name, given in fade.features.items():
+        call = PARTS["light"][name].call
+        assert call is not None
+        data |= call(given, state)[1]
+    return ("turn_on" if fade.is_on else "turn_off"), data
+
+
 def _move_cover(value: Any, state: State) -> Call:
     position = _whole(value)
     if state.supports(SET_POSITION):
@@ -207,17 +228,46 @@ def _button(service: str) -> dict[str, Part]:
     return {STATE: Part("button", lambda state: True, _plain(service), is_action=True, is_event=True)}
 
 
+def _action(service: str, needs: int) -> Part:
+    return Part("button", None, _plain(service), needs, is_action=True)
+
+
+def _option(service: str, attribute: str, needs: int) -> Part:
+    return Part("text", _label(attribute), _with(service, attribute, str), needs, attribute)
+
+
 PARTS: Final[Mapping[str, Mapping[str, Part]]] = {
     "sensor": {STATE: Part(None, _sensor)},
-    "binary_sensor": {STATE: Part(None, _ON)},
-    **dict.fromkeys(("switch", "input_boolean", "siren", "humidifier"), _SWITCH),
+    **{domain: {STATE: Part(None, _ON)} for domain in ("binary_sensor", "calendar", "schedule", "update")},
+    **dict.fromkeys(("switch", "input_boolean", "siren", "humidifier", "remote"), _SWITCH),
     **dict.fromkeys(("number", "input_number"), _NUMBER),
     **dict.fromkeys(("select", "input_select"), _SELECT),
     **dict.fromkeys(("text", "input_text"), _TEXT),
     **dict.fromkeys(("person", "device_tracker"), _PERSON),
     **dict.fromkeys(("button", "input_button"), _button("press")),
     **dict.fromkeys(("scene", "script"), _button("turn_on")),
-    **dict.fromkeys(("alarm_control_panel", "media_player", "vacuum", "water_heater", "weather"), _STATUS),
+    **dict.fromkeys(("alarm_control_panel", "lawn_mower", "water_heater", "weather"), _STATUS),
+    "media_player": {
+        **_STATUS,
+        "power": Part("switch", lambda state: state.text not in ("off", "standby"), _TURN, 128 | 256),
+        "volume": Part("percent", _volume, _with("volume_set", "volume_level", lambda value: _number(value) / 100), 4),
+        "source": _option("select_source", "source", 2048),
+        "play": _action("media_play", 16384),
+        "pause": _action("media_pause", 1),
+        "stop": _action("media_stop", 4096),
+        "title": Part("text", _label("media_title")),
+        "artist": Part("text", _label("media_artist")),
+        "content_type": Part("text", _label("media_content_type")),
+        "app_id": Part("text", _label("app_id")),
+        "album": Part("text", _label("media_album_name")),
+    },
+    "vacuum": {
+        **_STATUS,
+        "start": _action("start", 8192),
+        "pause": _action("pause", 4),
+        "stop": _action("stop", 8),
+        "dock": _action("return_to_base", 16),
+    },
     "event": {STATE: Part("button", lambda state: state.attributes.get("event_type"), is_event=True)},
     "light": {
         STATE: Part("light", _ON, _TURN),
@@ -229,12 +279,15 @@ PARTS: Final[Mapping[str, Mapping[str, Part]]] = {
             attribute="color_temp_kelvin",
         ),
         "colour": Part(None, _colour, _with("turn_on", "rgb_color", _rgb), attribute="rgb_color"),
+        "effect": _option("turn_on", "effect", 4),
+        FADE: Part(None, None, _fade, 32, is_action=True),
     },
     "fan": {
         STATE: Part("fan", _ON, _TURN),
         "speed": Part(
             "percent", _attribute("percentage", 0), _with("set_percentage", "percentage", _whole), 1, "percentage"
         ),
+        "preset": _option("set_preset_mode", "preset_mode", 8),
     },
     "lock": {
         STATE: Part(
@@ -248,7 +301,7 @@ PARTS: Final[Mapping[str, Mapping[str, Part]]] = {
         STATE: Part("cover", _position, _move_cover, attribute="current_position", answer_s=_TRAVEL_S),
         "status": Part("text", _text),
         "move": Part("move", None, _either("close_cover", "open_cover"), 3, is_action=True),
-        "stop": Part("button", None, _plain("stop_cover"), 8, is_action=True),
+        "stop": _action("stop_cover", 8),
         "tilt": Part(
             "percent",
             _attribute("current_tilt_position"),
@@ -281,6 +334,9 @@ PARTS: Final[Mapping[str, Mapping[str, Part]]] = {
         ),
         "temperature": Part("temperature", _attribute("current_temperature"), attribute="current_temperature"),
         "humidity": Part("humidity", _attribute("current_humidity"), attribute="current_humidity"),
+        "action": Part("text", _label("hvac_action"), attribute="hvac_action"),
+        "preset": _option("set_preset_mode", "preset_mode", 16),
+        "fan_mode": _option("set_fan_mode", "fan_mode", 8),
     },
 }
 """The parts of each domain, by name."""

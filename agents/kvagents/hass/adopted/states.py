@@ -6,6 +6,7 @@ their watchers hear nothing meanwhile.
 
 from __future__ import annotations
 
+import json
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping
 from contextlib import asynccontextmanager, contextmanager
 from dataclasses import dataclass
@@ -75,15 +76,21 @@ class States:
 
     async def forward(self, event_type: str, hear: Callable[[Any], None]) -> None:
         """Pass the data of these events to `hear`, instead of to an earlier listener. Raises Failed."""
-        is_new = event_type not in self._events
-        self._events[event_type] = hear
+        await self._subscribe("subscribe_events", lambda event: hear(event["data"]), event_type=event_type)
+
+    async def forward_trigger(self, trigger: Mapping[str, Any], hear: Callable[[Any], None]) -> None:
+        """Like :meth:`forward`, for a device trigger. `hear` gets True."""
+        await self._subscribe("subscribe_trigger", lambda event: hear(True), trigger=dict(trigger))
+
+    async def _subscribe(self, request: str, hear: Callable[[Any], None], **fields: Any) -> None:
+        key = json.dumps(fields, sort_keys=True)
+        is_new = key not in self._events
+        self._events[key] = hear
         if is_new:
             try:
-                await self.api.ask(
-                    "subscribe_events", lambda event: self._events[event_type](event["data"]), event_type=event_type
-                )
+                await self.api.ask(request, lambda event: self._events[key](event), **fields)
             except Failed:
-                del self._events[event_type]
+                del self._events[key]
                 raise
 
     @contextmanager

@@ -7,13 +7,23 @@ from dataclasses import dataclass, field, replace
 from itertools import islice, takewhile
 from typing import Any, Final
 
-from kvagents.rules.home_assistant.actions import targets
+from kvagents.framework.driving.fade import FADE
+from kvagents.rules.home_assistant.actions import (
+    SCRIPTS,
+    Branch,
+    Item,
+    Stop,
+    flattened,
+    merged,
+    sequence,
+    targets,
+    waits,
+)
 from kvagents.rules.home_assistant.conditions import all_hold
 from kvagents.rules.home_assistant.definitions import sections
-from kvagents.rules.home_assistant.entities import Entities, entity_ids, slug
-from kvagents.rules.home_assistant.logic import FALSE, TRUE, all_of
+from kvagents.rules.home_assistant.entities import Entities, entity_ids, slug, words_in
+from kvagents.rules.home_assistant.logic import FALSE, TRUE, all_of, words_of
 from kvagents.rules.home_assistant.scope import RELAYS, Extras, Scope
-from kvagents.rules.home_assistant.sequences import SCRIPTS, Branch, Item, Stop, flattened, merged, sequence, waits
 from kvagents.rules.home_assistant.syntax import (
     Unreadable,
     Unsupported,
@@ -26,14 +36,17 @@ from kvagents.rules.home_assistant.syntax import (
     require_readable,
     seconds,
 )
-from kvagents.rules.home_assistant.templates import with_variables
+from kvagents.rules.home_assistant.templates import PRESENT, with_variables
 from kvagents.rules.home_assistant.triggers import Cause, causes
+from kvagents.rules.values import read_value
 from kvnode.core.path import Path, PathError
 
 MAX_RULES: Final = 100
 """The most rules that one automation may become."""
 MAX_NAME: Final = 60
 LEAD_S: Final = 1.0
+_RICH: Final = ("climate", "cover", "device_tracker", "fan", "light", "media_player", "person", "vacuum", "weather")
+"""Domains whose attributes often change while the state stays."""
 _KEYS: Final = (
     *("trigger", "triggers", "condition", "conditions", "action", "actions", "use_blueprint", "variables"),
     *("mode", "max", "max_exceeded", "initial_state", "trace", "hide_entity"),
@@ -62,6 +75,10 @@ def automations_in(document: Any) -> list[Any] | None:
         return [document]
     found = [one for domain, section in sections(document) if domain == "automation" for one in listed(section)]
     return found if any(_is_automation(one) or isinstance(one, Unreadable) for one in found) else None
+
+
+def _kind(trigger: Mapping[str, Any]) -> Any:
+    return trigger.get("trigger", trigger.get("platform"))
 
 
 def _is_automation(value: Any) -> bool:
@@ -115,8 +132,21 @@ def _shared_rules(scope: Scope) -> dict[str, dict[str, Any]]:
 
 
 def _expressions(steps: Sequence[Item]) -> list[str]:
-    values = (value for step in steps if isinstance(step, dict) for value in step.values())
-    return [value["expr"] for value in values if isinstance(value, dict) and "expr" in value]
+    """Return the expressions in values, templates and waits."""
+    found = [step.partition("until ")[2] for step in steps if isinstance(step, str) and "until " in step]
+
+    def collect(text: Any) -> Any:
+        found.append(str(text))
+
+    for step in steps:
+        for value in step.values() if isinstance(step, dict) else ():
+            read_value(value, collect)
+    return found
+
+
+def _uses_trigger(test: str, do: Sequence[Item]) -> bool:
+    """Return True if an expression needs ``value`` or ``old``, which only the triggered rule has."""
+    return bool({"value", "old"} & set(words_in(" ".join([test, *_expressions(do)]))))
 
 
 def _with_names(rule: dict[str, Any], entities: Entities) -> dict[str, Any]:
@@ -126,7 +156,8 @@ def _with_names(rule: dict[str, Any], entities: Entities) -> dict[str, Any]:
 
 
 def _written(items: Sequence[Item]) -> set[str]:
-    return {path for item in flattened(items) if isinstance(item, dict) for path in item} - {"event"}
+    paths = {path for item in flattened(items) if isinstance(item, dict) for path in item} - {"event"}
+    return paths | {path.removesuffix(f".{FADE}") for path in paths}
 
 
 class _Automation:
@@ -149,6 +180,7 @@ class _Automation:
             self._blueprint(mapping(self._block["use_blueprint"]))
         else:
             self._connect([way for cause, scope in self._causes() for way in self._ways(cause, scope, "action")])
+            self._check_attributes()
         if not self._rules:
             raise Unsupported("it never does anything")
         return self._rules
@@ -163,17 +195,44 @@ class _Automation:
 
     def _causes(self) -> Iterator[tuple[Cause, Scope]]:
         for index, given in enumerate(listed(self._part("trigger"))):
-            for trigger in blocks(given):
+            for trigger in (one for block in blocks(given) for one in self._by_state(block)):
                 is_timed = "for" in trigger or "offset" in trigger
                 for cause in causes(trigger, self._scope.entities, self._scope.extras):
-                    variables = {"trigger.id": str(trigger.get("id", index)), **cause.variables}
+                    variables = {
+                        "trigger": PRESENT,
+                        "trigger.id": str(trigger.get("id", index)),
+                        "trigger.platform": _kind(trigger),
+                        **cause.variables,
+                    }
                     yield cause, replace(self._scope, variables=variables, lead_s=LEAD_S if is_timed else 0.0)
+
+    def _by_state(self, trigger: dict[str, Any]) -> list[dict[str, Any]]:
+        """Split a trigger on any change of a switch in two, if templates use the new state. It is then a constant."""
+        is_plain = not trigger.keys() & {"to", "from", "not_to", "not_from", "for", "attribute"}
+        if not is_plain or _kind(trigger) != "state" or "trigger.to_state.state" not in str(self._block):
+            return [trigger]
+        if all(words_of(entity).get(True) == "on" for entity in entity_ids(trigger.get("entity_id"))):
+            return [{**trigger, "to": state} for state in ("on", "off")]
+        return [trigger]
+
+    def _check_attributes(self) -> None:
+        """A state trigger without ``to`` and ``from`` also fires when only an attribute changes. A rule does not."""
+        extras = self._scope.extras
+        for trigger in blocks(self._part("trigger")):
+            if _kind(trigger) != "state" or trigger.keys() & {"to", "from", "not_to", "not_from", "attribute"}:
+                continue
+            for entity in map(str, listed(trigger.get("entity_id"))):
+                if entity in extras.attributes:
+                    raise Unsupported(f"it relies on changes of the attributes of {entity}; trigger on one of them")
+                if entity.partition(".")[0] in _RICH:
+                    extras.notes[f"only a new state of {entity} triggers it, not a change of an attribute"] = None
 
     def _ways(self, cause: Cause, scope: Scope, key: str) -> list[tuple[Cause, str, list[Any]]]:
         """Return the test and the steps of each way through the actions."""
         scope = with_variables(self._block.get("variables"), scope)
         guard = all_hold(self._part("condition"), scope)
-        items = [] if guard == FALSE else sequence(self._part(key), scope, is_last=self._mode != "restart")
+        is_last = self._mode != "restart"
+        items = [] if guard == FALSE else sequence(self._part(key), scope, is_last=is_last, is_outermost=True)
         return [(cause, test, do) for test, do in self._branches(items, guard)]
 
     def _branches(self, items: Sequence[Item], guard: str) -> list[tuple[str, list[Any]]]:
@@ -196,6 +255,10 @@ class _Automation:
                 return [items]
         return parts
 
+    def _is_press(self, path: str) -> bool:
+        source = self._scope.entities.tree.sources.get(Path.parse(path))
+        return source is not None and source.kind == "button"
+
     def _read(self, items: Sequence[Item]) -> set[str]:
         tests = [test for item in items if isinstance(item, Branch) for test, _ in item.options]
         return set(map(str, self._scope.entities.paths_in(" ".join([*tests, *_expressions(items)])).values()))
@@ -206,9 +269,12 @@ class _Automation:
             if isinstance(item, Stop):
                 break
             read = self._read([item])
-            since_delay = takewhile(lambda one: not isinstance(one, str), reversed(done))
-            if read and (stale := read & _written(list(since_delay))):
+            since_delay = list(takewhile(lambda one: not isinstance(one, str), reversed(done)))
+            if read and (stale := read & _written(since_delay)):
                 raise Unsupported(f"it reads {min(stale)} right after setting it")
+            for path in filter(self._is_press, _written([item]) if isinstance(item, dict) else ()):
+                if path in _written(since_delay):  # the second write would replace the first
+                    raise Unsupported(f"it presses {path} twice without a delay")
             if isinstance(item, Branch) and waits(done):
                 done.append(self._continuation(items[index:]))
                 break
@@ -267,6 +333,8 @@ class _Automation:
 
     def _relay(self, test: str, do: list[Any]) -> list[Any]:
         """Add a rule that runs on an event, and return the steps that send this event."""
+        if _uses_trigger(test, do):
+            raise Unsupported("the data of one of several triggers is not supported together with a delay")
         path = self._new_relay()
         self._add({"when": path}, test, do)
         return [{"event": {path: True}}]

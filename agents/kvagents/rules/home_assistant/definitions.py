@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from kvagents.rules.home_assistant.syntax import Unreadable, is_number, is_on, listed, number
 
-HELPERS: Final = ("input_boolean", "input_number", "input_select", "input_text", "counter")
+HELPERS: Final = ("input_boolean", "input_number", "input_select", "input_text", "counter", "timer")
 _GROUPED: Final = ("light", "switch", "binary_sensor", "fan")
 
 
@@ -23,6 +23,8 @@ class Definitions:
     groups: dict[str, dict[str, Any]] = field(default_factory=dict)
     helpers: dict[str, dict[str, Any]] = field(default_factory=dict)
     degrees: str | None = None
+    titles: dict[str, str] = field(default_factory=dict)
+    """The friendly names that the configuration gives."""
 
     def add(self, document: Any) -> None:
         """Add those of a configuration or a package."""
@@ -37,13 +39,20 @@ class Definitions:
                 self.helpers |= {
                     f"{domain}.{name}": one if isinstance(one, dict) else {} for name, one in named.items()
                 }
-            elif domain == "homeassistant" and "unit_system" in named:
-                self.degrees = "°C" if named["unit_system"] == "metric" else "°F"
+            elif domain == "homeassistant":
+                self._add_core(named)
             for one in listed(section):
                 if isinstance(one, dict) and domain == "scene":
                     self.scenes[f"scene.{_object_id(one.get('name'))}"] = one.get("entities")
                 elif isinstance(one, dict) and domain in _GROUPED and one.get("platform") == "group":
                     self.groups[f"{domain}.{_object_id(one.get('name'))}"] = one
+
+    def _add_core(self, section: dict[str, Any]) -> None:
+        if "unit_system" in section:
+            self.degrees = "°C" if section["unit_system"] == "metric" else "°F"
+        for entity, given in section["customize"].items() if isinstance(section.get("customize"), dict) else ():
+            if isinstance(given, dict) and isinstance(given.get("friendly_name"), str):
+                self.titles[entity] = given["friendly_name"]
 
     def initial(self, helper: str) -> Any:
         """Return the value that a new helper has in Home Assistant, or None if that is not known."""
@@ -51,6 +60,8 @@ class Definitions:
         value = given.get("initial")
         if isinstance(value, Unreadable | list | dict):
             return None
+        if domain == "timer":
+            return "idle"
         if domain == "input_boolean":
             return value is not None and is_on(value)
         if domain in ("input_number", "counter"):

@@ -6,7 +6,8 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from kvagents.rules.home_assistant.entities import Entities
-from kvagents.rules.home_assistant.syntax import Unsupported
+from kvagents.rules.home_assistant.scope import TRIGGERS
+from kvagents.rules.home_assistant.syntax import Unsupported, only
 
 _ON: Final = (
     *("on", "turned_on", "bat_low", "charging", "co", "cold", "connected", "gas", "hot", "light", "moist", "motion"),
@@ -32,11 +33,21 @@ _SERVICES: Final = {
 _OWN_KEYS: Final = ("device_id", "domain", "type", "entity_id", "trigger", "platform", "condition")
 
 
+def device_event(trigger: Mapping[str, Any], entities: Entities) -> str:
+    """Return the path of the events of a device trigger that belongs to no entity."""
+    wanted = {key: str(trigger.get(key)) for key in ("device_id", "domain", "type", "subtype")}
+    for name, adopted in entities.tree.triggers.items():
+        if all(str(adopted.get(key)) == value for key, value in wanted.items()):
+            only(trigger, "a device trigger", *adopted, "discovery_id")
+            return str(TRIGGERS / (name,))
+    raise Unsupported(f"the device's trigger is not adopted: kv hass adopt --device {wanted['device_id']}")
+
+
 def _parts(block: Mapping[str, Any], entities: Entities) -> tuple[str, str, str, dict[str, Any]]:
     """Return the domain, the type, the entity id, and the other keys."""
     domain, type, given = (str(block.get(key)) for key in ("domain", "type", "entity_id"))
     if "entity_id" not in block:
-        raise Unsupported(f"the device's {domain} {type} belongs to no entity; use its event entity, or an event")
+        raise Unsupported(f"the device's {domain} {type} belongs to no entity")
     entity = entities.tree.registry.get(given, given)
     if "." not in entity:
         raise Unsupported(f"the {domain} with the id {given} is not adopted: kv hass adopt")

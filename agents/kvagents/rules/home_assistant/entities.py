@@ -38,6 +38,10 @@ _PARTS: Final = {
     "current_temperature": "temperature",
     "current_humidity": "humidity",
     "hvac_action": "action",
+    "media_content_type": "content_type",
+    "media_title": "title",
+    "media_artist": "artist",
+    "media_album_name": "album",
 }
 """The parts of devices for Home Assistant's attributes."""
 
@@ -45,6 +49,11 @@ _PARTS: Final = {
 def slug(text: str) -> str:
     """Lower case words, joined by underscores."""
     return re.sub(r"[\W_]+", "_", unicodedata.normalize("NFKC", text).lower()).strip("_")
+
+
+def words_in(expression: str) -> list[str]:
+    """Return the names and keywords of an expression; of a name with dots, its first part."""
+    return re.findall(r"(?<![\w.])\w+", _QUOTED.sub("", expression))
 
 
 def entity_ids(value: Any) -> list[str]:
@@ -76,12 +85,20 @@ class Tree:
     """Patterns of the services that a hass agent calls."""
     rescaled: set[Path] = field(default_factory=set)
     """The entries that convert an MQTT value, without saying in which unit Home Assistant shows it."""
+    titles: dict[str, str] = field(default_factory=dict)
+    """The names that Home Assistant shows."""
+    places: dict[tuple[str, str], list[str]] = field(default_factory=dict)
+    """The entities for each ``area_id`` and ``device_id``."""
+    triggers: dict[str, Mapping[str, Any]] = field(default_factory=dict)
+    """The adopted device triggers, by name."""
 
     def adopt(self, config: Config, degrees: str | None = None) -> None:
         """Add the entities of an mqtt or hass agent. Home Assistant shows MQTT temperatures in `degrees`."""
         for path in config:
             if "part" not in config.own(path) and config.own(path).keys() & {"scale", "offset"}:
                 self.rescaled.add(path)
+            if isinstance(triggers := config.own(path).get("triggers"), dict):
+                self.triggers |= {name: one for name, one in triggers.items() if isinstance(one, dict)}
             given = config.inherited(path) if "part" in config.own(path) else {}
             entity = given.get("entity_id", given.get("entity"))
             try:
@@ -94,6 +111,11 @@ class Tree:
             unit = given.get("hass_unit") or (given["part"] == "state" and announced.get("unit_of_measurement")) or None
             if announced and given.get("kind") in ("temperature", "setpoint"):
                 unit = degrees or unit
+            for key in ("area_id", "device_id") if entity not in self.adopted else ():
+                if key in given:
+                    self.places.setdefault((key, str(given[key])), []).append(entity)
+            if "hass_name" in given:
+                self.titles[entity] = str(given["hass_name"])
             self.adopted.setdefault(entity, {})[str(given["part"])] = Adopted(dest, unit)
             if "id" in given:
                 self.registry[str(given["id"])] = entity
@@ -137,6 +159,18 @@ class Entities:
             self.paths[entity] = self.given.get(entity) or self._find(entity)
         return self.paths[entity]
 
+    def has_part(self, entity: str, part: str) -> bool:
+        """Return True if the entity's device has this part."""
+        if entity in self.tree.adopted and entity not in self.given:
+            return part in self.tree.adopted[entity]
+        return f"{entity}.{part}" in self.given or self.path(entity) / (part,) in self.tree.sources
+
+    def title(self, entity: str) -> str | Unsupported:
+        """Return an entity's friendly name, or the reason why it is not known."""
+        title = self.tree.titles.get(entity) or self.definitions.titles.get(entity)
+        title = title or self.definitions.helpers.get(entity, {}).get("name")
+        return title if isinstance(title, str) else Unsupported(f"the name of {entity} is not known: kv hass adopt")
+
     def name(self, entity: str) -> str:
         """Return the name that expressions use for an entity."""
         return self.name_for(self.path(entity), *entity.split(".", 1))
@@ -152,8 +186,7 @@ class Entities:
 
     def paths_in(self, expression: str) -> dict[str, Path]:
         """Return the names in an expression, with their paths."""
-        words = re.findall(r"\w+", _QUOTED.sub("", expression))
-        return {word: self.names[word] for word in words if word in self.names}
+        return {word: self.names[word] for word in words_in(expression) if word in self.names}
 
     def kind(self, entity: str) -> str | None:
         """Return the kind of an entity's point, if an agent declares it."""
@@ -204,7 +237,9 @@ class Entities:
             self.paths.setdefault(whole, main)
             if main / (part,) in self.tree.sources:
                 return main / (part,)
-        if domain in ("group", "automation", "script", "scene", "timer", "sun"):
+        if domain in ("group", "automation", "script", "scene", "sun") or (
+            domain == "timer" and entity not in self.definitions.helpers
+        ):
             raise Unsupported(f"{whole} is neither adopted nor defined in a way that can be imported")
         return self._match(entity) or HOME / tuple(entity.split("."))
 

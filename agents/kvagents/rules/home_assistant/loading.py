@@ -10,14 +10,13 @@ import warnings
 from pathlib import Path as FilePath
 from typing import Any, Final
 
-from ruamel.yaml import YAML
-from ruamel.yaml.error import MarkedYAMLError, YAMLError
 from ruamel.yaml.nodes import MappingNode, Node, SequenceNode
 
 from kvagents.rules.files import MAX_BYTES
 from kvagents.rules.home_assistant.syntax import Unreadable, listed
 from kvnode.data.encodings import LONGEST_MARK, encoding_of
 from kvnode.data.scalars import plain_scalar
+from kvnode.data.yaml_text import YamlTextError, compose_all
 
 MAX_ITEMS: Final = 2_000_000
 """The most values in all files together, with aliases expanded."""
@@ -71,12 +70,11 @@ class _Loader:
             with warnings.catch_warnings():
                 warnings.simplefilter("ignore")  # an anchor may be defined twice
                 text = data.decode(encoding_of(data[: LONGEST_MARK + 1]))
-                nodes = list(YAML(typ="safe", pure=True).compose_all(text))
+                nodes = compose_all(text)
         except UnicodeDecodeError:
             return Unreadable(f"{file} is not UTF-8 text")
-        except YAMLError as error:
-            mark = error.problem_mark if isinstance(error, MarkedYAMLError) else None
-            return Unreadable(f"{file}{'' if mark is None else f', line {mark.line + 1}'}: not valid YAML")
+        except YamlTextError as error:
+            return Unreadable(f"{error.place(file)}: not valid YAML")
         self._open.append(file.resolve())
         documents = [self._value(node, file.parent, is_top=len(self._open) == 1) for node in nodes]
         self._open.pop()
@@ -109,7 +107,8 @@ class _Loader:
         if tag == "!include":
             return self.file(folder / name)
         if not tag.startswith("!include_dir_"):
-            return Unreadable(f"{tag} {name} is not supported" + ("; the tree holds no secrets" * (tag == "!secret")))
+            reason = "; the tree holds no secrets" if tag == "!secret" else ""
+            return Unreadable(f"{tag} {name} is not supported{reason}")
         if not (folder / name).is_dir():
             return Unreadable(f"{folder / name} is not a folder")
         files = [one for one in sorted((folder / name).rglob("*.yaml")) if one.name != "secrets.yaml"]

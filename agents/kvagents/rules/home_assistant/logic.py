@@ -22,10 +22,16 @@ FALSE: Final = "false"
 UNKNOWN: Final = ("unknown", "unavailable")
 DARK: Final = "sun < -0.37"
 """The apparent elevation of the sun's centre at sunrise and sunset."""
+BELOW_HORIZON: Final = "sun <= -0.833"
+"""The state of Home Assistant's entity ``sun.sun``, which changes a few minutes after sunset and before sunrise."""
 MAX_NESTING: Final = 8
-_WORDS: Final = {"select", "input_select", "text", "input_text"}
+_WORDS: Final = {"select", "input_select", "text", "input_text", "timer"}
 _TEXTS: Final = {*_WORDS, "sensor", "climate", "media_player", "water_heater", "vacuum", "alarm_control_panel"}
 _ON_OFF: Final = {"on": True, "true": True, "off": False, "false": False}
+_SWITCHED: Final = {
+    *("binary_sensor", "calendar", "fan", "humidifier", "input_boolean", "light", "remote", "schedule", "siren"),
+    *("switch", "update"),
+}
 _PEOPLE: Final = ("person", "device_tracker")
 _DETAILS: Final = {"cover": ("status", ("open", "closed")), **dict.fromkeys(_PEOPLE, ("zone", ("home", "not_home")))}
 _BOOLEANS: Final = {
@@ -62,8 +68,8 @@ def unless(text: str, entities: Entities) -> str:
 def subjects(block: Mapping[str, Any]) -> list[str]:
     """The entities, or their attributes, that a trigger or condition looks at."""
     attribute = block.get("attribute")
-    if attribute == "brightness":
-        raise Unsupported("brightness runs from 0 to 255 in Home Assistant, but is a percentage in the tree")
+    if attribute in ("brightness", "volume_level"):
+        raise Unsupported(f"{attribute} is a percentage in the tree, but not in Home Assistant")
     return [entity if attribute is None else f"{entity}.{attribute}" for entity in entity_ids(block.get("entity_id"))]
 
 
@@ -81,6 +87,16 @@ def members(entity: str, entities: Entities, depth: int = 0) -> list[str]:
     given = entities.definitions.groups[entity].get("entities")
     require_readable(given)
     return list(dict.fromkeys(one for member in entity_ids(given) for one in members(member, entities, depth + 1)))
+
+
+def words_of(entity: str) -> dict[bool, str]:
+    """Return the two states of an entity that is true or false in the tree; nothing for any other."""
+    domain = entity.partition(".")[0]
+    if entity.count(".") > 1:
+        return {}
+    if domain in _SWITCHED:
+        return {True: "on", False: "off"}
+    return {value: word for word, value in _BOOLEANS.get(domain, {}).items()}
 
 
 def name_of(entity: str, entities: Entities) -> str:
@@ -143,7 +159,7 @@ def has_state(name: str, entity: str, states: Any, entities: Entities | None = N
 def _has_state(name: str, entity: str, state: Any, entities: Entities) -> str:
     domain, text = entity.partition(".")[0], str(literal(state))
     if entity == "sun.sun":
-        return DARK if text == "below_horizon" else negated(DARK)
+        return BELOW_HORIZON if text == "below_horizon" else negated(BELOW_HORIZON)
     if text in UNKNOWN:
         raise Unsupported(f"the state {text} of {entity} has no equivalent")
     if text.startswith("input_") and "." in text:

@@ -7,11 +7,11 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any, Self
 
-from kvagents.rules.home_assistant.actions import NOTIFY
 from kvagents.rules.home_assistant.automation import Translation
 from kvagents.rules.home_assistant.definitions import HELPERS
 from kvagents.rules.home_assistant.entities import Entities
-from kvagents.rules.home_assistant.scope import EVENTS
+from kvagents.rules.home_assistant.messages import NOTIFY
+from kvagents.rules.home_assistant.scope import EVENTS, RELAYS
 from kvagents.rules.home_assistant.syntax import listed
 from kvagents.rules.language import Rule, Send
 from kvnode.core.path import Path, PathError, Pattern
@@ -63,6 +63,7 @@ def needs_of(
     needs.values = {path: value for one in translations for path, value in one.values.items() if path not in present}
     for entity, path in needs.paths.items():
         is_helper = entity.partition(".")[0] in HELPERS and entity.count(".") == 1
+        advice = f"adopt {'.'.join(entity.split('.')[:2])}, or name its path with --map"
         if path in entities.tree.sources or entity in entities.tree.adopted or path in present:
             continue
         if is_helper and (initial := entities.definitions.initial(entity)) is not None:
@@ -70,9 +71,12 @@ def needs_of(
         elif is_helper and path in usage.read:
             needs.unconnected[path] = f"the initial value of {entity} is unknown; give it one with kv set"
         elif path in usage.read and path not in usage.fed:
-            needs.unconnected[path] = f"nothing writes it; adopt {entity}, or name its path with --map"
+            needs.unconnected[path] = f"nothing writes it; {advice}"
         elif not is_helper and not (entity.startswith("input_button.") and path in usage.read):
-            needs.unconnected[path] = f"no device obeys it; adopt {entity}, or name its path with --map"
+            needs.unconnected[path] = f"no device obeys it; {advice}"
+    for path in sorted(usage.read - usage.fed, key=str):
+        if path.is_below(RELAYS) and path[-1] == "finished":
+            needs.unconnected[path] = "no rule starts this timer"
     forwarded = {str(one) for given in _values_of("hass", "events", agents) for one in listed(given)}
     for path in sorted(usage.read, key=str):
         if path[:-1] == EVENTS and path[-1] not in forwarded:

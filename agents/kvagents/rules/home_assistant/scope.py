@@ -16,18 +16,31 @@ RELAYS: Final = HOME / ("automation",)
 """Values and events below this path connect imported rules."""
 CALLS: Final = HOME / ("hass", "call")
 EVENTS: Final = HOME / ("hass", "event")
-"""With `CALLS`, the paths of the hass agent."""
+TRIGGERS: Final = EVENTS / ("device",)
+"""With `CALLS` and `EVENTS`, the paths of the hass agent."""
 MAX_ACTIONS: Final = 20_000
 """The most actions that are translated for one automation, with scripts and loops expanded."""
 
 
+Step = dict[str, Any]
+
+
 @dataclass(frozen=True, slots=True)
 class Computed:
-    """A value that is known only when the rule runs: an `expression` of this `type`, or the state of an `entity`."""
+    """A value that is known only when the rule runs: an `expression` of this `type`, or the state of an `entity`.
+
+    Beside ``number``, ``boolean`` and ``text``, the types are ``field`` for a field of an event, ``template`` for text
+    with expressions in it, and ``previous`` for the old state of the entity that `expression` names.
+    """
 
     expression: str = ""
     type: str = "state"
     entity: str | None = None
+
+    @property
+    def is_attribute(self) -> bool:
+        """True for an attribute of an entity. Attributes have types, whereas a state is text."""
+        return self.entity is not None and self.entity.count(".") > 1
 
 
 @dataclass(slots=True)
@@ -37,6 +50,8 @@ class Extras:
     rules: dict[str, dict[str, Any]] = field(default_factory=dict)
     values: dict[Path, Any] = field(default_factory=dict)
     """Values that must exist at the start."""
+    attributes: set[str] = field(default_factory=set)
+    """The entities whose attributes its templates read."""
     scripts: dict[str, None] = field(default_factory=dict)
     """The scripts that run as rules of their own."""
     notes: dict[str, None] = field(default_factory=dict)

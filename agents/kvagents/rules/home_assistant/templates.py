@@ -14,10 +14,24 @@ from jinja2 import Environment, TemplateSyntaxError, nodes
 
 from kvagents.framework.errors import shown
 from kvagents.framework.planning.expression import MAX_CHARS, Expression, ExpressionError
+from kvagents.framework.planning.moments import DAYS
 from kvagents.rules.home_assistant.entities import entity_ids
-from kvagents.rules.home_assistant.logic import FALSE, TRUE, all_of, any_of, as_number, is_in, name_of, subjects, unless
+from kvagents.rules.home_assistant.logic import (
+    FALSE,
+    TRUE,
+    UNKNOWN,
+    all_of,
+    any_of,
+    as_number,
+    has_state,
+    is_in,
+    name_of,
+    subjects,
+    unless,
+)
 from kvagents.rules.home_assistant.scope import Computed, Scope
 from kvagents.rules.home_assistant.syntax import Unsupported, is_number, is_template, mapping, number
+from kvagents.rules.home_assistant.texts import joined
 
 MAX_TEXT: Final = 10_000
 _SIGNS: Final = {"eq": "==", "ne": "!=", "lt": "<", "lteq": "<=", "gt": ">", "gteq": ">="}
@@ -26,8 +40,17 @@ _TEXT_FILTERS: Final[dict[str, Callable[[str], Any]]] = {
     "string": str,
     "trim": str.strip,
     "lower": str.lower,
+    "upper": str.upper,
     "length": len,
 }
+_TEXT_METHODS: Final = ("split", "replace", "startswith", "endswith", "join", "strip", "lower", "upper", "title")
+_TRUTHS: Final = {
+    **dict.fromkeys(("true", "yes", "on", "enable", "1"), True),
+    **dict.fromkeys(("false", "no", "off", "disable", "0"), False),
+}
+_WEEKDAY: Final = Computed(type="weekday")
+PRESENT: Final = Computed(type="object")
+"""An object such as ``trigger.to_state``. Only its existence can be tested."""
 _UNDEFINED: Final = object()
 
 
@@ -45,6 +68,8 @@ def rendered(value: Any, scope: Scope) -> Any:
         return value
     try:
         found = _Translator(scope).block(_parsed(value).body)
+        if any(one in (PRESENT, _WEEKDAY) for one in _leaves(found)):
+            raise _TooComplex
         if len(found.expression if isinstance(found, Computed) else str(found)) > MAX_TEXT:
             raise _TooComplex
     except (_TooComplex, TemplateSyntaxError, ExpressionError, RecursionError):
@@ -97,6 +122,7 @@ def _parsed(text: str) -> nodes.Template:
 class _Translator:
     def __init__(self, scope: Scope) -> None:
         self._entities: Final = scope.entities
+        self._extras: Final = scope.extras
         self._variables: Mapping[str, Any] = scope.variables
 
     def block(self, body: Sequence[nodes.Node]) -> Any:
@@ -104,7 +130,18 @@ class _Translator:
         values = [piece for piece in pieces if not isinstance(piece, str) or piece.strip()]
         if len(values) == 1 and not isinstance(values[0], str):
             return values[0]
-        return "".join(map(self._text, pieces)).strip()
+        text = self._joined(pieces)
+        return replace(text, expression=text.expression.strip()) if isinstance(text, Computed) else text.strip()
+
+    def _joined(self, pieces: Sequence[Any]) -> Any:
+        if any(piece in (PRESENT, _WEEKDAY) for piece in pieces):
+            raise _TooComplex
+        texts = [piece if isinstance(piece, Computed) else self._text(piece) for piece in pieces]
+        return (
+            joined(texts, self._entities)
+            if any(isinstance(one, Computed) for one in texts)
+            else "".join(map(str, texts))
+        )
 
     def _pieces(self, body: Sequence[nodes.Node]) -> list[Any]:
         pieces = []
@@ -135,7 +172,7 @@ class _Translator:
     def _choice(self, test: str, first: Any, second: Any) -> Any:
         if test in (TRUE, FALSE):
             return first if test == TRUE else second
-        if _type(first) != _type(second):
+        if _type(first) != _type(second) or _type(first) not in ("boolean", "number", "text"):
             raise _TooComplex
         if _type(first) == "boolean":
             others = all_of([unless(test, self._entities), self._test(second)])
@@ -153,19 +190,35 @@ class _Translator:
             return node.value if isinstance(node, nodes.Const) else node.data
         if isinstance(node, nodes.List | nodes.Tuple):
             return [self._value(item) for item in node.items]
+        if isinstance(node, nodes.Dict):
+            return {self._text(self._value(pair.key)): self._value(pair.value) for pair in node.items}
         if isinstance(node, nodes.Name | nodes.Getattr):
             return self._named(_dotted(node))
+        if isinstance(node, nodes.Getitem):
+            return _item(self._value(node.node), self._value(node.arg))
         if isinstance(node, nodes.Concat):
-            return "".join(self._text(self._value(one)) for one in node.nodes)
+            return self._joined([self._value(one) for one in node.nodes])
         if isinstance(node, nodes.CondExpr) and node.expr2 is not None:
             return self._choice(self._test(self._value(node.test)), self._value(node.expr1), self._value(node.expr2))
         if isinstance(node, nodes.Compare) and len(node.ops) == 1:
             return self._compare(self._value(node.expr), node.ops[0].op, self._value(node.ops[0].expr))
         if isinstance(node, nodes.Call | nodes.Filter):
             return self._call(node)
-        if isinstance(node, nodes.Test) and node.name == "defined" and isinstance(node.node, nodes.Name):
-            return self._maybe(node.node) is not _UNDEFINED
+        if isinstance(node, nodes.Test) and node.name in ("defined", "none"):
+            return self._has(node.name, self._maybe(node.node))
         return self._operation(node)
+
+    def _has(self, test: str, value: Any) -> Any:
+        """Translate ``is defined`` and ``is none``."""
+        if not isinstance(value, Computed):
+            return value is not _UNDEFINED if test == "defined" else value is None
+        if value.type == "field":
+            if test == "none":
+                raise _TooComplex
+            return _boolean(f"known({value.expression})")
+        if test == "none" and value.entity is not None and value.is_attribute:
+            return _boolean(f"not holds({name_of(value.entity, self._entities)} != '')")
+        return test == "defined"
 
     def _operation(self, node: nodes.Node) -> Any:
         if isinstance(node, nodes.And | nodes.Or):
@@ -194,6 +247,13 @@ class _Translator:
             return Computed(f"({_CLOCK[rest[0]]})", "number")
         if first == "states" and rest[2:] == ["state"]:
             return Computed(entity=".".join(rest[:2]))
+        if first == "states" and len(rest) == 4 and rest[2] == "attributes":
+            return self._of_entity("state_attr", ".".join(rest[:2]), rest[3])
+        parent, _, key = name.rpartition(".")
+        if parent.startswith("trigger.event.data") and "trigger.event.data" in self._variables:
+            return Computed(name.replace("trigger.event.data", "value", 1), "field")
+        if isinstance(self._variables.get(parent), dict):
+            return self._variables[parent].get(key, _UNDEFINED)
         if rest or first in ("trigger", "this", "states", "wait", "repeat", "context"):
             raise _TooComplex
         return _UNDEFINED
@@ -202,10 +262,14 @@ class _Translator:
         if node.node is None or node.dyn_args or node.dyn_kwargs or any(one.key != "default" for one in node.kwargs):
             raise _TooComplex
         given = [*node.args, *(one.value for one in node.kwargs)]
+        if isinstance(node.node, nodes.Getattr) and isinstance(node, nodes.Call) and node.node.attr in _TEXT_METHODS:
+            return self._method(node.node.attr, self._value(node.node.node), *map(self._value, given))
         name = node.name if isinstance(node, nodes.Filter) else _dotted(node.node)
+        if name == "now().weekday" and not given:
+            return _WEEKDAY
         if name == "default" and isinstance(node, nodes.Filter) and len(given) in (1, 2):
             found, if_empty = self._maybe(node.node), len(given) == 2 and self._value(given[1])
-            if if_empty and isinstance(found, Computed):
+            if isinstance(found, Computed) and (if_empty or found.type == "field"):
                 raise _TooComplex
             return self._value(given[0]) if found is _UNDEFINED or (if_empty and not found) else found
         arguments = [self._value(one) for one in ([node.node, *given] if isinstance(node, nodes.Filter) else given)]
@@ -215,11 +279,28 @@ class _Translator:
             return self._number(name, *arguments)
         if name in _TEXT_FILTERS and len(arguments) == 1 and not isinstance(arguments[0], list | dict):
             return _TEXT_FILTERS[name](self._text(arguments[0]))
+        if name == "replace" and isinstance(node, nodes.Filter):
+            return self._method(name, self._text(arguments[0]), *arguments[1:])
+        if name == "bool" and arguments and _type(arguments[0]) == "boolean":
+            return arguments[0]
+        if name == "bool" and arguments and self._text(arguments[0]).lower() in _TRUTHS:
+            return _TRUTHS[self._text(arguments[0]).lower()]
+        if name == "round" and arguments and isinstance(arguments[0], Computed) and arguments[0].entity is not None:
+            arguments[0] = self._number("float", arguments[0])
         if name in ("min", "max") and len(arguments) == 1 and isinstance(arguments[0], list):
             arguments = arguments[0]
         if name in ("abs", "round", "min", "max") and arguments and not node.kwargs:
             return _calculated(f"{name}({', '.join('{}' for _ in arguments)})", *arguments)
         raise _TooComplex
+
+    def _method(self, name: str, text: Any, *arguments: Any) -> Any:
+        """Call a method of constant text. The result is at most the product of their lengths."""
+        if not isinstance(text, str) or (len(text) + 1) * len(self._text(list(arguments))) > 100 * MAX_TEXT:
+            raise _TooComplex
+        try:
+            return getattr(text, name)(*arguments)
+        except (TypeError, ValueError):
+            raise _TooComplex from None
 
     def _of_entity(self, function: str, entity: Any, *more: Any) -> Any:
         if any(isinstance(one, Computed) for one in _leaves([entity, *more])) or len(entity_ids(entity)) != 1:
@@ -227,6 +308,12 @@ class _Translator:
         has_attribute = function.endswith("_attr")
         if len(more) != has_attribute + function.startswith("is_"):
             raise _TooComplex
+        if has_attribute and more[0] == "friendly_name" and function == "state_attr":
+            if isinstance(title := self._entities.title(entity), Unsupported):
+                raise title
+            return title
+        if has_attribute:
+            self._extras.attributes.add(entity)
         (subject,) = subjects({"entity_id": entity, "attribute": more[0] if has_attribute else None})
         if function == "has_value":
             return _boolean(f"known({name_of(subject, self._entities)})")
@@ -247,6 +334,9 @@ class _Translator:
         return value if function == "float" and _type(value) == "number" else _calculated("int({})", value)
 
     def _compare(self, left: Any, operator: str, right: Any) -> Any:
+        if left is _WEEKDAY:
+            tests = {day: self._test(self._compare(index, operator, right)) for index, day in enumerate(DAYS)}
+            return _boolean(any_of(all_of([f"day_of_week == {day!r}", test]) for day, test in tests.items()))
         if operator in ("eq", "ne") and isinstance(right, Computed) and right.entity is not None:
             left, right = right, left
         if operator in ("eq", "ne", "in", "notin") and not any(isinstance(one, Computed) for one in _leaves(right)):
@@ -261,13 +351,19 @@ class _Translator:
 
     def _attribute_as_number(self, value: Any) -> Any:
         """Attributes have types, whereas a state is text."""
-        if isinstance(value, Computed) and value.entity is not None and value.entity.count(".") > 1:
+        if isinstance(value, Computed) and value.entity is not None and value.is_attribute:
             return Computed(as_number(value.entity, self._entities), "number")
+        if isinstance(value, Computed) and value.type == "field":
+            return Computed(value.expression, "number")
         return value
 
     def _is_among(self, value: Any, options: list[Any]) -> str:
         if not isinstance(value, Computed):
             return TRUE if value in options else FALSE
+        if value.type == "previous" and all(isinstance(one, str) for one in options):
+            return has_state("old", value.expression, [one for one in options if one not in UNKNOWN], self._entities)
+        if value.type == "field":
+            return any_of(f"holds({value.expression} == {_operand(option)})" for option in options)
         if value.entity is None:
             return any_of(f"{_operand(value)} == {_operand(option)}" for option in options)
         if None in options or (value.entity.count(".") == 1 and not all(isinstance(one, str) for one in options)):
@@ -295,6 +391,15 @@ def _dotted(node: nodes.Node) -> str:
     if isinstance(node, nodes.Call) and not node.args:
         return f"{_dotted(node.node)}()"
     raise _TooComplex
+
+
+def _item(container: Any, key: Any) -> Any:
+    if not isinstance(container, list | dict | str) or not isinstance(key, int | str):
+        raise _TooComplex
+    try:
+        return container[key]  # type: ignore[index]
+    except (LookupError, TypeError):
+        return _UNDEFINED
 
 
 def _native(value: Any) -> Any:

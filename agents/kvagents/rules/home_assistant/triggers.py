@@ -8,7 +8,7 @@ from itertools import product
 from typing import Any, Final
 
 from kvagents.rules.home_assistant.conditions import solar_time
-from kvagents.rules.home_assistant.devices import state_block
+from kvagents.rules.home_assistant.devices import device_event, state_block
 from kvagents.rules.home_assistant.entities import Entities, slug
 from kvagents.rules.home_assistant.logic import (
     TRUE,
@@ -24,6 +24,7 @@ from kvagents.rules.home_assistant.logic import (
     strict,
     subjects,
 )
+from kvagents.rules.home_assistant.messages import topic_path
 from kvagents.rules.home_assistant.scope import EVENTS, RELAYS, Computed, Extras, Scope, digest
 from kvagents.rules.home_assistant.syntax import (
     Unsupported,
@@ -35,13 +36,14 @@ from kvagents.rules.home_assistant.syntax import (
     seconds,
     time_of_day,
 )
-from kvagents.rules.home_assistant.templates import constant, template_test
+from kvagents.rules.home_assistant.templates import PRESENT, constant, template_test
+from kvagents.rules.home_assistant.timers import timer_finished
 
 MAX_TIMES: Final = 100
 """The most times of day that a pattern may be spelled out as."""
 _DAY_S: Final = 86_400
 _PRESSED: Final = ("button", "input_button", "event")
-_INTERNAL: Final = ("state_changed", "call_service", "homeassistant_start", "homeassistant_started", "timer.finished")
+_INTERNAL: Final = ("state_changed", "call_service", "homeassistant_start", "homeassistant_started")
 """Events of Home Assistant's own workings, which say nothing about kvnode's."""
 
 
@@ -60,6 +62,9 @@ def causes(trigger: Mapping[str, Any], entities: Entities, extras: Extras | None
     kind = trigger.get("trigger", trigger.get("platform"))
     block = {key: value for key, value in trigger.items() if key not in ("trigger", "platform", "options")}
     block |= mapping(trigger.get("options"))
+    if kind == "device" and "entity_id" not in block:
+        yield Cause({"when": device_event(block, entities)})
+        return
     if kind == "device":
         kind, block = state_block(block, scope.entities, "to")
     hold_s = seconds(constant(block.get("for", 0), scope))
@@ -76,13 +81,42 @@ def causes(trigger: Mapping[str, Any], entities: Entities, extras: Extras | None
     elif kind == "event":
         yield from _events(block, scope)
     elif kind in ("state", "numeric_state"):
-        for entity in subjects(block):
-            state = block["to"] if isinstance(block.get("to"), str) else Computed(entity=entity)
-            variables = {"trigger.entity_id": entity, "trigger.to_state.state": state}
+        named = [entities.tree.registry.get(str(one), one) for one in listed(block.get("entity_id"))]
+        for entity in subjects({**block, "entity_id": named}):
             for cause in (_state if kind == "state" else _numeric)(block, entity, hold_s, scope):
+                is_change = "when" in cause.attributes and not hold_s
+                variables = _state_variables(block, entity, entities, is_change=is_change)
                 yield replace(cause, variables={} if "attribute" in block else variables)
+    elif kind == "mqtt":
+        yield _message(block, scope)
+    elif kind == "homeassistant":
+        raise Unsupported("rules do not start and stop with Home Assistant; a rule with while acts at its own start")
     else:
         raise Unsupported(f"{kind} triggers are not supported")
+
+
+def _state_variables(block: Mapping[str, Any], entity: str, entities: Entities, *, is_change: bool) -> dict[str, Any]:
+    """The old state is at hand only in the rule that the change itself triggers."""
+    found: dict[str, Any] = {"trigger.entity_id": entity}
+    for side in ("to", "from"):
+        prefix, title = f"trigger.{side}_state", entities.title(entity)
+        found |= {prefix: PRESENT, f"{prefix}.entity_id": entity, f"{prefix}.object_id": entity.partition(".")[2]}
+        found |= {f"{prefix}.name": title, f"{prefix}.attributes.friendly_name": title}
+        if isinstance(block.get(side), str):
+            found[f"{prefix}.state"] = block[side]
+    found.setdefault("trigger.to_state.state", Computed(entity=entity))
+    if is_change and entity.partition(".")[0] not in ("cover", "person", "device_tracker", *_PRESSED):
+        found.setdefault("trigger.from_state.state", Computed(entity, "previous"))
+    return found
+
+
+def _message(block: Mapping[str, Any], scope: Scope) -> Cause:
+    only(block, "an mqtt trigger", "topic", "payload", "qos")
+    topic = str(constant(block.get("topic", ""), scope))
+    scope.extras.notes[f"a retained message on {topic} triggers only if it differs from the one before"] = None
+    payload = Computed("value", "text") if "payload" not in block else str(constant(block["payload"], scope))
+    test = TRUE if isinstance(payload, Computed) else f"value == {payload!r}"
+    return Cause({"when": topic_path(topic)}, test, {"trigger.topic": topic, "trigger.payload": payload})
 
 
 def _edge(test: str, hold_s: float) -> Cause:
@@ -124,10 +158,14 @@ def _events(block: Mapping[str, Any], scope: Scope) -> Iterator[Cause]:
     only(block, "an event trigger", "event_type", "event_data")
     match = constant(mapping(block.get("event_data")), scope)
     for event_type in map(str, listed(constant(block.get("event_type"), scope))):
-        if event_type in _INTERNAL:
+        if event_type == "timer.finished" and match.keys() == {"entity_id"}:
+            yield Cause({"when": timer_finished(str(match["entity_id"]), scope)})
+            continue
+        if event_type in _INTERNAL or event_type.startswith("timer."):
             raise Unsupported(f"the event {event_type} is not supported")
         path = scope.entities.given.get(event_type.lower(), EVENTS / (event_type,))
         variables = {f"trigger.event.data.{key}": value for key, value in match.items()}
+        variables |= {"trigger.event.event_type": event_type, "trigger.event.data": Computed("value", "field")}
         yield Cause({"when": str(path), **({"match": match} if match else {})}, variables=variables)
 
 
@@ -196,8 +234,24 @@ def _matches(name: str, block: Mapping[str, Any], key: str, entity: str, scope: 
 def _numeric(block: Mapping[str, Any], entity: str, hold_s: float, scope: Scope) -> Iterator[Cause]:
     only(block, "a numeric_state trigger", "entity_id", "attribute", "above", "below", "for")
     entities = scope.entities
-    if hold_s or entity.startswith("sun.") or not all(is_number(block.get(key, 0)) for key in ("above", "below")):
+    if not entity.startswith("sun.") and not all(is_number(block.get(key, 0)) for key in ("above", "below")):
+        yield _moving_limit(block, entity, hold_s, scope)
+    elif hold_s or entity.startswith("sun."):
         yield _edge(in_range(name_of(entity, entities), block, entities, entity), hold_s)
     else:
         inside, before = (in_range(name, block, entities, entity) for name in ("value", "old"))
         yield Cause({"when": str(entities.path(entity))}, all_of([inside, negated(before)]))
+
+
+def _moving_limit(block: Mapping[str, Any], entity: str, hold_s: float, scope: Scope) -> Cause:
+    """Home Assistant compares when the entity changes, but not when its limit does. A value keeps the last result."""
+    entities, path = scope.entities, str(scope.entities.path(entity))
+    inside = in_range(entities.name(entity), block, entities, entity)
+    name = f"{slug(entity.partition('.')[2])}_range_{digest([path, inside])}"
+    last, target = scope.boolean(RELAYS / (name,)), str(RELAYS / (name,))
+    at_first = f"'already' if {inside} else 'outside'"
+    later = f"('already' if {last} == 'already' else 'inside') if {inside} else 'outside'"
+    are_known = all_of(f"known({one})" for one in entities.paths_in(inside))
+    scope.extras.rules[f"{name}_start"] = {"while": are_known, "do": {target: {"expr": at_first}}}
+    scope.extras.rules[name] = {"when": path, "do": {target: {"expr": later}}}
+    return _edge(f"{last} == 'inside'", hold_s)

@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 import json
+import queue
 import subprocess
 import sys
 from collections.abc import Iterator
 from contextlib import ExitStack
 from dataclasses import dataclass
+from pathlib import Path as FilePath
 from typing import Any
 
 import pytest
+from paho.mqtt.client import CallbackAPIVersion, Client
 
 from kvnode.client import Outcome, Quality, sync
 from kvnode.testing.processes import NodeProcess, environment, run_kv
@@ -26,6 +29,16 @@ class Demo:
     hass: HomeAssistant
     kv: Any
     paths: dict[str, str]
+    node: str
+    folder: FilePath
+    stack: ExitStack
+
+    def start(self, *words: str) -> subprocess.Popen[bytes]:
+        """Run a program of kvnode until the last test has ended."""
+        command = [sys.executable, "-m", "kvnode", *words, "--node", self.node]
+        program = self.stack.enter_context(subprocess.Popen(command, env=environment()))
+        self.stack.callback(program.terminate)
+        return program
 
     def state(self, entity: str) -> dict[str, Any]:
         return self.hass.get(f"/api/states/{entity}")
@@ -34,9 +47,9 @@ class Demo:
         self.hass.until(lambda: self.kv.point(self.paths[entity]).verdict.quality == quality)
 
 
-@pytest.fixture(scope="module")
-def demo(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Demo]:
-    release, folder = RELEASES["2026.11"], tmp_path_factory.mktemp("demo")
+@pytest.fixture(scope="module", params=RELEASES)
+def demo(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Demo]:
+    release, folder = RELEASES[request.param], tmp_path_factory.mktemp("demo")
     install(release)
     with ExitStack() as stack:
         stack.enter_context(only_loopback())
@@ -51,10 +64,8 @@ def demo(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Demo]:
         common = ("--secrets", str(secrets), "--node", node.address)
         done = run_kv("hass", "adopt", "*", "--url", hass.url, "--format", "jsonl", *common)
         paths = {row["entity"]: row["path"] for row in map(json.loads, done.stdout.splitlines()) if row["path"]}
-        command = [sys.executable, "-m", "kvnode", "agent", "run", "hass", "house", "--data", str(folder), *common]
-        agent = stack.enter_context(subprocess.Popen([*command, "--allow", "media_player.*"], env=environment()))
-        stack.callback(agent.terminate)
-        made = Demo(hass, stack.enter_context(sync.connect(node.address)), paths)
+        made = Demo(hass, stack.enter_context(sync.connect(node.address)), paths, node.address, folder, stack)
+        made.start("agent", "run", "hass", "house", "--data", str(folder), *common[:2], "--allow", "media_player.*")
         made.has_quality("sensor.outside_temperature", Quality.FRESH)
         yield made
 
@@ -83,6 +94,12 @@ def test_every_entity_with_a_state_is_read(demo: Demo):
         ("valve.front_garden", "", False, "state", "closed"),
         ("number.volume", "", 17, "state", "17.0"),
         ("select.speed", "", "light_speed", "state", "light_speed"),
+        ("light.bed_light", ".effect", "rainbow", "effect", "rainbow"),
+        ("media_player.walkman", ".volume", 35, "volume_level", 0.35),
+        ("media_player.walkman", ".power", False, "state", "off"),
+        ("media_player.lounge_room", ".source", "youtube", "source", "youtube"),
+        ("climate.ecobee", ".preset", "eco", "preset_mode", "eco"),
+        ("climate.hvac", ".fan_mode", "auto_low", "fan_mode", "auto_low"),
     ],
 )
 def test_commands_are_confirmed_by_the_state(demo: Demo, entity: str, part: str, value: Any, shown: str, wanted: Any):
@@ -98,6 +115,62 @@ def test_a_value_that_home_assistant_refuses_fails(demo: Demo):
 def test_an_allowed_service_is_called(demo: Demo):
     demo.kv.send("home.hass.call.media_player.media_pause", {"entity_id": "media_player.living_room"})
     demo.hass.until(lambda: demo.kv.get(demo.paths["media_player.living_room"]).value == "paused")
+
+
+def test_a_cleaner_is_started_and_a_title_read(demo: Demo):
+    cleaner = next(entity for entity in demo.paths if entity.endswith("0_ground_floor"))
+    demo.kv.command(demo.paths[cleaner] + ".start", True)
+    demo.hass.until(lambda: demo.kv.get(demo.paths[cleaner]).value == "cleaning")
+    title = demo.state("media_player.bedroom")["attributes"]["media_title"]
+    assert demo.kv.get(demo.paths["media_player.bedroom"] + ".title").value == title
+
+
+def announce(demo: Demo, mqtt: Client) -> tuple[str, str]:
+    """Give Home Assistant a lamp in the area Den, and a remote without entities. Return the ids of remote and lamp."""
+    lamp = {"schema": "json", "command_topic": "lamp/set", "supported_color_modes": ["brightness"], "unique_id": "l"}
+    lamp |= {"name": None, "device": {"identifiers": "l", "name": "Lamp", "suggested_area": "Den"}}
+    remote = {"automation_type": "trigger", "topic": "remote", "type": "button_short_press", "subtype": "button_1"}
+    remote |= {"device": {"identifiers": "r", "name": "Remote"}}
+    mqtt.publish("homeassistant/light/l/config", json.dumps(lamp), retain=True)
+    mqtt.publish("homeassistant/device_automation/r/config", json.dumps(remote), retain=True)
+    demo.hass.add_mqtt("127.0.0.1", 1883)
+
+    def found(registry: str, key: str, value: str) -> str:
+        rows = lambda: demo.hass.command(f"config/{registry}_registry/list")  # noqa: E731
+        return demo.hass.until(lambda: next((one["id"] for one in rows() if one[key] == value), None))
+
+    return found("device", "name", "Remote"), found("entity", "unique_id", "l")
+
+
+def test_an_imported_automation_sends_a_lamp_what_home_assistant_sends(demo: Demo):
+    """It has the forms that need the registries: a remote's trigger, a device condition, and an area as the target."""
+    demo.start("mqtt", "serve", "--listen", "127.0.0.1:1883", "--insecure")
+    demo.hass.until(lambda: run_kv("mqtt", "pub", "-t", "up", "-n", check=False).returncode == 0)
+    mqtt, heard = Client(CallbackAPIVersion.VERSION2), queue.Queue[Any]()
+    mqtt.on_message = lambda _, __, message: heard.put(json.loads(message.payload))
+    mqtt.connect("127.0.0.1")
+    mqtt.subscribe("lamp/set")
+    mqtt.loop_start()
+    demo.stack.callback(mqtt.loop_stop)
+    demo.stack.callback(mqtt.disconnect)
+    remote, lamp = announce(demo, mqtt)
+    options = ("--secrets", str(demo.folder / "secrets.yaml"), "--node", demo.node)
+    run_kv("hass", "adopt", "--area", "Den", "--device", "Remote", *options)
+    data, entity = {"brightness_pct": 40, "transition": 2.5}, {"domain": "light", "entity_id": lamp, "device_id": "l"}
+    demo.hass.post("/api/services/light/turn_on", {"area_id": "den", **data})
+    theirs = heard.get(timeout=30)
+    press = {"domain": "mqtt", "device_id": remote, "type": "button_short_press", "subtype": "button_1"}
+    automation = {
+        "triggers": {"trigger": "device", **press},
+        "conditions": {"condition": "device", "type": "is_on", **entity},
+        "actions": {"action": "light.turn_on", "target": {"area_id": "den"}, "data": data},
+    }
+    (demo.folder / "automation.json").write_text(json.dumps([automation]))
+    demo.hass.until(lambda: demo.kv.point("home.den.lamp").verdict.quality == Quality.FRESH)
+    assert "warning" not in run_kv("rules", "import", str(demo.folder / "automation.json"), *options[2:]).stdout
+    demo.start("agent", "run", "rules", "house", "--data", str(demo.folder / "rules"))
+    demo.hass.until(lambda: (mqtt.publish("remote", "press"), not heard.empty())[1])
+    assert heard.get() == theirs == {"state": "ON", "brightness": 102, "transition": 2.5}
 
 
 def test_a_rename_and_a_restart_break_nothing_and_press_nothing(demo: Demo):

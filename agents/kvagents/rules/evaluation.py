@@ -1,0 +1,271 @@
+"""Decides whether one rule starts, ends or waits, and stops rules that run in a loop. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from datetime import datetime, timedelta
+from typing import Any, Final
+
+from kvagents.rules.facts import Facts, Undecided, Unknown
+from kvagents.rules.language import Send, Write
+from kvagents.rules.outputs import Outputs
+from kvagents.rules.running import Running, Trigger
+from kvagents.rules.steps import Steps
+from kvnode.client import ABSENT
+
+UNKNOWN_FOR: Final = timedelta(minutes=1)
+"""The minimum time for which a rule stays active after its inputs become unknown."""
+MAX_CHAIN: Final = 8
+"""A longer chain of rules that trigger one another counts as a loop."""
+MAX_RUNS_A_MINUTE: Final = 600
+"""More runs on the word of another agent's rules count as a loop, since that chain cannot be followed."""
+SUSPENSION: Final = timedelta(minutes=10)
+"""How long a rule is suspended after a loop."""
+MINUTE: Final = timedelta(minutes=1)
+ON_TIME_S: Final = 5.0
+"""A timer that fires within this time is not late."""
+
+
+class Evaluator:
+    """Evaluates the rules of one engine. Their actions collect in `steps`."""
+
+    def __init__(self, facts: Facts, outputs: Outputs, steps: Steps) -> None:
+        self._facts: Final = facts
+        self._outputs: Final = outputs
+        self._steps: Final = steps
+
+    def evaluate(self, running: Running, now: datetime) -> None:
+        """Handle a rule's triggers, conditions and timers."""
+        rule, state = running.rule, running.state
+        triggers, running.triggers = running.triggers, []
+        if suspended_until := running.suspended_until(now):
+            # Wake at each time of `at` to skip it. Otherwise it would count as missed when the pause ends.
+            running.schedule_at = min(suspended_until, running.next_time(now) or suspended_until)
+            running.delay_ends_at = running.clock_at = None
+            running.reason = "it is paused"
+            if state.done is not None:
+                state.done = now
+            return
+        running.schedule_at = None
+        if state.stopped is not None:
+            state.stopped = running.trouble = None
+        if rule.is_state:
+            self._evaluate_state(running, now)
+        elif rule.at:
+            self._evaluate_time(running, now)
+        elif rule.computes:
+            self._compute(running, now)
+        for trigger in triggers:
+            if not running.suspended_until(now):  # an earlier trigger may have hit a loop limit
+                self._evaluate_change(running, trigger, now)
+        self._steps.advance(running, now)
+        running.chain = ()
+        running.is_first_evaluation = False
+
+    # -- states ------------------------------------------------------------------------------------------------
+
+    def _evaluate_state(self, running: Running, now: datetime) -> None:
+        rule, state = running.rule, running.state
+        try:
+            wanted, is_known = self._wanted(running, now), True
+            if running.trouble is None or running.trouble[0] in ("input", "undecided"):
+                running.trouble = self._dead_inputs(running)
+        except Undecided as error:
+            running.trouble, running.reason = ("undecided", str(error)), str(error)
+            wanted, is_known = state.active, False
+        except Unknown as error:
+            running.trouble = ("input", str(error))
+            running.reason = str(error)
+            wanted, is_known = state.active and rule.keeps_when_stale, False
+        running.delay_ends_at = None
+        if rule.waits_for_change and is_known and state.since is None:
+            state.active, state.since = wanted, now
+        if state.lapsed and is_known:
+            self._return(running, wanted, now)
+        if wanted == state.active:
+            state.waits = None
+            return
+        if state.waits is None:
+            state.waits = running.condition_changed_at(self._facts, now)
+        delay = timedelta(seconds=rule.for_s if wanted else rule.linger_s)
+        if not is_known:
+            delay = max(delay, UNKNOWN_FOR)
+        if now < state.waits + delay:
+            running.delay_ends_at = state.waits + delay
+            return
+        if not self._may_run(running, now):
+            return
+        state.lapsed = not is_known
+        if is_known:
+            self.flip(running, wanted, running.cause, now)
+        else:
+            self.flip(running, False, running.reason, now, lambda act: isinstance(act, Write))
+
+    def _dead_inputs(self, running: Running) -> tuple[str, str] | None:
+        """Report the inputs that a condition has had to do without."""
+        rule = running.rule
+        condition = rule.until if running.state.active and rule.until is not None else rule.condition
+        is_idle = condition is None or running.cause.startswith("during")
+        doubt = (
+            None
+            if condition is None or is_idle
+            else self._facts.doubt(rule, self._facts.of_names(rule, sorted(condition.used)))
+        )
+        return None if doubt is None or isinstance(doubt, Undecided) else ("input", str(doubt))
+
+    def _return(self, running: Running, wanted: bool, now: datetime) -> None:
+        """Go on after the inputs were lost. If the condition still holds, only what the lapse undid is done again."""
+        rule, state = running.rule, running.state
+        state.lapsed = False
+        if not wanted:
+            if any(isinstance(act, Send) for step in rule.otherwise for act in step.acts):
+                self._steps.start(running, "else", running.cause, now, {}, only=lambda act: isinstance(act, Send))
+            return
+        undone = {act.path for step in rule.otherwise for act in step.acts if isinstance(act, Write)}
+        undone |= {write.path for write in rule.writes if len(self._outputs.writers(write.path)) > 1}
+        self.flip(running, True, running.cause, now, lambda act: isinstance(act, Write) and act.path in undone)
+
+    def _wanted(self, running: Running, now: datetime) -> bool:
+        """Return whether the rule should be active. Raises Unknown."""
+        rule, state = running.rule, running.state
+        running.clock_at = None
+        if rule.during is not None:
+            is_inside, running.schedule_at = rule.during.look(now, rule.place)
+            if not is_inside:
+                running.reason, running.cause = f"it is not {rule.during_text}", f"during {rule.during_text}"
+                return False
+        running.watch_clock(now)
+        is_running = state.active or state.lapsed
+        if is_running and rule.until is not None:
+            running.cause = f"until {rule.until.text}"
+            is_over = bool(self._facts.evaluate(rule, rule.until, now, {}))
+            running.reason = f"{rule.until.text} is {str(is_over).lower()}"
+            return not is_over
+        running.reason, running.cause = f"it is {rule.during_text}", f"during {rule.during_text}"
+        for key, expression in (("while", rule.condition), ("if", None if is_running else rule.only_if)):
+            if expression is not None:
+                running.cause = f"{key} {expression.text}" if key == "while" else running.cause
+                holds = bool(self._facts.evaluate(rule, expression, now, {}))
+                running.reason = f"{expression.text} is {str(holds).lower()}"
+                if not holds:
+                    return False
+        return True
+
+    def flip(
+        self,
+        running: Running,
+        is_active: bool,
+        why: str,
+        now: datetime,
+        only: Callable[[Write | Send], bool] | None = None,
+    ) -> None:
+        """Activate or deactivate a state rule, and start its ``do`` or ``else``."""
+        state = running.state
+        ended = None if is_active else self._outputs.end(running, now, self._steps.commands)
+        state.active, state.since, state.waits = is_active, now, None
+        running.is_dirty = True  # the opposite condition may already hold
+        self._steps.start(running, "do" if is_active else "else", why, now, {}, ended or frozenset(), only=only)
+
+    # -- computed values ---------------------------------------------------------------------------------------
+
+    def _compute(self, running: Running, now: datetime) -> None:
+        """Write the results that have changed. A value without a result is deleted, so that nothing trusts it."""
+        running.watch_clock(now)
+        running.trouble, running.cause, running.reason = None, "compute", "its values are current"
+        for write in running.rule.writes:
+            try:
+                value = self._facts.evaluate(running.rule, write.value, now, {})
+            except Undecided:
+                continue
+            except Unknown as error:
+                value, running.trouble, running.reason = ABSENT, ("input", str(error)), str(error)
+            present = self._facts[write.path]
+            if value != running.computed.get(write.path, ABSENT if present.value is None else present.value):
+                self._steps.commands(running)[write.path] = running.computed[write.path] = value
+                self._outputs.caused(write.path, (*running.chain, running.rule.name), now)
+
+    # -- changes and times -------------------------------------------------------------------------------------
+
+    def _evaluate_change(self, running: Running, trigger: Trigger, now: datetime) -> None:
+        given = {"value": trigger.value, "old": trigger.old}
+        running.cause = f"when {running.rule.when}"
+        if self._is_late(running, trigger, now) or not self._holds(running, given, now):
+            return
+        if self._may_run(running, now, is_counted=trigger.is_foreign):
+            self._steps.start(running, "do", running.cause, now, given)
+
+    def _is_late(self, running: Running, trigger: Trigger, now: datetime) -> bool:
+        """A cut makes one change late. If the next is late too, a clock is probably wrong."""
+        if trigger.age_s <= max(running.rule.late_s, ON_TIME_S):
+            if running.trouble is not None and running.trouble[0] == "late":
+                running.trouble = None
+            running.late_changes = 0
+            return False
+        running.reason = f"the change of {running.rule.when} was {trigger.age_s:.0f} s old when it arrived"
+        running.skipped = running.record("skipped", running.reason, self._facts, now, {"value": trigger.value})
+        running.late_changes += 1
+        if running.late_changes > 1:
+            running.trouble = (
+                "late",
+                f"changes of {running.rule.when} arrive too late to act on: check links and clocks",
+            )
+        return True
+
+    def _evaluate_time(self, running: Running, now: datetime) -> None:
+        rule, state = running.rule, running.state
+        times = [(time, text) for text, moment in rule.at if (time := moment.last(now, rule.place)) is not None]
+        time, text = max(times, default=(None, ""))
+        if time is not None and state.done is not None and time > state.done:
+            state.done = now
+            running.cause = f"at {text}"
+            if now - time > timedelta(seconds=max(rule.late_s, ON_TIME_S)):
+                local = rule.place.local(time).strftime("%Y-%m-%d %H:%M")
+                running.trouble = ("missed", f"the run at {local} was missed")
+            elif self._holds(running, {}, now) and self._may_run(running, now):
+                running.trouble = None
+                self._steps.start(running, "do", running.cause, now, {})
+        running.schedule_at = running.next_time(now)
+
+    def _holds(self, running: Running, given: Mapping[str, Any], now: datetime) -> bool:
+        """Return whether a triggered rule runs. If not, record the reason for the trace."""
+        expression = running.rule.only_if
+        if running.trouble is not None and running.trouble[0] == "input":
+            running.trouble = None
+        holds, running.reason = True, "it ran"
+        if running.steps and not running.rule.restarts:
+            holds, running.reason = False, "the previous run was still in progress"
+        elif expression is not None:
+            try:
+                holds = bool(self._facts.evaluate(running.rule, expression, now, given))
+                running.reason = f"{expression.text} is {str(holds).lower()}"
+            except Unknown as error:
+                holds, running.reason, running.trouble = False, str(error), ("input", str(error))
+        if not holds:
+            running.skipped = running.record("skipped", running.reason, self._facts, now, given)
+        return holds
+
+    # -- runs --------------------------------------------------------------------------------------------------
+
+    def _may_run(self, running: Running, now: datetime, *, is_counted: bool = False) -> bool:
+        """Count a run against the loop limits. If it exceeds one, suspend the rule and return False."""
+        if running.rule.is_safety:
+            running.chain = (running.rule.name,)
+            return True
+        running.chain = (*running.chain, running.rule.name)
+        recent = running.recent
+        while recent and recent[0] <= now - MINUTE:
+            recent.popleft()
+        if len(running.chain) <= MAX_CHAIN and len(recent) < MAX_RUNS_A_MINUTE:
+            if is_counted:
+                recent.append(now)
+            return True
+        chain = " -> ".join(running.chain[-MAX_CHAIN:])
+        is_chain = len(running.chain) > MAX_CHAIN
+        what = f"{chain} triggered one another" if is_chain else f"it ran {len(recent)} times in a minute"
+        running.trouble = ("loop", f"{what}: {running.rule.name} is suspended for 10 minutes")
+        running.state.stopped = running.schedule_at = now + SUSPENSION
+        running.delay_ends_at = running.clock_at = None
+        self._steps.interrupt(running, now)
+        running.chain = ()
+        recent.clear()
+        return False

@@ -1,0 +1,74 @@
+"""The actions of lights as the values of their parts."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any, Final
+
+from kvagents.framework.driving.fade import FADE, MAX_SECONDS
+from kvagents.rules.home_assistant.entities import Entities
+from kvagents.rules.home_assistant.scope import Scope
+from kvagents.rules.home_assistant.settings import setting
+from kvagents.rules.home_assistant.syntax import Unsupported, listed, number, only
+
+_COLOURS: Final = {
+    "red": [255, 0, 0],
+    "green": [0, 128, 0],
+    "blue": [0, 0, 255],
+    "white": [255, 255, 255],
+    "yellow": [255, 255, 0],
+    "gold": [255, 215, 0],
+    "orange": [255, 165, 0],
+    "purple": [128, 0, 128],
+}
+_KEYS: Final = ("brightness", "brightness_pct", "color_temp", "color_temp_kelvin", "kelvin", "rgb_color", "effect")
+_FADED: Final = {"": "switch", ".brightness": "brightness", ".color_temp_kelvin": "colour_temp", ".rgb_color": "colour"}
+"""The fields of a fade, by attribute."""
+
+
+def light_values(service: str, entity: str, data: Mapping[str, Any], scope: Scope) -> dict[str, Any]:
+    """Return the new values by attribute; the empty attribute is the light's state."""
+    entities, features = scope.entities, {key: value for key, value in data.items() if key != "transition"}
+    if service == "light.turn_on":
+        values = _turned_on(entity, features, entities)
+    else:
+        only(features, service)
+        values = {"": {"expr": f"not {entities.name(entity)}"} if service == "light.toggle" else False}
+    if "transition" not in data:
+        return values
+    seconds = setting(entity, "transition", data["transition"], entities)
+    if not entities.has_part(entity, FADE):
+        if seconds:
+            scope.extras.notes[f"{entity} changes without its transition, because it has no part {FADE}"] = None
+        return values
+    fade = {_FADED[attribute]: values.pop(attribute) for attribute in _FADED if attribute in values}
+    fade["seconds"] = seconds if isinstance(seconds, dict) else min(max(seconds, 0), MAX_SECONDS)
+    return {f".{FADE}": fade, **values}
+
+
+def _turned_on(entity: str, data: dict[str, Any], entities: Entities) -> dict[str, Any]:
+    if str(data.get("color_name")).lower() in _COLOURS:
+        data["rgb_color"] = _COLOURS[data.pop("color_name").lower()]
+    only(data, "light.turn_on", *_KEYS)
+    values: dict[str, Any] = {"": True}
+    for key, value in data.items():
+        if key.startswith("brightness"):
+            level, full = setting(f"{entity}.brightness", key, value, entities), 255 if key == "brightness" else 100
+            if isinstance(level, dict):
+                values[""] = {"expr": f"{level['expr']} > 0"}
+                values[".brightness"] = {"expr": f"clamp(round({level['expr']} * 100 / {full}), 0, 100)"}
+            elif level:
+                values[".brightness"] = min(max(round(level * 100 / full), 1), 100)
+            else:
+                return {"": False}
+        elif key == "rgb_color" and len(listed(value)) == 3:
+            values[".rgb_color"] = dict(zip(("red", "green", "blue"), map(number, value), strict=True))
+        elif key == "effect":
+            values[".effect"] = setting(f"{entity}.effect", key, value, entities)
+        elif key == "color_temp":
+            values[".color_temp_kelvin"] = int(1_000_000 / max(number(value), 1))
+        elif key in ("kelvin", "color_temp_kelvin"):
+            values[".color_temp_kelvin"] = setting(f"{entity}.color_temp_kelvin", key, value, entities)
+        elif key == "rgb_color":
+            raise Unsupported("rgb_color takes three numbers")
+    return values

@@ -1,0 +1,91 @@
+"""Service calls that leave the tree: notifications, MQTT messages, and calls that Home Assistant carries out."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from fnmatch import fnmatchcase
+from typing import Any, Final
+
+from kvagents.rules.home_assistant.definitions import HELPERS
+from kvagents.rules.home_assistant.entities import HOME, entity_ids
+from kvagents.rules.home_assistant.scope import CALLS, Scope, Step
+from kvagents.rules.home_assistant.syntax import Unsupported, is_on, listed, only
+from kvagents.rules.home_assistant.templates import constant, rendered
+from kvagents.rules.home_assistant.texts import as_data, as_text
+from kvnode.core.path import Path, PathError
+
+NOTIFY: Final = HOME / ("notify",)
+_PHONE_COMMANDS: Final = ("clear_notification", "clear_badge", "TTS", "request_location_update", "command_*")
+_IMPORTED: Final = ("automation", *HELPERS)
+"""Domains whose entities in Home Assistant are not those that the rules use."""
+
+
+def is_allowed(service: str, scope: Scope) -> bool:
+    """Return True if a hass agent would call this service."""
+    return service.count(".") == 1 and any(fnmatchcase(service, pattern) for pattern in scope.entities.tree.allows)
+
+
+def remote_call(service: str, data: Mapping[str, Any], scope: Scope) -> Step:
+    """Build the event that has the hass agent call a service."""
+    for name in (service, *map(str, listed(constant(data.get("entity_id"), scope)))):
+        if name.partition(".")[0] in _IMPORTED and (name == service or not scope.entities.is_bound(name)):
+            raise Unsupported(f"the action {service} is not supported")
+    return {"event": {str(CALLS / tuple(service.split("."))): as_data(rendered(data, scope), scope.entities)}}
+
+
+def notification(service: str, data: dict[str, Any], scope: Scope) -> list[Step]:
+    """Build an event for each target, at a path of its own."""
+    names = entity_ids(constant(data.pop("entity_id", None), scope)) if service == "notify.send_message" else [service]
+    only(data, service, "message", "title", "data", "notification_id")
+    texts = {key: as_text(rendered(data.get(key, ""), scope), scope.entities) for key in ("title", "message")}
+    if any(fnmatchcase(str(texts["message"]), command) for command in _PHONE_COMMANDS):
+        raise Unsupported(f"{texts['message']} needs Home Assistant: kv agent run hass --allow {service}")
+    event = {key: text for key, text in texts.items() if text or key == "message"}
+    if data.get("data"):
+        event["data"] = as_data(rendered(data["data"], scope), scope.entities)
+        if priority := _priority(event["data"]):
+            event["priority"] = priority
+        note = f"the notify agent shows no pictures or buttons from the data of {service}; --allow {service} does"
+        scope.extras.notes[note] = None
+    made = []
+    for name in names:
+        is_default = name in ("notify.notify", "persistent_notification.create")
+        path = scope.entities.given.get(name, NOTIFY if is_default else NOTIFY / (name.partition(".")[2],))
+        made.append({"event": {str(path): event if len(event) > 1 else event["message"]}})
+    return made
+
+
+def _priority(data: Any) -> str | None:
+    """Read the urgency in the forms of the companion apps for iOS and Android."""
+    if not isinstance(data, dict):
+        return None
+    push = data["push"] if isinstance(data.get("push"), dict) else {}
+    sound = push["sound"] if isinstance(push.get("sound"), dict) else {}
+    level = push.get("interruption-level")
+    if level == "critical" or sound.get("critical") or data.get("channel") == "alarm_stream":
+        return "urgent"
+    return "high" if level == "time-sensitive" or data.get("priority") == "high" else None
+
+
+def topic_path(topic: str) -> str:
+    """Return the path of the messages on a topic."""
+    if not topic or topic.startswith(("kv/", "$")) or {"+", "#"} & set(topic):
+        raise Unsupported(f"the topic {topic!r} is not supported")
+    try:
+        return str(Path(("mqtt", *topic.split("/"))))
+    except PathError as error:
+        raise Unsupported(f"the topic {topic!r}: {error}") from None
+
+
+def publication(data: Mapping[str, Any], scope: Scope) -> Step:
+    """Translate ``mqtt.publish``. A retained message is a value, and any other an event."""
+    only(data, "mqtt.publish", "topic", "payload", "qos", "retain")
+    path, payload = topic_path(str(constant(data.get("topic", ""), scope))), rendered(data.get("payload"), scope)
+    if isinstance(payload, dict | list):
+        raise Unsupported("the payload of mqtt.publish must be text")
+    text = "" if payload is None else as_text(payload, scope.entities)
+    if not is_on(data.get("retain", False)):
+        return {"event": {path: text}}
+    if not text:
+        raise Unsupported("clearing a retained message is not supported")
+    return {path: text}

@@ -1,0 +1,216 @@
+"""Service calls as the values that a step sets, and the events that it sends."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any, Final
+
+from kvagents.rules.home_assistant.entities import Entities, entity_ids
+from kvagents.rules.home_assistant.lights import light_values
+from kvagents.rules.home_assistant.logic import is_group, members
+from kvagents.rules.home_assistant.messages import is_allowed, notification, publication, remote_call
+from kvagents.rules.home_assistant.scope import Scope, Step
+from kvagents.rules.home_assistant.settings import setting
+from kvagents.rules.home_assistant.syntax import Unsupported, is_on, listed, mapping, number, only, require_readable
+from kvagents.rules.home_assistant.targets import addressed
+from kvagents.rules.home_assistant.templates import constant, rendered
+from kvagents.rules.home_assistant.timers import timer_step
+
+_SWITCHES: Final = {"light", "switch", "fan", "input_boolean", "siren", "humidifier", "remote"}
+_FIXED: Final[dict[str, dict[str, Any]]] = {
+    "cover.open_cover": {"": 100},
+    "cover.close_cover": {"": 0},
+    "cover.stop_cover": {".stop": True},
+    "lock.lock": {"": True},
+    "lock.unlock": {"": False},
+    "valve.open_valve": {"": True},
+    "valve.close_valve": {"": False},
+    "climate.turn_off": {"": "off"},
+    "media_player.turn_on": {".power": True},
+    "media_player.turn_off": {".power": False},
+    **{f"media_player.media_{part}": {f".{part}": True} for part in ("play", "pause", "stop")},
+    **{f"vacuum.{part}": {f".{part}": True} for part in ("start", "pause", "stop")},
+    "vacuum.return_to_base": {".dock": True},
+}
+_MOVES: Final = {"cover.open_cover": False, "cover.close_cover": True}
+_SETTERS: Final = {
+    "cover.set_cover_position": {"position": ""},
+    "cover.set_cover_tilt_position": {"tilt_position": ".current_tilt_position"},
+    "valve.set_valve_position": {"position": ".current_position"},
+    "fan.set_percentage": {"percentage": ".percentage"},
+    "climate.set_temperature": {"hvac_mode": "", "temperature": ".temperature"},
+    "climate.set_fan_mode": {"fan_mode": ".fan_mode"},
+    "media_player.select_source": {"source": ".source"},
+    "climate.set_hvac_mode": {"hvac_mode": ""},
+    **{f"{domain}.set_preset_mode": {"preset_mode": ".preset_mode"} for domain in ("climate", "fan")},
+    **{f"{domain}.set_value": {"value": ""} for domain in ("number", "input_number", "text", "input_text", "counter")},
+    **{f"{domain}.select_option": {"option": ""} for domain in ("select", "input_select")},
+}
+"""For each key of the data, the attribute of the entity that it sets."""
+_STEPPERS: Final = {f"{domain}.{way}" for domain in ("counter", "input_number") for way in ("increment", "decrement")}
+_PRESSES: Final = ("button.press", "input_button.press")
+_OTHERS: Final = ("counter.reset", "media_player.volume_set", "timer.start", "timer.cancel")
+
+
+def service_of(block: Mapping[str, Any], scope: Scope) -> tuple[str, dict[str, Any]]:
+    """Return the service of an action, and its data together with its target."""
+    keys = ("action", "service", "service_template")
+    only(block, "a list of actions", *keys, "target", "entity_id", "data", "data_template")
+    service = constant(next((block[key] for key in keys if key in block), None), scope)
+    data = {"entity_id": block["entity_id"]} if "entity_id" in block else {}
+    for key in ("data", "data_template", "target"):
+        data |= mapping(block.get(key))
+    return str(service).lower(), data
+
+
+def steps_of(service: str, data: Mapping[str, Any], scope: Scope) -> list[Step]:
+    """Translate a call. One that the tree cannot express goes to Home Assistant, if the hass agent allows that."""
+    is_notification = service.startswith("notify.") and service not in scope.entities.given
+    is_adopted = any(scope.entities.is_bound(str(entity)) for entity in listed(data.get("entity_id")))
+    is_elsewhere = service.startswith(("media_player.", "vacuum.", "remote.")) and not is_adopted
+    if (is_notification or is_elsewhere) and is_allowed(service, scope):
+        return [remote_call(service, data, scope)]
+    try:
+        return _steps(service, dict(data), scope)
+    except Unsupported:
+        if not is_allowed(service, scope):
+            raise
+        return [remote_call(service, data, scope)]
+
+
+def _steps(service: str, data: dict[str, Any], scope: Scope) -> list[Step]:
+    if service.startswith("notify.") or service == "persistent_notification.create":
+        return notification(service, data, scope)
+    if service in ("logbook.log", "system_log.write"):
+        scope.extras.notes[f"{service} is left out; kv rules trace shows the runs"] = None
+        return []
+    if service == "mqtt.publish":
+        return [publication(data, scope)]
+    is_known = service in (*_FIXED, *_SETTERS, *_STEPPERS, *_PRESSES, *_OTHERS)
+    if not is_known and service.startswith(("automation.", "timer.")):
+        raise Unsupported(f"the action {service} is not supported")
+    if service.startswith("automation.") or not (is_known or service.endswith((".turn_on", ".turn_off", ".toggle"))):
+        raise _needs_home_assistant(service)
+    domain = service.partition(".")[0]
+    target = {key: data.pop(key) for key in list(data) if key.endswith("_id")}
+    named, data = addressed(service, constant(target, scope), scope), rendered(data, scope)
+    if service.endswith(".toggle") and any(is_group(one, scope.entities) and one[:6] != "group." for one in named):
+        raise Unsupported("toggling a group is not supported")
+    found = dict.fromkeys(member for entity in named for member in members(entity, scope.entities))
+    own = [one for one in found if domain in ("homeassistant", one.partition(".")[0])]
+    if not own:
+        raise Unsupported(f"{service} names no entity of its domain")
+    return [_step(service, one, data, scope) for one in own]
+
+
+def _needs_home_assistant(service: str) -> Unsupported:
+    if service.startswith("automation."):
+        return Unsupported(f"the action {service} is not supported; kv rules pause suspends a rule")
+    return Unsupported(f"the action {service} needs Home Assistant: kv agent run hass --allow {service}")
+
+
+def _step(service: str, entity: str, data: Mapping[str, Any], scope: Scope) -> Step:
+    entities, domain = scope.entities, entity.partition(".")[0]
+    service = f"{domain}.{service.partition('.')[2]}"
+    if service == "scene.turn_on":
+        only(data, service, "transition")
+        return _scene(entity, data, scope)
+    if domain == "timer":
+        return timer_step(service, entity, data, scope)
+    if service in _PRESSES:
+        only(data, service)
+        path = entities.path(entity)
+        return {str(path): True} if path in entities.tree.sources else {"event": {str(path): True}}
+    if domain == "light":
+        values = light_values(service, entity, data, scope)
+    else:
+        values = _values(service, entity, data, entities)
+    return {str(entities.path(entity + attribute)): value for attribute, value in values.items()}
+
+
+def _values(service: str, entity: str, data: Mapping[str, Any], entities: Entities) -> dict[str, Any]:
+    """The new values by attribute; the empty attribute is the entity's state."""
+    if service in _SETTERS:
+        only(data, service, *_SETTERS[service])
+        if not data.keys() & _SETTERS[service].keys():
+            raise Unsupported(f"{service} has no value")
+        given = {attribute: (key, data[key]) for key, attribute in _SETTERS[service].items() if key in data}
+        return {attribute: setting(entity + attribute, *one, entities) for attribute, one in given.items()}
+    if service == "fan.turn_on" and data:
+        return {"": True, **_values("fan.set_percentage", entity, data, entities)}
+    if service == "media_player.volume_set":
+        only(data, service, "volume_level")
+        level = setting(f"{entity}.volume", "volume_level", data.get("volume_level"), entities)
+        return {
+            ".volume": {"expr": f"round({level['expr']} * 100, 6)"}
+            if isinstance(level, dict)
+            else round(level * 100, 6)
+        }
+    only(data, service)
+    if service in _MOVES and "state" not in entities.tree.adopted.get(entity, ("state",)):  # it has no position
+        return {".move": _MOVES[service]}
+    if service in _FIXED:
+        return _FIXED[service]
+    if service in _STEPPERS or service == "counter.reset":
+        return {"": _stepped(service, entity, entities)}
+    if entity.partition(".")[0] not in _SWITCHES:
+        raise _needs_home_assistant(service)
+    if service.endswith(".toggle"):
+        return {"": {"expr": f"not {entities.name(entity)}"}}
+    return {"": service.endswith(".turn_on")}
+
+
+def _stepped(service: str, entity: str, entities: Entities) -> Any:
+    given = entities.definitions.helpers.get(entity)
+    if given is None:
+        raise Unsupported(f"{service} needs the definition of {entity}")
+    if service == "counter.reset":
+        return entities.definitions.initial(entity)
+    text = f"{entities.name(entity)} {'+' if service.endswith('increment') else '-'} {number(given.get('step', 1))}"
+    for function, keys in (("max", ("min", "minimum")), ("min", ("max", "maximum"))):
+        for key in (key for key in keys if given.get(key) is not None):
+            text = f"{function}({text}, {number(given[key])})"
+    return {"expr": text}
+
+
+def _scene(scene: str, options: Mapping[str, Any], scope: Scope) -> Step:
+    entities = scope.entities
+    if entities.is_bound(scene) or scene not in entities.definitions.scenes:
+        if options:
+            raise _needs_home_assistant("scene.turn_on")
+        return {str(entities.path(scene)): True}
+    require_readable(entities.definitions.scenes[scene])
+    step: Step = {}
+    for name, given in mapping(entities.definitions.scenes[scene]).items():
+        for entity in members(entity_ids(name)[0], entities):
+            for service, data in _reproduced(entity, given if isinstance(given, dict) else {"state": given}):
+                step |= _step(service, entity, {**data, **options} if entity.startswith("light.") else data, scope)
+    return step
+
+
+def _reproduced(entity: str, saved: Mapping[str, Any]) -> list[tuple[str, dict[str, Any]]]:
+    """Return the calls that restore a scene's state. The editor saves all attributes, also those that only describe."""
+    domain, state = entity.partition(".")[0], saved.get("state")
+    saved = {key: value for key, value in saved.items() if value is not None}
+    if domain == "cover":
+        position = saved.get("current_position", 0 if state == "closed" else 100)
+        tilt = [{"tilt_position": saved["current_tilt_position"]}] if "current_tilt_position" in saved else []
+        calls = [("cover.set_cover_tilt_position", data) for data in tilt]
+        return [("cover.set_cover_position", {"position": position}), *calls]
+    if domain in ("select", "input_select", "number", "input_number", "text", "input_text"):
+        return [
+            (f"{domain}.select_option", {"option": state}) if "select" in domain else (".set_value", {"value": state})
+        ]
+    if domain == "lock" and state in ("locked", "unlocked"):
+        return [(f"lock.{state.removesuffix('ed')}", {})]
+    if domain not in _SWITCHES or str(state).lower() not in ("on", "off", "true", "false"):
+        raise Unsupported(f"{entity} in a scene is not supported")
+    if not is_on(state):
+        return [(".turn_off", {})]
+    keys = ["brightness", "brightness_pct", "percentage"]
+    if saved.get("effect") not in (None, "off", "none", "None"):
+        keys.append("effect")
+    is_white = saved.get("color_mode") in ("color_temp", "brightness", "onoff")
+    colours = ("color_temp_kelvin", "color_temp") if is_white else ("rgb_color", "hs_color", "xy_color", "color_name")
+    keys += [key for key in (*colours, "color_temp_kelvin", "color_temp", "kelvin") if key in saved][:1]
+    return [(".turn_on", {key: saved[key] for key in keys if key in saved})]
