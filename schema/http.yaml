@@ -186,6 +186,17 @@ paths:
           description: The cause, as in kv why.
           content: {application/json: {schema: {$ref: "#/components/schemas/Cause"}}}
         default: {$ref: "#/components/responses/Problem"}
+  /uses/{path}:
+    get:
+      operationId: listUses
+      summary: List the bindings, rules and boards that read or write a path, or anything below it
+      parameters:
+        - $ref: "#/components/parameters/path"
+      responses:
+        "200":
+          description: As kv uses, within the configuration that the user may read.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Uses"}}}
+        default: {$ref: "#/components/responses/Problem"}
   /history/{path}:
     get:
       operationId: getHistory
@@ -270,6 +281,17 @@ paths:
           description: As kv doctor.
           content: {application/json: {schema: {$ref: "#/components/schemas/Findings"}}}
         default: {$ref: "#/components/responses/Problem"}
+  /log/{path}:
+    get:
+      operationId: getAgentLog
+      summary: Read the last lines that the running agent KIND/NAME has logged
+      parameters:
+        - $ref: "#/components/parameters/path"
+      responses:
+        "200":
+          description: The lines, oldest first.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Log"}}}
+        default: {$ref: "#/components/responses/Problem"}
   /drift:
     get:
       operationId: getDrift
@@ -327,6 +349,20 @@ paths:
           description: As kv user list.
           content: {application/json: {schema: {$ref: "#/components/schemas/Users"}}}
         default: {$ref: "#/components/responses/Problem"}
+  /invitations:
+    post:
+      operationId: inviteUser
+      summary: Give a new or existing user a token, as a link and its QR code (operators only, with --admin-key)
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {type: object, required: [user, url], properties: {user: {type: string}, url: {type: string, maxLength: 250}}}
+      responses:
+        "200":
+          description: As kv web invite.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Invitation"}}}
+        default: {$ref: "#/components/responses/Problem"}
   /qr-code:
     post:
       operationId: drawQrCode
@@ -374,6 +410,16 @@ paths:
       responses:
         "101":
           description: 'Send {"watch": 1, "path": "home"} or {"stop": 1}. The server sends StreamMessage objects.'
+        default: {$ref: "#/components/responses/Problem"}
+  /first-view:
+    get:
+      operationId: getFirstView
+      summary: Read the entries behind the first screen of the rooms
+      security: []
+      responses:
+        "200":
+          description: Rows as in a watch. There are none without a login, or without a node.
+          content: {application/json: {schema: {$ref: "#/components/schemas/FirstView"}}}
         default: {$ref: "#/components/responses/Problem"}
   /session:
     get:
@@ -579,10 +625,42 @@ components:
               value: {type: [number, "null"]}
               unit: {type: [string, "null"]}
               covered: {type: number, description: The share of the day for which the value was known.}
+    Uses:
+      type: object
+      required: [rows]
+      properties:
+        rows:
+          type: array
+          items:
+            type: object
+            required: [entry, mode, pattern]
+            properties:
+              entry: {$ref: "#/components/schemas/Path"}
+              mode: {enum: [reads, writes]}
+              pattern: {type: string}
+    Log:
+      type: object
+      required: [rows]
+      properties:
+        rows: {type: array, items: {type: object, required: [time, level, message]}}
+    FirstView:
+      type: object
+      required: [rows]
+      properties:
+        rows: {type: array, items: {type: object, required: [path]}}
+    Invitation:
+      type: object
+      required: [user, login, link, rows]
+      properties:
+        user: {type: string}
+        login: {type: string, description: "The token's label, for kv user remove."}
+        link: {type: string}
+        rows: {type: array, items: {type: string, pattern: "^[01]+$"}}
     Users:
       type: object
       required: [rows]
       properties:
+        can_invite: {type: boolean, description: The server was started with --admin-key.}
         rows:
           type: array
           items:

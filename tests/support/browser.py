@@ -22,6 +22,7 @@ __all__ = ["Tab", "chromium", "expect", "tab", "web"]
 TIMEOUT_MS = 45_000
 DESKTOP: ViewportSize = {"width": 1280, "height": 800}
 PHONE: ViewportSize = {"width": 390, "height": 844}
+MAX_HEIGHT = 2400
 MAX_TAB_STOPS = 200
 
 _AXE = """async (options) => (await axe.run(document, {resultTypes: ["violations"], ...options})).violations
@@ -87,9 +88,17 @@ class Tab:
             self.page.emulate_media(color_scheme=scheme)
             self.settle()
             if folder := os.environ.get("SCREENSHOTS"):
-                self.page.screenshot(path=Path(folder, f"{name}-{view}.png"))
+                self._save(Path(folder, f"{name}-{view}.png"), size)
             findings = self.page.evaluate(_OVERFLOWING) + self.page.evaluate(_AXE, {"preload": False})
             assert not findings, f"{name} on a {view}:\n" + "\n".join(findings)
+
+    def _save(self, file: Path, size: ViewportSize) -> None:
+        """Save the whole page. It scrolls within the window, so the window has to grow."""
+        hidden = self.page.locator("main").evaluate("main => main.scrollHeight - main.clientHeight")
+        self.page.set_viewport_size({"width": size["width"], "height": min(size["height"] + hidden, MAX_HEIGHT)})
+        self.settle()
+        self.page.screenshot(path=file)
+        self.page.set_viewport_size(size)
 
     def settle(self) -> None:
         """Wait until pending changes are drawn."""

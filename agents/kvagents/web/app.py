@@ -3,19 +3,22 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
-from functools import cache
+from functools import cache, partial
+from pathlib import Path
 from typing import Any, Final
 
 import anyio.to_thread
 from aiohttp import web
 
-from kvagents.web import calls, entries, house, past, people, points, streams
+from kvagents.web import calls, entries, house, past, people, points, streams, uses
 from kvagents.web.arguments import MAX_BODY_BYTES, object_in
 from kvagents.web.assets import MANIFEST, Assets
+from kvagents.web.first_view import first_rows
 from kvagents.web.guard import Guard, add_headers, guarding
 from kvagents.web.problem import Problem, answer
 from kvagents.web.remembered import KEPT_S
 from kvagents.web.visitors import COOKIE, Visitor, Visitors
+from kvnode.client import KvError
 from kvnode.data.schemas import schema_file
 
 Call = Callable[[web.Request, Visitor], Awaitable[web.StreamResponse]]
@@ -35,6 +38,7 @@ API: Final[dict[tuple[str, str], Call]] = {
     ("PUT", "/holds/{path:.*}"): points.hold,
     ("DELETE", "/holds/{path:.*}"): points.release,
     ("GET", "/why/{path:.*}"): points.why,
+    ("GET", "/uses/{path:.*}"): uses.uses,
     ("GET", "/history/{path:.*}"): past.history,
     ("POST", "/undo/{path:.*}"): past.undo,
     ("GET", "/series/{path:.*}"): past.series,
@@ -42,12 +46,14 @@ API: Final[dict[tuple[str, str], Call]] = {
     ("GET", "/conflicts"): house.conflicts,
     ("GET", "/status"): house.status,
     ("GET", "/doctor"): house.doctor,
+    ("GET", "/log/{path:.*}"): house.agent_log,
     ("GET", "/drift"): house.drift,
     ("GET", "/schemas"): house.schemas,
     ("POST", "/check"): house.check,
     ("GET", "/kinds"): house.kinds,
     ("GET", "/device-types"): house.device_types,
     ("GET", "/users"): people.users,
+    ("POST", "/invitations"): people.invitation,
     ("POST", "/qr-code"): people.qr_code,
     ("POST", "/calls/{path:.*}"): calls.call,
     ("GET", "/watch"): streams.events,
@@ -58,14 +64,23 @@ _STREAMS: Final = (streams.events, streams.socket)
 
 
 def make_app(
-    visitors: Visitors, guard: Guard, load: Callable[[], Assets], *, is_https: bool = False
+    visitors: Visitors,
+    guard: Guard,
+    load: Callable[[], Assets],
+    *,
+    is_https: bool = False,
+    admin_key: Path | None = None,
 ) -> web.Application:
     """Build the application. `load` returns the static files, and is called whenever the index page is requested."""
     app = web.Application(middlewares=[guarding(guard)], client_max_size=MAX_BODY_BYTES)
     app.on_response_prepare.append(add_headers)
+    app[uses.SURVEYS] = uses.Surveys()
+    if admin_key is not None:
+        app[people.ADMIN_KEY] = admin_key
     for (method, path), call in API.items():
         app.router.add_route(method, PREFIX + path, _for_visitor(visitors, call))
     _add_session(app, visitors, is_https=is_https)
+    app.router.add_get(f"{PREFIX}/first-view", partial(_first_view, visitors))
     app.router.add_get(f"{PREFIX}/openapi.json", _openapi)
     _add_pages(app, load)
     return app
@@ -74,9 +89,11 @@ def make_app(
 def _for_visitor(visitors: Visitors, call: Call) -> Callable[[web.Request], Awaitable[web.StreamResponse]]:
     async def handle(request: web.Request) -> web.StreamResponse:
         visitor = await visitors.of(request)
-        if call in _STREAMS:
-            visitors.check_room()
-        return await call(request, visitor)
+        if call not in _STREAMS:
+            return await call(request, visitor)
+        visitors.check_room()
+        with visitors.supervising():
+            return await call(request, visitor)
 
     return handle
 
@@ -131,6 +148,15 @@ async def _rights(visitor: Visitor) -> dict[str, Any]:
     return {"may": sorted({rule.mode for rule in rights.rules}), "rules": rules}
 
 
+async def _first_view(visitors: Visitors, request: web.Request) -> web.Response:
+    """``GET first-view``. The index page requests it before anyone has logged in, so a refusal is an empty answer."""
+    try:
+        rows = await first_rows((await visitors.of(request)).kv)
+    except (Problem, KvError):
+        rows = []
+    return web.Response(body=b'{"rows":[%s]}' % b",".join(rows), content_type="application/json")
+
+
 async def _openapi(request: web.Request) -> web.Response:
     return answer(await anyio.to_thread.run_sync(description))
 
@@ -138,13 +164,13 @@ async def _openapi(request: web.Request) -> web.Response:
 @cache
 def description() -> Any:
     """Return the OpenAPI 3.1 description of the API."""
-    from ruamel.yaml import YAML
+    from kvnode.data import yaml_text
 
-    return YAML(typ="safe", pure=True).load(schema_file("http.yaml"))
+    return yaml_text.load(schema_file("http.yaml").read_text(encoding="utf-8"))
 
 
 def _add_pages(app: web.Application, load: Callable[[], Assets]) -> None:
-    assets = load()
+    assets: Assets | None = None  # a server whose pages nobody opens never loads them
 
     async def index(request: web.Request) -> web.Response:
         nonlocal assets
@@ -152,11 +178,12 @@ def _add_pages(app: web.Application, load: Callable[[], Assets]) -> None:
         return assets.index.response(request, "no-cache")
 
     async def manifest(request: web.Request) -> web.Response:
-        return assets.manifest.response(request, "no-cache")
+        return (assets or load()).manifest.response(request, "no-cache")
 
     async def file(request: web.Request) -> web.Response:
-        found = assets.files.get(request.match_info["name"])
-        if found is None or request.match_info["version"] != assets.version:
+        current = assets or load()
+        found = current.files.get(request.match_info["name"])
+        if found is None or request.match_info["version"] != current.version:
             raise Problem("not_found", "no such file; reload the page")
         return found.response(request)
 

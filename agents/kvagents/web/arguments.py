@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterable
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime
 from typing import Any, Final
 
 import anyio.lowlevel
@@ -17,6 +17,7 @@ from kvnode.client import ABSENT, Expect, KvError, Reading
 from kvnode.client.rows import dot_of
 from kvnode.core.path import Path, PathError, typed
 from kvnode.data.times import DurationError, parse_duration
+from kvnode.data.typed_times import typed_time
 from kvnode.data.value_text import ValueTextError, parse_json
 
 MAX_BODY_BYTES: Final = 4 << 20
@@ -75,16 +76,11 @@ def time_of(request: web.Request, name: str, now: datetime) -> datetime | None:
     if text is None:
         return None
     try:
-        return now - timedelta(seconds=parse_duration(text))
-    except (DurationError, OverflowError):
-        pass
-    try:
-        found = datetime.fromisoformat(text.upper().replace(" ", "+"))
+        return typed_time(re.sub(r"(?<=\d) (?=\d)", "+", text), now, UTC)  # a query turns a plus into a space
     except ValueError:
         raise Problem(
             "bad_request", f"{name} must be a time such as 2026-01-31T12:00:00Z, or an age such as 7d"
         ) from None
-    return found if found.tzinfo else found.replace(tzinfo=UTC)
 
 
 def ack_of(request: web.Request) -> str:

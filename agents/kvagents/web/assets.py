@@ -10,8 +10,11 @@ import gzip
 import json
 import logging
 import mimetypes
+import posixpath
+import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
+from functools import cached_property
 from hashlib import blake2b
 from html import escape
 from pathlib import Path as FilePath
@@ -21,6 +24,7 @@ from aiohttp import web
 
 from kvagents.framework.cli.page import MODULE, Page
 from kvnode.data.entry_points import PAGES, complaint, installed
+from kvnode.data.kinds import catalogue
 
 log: Final = logging.getLogger(__name__)
 
@@ -29,17 +33,23 @@ INDEX: Final = "index.html"
 MANIFEST: Final = "manifest.json"
 FOR_EVER: Final = "public, max-age=31536000, immutable"
 _TYPES: Final = {".js": "text/javascript", ".css": "text/css", ".svg": "image/svg+xml", ".json": "application/json"}
-_PRELOADED: Final = ("vendor/lit.js", "pages/board.js", "pages/rooms.js")
+_GZIP_LEVEL: Final = 4
+_FIRST_MODULES: Final = ("app.js", "pages/board.js")
+_IMPORT: Final = re.compile(rb'^(?:import|export) [^;]*? from "([^"]+)";', re.MULTILINE)
 _LEFT_OUT: Final = {".py", ".pyc"}
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class Asset:
     """A file in plain and gzipped form."""
 
     type: str
     data: bytes
-    packed: bytes
+
+    @cached_property
+    def packed(self) -> bytes:
+        """The gzipped form."""
+        return gzip.compress(self.data, _GZIP_LEVEL, mtime=0)
 
     def response(self, request: web.Request, cache: str = FOR_EVER) -> web.Response:
         """Return the file, gzipped if the browser accepts that."""
@@ -63,23 +73,36 @@ class Assets:
             digest.update(name.encode() + b"\0" + len(data).to_bytes(8, "big") + data)
         self.version: Final = digest.hexdigest()
         index = found.pop(INDEX).decode().replace("{version}", self.version)
-        shared = [name for name in sorted(found) if name.endswith(".js") and "/" not in name] + list(_PRELOADED)
-        links = (f'<link rel="modulepreload" href="{self.version}/{name}" />' for name in shared)
+        links = (f'<link rel="modulepreload" href="{self.version}/{name}" />' for name in _first_modules(found))
         index = index.replace("{preload}", "".join(links))  # one round trip, not one per level of imports
         listed = [
             {"name": name, "title": page.title, "hasStyle": f"pages/{name}/page.css" in found}
             | {"needs": json.loads(found.get(f"pages/{name}/needs.json", b"null"))}
             for name, page in sorted(self.pages.items())
         ]
-        self.index: Final = _asset(INDEX, index.replace("{pages}", escape(json.dumps(listed))).encode())
+        index = index.replace("{catalogue}", escape(json.dumps(catalogue()))).replace(
+            "{pages}", escape(json.dumps(listed))
+        )
+        self.index: Final = _asset(INDEX, index.encode())
         self.manifest: Final = _asset(MANIFEST, found.pop(MANIFEST).replace(b"{version}", self.version.encode()))
         self.files: Final = {name: _asset(name, data) for name, data in found.items()}
+
+
+def _first_modules(files: Mapping[str, bytes]) -> list[str]:
+    """Return the modules that the first view imports, directly or not."""
+    names = list(_FIRST_MODULES)
+    for name in names:  # grows meanwhile
+        for relative in _IMPORT.findall(files[name]):
+            imported = posixpath.normpath(posixpath.join(posixpath.dirname(name), relative.decode()))
+            if imported not in names:
+                names.append(imported)
+    return names
 
 
 def _asset(name: str, data: bytes) -> Asset:
     suffix = FilePath(name).suffix
     type = _TYPES.get(suffix) or mimetypes.guess_type(name)[0] or "application/octet-stream"
-    return Asset(type, data, gzip.compress(data, mtime=0))
+    return Asset(type, data)
 
 
 def _files(folder: FilePath, prefix: str) -> Iterator[tuple[str, bytes]]:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import logging
-import platform
 import ssl
 from datetime import timedelta
 from pathlib import Path
@@ -96,13 +95,11 @@ def _is_out_of_date(file: Path, clock: Clock) -> bool:
 def _make(file: Path) -> None:
     """Write a new key and a self-signed certificate, which is valid at any date, to a private file."""
     from kvnode.data.private_files import write_private
-    from kvnode.security.certificates import self_signed
-    from kvnode.security.keys import PrivateKey
+    from kvnode.security.certificates import for_this_host
 
-    key, host = PrivateKey.generate(), platform.node() or "kvnode"
-    names = [name for name in dict.fromkeys((host, f"{host}.local", "localhost")) if name.isascii()]
+    key, certificate = for_this_host()
     try:
         file.parent.mkdir(parents=True, exist_ok=True)
-        write_private(file, key.pem() + self_signed(key, names))
+        write_private(file, key + certificate)
     except OSError as error:
         raise CertificateError(f"{file}: {error.strerror}") from None

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import io
 import os
 import platform
 from pathlib import Path as FilePath
@@ -26,7 +27,7 @@ from kvnode.service.install import Places
 
 PORT: Final = 27580
 LISTEN: Final = f"127.0.0.1:{PORT}"
-_FILES: Final = ("certfile", "keyfile", "data")
+_FILES: Final = ("certfile", "keyfile", "data", "admin_key")
 
 OPTIONS: Final = (
     click.Option(["--listen"], metavar="HOST:PORT", default=LISTEN, help=f"The listening address (default {LISTEN})."),
@@ -42,6 +43,9 @@ OPTIONS: Final = (
     click.Option(["--certfile"], metavar="FILE", help="Serve HTTPS with this certificate, in PEM."),
     click.Option(["--keyfile"], metavar="FILE", help="The private key, if it is in a separate file."),
     click.Option(["--data"], metavar="DIR", help="Folder for the server's key, certificate and logins."),
+    click.Option(
+        ["--admin-key"], metavar="DIR", help="Let operators invite people on the page, with the admin key in DIR."
+    ),
     click.Option(["--develop"], is_flag=True, help="Reread the static files on every page load."),
     click.Option(
         ["--log-level"],
@@ -76,19 +80,39 @@ def _prepared(ctx: click.Context, log_level: str, **given: Any) -> AfterLoop:
         from kvagents.web.serve import Options, prepared
     except ModuleNotFoundError as error:
         raise click.UsageError(f"{error}; install it with pip install 'kvnode[web]'") from None
-    certfile, keyfile, data = (FilePath(given[key]) if given[key] else None for key in _FILES)
+    certfile, keyfile, data, admin_key = (FilePath(given[key]) if given[key] else None for key in _FILES)
     here = platform.node()
     names = () if listen.is_loopback else (here, f"{here}.local")
-    return prepared(Options(listen, nodes, given["host"], certfile, keyfile, data, given["develop"], names), log_level)
+    options = Options(listen, nodes, given["host"], certfile, keyfile, data, given["develop"], names, admin_key)
+    return prepared(options, log_level)
 
 
 async def _install(ctx: click.Context, user: bool | None, start: bool, dry_run: bool, **given: Any) -> None:
     places = Places.chosen(user)
     given |= {key: os.path.abspath(given[key]) for key in _FILES if given[key]}  # noqa: ASYNC240  # no file is touched
     server = Service("web", "", ["web", *words_of(OPTIONS, given)], by="kv web", needs_data=True)
-    refuse_own_files(places, server, {f"--{key}": given[key] for key in _FILES})
+    refuse_own_files(places, server, {f"--{key.replace('_', '-')}": given[key] for key in _FILES})
     _prepared(ctx, **given | {"data": given["data"] or "."})  # only checks the options
     await install_server(console_of(ctx), places, server, start=start, dry_run=dry_run)
+
+
+async def _invite(ctx: click.Context, name: str, url: str | None) -> None:
+    try:
+        import segno
+    except ModuleNotFoundError as error:
+        raise click.UsageError(f"{error}; it comes with the extra web") from None
+    from kvagents.web.invitations import invite
+    from kvnode.cli.admin import administering
+
+    url = url or f"https://{platform.node()}:{PORT}/"
+    if not url.startswith(("https://", "http://")):
+        raise click.UsageError("--url: expected an address that starts with https://")
+    async with administering(ctx) as (_, admin):
+        label, link = await invite(admin, name, url)
+    code = io.StringIO()
+    segno.make_qr(link, error="m").terminal(out=code, compact=True, border=2)
+    text = f"{code.getvalue()}{link}\nthis logs a device in as {name}; to revoke it: kv user remove {name} {label}"
+    console_of(ctx).answer({"user": name, "login": label, "link": link}, text)
 
 
 async def _uninstall(ctx: click.Context, user: bool | None) -> None:
@@ -112,6 +136,17 @@ web: Final = AgentGroup(
             "Accepts the options of kv web.",
             examples=("kv web install", "kv web install --host attic.example"),
             params=(*OPTIONS, MODE, START, DRY_RUN),
+        ),
+        "invite": command(
+            "invite",
+            _invite,
+            help="Print a QR code that logs a phone in as the user NAME. Needs the admin key.\n\n"
+            "A new user joins the group family. If that group has no grant yet, it gets to read and write home.#.",
+            examples=("kv web invite eva", "kv web invite eva --url https://home.example/"),
+            params=(
+                click.Argument(["name"]),
+                click.Option(["--url"], metavar="URL", help=f"The page's address (default https://THIS-HOST:{PORT}/)."),
+            ),
         ),
         "uninstall": command(
             "uninstall",

@@ -19,32 +19,13 @@ LIBRARIES: Final = ("aiohttp", "astral", "pyownet", "pymodbus", "xknx")
 
 
 async def demo(stage: Stage, node: Node | None = None) -> None:
-    """Build the whole house and keep it running. Plain ``kv demo`` passes its `node` and gets a short version."""
-    if missing := [name for name in LIBRARIES if find_spec(name) is None]:
-        message = f"the house needs {', '.join(missing)}: pip install 'kvnode[web,onewire,modbus,knx,rules]'"
-        if node is None:
-            raise Unreachable(message)
-        stage.done(message)
-    elif node is None:
-        await _whole_house(stage)
+    """Build the whole house and keep it running. With another demo's `node`, only point to it."""
+    if node is not None:
+        stage.done("to open a whole house in your browser, run: kv demo --web")
+    elif missing := [name for name in LIBRARIES if find_spec(name) is None]:
+        raise Unreachable(f"the house needs {', '.join(missing)}: install kvnode[web,onewire,modbus,knx,rules]")
     else:
-        await _heater(stage, node)
-
-
-async def _heater(stage: Stage, node: Node) -> None:
-    import aiohttp
-
-    await _start_web(stage, node)
-    (meter,) = await _simulate(stage, "modbus")
-    await _run_agent(stage, node, "modbus", house.meter(meter))
-    await _readings(stage, node, [house.POWER])
-    url = await _url(stage)
-    command = f"{url}api/v1/entries/{house.SET_HEATER}"
-    async with aiohttp.ClientSession(raise_for_status=True) as http, http.put(command, json=True):
-        stage.done(f"$ curl -X PUT --json true {command}")
-    stage.done(f"the heater is on, and the meter reads {await _heating(stage, node)} W")
-    stage.done("to open a whole house in your browser, run: kv demo --web")
-    stage.hints.append(url)
+        await _whole_house(stage)
 
 
 async def _whole_house(stage: Stage) -> None:
@@ -53,14 +34,15 @@ async def _whole_house(stage: Stage) -> None:
     await attic.client.set(house.DISPUTED, 55)
     await cellar.client.set(house.DISPUTED, 48)
     hall = await stage.node("hall", [attic.address, cellar.address])
-    await _write(hall, house.SETTINGS | house.NETWORK)
+    await _write(hall, house.SETTINGS | house.NETWORK | house.announcements())
 
-    stage.step("Simulated thermometers, lights and a heater, each with its agent.")
+    stage.step("Simulated thermometers, lights, sensors and a heater, each with its agent.")
     await _start_web(stage, hall)
     bus, gateway, meter = await _simulate(stage, "onewire", "knx", "modbus")
     await _run_agent(stage, attic, "onewire", house.thermometers(bus))
     await _run_agent(stage, hall, "knx", house.lights(gateway))
     await _run_agent(stage, cellar, "modbus", house.meter(meter))
+    await _run_agent(stage, hall, "mqtt", house.ADOPTED)
     await _run_agent(stage, hall, "series", {"": {"pattern": "home.#"}})
     readings = await _readings(stage, hall, house.TILES)
     await _write(hall, house.SWITCHED_ON)

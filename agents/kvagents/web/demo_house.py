@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import math
 import random
 from collections.abc import Iterator, Mapping
@@ -36,6 +37,9 @@ SETTINGS: Final = {
     "@.about.home.heating.target": {"kind": "setpoint"},
     "@.about.home.heating.mode": {"kind": "choice", "options": ["Comfort", "Eco", "Away"]},
     "@.about.home.kitchen.note": {"kind": "text"},
+    "@.about.home.garden.storm": {"kind": "problem", "name": "Storm warning"},
+    "@.about.home.living_room.warmer": {"kind": "temperature", "name": "Warmer than the attic"},
+    "home.garden.storm": False,
     "home.heating.target": 21.5,
     "home.heating.mode": "Comfort",
     "home.kitchen.note": "The chimney sweep comes on Friday at nine.",
@@ -54,7 +58,10 @@ RULES: Final = {
         "in": "home.greenhouse",
         "do": {"event": {"home.notify": "Frost in the greenhouse"}},
     },
+    "storm": {"while": "home.garden.storm", "level": "safety", "do": {"home.living_room.blind.position": 100}},
+    "difference": {"in": "home.living_room", "compute": {"warmer": "temp - home.attic.temp"}},
 }
+ADOPTED: Final = {"": {}, "door": {"adopt_device": "door", "dest": "home.hall.door"}}
 SITE: Final = {
     "": {"dest": "home.energy"},
     "grid": {"type": "grid", "at": "home.grid", "import_max": 17_000, "feed_max": 10_000},
@@ -77,6 +84,31 @@ NETWORK: Final = {
     **{f"inv.host.switch.p{n}": {} for n in (1, 2, 3)},
     **{f"inv.host.{host}.eth0": {"to": f"switch.p{n}"} for n, host in enumerate(("attic", "cellar", "hall"), 1)},
 }
+
+
+def announcements() -> dict[str, str]:
+    """Return the retained MQTT messages of a door sensor, which is adopted, and of a bathroom sensor, which is not."""
+    messages: dict[str, Any] = {
+        "mqtt.zigbee.door": {"door": "OFF", "battery": 14},
+        "mqtt.zigbee.bath": {"temperature": 23.1, "humidity": 61, "battery": 88},
+    }
+    units = {"temperature": "°C", "humidity": "%", "battery": "%"}
+    for device, name, room in (("door", "Front door", "Hall"), ("bath", "Climate sensor", "Bathroom")):
+        for field in messages[f"mqtt.zigbee.{device}"]:
+            config = {
+                "device": {"identifiers": [device], "name": name, "suggested_area": room, "model": "simulated"},
+                "unique_id": f"{device}_{field}",
+                "device_class": field,
+                "state_topic": f"zigbee/{device}",
+                "value_template": f"{{{{ value_json.{field} }}}}",
+            }
+            if field in units:
+                config["unit_of_measurement"] = units[field]
+            if field == "battery":
+                config["entity_category"] = "diagnostic"
+            component = "sensor" if field in units else "binary_sensor"
+            messages[f"mqtt.homeassistant.{component}.{device}_{field}.config"] = config
+    return {path: json.dumps(message) for path, message in messages.items()}
 
 
 def thermometers(address: str) -> dict[str, Any]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+from collections.abc import Iterable
 from contextlib import suppress
 from functools import cache
 from typing import Any, Final
@@ -10,9 +11,7 @@ from typing import Any, Final
 import anyio.to_thread
 from aiohttp import web
 
-from kvagents.framework.planning.config import Config
-from kvagents.framework.planning.schema_check import resolved
-from kvagents.framework.running import registry
+from kvagents.framework.errors import Failed
 from kvagents.web.arguments import object_in, path_of, value_from
 from kvagents.web.problem import Problem, answer
 from kvagents.web.visitors import Visitor
@@ -29,6 +28,8 @@ log: Final = logging.getLogger(__name__)
 AGENTS: Final = Path(("agent",))
 MAX_ENTRIES: Final = 10_000
 """Maximum number of entries that a check reads for one subtree or pattern."""
+ANSWER_S: Final = 3.0
+_OF_AGENT: Final = {"denied": "denied", "unknown_call": "too_old"}
 
 
 async def conflicts(request: web.Request, visitor: Visitor) -> web.Response:
@@ -46,6 +47,22 @@ async def doctor(request: web.Request, visitor: Visitor) -> web.Response:
     """``GET doctor``."""
     found = await visitor.kv.inspection.diagnose()
     return answer({"findings": found["findings"]})
+
+
+async def agent_log(request: web.Request, visitor: Visitor) -> web.Response:
+    """``GET log/KIND/NAME``: the last lines that a running agent has logged."""
+    from kvagents.framework.running.recent_log import LOG_CALL
+    from kvagents.framework.tree.questions import ask
+
+    agent = request.match_info["path"]
+    try:
+        await _check_may_write(visitor, [AGENTS / tuple(agent.split("/")[:2])])
+        async with ask(visitor.kv, agent, LOG_CALL, {}, timeout_s=ANSWER_S) as lines:
+            return answer({"rows": [line async for line in lines]})
+    except PathError as error:
+        raise Problem("bad_path", str(error)) from None
+    except Failed as error:
+        raise Problem(_OF_AGENT.get(error.code, "timeout"), error.message) from None
 
 
 async def drift(request: web.Request, visitor: Visitor) -> web.Response:
@@ -82,6 +99,9 @@ async def schemas(request: web.Request, visitor: Visitor) -> web.Response:
 
 @cache
 def _schemas() -> dict[str, Any]:
+    from kvagents.framework.planning.schema_check import resolved
+    from kvagents.framework.running import registry
+
     found: dict[str, Any] = {}
     for kind in registry.known():
         try:
@@ -98,6 +118,9 @@ def _schemas() -> dict[str, Any]:
 
 async def check(request: web.Request, visitor: Visitor) -> web.Response:
     """``POST check``: validate a configuration with the given entries changed. Null removes an entry."""
+    from kvagents.framework.planning.config import Config
+    from kvagents.framework.running import registry
+
     asked = await object_in(request)
     kind, name, given = asked.get("kind"), asked.get("name"), asked.get("entries", {})
     if not (isinstance(kind, str) and isinstance(name, str) and name and isinstance(given, dict)):
@@ -109,30 +132,35 @@ async def check(request: web.Request, visitor: Visitor) -> web.Response:
     changed = {path_of(text): None if data is None else await value_from(data) for text, data in given.items()}
     if any(not path.is_below(root) for path in changed):
         raise Problem("bad_request", f"an entry is not at or below {root}")
-    if visitor.user is not None:
-        rights = await visitor.kv.trust.rights(visitor.user)
-        for path in changed or (root,):
-            if not rights.may(path, "write"):
-                raise Problem("denied", f"you may not write {path}")
+    await _check_may_write(visitor, changed or (root,))
     try:
         loaded = await anyio.to_thread.run_sync(registry.load, kind)
     except registry.RegistryError as error:
         raise Problem("not_found", str(error)) from None
-    entries = await _entries(visitor, root, None) | changed
+    entries = await entries_below(visitor, root) | changed
     tree: dict[Path, Any] = {}
     for pattern in loaded.reads:
-        tree |= await _entries(visitor, ROOT, Pattern(pattern))
+        tree |= await entries_below(visitor, ROOT, Pattern(pattern))
     config = Config(root, {path: value for path, value in entries.items() if value is not None}, tree)
     plan = await anyio.to_thread.run_sync(loaded.plan, config)
     problems = [{"path": str(p.path), "key": p.key, "code": p.code, "message": p.message} for p in plan.problems]
     return answer({"problems": problems, "bindings": len(plan.bindings)})
 
 
-async def _entries(visitor: Visitor, path: Path, pattern: Pattern | None) -> dict[Path, Any]:
+async def _check_may_write(visitor: Visitor, paths: Iterable[Path]) -> None:
+    if visitor.user is not None:
+        rights = await visitor.kv.trust.rights(visitor.user)
+        for path in paths:
+            if not rights.may(path, "write"):
+                raise Problem("denied", f"you may not write {path}")
+
+
+async def entries_below(visitor: Visitor, path: Path, pattern: Pattern | None = None) -> dict[Path, Any]:
+    """Return the values of a subtree. Raises Problem if it has too many."""
     found: dict[Path, Any] = {}
     async with visitor.kv.tree(path, pattern) as rows:
         async for row in rows:
             found[row.path] = row.value
             if len(found) > MAX_ENTRIES:
-                raise Problem("too_many", f"more than {MAX_ENTRIES} entries: use kv agent check")
+                raise Problem("too_many", f"more than {MAX_ENTRIES} entries at {path}: use the command line")
     return found

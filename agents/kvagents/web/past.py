@@ -4,17 +4,19 @@ from __future__ import annotations
 
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from aiohttp import web
 
-from kvagents.framework.past import MOST, Past, Points
 from kvagents.web.arguments import MAX_PAGE, ack_of, dots_of, number_of, object_in, place_of, time_of
 from kvagents.web.problem import Problem, answer
 from kvagents.web.visitors import Visitor
 from kvnode.client import NotFound
 from kvnode.client.rows import details_row, recorded_row, written_row
 from kvnode.data.clock import SYSTEM
+
+if TYPE_CHECKING:
+    from kvagents.framework.past import Points
 
 POINTS: Final = 1_000
 MAX_DAYS: Final = 400
@@ -56,6 +58,8 @@ async def undo(request: web.Request, visitor: Visitor) -> web.Response:
 
 async def series(request: web.Request, visitor: Visitor) -> web.Response:
     """``GET series/PATH``: the points for a plot."""
+    from kvagents.framework.past import MOST, Past
+
     now = SYSTEM.now()
     end = time_of(request, "end", now) or now
     start = time_of(request, "start", now) or max(end, EPOCH) - DAY
@@ -71,6 +75,8 @@ async def series(request: web.Request, visitor: Visitor) -> web.Response:
 
 async def totals(request: web.Request, visitor: Visitor) -> web.Response:
     """``GET totals/PATH``: a counter's increase, or the energy of a power, for each day."""
+    from kvagents.framework.past import Past
+
     now, path = SYSTEM.now(), place_of(request)
     start = time_of(request, "start", now) or now - DAY
     if not now - MAX_DAYS * DAY <= start < now:

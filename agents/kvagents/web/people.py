@@ -1,9 +1,11 @@
-"""The part of the API that lists users, and draws invitations."""
+"""The part of the API that lists users, and invites them."""
 
 from __future__ import annotations
 
+from pathlib import Path
 from typing import Final
 
+import anyio.to_thread
 from aiohttp import web
 
 from kvagents.web.arguments import object_in
@@ -11,6 +13,10 @@ from kvagents.web.problem import Problem, answer
 from kvagents.web.visitors import Visitor
 
 MAX_CODE_CHARACTERS: Final = 400
+MAX_URL_CHARACTERS: Final = 250
+SIGNING_S: Final = 10.0
+ADMIN_KEY: Final = web.AppKey("admin_key", Path)
+"""The folder of the admin key, if the server was given one."""
 
 
 async def users(request: web.Request, visitor: Visitor) -> web.Response:
@@ -18,7 +24,7 @@ async def users(request: web.Request, visitor: Visitor) -> web.Response:
     await _check_operator(visitor)
     trust = await visitor.kv.trust.get()
     if trust is None:
-        return answer({"rows": []})
+        return answer({"rows": [], "can_invite": False})
     labels = [label.partition(".") for label in trust.names("login")]
     rows = []
     for name in trust.names("user"):
@@ -26,18 +32,56 @@ async def users(request: web.Request, visitor: Visitor) -> web.Response:
         logins = [label for owner, _, label in labels if owner == name]
         groups = [str(group) for group in user.get("groups", ())]
         rows.append({"user": name, "operator": user.get("operator") is True, "groups": groups, "logins": logins})
-    return answer({"rows": rows})
+    return answer({"rows": rows, "can_invite": ADMIN_KEY in request.app})
 
 
 async def qr_code(request: web.Request, visitor: Visitor) -> web.Response:
     """``POST qr-code``: the modules of a QR code, row by row."""
-    import segno
-
     await _check_operator(visitor)
     text = (await object_in(request)).get("text")
     if not isinstance(text, str) or not 0 < len(text) <= MAX_CODE_CHARACTERS:
         raise Problem("bad_request", f"text must have 1 to {MAX_CODE_CHARACTERS} characters")
-    return answer({"rows": ["".join(map(str, row)) for row in segno.make_qr(text, error="m").matrix]})
+    return answer({"rows": _modules(text)})
+
+
+async def invitation(request: web.Request, visitor: Visitor) -> web.Response:
+    """``POST invitations``: add a user if necessary, give them a token, and return the link that logs them in."""
+    await _check_operator(visitor)
+    given = await object_in(request)
+    user, url = given.get("user"), given.get("url")
+    if not (isinstance(user, str) and isinstance(url, str) and len(url) <= MAX_URL_CHARACTERS and url.isprintable()):
+        raise Problem("bad_request", f"an invitation needs a user, and a url of up to {MAX_URL_CHARACTERS} characters")
+    if ADMIN_KEY not in request.app or visitor.user is None:
+        raise Problem("denied", "this server has no admin key: run kv web invite, or start it with --admin-key")
+    visitor.count_write()
+    label, link = await _sign(request.app[ADMIN_KEY], visitor, user, url)
+    return answer({"user": user, "login": label, "link": link, "rows": _modules(link)})
+
+
+async def _sign(folder: Path, visitor: Visitor, user: str, url: str) -> tuple[str, str]:
+    from kvagents.web.invitations import invite
+    from kvnode.cli.admin import Admin
+    from kvnode.cli.errors import CliError, Exit
+    from kvnode.cli.session import Session
+    from kvnode.security.identity import Identity, IdentityError
+
+    try:
+        identity = await anyio.to_thread.run_sync(Identity.load, folder)
+        if identity is None:
+            raise Problem("denied", f"there is no admin key in {folder}")
+        admin = Admin(Session(visitor.kv, visitor.kv.node, SIGNING_S), identity)
+        async with admin.turn():
+            return await invite(admin, user, url)
+    except (IdentityError, OSError) as error:
+        raise Problem("denied", f"the admin key cannot be used: {error}") from None
+    except CliError as error:
+        raise Problem("bad_request" if error.exit == Exit.USAGE else "denied", str(error)) from None
+
+
+def _modules(text: str) -> list[str]:
+    import segno
+
+    return ["".join(map(str, row)) for row in segno.make_qr(text, error="m").matrix]
 
 
 async def _check_operator(visitor: Visitor) -> None:

@@ -10,7 +10,6 @@ from aiohttp import web
 from kvagents.web.arguments import duration_of, flag_of, path_of, place_of, value_in
 from kvagents.web.problem import Problem, answer
 from kvagents.web.visitors import Visitor
-from kvnode.cli.commands.why_cause import cause_of
 from kvnode.client import Outcome, Result
 from kvnode.client.api import WRITE_TIMEOUT_S
 from kvnode.client.rows import point_row
@@ -26,6 +25,8 @@ async def get(request: web.Request, visitor: Visitor) -> web.Response:
 
 async def why(request: web.Request, visitor: Visitor) -> web.Response:
     """``GET why/PATH``: the cause that ``kv why`` shows."""
+    from kvnode.cli.commands.why_cause import cause_of
+
     path = place_of(request)
     current = (await visitor.kv.history(path, limit=1)).current
     return answer((await cause_of(visitor.kv, path, current[0].version.author if current else "")).row())

@@ -10,16 +10,17 @@ import json
 import logging
 from hashlib import sha256
 from pathlib import Path
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 import anyio
 import anyio.to_thread
 import msgspec
-from cryptography.exceptions import InvalidTag
-from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 from kvnode.data.clock import SYSTEM, Clock
 from kvnode.data.private_files import write_private
+
+if TYPE_CHECKING:
+    from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 log: Final = logging.getLogger(__name__)
 
@@ -66,6 +67,8 @@ class Remembered:
         login = self._logins.get(_name(token))
         if login is None or self._clock.wall() - login.used > KEPT_S:
             return None
+        from cryptography.exceptions import InvalidTag
+
         try:
             return login.user, _cipher(token).decrypt(_NONCE, login.sealed, login.user.encode()).decode()
         except InvalidTag:
@@ -104,4 +107,6 @@ def _name(token: str) -> str:
 
 
 def _cipher(token: str) -> AESGCM:
+    from cryptography.hazmat.primitives.ciphers.aead import AESGCM  # several MB, which only logins need
+
     return AESGCM(sha256(json.dumps(["key", token]).encode()).digest())

@@ -53,6 +53,8 @@ class Options:
     """Reread the static files on every page load."""
     names: Sequence[str] = ()
     """This machine's host names, if the server accepts remote connections."""
+    admin_key: FilePath | None = None
+    """The folder of the admin key that signs invitations."""
 
 
 def prepared(options: Options, log_level: str) -> AfterLoop:
@@ -86,7 +88,8 @@ async def serve(options: Options, *, task_status: TaskStatus[str] = anyio.TASK_S
             guard = Guard(hosts, any_address=is_open, names=names)
             pages = await anyio.to_thread.run_sync(installed_pages)
             load = partial(Assets, pages)
-            app = make_app(visitors, guard, load if options.develop else cache(load), is_https=context is not None)
+            files = load if options.develop else cache(load)
+            app = make_app(visitors, guard, files, is_https=context is not None, admin_key=options.admin_key)
             runner = web.AppRunner(app, access_log=None, shutdown_timeout=CLOSING_S, handler_cancellation=True)
             try:
                 task_status.started(await _listen(runner, options.listen, context))

@@ -22,7 +22,8 @@ from anyio.abc import TaskGroup
 
 from kvagents.web.feeds import Feeds
 from kvagents.web.problem import Problem, problem_of
-from kvagents.web.remembered import KEPT_S, Remembered
+from kvagents.web.remembered import KEPT_S as KEPT_S
+from kvagents.web.remembered import Remembered
 from kvnode.client import Client, KvError, Options, connect
 from kvnode.client.identity import Identity
 
@@ -30,6 +31,8 @@ AUTHOR: Final = "web"
 COOKIE: Final = "kvnode"
 CHECK_S: Final = 1.0
 """How often open streams are checked against a cluster that may have been secured."""
+IDLE_S: Final = 600.0
+"""A session that is unused for this long gives up its connection. The next request opens another."""
 RECONNECT_S: Final = 2.0
 """How long a request waits for an unreachable node."""
 POLL_S: Final = 0.05
@@ -116,6 +119,8 @@ class Visitors:
         self._sessions: Final[dict[bytes, Visitor]] = {}
         self._pending: Final[dict[tuple[str, str], _Login]] = {}
         """Logins in progress, by address and user."""
+        self._supervised = 0
+        self._needed = anyio.Event()
 
     @property
     def needs_login(self) -> bool:
@@ -132,15 +137,30 @@ class Visitors:
         if self.streams >= MAX_STREAMS:
             raise Problem("limit", f"the limit of {MAX_STREAMS} streams has been reached")
 
+    @contextmanager
+    def supervising(self) -> Iterator[None]:
+        """Keep :meth:`run` awake while a stream is being opened or is open."""
+        self._supervised += 1
+        self._needed.set()
+        try:
+            yield
+        finally:
+            self._supervised -= 1
+
     async def run(self) -> None:
-        """End unused sessions, and anonymous streams once the cluster is secured. Runs until cancelled."""
+        """Close unused sessions, and anonymous streams once the cluster is secured. Sleeps while there are none."""
         while True:
-            await anyio.sleep(CHECK_S)
+            if self._shared.streams or (self._supervised and not self.needs_login):
+                await anyio.sleep(CHECK_S)
+            else:
+                with anyio.move_on_after(IDLE_S if self._sessions else None):
+                    await self._needed.wait()
+                self._needed = anyio.Event()
             if self._shared.streams:
                 with suppress(Problem, KvError):
                     await self._check_secured()
             for visitor in self._sessions.values():
-                if not visitor.streams and anyio.current_time() - visitor.used > KEPT_S:
+                if not visitor.streams and anyio.current_time() - visitor.used > IDLE_S:
                     visitor.end()
 
     async def close(self) -> None:
@@ -245,6 +265,7 @@ class Visitors:
                 if key not in self._sessions:  # else the same token has just logged in from another address
                     self._make_room()
                 finish(self._sessions.setdefault(key, visitor))
+                self._needed.set()
                 try:
                     if self._sessions[key] is visitor:
                         await _until_refused(kv)

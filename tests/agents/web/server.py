@@ -110,7 +110,7 @@ class WebProcess:
 @contextmanager
 def demo_house() -> Iterator[str]:
     """Run ``kv demo --web`` and yield its address."""
-    command = [sys.executable, "-m", "kvnode", "demo", "--web", "--limit", "150"]
+    command = [sys.executable, "-m", "kvnode", "demo", "--web", "--limit", "800"]
     with subprocess.Popen(command, stdout=subprocess.PIPE, env=environment(), text=True) as demo:
         try:
             yield next(line.strip() for line in demo.stdout if line.strip().startswith("http://"))

@@ -19,10 +19,20 @@ from tests.agents.web.adopted import ADOPTED, STATUS, sensor
 from tests.agents.web.house import HOUSE, button, fill
 from tests.agents.web.openapi import validate
 from tests.agents.web.server import WebProcess, demo_house
+from tests.agents.web.test_german import GERMAN
 from tests.agents.web.users import Admin, at_node
 from tests.support.browser import expect, new_tab
 
-pytestmark = [pytest.mark.integration, pytest.mark.proof, pytest.mark.needs("chromium"), pytest.mark.timeout(400)]
+pytestmark = [pytest.mark.integration, pytest.mark.proof, pytest.mark.needs("chromium"), pytest.mark.timeout(900)]
+
+JSON = {"Content-Type": "application/json"}
+TEXTS = """() => {
+  const [texts, walker] = [[], document.createTreeWalker(document.body, NodeFilter.SHOW_TEXT)];
+  while (walker.nextNode()) texts.push(walker.currentNode.data.trim());
+  return texts;
+}"""
+NAMES = {"Heating", "Heater", "Mode", "Energy", "Battery", "Rules", "target", "outside", "room", "supply"}
+"""The demo's own names for its rooms and values, which are not translated."""
 
 
 @pytest.fixture
@@ -44,6 +54,7 @@ def test_the_demo_house_works_on_every_page(chromium):
     with demo_house() as url, new_tab(chromium, url) as tab:
         page = tab.open()
         expect(page.locator(".tile", has_text="Blind")).to_contain_text("40")
+        expect(page.get_by_text("no value")).to_have_count(0)
         tab.check("demo-rooms")
         hero = tab.open("#/value/home.kitchen.light").locator(".hero")
         button(hero, "Keep for 2 hours").click()
@@ -58,7 +69,14 @@ def test_the_demo_house_works_on_every_page(chromium):
         button(hero, "Back to automatic").click()
         expect(hero).not_to_contain_text("Held by")
         expect(page.get_by_text("Returned to automatic by").first).to_be_visible()
+        page.request.put(f"{url}api/v1/entries/home.garden.storm", data="true", headers=JSON)
+        expect(tab.open("#/value/home.living_room.blind.position").locator(".hero")).to_contain_text("Held for safety")
+        expect(page.get_by_role("link", name="Rule storm")).to_be_visible()
+        expect(page.get_by_text("Kept at 100 % by the rule storm")).to_be_visible()
+        tab.check("demo-safety")
         car = tab.open("#/energy").get_by_role("region", name="car")
+        expect(car).to_contain_text("plugged in")
+        expect(page.locator("main")).not_to_contain_text("unknown")
         button(car, "Fast").click()
         car.get_by_label("Charge limit").fill("80")
         car.get_by_label("Departure", exact=True).fill("06:30")
@@ -78,9 +96,20 @@ def test_the_demo_house_works_on_every_page(chromium):
         tab.check("demo-arrange")
         shows = {"value/home.heating.power": "canvas", "tree": ".row", "inbox": ".version", "nodes": "td"}
         plug_ins = {"energy": ".flow", "heat": ".summary", "inv": ".host", "rules": "article"}
-        for address, selector in (shows | plug_ins | {"agents": ".list button", "setup": ".tag.bad"}).items():
+        for address, selector in (shows | plug_ins | {"agents": ".log li", "setup": ".item button"}).items():
             expect(tab.open(f"#/{address}").locator(selector).first).to_be_visible()
             tab.check(f"demo-{address.partition('/')[0]}")
+        english = set()
+        with new_tab(chromium, url, locale="de-DE") as german:
+            for address, selector in (
+                {"": ".line"} | shows | plug_ins | {"agents": ".log li", "setup": ".tag"}
+            ).items():
+                expect(german.open(f"#/{address}").locator(selector).first).to_be_visible()
+                shown = set(german.page.evaluate(TEXTS))
+                english |= {text for text in shown if GERMAN.get(text, text) != text}
+                if address in ("", "energy", "rules", "heat"):
+                    german.check(f"german-{address or 'rooms'}")
+        assert english - NAMES == set()
 
 
 def test_a_user_logs_in_and_gets_only_the_controls_they_may_use(tab, node):
@@ -107,24 +136,24 @@ def test_a_user_logs_in_and_gets_only_the_controls_they_may_use(tab, node):
     expect(page.locator("h1")).to_have_text("Log in")
 
 
-def test_an_invited_family_member_gets_only_what_she_can_use(chromium, node, web):
+def test_an_invited_family_member_gets_only_what_she_can_use(chromium, node, web, tmp_path):
     web.write(ADOPTED | {"agent.rules.house.hall": {"at": "07:00", "do": {"home.target": 21}}})
     admin = Admin(node)
-    owner = admin.add("owner", operator=True)
-    token = admin.add("eva", [[["home.#"], [], mode] for mode in ("read", "write")])
-    with new_tab(chromium, web.url) as tab:
+    owner, key = admin.add("owner", operator=True), admin.save_key(tmp_path)
+    with WebProcess(node.address, "--admin-key", str(key), folder=key.parent) as own, new_tab(chromium, own.url) as tab:
         page = tab.open(f"#login=owner:{owner}")
         page.get_by_role("link", name="Set up").click()
-        button(page, "Invite eva").click()
-        page.get_by_label("Token").fill(token)
-        with page.expect_request("**/qr-code") as request:
+        button(page, "Invite someone").click()
+        page.get_by_label("Name").fill("Eva")
+        page.get_by_label("Address of this page").fill(web.url)
+        with page.expect_response("**/invitations") as response:
             page.keyboard.press("Enter")
         expect(page.get_by_role("img", name="QR code")).to_be_visible()
         tab.check("invitation")
-        link = request.value.post_data_json["text"]
+        link = response.value.json()["link"]
     with new_tab(chromium, web.url) as tab:
         page = tab.open(link.removeprefix(web.url))
-        assert token not in page.url
+        assert "login" not in page.url
         expect(page.locator(".nav a")).to_have_text(["Home", "Energy"])
         expect(page.locator(".tile", has_text="Ceiling lamp").get_by_role("switch")).to_be_checked()
         tab.check("family")

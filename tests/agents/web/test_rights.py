@@ -46,6 +46,9 @@ ATTEMPTS = {
     ("GET", "/why/{path:.*}"): (None, 403),
     ("GET", "/totals/{path:.*}"): (None, 403),
     ("GET", "/drift"): (None, 200),
+    ("GET", "/uses/{path:.*}"): (None, 200),
+    ("GET", "/log/{path:.*}"): (None, 403),
+    ("POST", "/invitations"): ({"user": "eva", "url": "https://attic/"}, 403),
     ("GET", "/users"): (None, 403),
     ("POST", "/qr-code"): ({"text": "a"}, 403),
     ("POST", "/calls/{path:.*}"): ({}, 404),
@@ -80,6 +83,38 @@ def test_every_route_needs_a_login_and_keeps_to_its_rights(node, web, family, me
         assert answer.status == status
         assert str(SECRET) not in str(answer.data)
         assert at_node(node, lambda kv: kv.get(HIDDEN)).value == SECRET
+
+
+def test_an_invitation_makes_a_family_member_with_a_token_for_each_phone(
+    node, web, admin, family, kv_here, tmp_path, monkeypatch
+):
+    operator, key = admin.bearer("host", operator=True), admin.save_key(tmp_path)
+    guest, asked = admin.bearer("guest"), {"user": "mia", "url": "https://attic:27580/#/setup"}
+    assert "--admin-key" in web.ask("POST", "invitations", asked, operator).data["detail"]
+    with WebProcess(node.address, "--admin-key", str(key), folder=tmp_path) as inviting:
+        assert inviting.ask("POST", "invitations", asked, guest).status == 403
+        assert inviting.ask("POST", "invitations", asked | {"user": "a.b"}, operator).status == 400
+        first = inviting.ask("POST", "invitations", asked, operator).data
+    monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path))
+    done = kv_here("--node", node.address, "--format", "json", "web", "invite", "mia", "--url", asked["url"])
+    assert (done.code, done.err) == (0, "")
+    second = done.json
+    assert (first["login"], second["login"]) == ("phone", "phone-2")
+    for made in (first, second):
+        login = {"Authorization": "Bearer " + made["link"].removeprefix("https://attic:27580/#login=")}
+        assert web.ask("GET", "entries/home.lamp", headers=login).status == 200
+        assert web.ask("GET", "entries/agent.onewire.x", headers=login).status == 403
+
+
+def test_the_first_view_has_only_what_the_visitor_may_read(web, admin, family):
+    source = {"agent": "bus/house", "config": {"$path": "agent.bus.house"}}
+    writes = [{"path": f"@.sources.{path}", "value": source} for path in ("home.lamp", HIDDEN)]
+    builder = admin.bearer("builder", operator=True)
+    assert web.ask("POST", "batch", {"writes": writes}, builder).status == 200
+    assert web.ask("GET", "first-view").data == {"rows": []}
+    rows = web.ask("GET", "first-view", headers=family).data["rows"]
+    assert [row["path"] for row in rows] == ["@.sources.home.lamp", "home.lamp"]
+    web.ask("DELETE", "entries/@.sources.home.lamp", headers=builder)
 
 
 def test_a_user_writes_in_their_own_name(node, web, family):

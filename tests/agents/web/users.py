@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
+from pathlib import Path
 from typing import Any
 
 from anyio.from_thread import start_blocking_portal
 
 from kvnode.client import Client, connect
+from kvnode.security.identity import Identity
 from kvnode.security.logins import new_token
 from kvnode.security.statements import GRANT, LOGIN, USER
 from kvnode.testing.processes import NodeProcess
@@ -38,6 +40,10 @@ class Admin:
         self._time += 1
         self._trust.sign(ADMIN_KEY, kind, name, value, self._time)
         assert at_node(self._node, lambda kv: kv.trust.put(self._trust)) == []
+
+    def save_key(self, folder: Path) -> Path:
+        """Put the admin key where ``kv`` looks for it if `folder` is ``$XDG_CONFIG_HOME``, and return that place."""
+        return Identity.create(folder / "kvnode/admin", ADMIN_KEY, self._trust).folder
 
     def add(self, name: str, rules: Any = FAMILY, **attributes: Any) -> str:
         """Add a user and return their token."""

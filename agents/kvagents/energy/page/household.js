@@ -13,7 +13,7 @@ const MOST_CONSUMERS = 8;
 
 /** @type {(kv: Kv, amount: number, currency: any) => string} */
 export const money = ({ locale, values }, amount, currency) =>
-  /^[A-Za-z]{3}$/.test(currency ?? "") ? amount.toLocaleString(locale, { style: "currency", currency }) : `${values.number(amount, 2)} ${currency ?? ""}`;
+  /^[A-Za-z]{3}$/.test(currency ?? "") ? amount.toLocaleString(locale, { style: "currency", currency, signDisplay: "negative" }) : `${values.number(amount, 2)} ${currency ?? ""}`.trim();
 
 /**
  * @param {Kv} kv
@@ -63,7 +63,7 @@ export function accountsTable(kv, periods) {
   if (!names.length) return nothing;
   const cell = (/** @type {Entry | undefined} */ period, /** @type {string} */ name, account = period?.accounts?.[name]) => {
     if (typeof account?.energy !== "number") return html`<td class="number">–</td>`;
-    const hasShare = account.solar > 0 && (name === "house" || name.startsWith("car."));
+    const hasShare = account.solar > 0 && account.energy >= 0.05 && (name === "house" || name.startsWith("car."));
     return html`<td class="number"><b>${values.number(account.energy, 1)} kWh</b>
       ${account.cost ? html`<br />${money(kv, account.cost, period.currency)}` : nothing}
       ${hasShare ? html`<br /><span class="quiet small">${t("{share} % solar", { share: values.number((100 * account.solar) / account.energy, 0) })}</span>` : nothing}

@@ -3,7 +3,7 @@
 import { House, partOf } from "../../devices.js"; // web/static; this file is served below pages/NAME
 import { Follower } from "../../follower.js";
 import { IDLE_W, flow, power } from "./flow.js";
-import { PRICE, accountsTable, carCard, isGridMeter, meterView } from "./household.js";
+import { PRICE, accountsTable, carCard, isGridMeter, meterView, money } from "./household.js";
 
 const MODES = { auto: "Follow plan", self: "Self-consumption", charge: "Charge", hold: "Hold", sell: "Sell" };
 const ACTIONS = { charge: "Charge from the grid", sell: "Sell from the battery", hold: "Hold the charge", feed: "Feed in first" };
@@ -19,14 +19,15 @@ const ms = (/** @type {any} */ time) => Date.parse(time?.$time ?? time);
 /**
  * The stretches in which the plan leaves self-consumption or runs a consumer.
  * @param {Entry[]} slots
+ * @param {import("../../web/static/kvnode.js").Kv["t"]} t
  */
-function stretches(slots) {
+function stretches(slots, t) {
   /** @type {{text: string, start: number, end: number}[]} */
   const found = [];
   for (const { action, grid, loads, step, start: time } of slots) {
-    const texts = Object.keys(loads).filter((name) => loads[name] > 0).map((name) => `Run ${name}`);
+    const texts = Object.keys(loads).filter((name) => loads[name] > 0).map((name) => t("Run {name}", { name }));
     const changesNothing = (action === "hold" && grid <= 0) || (action === "feed" && grid >= 0);
-    if (action in ACTIONS && !changesNothing) texts.push(/** @type {Entry} */ (ACTIONS)[action]);
+    if (action in ACTIONS && !changesNothing) texts.push(t(/** @type {Entry} */ (ACTIONS)[action]));
     const start = ms(time);
     for (const text of texts) {
       const open = found.find((one) => one.text === text && one.end === start);
@@ -105,14 +106,14 @@ export default function energy(kv) {
   function reason([name, part]) {
     const tone = part.state === "blocked" ? "bad" : part.state === "released" ? "warn" : "good";
     const row = (/** @type {Entry} */ rule) => html`<tr class=${rule.rule === part.rule ? "decides" : ""}>
-      <td>${rule.rule}${rule.rule === part.rule ? " (decides)" : ""}</td>
-      <td>${rule.low ?? "any"} to ${rule.high ?? "any"}</td>
-      <td>${rule.from ? `${rule.from}, ${rule.age} s old` : ""}</td>
+      <td>${rule.rule}${rule.rule === part.rule ? ` (${t("decides")})` : ""}</td>
+      <td>${t("{low} to {high}", { low: rule.low ?? t("any"), high: rule.high ?? t("any") })}</td>
+      <td>${rule.from ? `${rule.from}, ${t("{age} old", { age: `${rule.age} s` })}` : ""}</td>
     </tr>`;
-    return html`<p><strong>${name}</strong> <span class="tag ${tone}">${part.state}</span> ${part.reason}</p>
+    return html`<p><strong>${name}</strong> <span class="tag ${tone}">${t(part.state)}</span> ${part.reason}</p>
       ${part.rules
-        ? html`<details><summary>Rules for ${name}</summary><table>
-            <thead><tr><th>Rule</th><th>Allows (W)</th><th>Input</th></tr></thead>
+        ? html`<details><summary>${t("Rules for {name}", { name })}</summary><table>
+            <thead><tr><th>${t("Rule")}</th><th>${t("Allows (W)")}</th><th>${t("Input")}</th></tr></thead>
             <tbody>${part.rules.map(row)}</tbody>
           </table></details>`
         : nothing}`;
@@ -132,17 +133,17 @@ export default function energy(kv) {
     </figure>`;
   }
 
-  /** @param {Entry | undefined} plan */
-  function outlook(plan) {
+  /** @param {Entry | undefined} plan @param {string | undefined} currency */
+  function outlook(plan, currency) {
     if (!plan?.slots?.length) return html`<p>${t("There is no plan, so the site runs on self-consumption. The schedule agent makes plans.")}</p>`;
     const { slots } = plan;
     return html`${ms(plan.until) < live.now() ? html`<p class="notice">${t("This plan has expired and is not followed.")}</p>` : nothing}
-      ${Object.entries(plan.breaches ?? {}).map(([name, energy]) => html`<p class="notice">${name} misses ${energy} kWh</p>`)}
-      <p>${t("The next two days cost {cost}, against {other} with self-consumption alone.", { cost: price(plan.cost), other: price(plan.cost_self) })}</p>
+      ${Object.entries(plan.breaches ?? {}).map(([name, energy]) => html`<p class="notice">${t("{name} misses {energy} kWh", { name, energy: values.number(energy, null) })}</p>`)}
+      <p>${t("The next two days cost {cost}, against {other} with self-consumption alone.", { cost: money(kv, plan.cost, currency), other: money(kv, plan.cost_self, currency) })}</p>
       ${strip(slots, "buy", "Price per kWh", price)} ${strip(slots, "pv", "Solar", kw)} ${strip(slots, "load", "House", kw)}
       ${strip(slots, "soc", "Battery", (soc) => `${Math.round(soc)} %`)}
       <div class="axis quiet small">${[0, 1, 2, 3].map((part) => html`<span>${clock(ms(slots[0].start) + (part * SPAN_MS) / 4)}</span>`)}</div>
-      <ul>${stretches(slots).map(({ text, start, end }) => html`<li>${t(text)} <span class="quiet">${clock(start)} – ${clock(end)}</span></li>`)}</ul>`;
+      <ul>${stretches(slots, t).map(({ text, start, end }) => html`<li>${text} <span class="quiet">${clock(start)} – ${clock(end)}</span></li>`)}</ul>`;
   }
 
   /** @type {(site: {name: string, dest: string}, at: number, all: unknown[]) => any} */
@@ -153,7 +154,7 @@ export default function energy(kv) {
       ${isLive ? html`${flows(why)}${carsOf(why).map(([name, part]) => carCard(kv, name, part))}` : html`<p class="notice">${t("No decision in the last 30 seconds. Check that the ems agent is running.")}</p>`}
       ${accountsTable(kv, ["today", "this_month"].map((period) => state.whole(`${dest}.accounts.${period}`)))}
       ${isLive ? html`<section class="card"><h2>${t("Why")}</h2>${Object.entries(why.parts).map(reason)}${modes(dest)}</section>` : nothing}
-      <section class="card"><h2>${t("Plan")}</h2>${outlook(state.whole(`${dest}.plan`))}</section>`;
+      <section class="card"><h2>${t("Plan")}</h2>${outlook(state.whole(`${dest}.plan`), why?.currency)}</section>`;
   }
 
   function withoutSite() {

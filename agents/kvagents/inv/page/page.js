@@ -12,7 +12,7 @@ const MAX_ROWS = 200;
 
 /** @param {import("../../web/static/kvnode.js").Kv} kv */
 export default function inv(kv) {
-  const { live, changed, html, svg, nothing, parts, paths } = kv;
+  const { live, changed, html, svg, nothing, parts, paths, t } = kv;
   /** @type {ReturnType<typeof live.watch> | null} */
   let watch = null;
   let filter = "";
@@ -48,7 +48,7 @@ export default function inv(kv) {
         <thead><tr>${headings.map((heading) => html`<th scope="col">${heading}</th>`)}</tr></thead>
         <tbody>${items.slice(0, MAX_ROWS).map((item) => html`<tr>${cells(item).map((cell) => html`<td>${cell}</td>`)}</tr>`)}</tbody>
       </table></div>
-      ${items.length > MAX_ROWS ? html`<p class="quiet">Showing ${MAX_ROWS} of ${items.length}</p>` : nothing}`;
+      ${items.length > MAX_ROWS ? html`<p class="quiet">${t("Showing {count} of {all}", { count: MAX_ROWS, all: items.length })}</p>` : nothing}`;
   /** @type {typeof table} */
   const card = (title, headings, items, cells) =>
     items.length ? html`<section class="card"><h2>${title}</h2>${table(title, headings, items, cells)}</section>` : nothing;
@@ -78,22 +78,22 @@ export default function inv(kv) {
 
   /** @type {(layout: Layout, chosen?: Host) => any} */
   function drawDiagram({ places, links, rows, columns }, chosen) {
-    if (!places.length) return html`<p class="notice">Record cables with <code>kv inv link</code> to see a diagram.</p>`;
+    if (!places.length) return html`<p class="notice">${t("To see a diagram, record the cables with")} <code>kv inv link</code></p>`;
     const [width, height] = [(columns - 1) * COLUMN + WIDTH + 48, rows * ROW];
-    return html`<section class="card"><h2>Cabling</h2>
+    return html`<section class="card"><h2>${t("Cabling")}</h2>
       <div class="scroll diagram">
-        <svg role="group" aria-label="Diagram" width=${width} height=${height} viewBox="${-MARGIN} ${-MARGIN} ${width} ${height}">
+        <svg role="group" aria-label=${t("Diagram")} width=${width} height=${height} viewBox="${-MARGIN} ${-MARGIN} ${width} ${height}">
           ${links.map((one) => drawLink(one, chosen))}${places.map((one) => drawHost(one, chosen))}
         </svg>
       </div>
-      <p class="quiet small">Thick lines carry tagged VLANs. Dashed lines close a loop. A dot marks a host that an agent sees.</p>
+      <p class="quiet small">${t("Thick lines carry tagged VLANs. Dashed lines close a loop. A dot marks a host that an agent sees.")}</p>
     </section>`;
   }
 
   const drawDetails = (/** @type {Host} */ host) =>
     html`<section class="card" id="inv-details"><h2>${host.name}</h2>
       <p class="quiet">${[host.value.area, host.value.description, host.value.aliases].map(text).filter(Boolean).join(" · ")}</p>
-      ${table("Ports", ["Port", "Addresses", "MAC", "Leads to", "Untagged", "Tagged"], sorted(host.ports), (port) => [
+      ${table(t("Ports"), [t("Port"), t("Addresses"), "MAC", t("Leads to"), t("Untagged"), t("Tagged")], sorted(host.ports), (port) => [
         port.name,
         text(port.addresses),
         text(port.value.mac),
@@ -121,29 +121,29 @@ export default function inv(kv) {
       const { network, layout } = current();
       const chosen = network.hosts.find((host) => host.name === rest);
       const found = network.hosts.filter(matches);
-      const hint = html`<p>Add some with <code>kv inv host add</code> or <code>kv inv import</code>.</p>`;
+      const hint = html`<p>${t("These commands add some:")} <code>kv inv host add</code>, <code>kv inv import</code></p>`;
       return html`<div class="stack">
         <div class="page-head">
-          <h1>Network</h1>
-          <input type="search" aria-label="Find hosts" placeholder="Name, address or MAC" .value=${filter}
+          <h1>${t("Network")}</h1>
+          <input type="search" aria-label=${t("Find hosts")} placeholder=${t("Name, address or MAC")} .value=${filter}
             @input=${(/** @type {any} */ event) => ((filter = event.target.value), changed())} />
         </div>
         ${network.conflicts.slice(0, 10).map(
-          (path) => html`<p class="notice"><span><a href=${parts.href(path)}>${path}</a> was written on two nodes at once. Run <code>kv inv check</code>.</span></p>`,
+          (path) => html`<p class="notice"><span><a href=${parts.href(path)}>${path}</a> ${t("was written on two nodes at once. Run")} <code>kv inv check</code>.</span></p>`,
         )}
-        ${watch?.isComplete && !network.hosts.length ? html`<section class="card">${parts.empty("inv", "No hosts yet", hint)}</section>` : nothing}
+        ${watch?.isComplete && !network.hosts.length ? html`<section class="card">${parts.empty("inv", t("No hosts yet"), hint)}</section>` : nothing}
         ${network.hosts.length ? drawDiagram(layout, chosen) : nothing}
         ${chosen ? drawDetails(chosen) : nothing}
-        ${filter ? html`<p class="quiet" role="status">Found ${found.length} of ${network.hosts.length}</p>` : nothing}
-        ${card("Hosts", ["Host", "Addresses", "Area", "Groups"], found, (host) => [
-          html`${link(host)} ${host.isSeen ? html`<span class="tag good">seen</span>` : nothing}`,
+        ${filter ? html`<p class="quiet" role="status">${t("Found {count} of {all}", { count: found.length, all: network.hosts.length })}</p>` : nothing}
+        ${card(t("Hosts"), [t("Host"), t("Addresses"), t("Area"), t("Groups")], found, (host) => [
+          html`${link(host)} ${host.isSeen ? html`<span class="tag good">${t("seen")}</span>` : nothing}`,
           ...[host.addresses, host.value.area, host.value.groups].map(text),
         ])}
-        ${card("Nets", ["Net", "Prefixes", "VLAN", "DHCP pool", "Assigned"], network.nets, ({ row, name, value, assigned }) => [
+        ${card(t("Nets"), [t("Net"), t("Prefixes"), "VLAN", t("DHCP pool"), t("Assigned")], network.nets, ({ row, name, value, assigned }) => [
           html`<a href=${parts.href(row.path)}>${name}</a>`,
           ...[value.prefixes, value.vlan, listOf(value.dhcp).map(text).join("–"), assigned].map(text),
         ])}
-        ${card("Unknown devices", ["MAC", "Address", "Name", "Seen by"], network.unknown, ({ name, value }) =>
+        ${card(t("Unknown devices"), ["MAC", t("Address"), t("Name"), t("Seen by")], network.unknown, ({ name, value }) =>
           [name, value.address, value.name, value.by].map(text),
         )}
       </div>`;

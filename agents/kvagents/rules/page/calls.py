@@ -17,6 +17,7 @@ from kvagents.rules.importing import config_in_tree
 from kvagents.rules.overview import RULES
 from kvagents.rules.replay import Replay
 from kvnode.client import Client
+from kvnode.core.path import Path, PathError
 from kvnode.data.clock import SYSTEM
 
 WEEK: Final = timedelta(days=7)
@@ -24,18 +25,23 @@ MAX_LINES: Final = 50
 
 
 async def replay(client: Client, arguments: dict[str, Any]) -> dict[str, Any]:
-    """Check the new rule `entry`, and return what it would have done in the last week. Raises Failed."""
-    agent, name, entry = (arguments.get(key) for key in ("agent", "name", "entry"))
-    if not (isinstance(agent, str) and isinstance(name, str) and isinstance(entry, dict)):
-        raise Failed("bad_request", "agent and name must be strings, and entry a rule")
-    path = RULES / (agent, name)
+    """Check the rule `entry` at `path`, and return what it would have done in the last week. Raises Failed."""
+    entry = arguments.get("entry")
+    try:
+        path = Path.parse(str(arguments.get("path", "")))
+    except PathError as error:
+        raise Failed("bad_request", str(error)) from None
+    if not (isinstance(entry, dict) and path.is_below(RULES) and len(path) > len(RULES) + 1):
+        raise Failed("bad_request", "path must be that of a rule, and entry its attributes")
+    agent = str(path[len(RULES)])
+    running = {key: value for key, value in entry.items() if key != "paused"} | {"enabled": True}
     old, sources = await config_in_tree(client, agent)
-    plan = read_plan(Config(RULES / (agent,), merged(old, {path: entry}), sources))
+    plan = read_plan(Config(RULES / (agent,), merged(old, {path: running}), sources))
     for problem in plan.problems:
         if path.is_below(problem.path):
             raise Failed(problem.code, problem.message)
     if path not in plan.bindings:
-        raise Failed("bad_request", "the rule is empty or disabled")
+        raise Failed("bad_request", "the rule is empty")
     end = SYSTEM.now()
     run = Replay([plan.bindings[path]], end - WEEK)
     async with aclosing(Past(client).changes(run.patterns, end - WEEK, end)) as changes:

@@ -1,8 +1,8 @@
-// All rules, each as a sentence, with its state, its last runs, and a button to pause it.
+// All rules, each as a sentence, with its state, its last runs, and buttons to pause and edit it.
 
-import { House, labelOf } from "../../devices.js"; // web/static; this file is served below pages/NAME
+import { House, byName, labelOf } from "../../devices.js"; // web/static; this file is served below pages/NAME
 import { Follower } from "../../follower.js";
-import { recipeForm } from "./recipes.js";
+import { ruleForm } from "./form.js";
 import { explain } from "./sentences.js";
 
 /** @typedef {import("../../web/static/live.js").Row} Row */
@@ -23,10 +23,10 @@ export default function rules(kv) {
   let filter = "";
   /** The rules whose traces are open. */
   const traced = new Set();
-  const inputs = new Follower();
+  const [inputs, large] = [new Follower(), new Follower()];
   let house = null;
   let known = { devices: null, points: new Map() };
-  /** Draws the form for a new rule, while it is open. */
+  /** The open form. `path` is that of the rule that it changes. @type {{path?: string, draw: () => any} | null} */
   let form = null;
 
   /** The points of the house, by path, with names for sentences and lists. */
@@ -38,7 +38,7 @@ export default function rules(kv) {
         return [part.path, { kind: part.kind, name: name.join(" "), isOutput: !part.source || !!part.source.set }];
       }),
     );
-    known = { devices: house.devices, points: new Map(found.sort(([, a], [, b]) => a.name.localeCompare(b.name))) };
+    known = { devices: house.devices, points: new Map(found.sort(([, a], [, b]) => byName(a.name, b.name))) };
     return known.points;
   }
 
@@ -48,9 +48,11 @@ export default function rules(kv) {
     return paths.split([...watch.rows.keys()].find((path) => path.startsWith(PREFIX)) ?? "")[2] ?? paths.split(running ?? "")[4] ?? "house";
   }
 
-  function create() {
-    form = recipeForm(kv, agentName(), watch.rows, points, () => ((form = null), changed()));
-    kv.focusSoon("#recipe");
+  /** Open the form for a rule, or for a new one. */
+  function edit({ row, base } = {}) {
+    const agent = row ? paths.split(row.path)[2] : agentName();
+    form = { path: row?.path, draw: ruleForm(kv, { agent, rules: watch.rows, points, row, base, close: () => ((form = null), changed()) }) };
+    kv.focusSoon(".rule-form :is(select, input)");
   }
 
   /** @type {(value: any) => string} */
@@ -64,7 +66,7 @@ export default function rules(kv) {
   /** @param {Row} row */
   function describe(row) {
     const name = row.path.slice(PREFIX.length);
-    const state = live.get(`@.rules.${name}`)?.value;
+    const state = large.whole(`@.rules.${name}`) ?? live.get(`@.rules.${name}`)?.value;
     /** The rule and the entries above it, from which it inherits. */
     const chain = [];
     for (let path = row.path; path.startsWith(PREFIX); path = paths.parent(path) ?? "") chain.push(path.slice(PREFIX.length));
@@ -76,10 +78,10 @@ export default function rules(kv) {
     else if (Date.parse(text(row.value.paused)) > live.now()) word = "paused";
     else if (live.house.isComplete && values.stateOf(status, live.now()) !== "running") word = "not running";
     else if (error) word = "error";
-    else if (!state) word = "new";
+    else if (!state && !row.value.compute) word = "new";
     const base = chain.map((one) => live.get(PREFIX + one)?.value?.in).find(Boolean);
-    const said = explain(kv, { in: base, ...row.value }, (path) => points().get(path)?.name);
-    return { row, name, word, said, problem: error?.message, runs: Array.isArray(state?.runs) ? state.runs : [] };
+    const said = explain(kv, { in: base, ...row.value }, (path) => points().get(path));
+    return { row, base, name, word, said, problem: error?.message, runs: Array.isArray(state?.runs) ? state.runs : [] };
   }
 
   /** @param {Row} row */
@@ -103,15 +105,16 @@ export default function rules(kv) {
   };
 
   /** @param {string} path a path, or a group such as `any home.people.+` */
-  const link = (path) => (path.includes(" ") ? path : html`<a href=${parts.href(path)}>${path}</a>`);
+  const link = (path) => (path.includes(" ") ? path : html`<a href=${parts.href(path)}>${points().get(path)?.name ?? path}</a>`);
+  const valueAt = (/** @type {string} */ path, /** @type {any} */ value) => (typeof value === "object" ? text(value) : values.withUnit({ path, value }, values.about(path)));
 
   /** @param {any} run */
   function drawRun(run) {
     return html`<li class="small">
       <p><strong>${values.when(values.plain(run.time))}</strong> ${run.did === "else" ? t("ended") : t("ran")}: ${run.why}</p>
-      ${Object.values(run.inputs ?? {}).map((one) => html`<p class="quiet">${link(one.of)} ${t("was {value}", { value: one.trouble ?? text(one.value) })}</p>`)}
-      ${Object.entries(run.wrote ?? {}).map(([path, value]) => html`<p>set ${link(path)} to ${text(value)}</p>`)}
-      ${Object.entries(run.sent ?? {}).map(([path, value]) => html`<p>sent to ${path}: ${text(value)}</p>`)}
+      ${Object.values(run.inputs ?? {}).map((one) => html`<p class="quiet">${link(one.of)} ${t("was {value}", { value: one.trouble ?? valueAt(one.of, one.value) })}</p>`)}
+      ${Object.entries(run.wrote ?? {}).map(([path, value]) => html`<p>${link(path)} ${t("was set to {value}", { value: valueAt(path, value) })}</p>`)}
+      ${Object.entries(run.sent ?? {}).map(([path, value]) => html`<p>${t("sent to {name}: {message}", { name: path, message: text(value) })}</p>`)}
     </li>`;
   }
 
@@ -120,34 +123,45 @@ export default function rules(kv) {
     if (word === "paused") return t("Paused until {time}", { time: values.when(text(row.value.paused)) });
     if (word === "disabled") return t("It is disabled in its configuration.");
     if (word === "not running") return t("Its agent is not running. Start it with: {command}", { command: `kv agent run rules ${paths.split(name)[0]}` });
-    if (word !== "off") return "";
-    const present = said.inputs.filter((path) => live.get(path)).map((path) => `${points().get(path)?.name ?? path}: ${values.withUnit(live.get(path), values.about(path))}`);
-    return [t("It is waiting for its condition."), present.join(", ")].join(" ");
+    return word === "off" ? `${t("It is waiting for its condition.")} ${present(said.inputs.filter((path) => live.get(path)))}` : "";
+  }
+
+  /** @param {string[]} listed */
+  const present = (listed) => listed.map((path) => `${points().get(path)?.name ?? path}: ${values.withUnit(live.get(path), values.about(path))}`).join(", ");
+
+  /** @param {ReturnType<typeof describe>} rule */
+  function lastRuns({ name, said, runs }) {
+    if (said.results.length) return html`<p>${present(said.results)}</p>`;
+    if (!runs.length) return html`<p class="quiet small">${t("Has not run yet")}</p>`;
+    const toggle = (/** @type {any} */ event) => (traced[event.target.open ? "add" : "delete"](name), changed());
+    return html`<details @toggle=${toggle}>
+      <summary class="small">${t("Last run {ago}", { ago: values.ago(values.plain(runs[0].time)) })}</summary>
+      <ol class="runs">${traced.has(name) ? runs.map(drawRun) : nothing}</ol>
+    </details>`;
   }
 
   /** @param {ReturnType<typeof describe>} rule */
   function drawRule(rule) {
-    const { row, name, word, said, problem, runs } = rule;
+    const { row, name, word, said, problem } = rule;
+    if (form?.path === row.path) return form.draw();
     const title = values.title(paths.split(name));
     const isPaused = word === "paused";
     const verb = isPaused ? t("Resume") : t("Pause");
-    const toggle = (/** @type {any} */ event) => (traced[event.target.open ? "add" : "delete"](name), changed());
     return html`<article class="card" aria-label=${name}>
       <div class="rule-head">
         <h2>${title}</h2>
         <span class="tag ${TONES[word] ?? ""}">${t(word)}</span>
-        ${kv.may("write", row.path) ? html`<button aria-label="${verb} ${name}" @click=${() => (isPaused ? setPause(row) : pause(row))}>${verb}</button>` : nothing}
       </div>
       <p>${said.text}</p>
       ${reason(rule) ? html`<p class="quiet small">${reason(rule)}</p>` : nothing}
       ${problem ? html`<p class="rule-problem">${problem}</p>` : nothing}
-      ${runs.length
-        ? html`<details @toggle=${toggle}>
-            <summary class="small">${t("Last run {ago}", { ago: values.ago(values.plain(runs[0].time)) })}</summary>
-            <ol class="runs">${traced.has(name) ? runs.map(drawRun) : nothing}</ol>
-          </details>`
-        : html`<p class="quiet small">${t("Has not run yet")}</p>`}
-      ${kv.may("write", row.path) ? html`<p class="small"><a href=${parts.href(row.path)}>${t("Edit or delete")}</a></p>` : nothing}
+      <div class="rule-foot">
+        ${lastRuns(rule)}
+        ${kv.may("write", row.path)
+          ? html`<div class="actions"><button aria-label="${verb} ${name}" @click=${() => (isPaused ? setPause(row) : pause(row))}>${verb}</button>
+              <button aria-label="${t("Edit")} ${name}" @click=${() => edit(rule)}>${parts.icon("edit")}${t("Edit")}</button></div>`
+          : nothing}
+      </div>
     </article>`;
   }
 
@@ -161,15 +175,18 @@ export default function rules(kv) {
       if (watch) live.drop(watch);
       house?.close();
       inputs.follow([]);
+      large.follow([]);
       watch = house = form = null;
     },
     draw() {
-      const all = [...(watch?.rows.values() ?? [])].filter(
-        (row) => row.path.startsWith(PREFIX) && MARKS_A_RULE.some((key) => Object.hasOwn(row.value ?? {}, key)),
-      );
-      const found = all.filter((row) => !filter || `${row.path} ${text(row.value)}`.toLowerCase().includes(filter.toLowerCase()));
+      const rows = [...(watch?.rows.values() ?? [])];
+      large.follow(rows.filter((row) => row.cut).slice(0, MAX_SHOWN).map((row) => paths.pattern(row.path)));
+      const all = rows
+        .map((row) => (row.cut ? { ...row, value: large.whole(row.path) } : row))
+        .filter((row) => row.path.startsWith(PREFIX) && MARKS_A_RULE.some((key) => Object.hasOwn(row.value ?? {}, key)));
+      const found = all.filter((row) => !filter || `${row.path} ${text(row.value)} ${describe(row).said.text}`.toLowerCase().includes(filter.toLowerCase()));
       const shown = found.sort((a, b) => a.path.localeCompare(b.path)).slice(0, MAX_SHOWN).map(describe);
-      inputs.follow([...new Set(shown.flatMap((rule) => rule.said.inputs))].filter((path) => /^\w+(\.\w+)*$/.test(path)).slice(0, MAX_INPUTS));
+      inputs.follow([...new Set(shown.flatMap(({ said }) => [...said.inputs, ...said.results]))].filter((path) => /^\w+(\.\w+)*$/.test(path)).slice(0, MAX_INPUTS));
       const hint = html`<p>${t("Make one from a recipe, or import those of Home Assistant with")} <code>kv rules import FILE</code>.</p>`;
       return html`<div class="stack">
         <div class="page-head">
@@ -177,12 +194,12 @@ export default function rules(kv) {
           <input type="search" aria-label=${t("Filter rules")} placeholder=${t("Filter")} .value=${filter}
             @input=${(/** @type {any} */ event) => ((filter = event.target.value), changed())} />
           <span class="fill"></span>
-          ${!form && watch?.isComplete && kv.may("write", `${PREFIX}${agentName()}.new`) ? html`<button @click=${create}>${parts.icon("add")}${t("New rule")}</button>` : nothing}
+          ${!form && watch?.isComplete && kv.may("write", `${PREFIX}${agentName()}.new`) ? html`<button @click=${() => edit()}>${parts.icon("add")}${t("New rule")}</button>` : nothing}
         </div>
-        ${form?.() ?? nothing}
+        ${form && !shown.some((rule) => rule.row.path === form.path) ? form.draw() : nothing}
         ${watch?.isComplete && !all.length ? html`<section class="card">${parts.empty("rules", t("No rules yet"), hint)}</section>` : nothing}
         ${repeat(shown, (rule) => rule.name, drawRule)}
-        ${shown.length < all.length ? html`<p class="quiet" role="status">Showing ${shown.length} of ${all.length} rules</p>` : nothing}
+        ${shown.length < all.length ? html`<p class="quiet" role="status">${t("Showing {count} of {all}", { count: shown.length, all: all.length })}</p>` : nothing}
       </div>`;
     },
   };

@@ -2,19 +2,33 @@
 
 /** Quoted text, a name or path, or a comparison. */
 const TOKEN = /'[^']*'|"[^"]*"|(?<![\d.])[\p{L}_][\p{L}\p{N}_.]*|[<>!=]=|[<>]/gu;
-const BUILT_IN = ["value", "old", "hour", "day_of_week", "sun", "true", "false", "abs", "min", "max", "round", "in", "if", "else"];
+const NAME = String.raw`[\p{L}_][\p{L}\p{N}_.]*`;
+const OPERAND = String.raw`'[^']*'|"[^"]*"|-?[\d.]+|${NAME}`;
+/** A name, its negation or a plain comparison, standing alone between connectives. Otherwise a token. */
+const CLAUSE = new RegExp(
+  String.raw`(?<=(?:^|\band|\bor|\bnot)[\s(]*)(?<![\p{L}\p{N}_.])(not\s+)?(?!not\b)(${NAME})(?:\s*([<>!=]=|[<>])\s*(${OPERAND}))?(?=[\s)]*(?:$|(?<=[\s)])(?:and|or)\b))|${TOKEN.source}`,
+  "gu",
+);
+const BUILT_IN = ["value", "old", "hour", "day_of_week", "sun", "true", "false", "abs", "min", "max", "round", "known", "holds", "in", "if", "else"];
+const COMPARISONS = { "<": "{a} is below {b}", ">": "{a} is above {b}", "<=": "{a} is at most {b}", ">=": "{a} is at least {b}", "==": "{a} is {b}", "!=": "{a} is not {b}" };
+const TIMES = /\b(sunrise|sunset|every|mon|tue|wed|thu|fri|sat|sun)\b/g;
+const DAYS = ["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
 
 /**
  * @param {import("../../web/static/kvnode.js").Kv} kv
  * @param {Record<string, any>} rule its entry, with the `in` that it inherits
- * @param {(path: string) => string | undefined} nameOf the name of a known point
+ * @param {(path: string) => {name: string, kind: string} | undefined} pointAt
  */
-export function explain({ t, values }, rule, nameOf) {
-  const WORDS = { "<": t("is below"), ">": t("is above"), "<=": t("is at most"), ">=": t("is at least"), "==": t("is"), "!=": t("is not"), and: t("and"), or: t("or"), not: t("not") };
-  /** The paths that its conditions read. @type {Set<string>} */
-  const inputs = new Set();
-  const given = (/** @type {string} */ key) => [rule[key]].flat().map(values.plain).join(", ");
-  const duration = (/** @type {any} */ value) => (typeof value === "number" ? `${value} s` : String(value));
+export function explain({ t, values, locale }, rule, pointAt) {
+  const WORDS = { and: t("and"), or: t("or"), not: t("not") };
+  const DAYLIGHT = { sunrise: t("sunrise"), sunset: t("sunset"), every: t("every") };
+  /** The paths that its conditions read, and those that it computes. @type {Set<string>[]} */
+  const [inputs, results] = [new Set(), new Set()];
+  const listed = (/** @type {any} */ value) => [value].flat().map(values.plain);
+  const decimals = (/** @type {string} */ text) => text.replace(/\d+\.\d+/g, (found) => values.number(Number(found), null));
+  const duration = (/** @type {any} */ value) => decimals(typeof value === "number" ? `${value} s` : String(value));
+  const weekday = (/** @type {string} */ day) => new Date(2024, 0, 1 + DAYS.indexOf(day)).toLocaleDateString(locale, { weekday: "short" });
+  const time = (/** @type {any} */ given) => String(given).replace(TIMES, (word) => DAYLIGHT[word] ?? weekday(word)).replace("..", " – ");
 
   /** @param {string} name */
   function pathOf(name) {
@@ -23,52 +37,87 @@ export function explain({ t, values }, rule, nameOf) {
     return name.includes(".") || !rule.in ? name : `${values.plain(rule.in)}.${name}`;
   }
 
-  const called = (/** @type {string} */ name) => nameOf(pathOf(name) ?? "") ?? name;
+  const pointOf = (/** @type {string} */ name) => pointAt(pathOf(name) ?? "");
+  const called = (/** @type {string} */ name) => pointOf(name)?.name ?? name;
 
-  /** @param {string} expression */
-  function inWords(expression) {
-    return expression.replace(TOKEN, (token) => {
-      if (Object.hasOwn(WORDS, token)) return WORDS[token];
-      if (/^['"]/.test(token) || BUILT_IN.includes(token)) return token;
-      if (pathOf(token)) inputs.add(pathOf(token));
-      return called(token);
-    });
+  /** @param {string} text */
+  function token(text) {
+    if (Object.hasOwn(WORDS, text)) return WORDS[text];
+    if (!/^[\p{L}_]/u.test(text) || (BUILT_IN.includes(text) && !rule.use?.[text])) return text;
+    if (pathOf(text)) inputs.add(pathOf(text));
+    return called(text);
   }
+
+  const formula = (/** @type {any} */ expression) => String(expression).replace(TOKEN, token);
+
+  /** @type {(name: string, isTrue: boolean) => string} */
+  function state(name, isTrue) {
+    const [kind, gaps] = [pointOf(name)?.kind, { name: token(name) }];
+    if (kind === "motion") return isTrue ? t("{name} detects motion", gaps) : t("{name} detects no motion", gaps);
+    const states = values.kinds[kind]?.states;
+    if (states) return t("{a} is {b}", { a: gaps.name, b: t(states[Number(isTrue)]) });
+    return isTrue ? gaps.name : `${WORDS.not} ${gaps.name}`;
+  }
+
+  const condition = (/** @type {any} */ expression) =>
+    String(expression).replace(CLAUSE, (found, not, name, sign, other) => {
+      if (!name) return token(found);
+      if (!sign) return state(name, !not);
+      const unit = /^[-\d]/.test(other) && values.about(pathOf(name) ?? "").unit;
+      const text = t(COMPARISONS[sign], { a: token(name), b: unit ? `${decimals(other)} ${unit}` : token(other) });
+      return not ? `${WORDS.not} (${text})` : text;
+    });
 
   /** @param {any} step */
   function action(step) {
     if (step === null || typeof step !== "object") return [t("wait {time}", { time: duration(step) })];
-    const shown = (/** @type {any} */ value) => (typeof value?.expr === "string" ? inWords(value.expr) : values.text({ path: "", value }));
+    const shown = (/** @type {any} */ value, path = "") => (typeof value?.expr === "string" ? formula(value.expr) : values.withUnit({ path, value }, values.about(path)));
     return Object.entries(step).flatMap(([name, value]) => {
-      if (name === "event") return Object.values(value ?? {}).map((message) => t("send “{message}”", { message: shown(message) }));
-      if (typeof value !== "boolean") return [t("set {name} to {value}", { name: called(name), value: shown(value) })];
+      if (name === "event") return Object.entries(value ?? {}).map(([path, message]) => (message === true ? t("trigger {name}", { name: called(path) }) : t("send “{message}”", { message: shown(message?.message ?? message) })));
+      const isSwitched = typeof value === "boolean" && (values.kinds[pointOf(name)?.kind]?.states?.[1] ?? "on") === "on";
+      if (!isSwitched) return [t("set {name} to {value}", { name: called(name), value: shown(value, pathOf(name)) })];
       return [value ? t("turn {name} on", { name: called(name) }) : t("turn {name} off", { name: called(name) })];
     });
   }
 
+  /** @param {any} name */
+  function trigger(name) {
+    const gaps = { name: formula(name) };
+    if (rule.match) return t("when {name} reports {fields}", { ...gaps, fields: Object.entries(rule.match).map(([key, value]) => `${key} ${values.text({ path: "", value })}`).join(", ") });
+    return pointOf(name)?.kind === "button" ? t("when {name} is pressed", gaps) : t("when {name} changes", gaps);
+  }
+
+  /** @param {[string, any]} entry */
+  function computed([name, expression]) {
+    if (pathOf(name)) results.add(pathOf(name));
+    return t("Keep {name} equal to {formula}.", { name: called(name), formula: formula(expression) });
+  }
+
   const actions = (/** @type {string} */ key) => [rule[key]].flat().flatMap(action).join(", ");
-  const clause = (/** @type {string} */ key, /** @type {() => string} */ text) => (key in rule ? [text()] : []);
+  const clause = (/** @type {string} */ key, /** @type {(one: any) => string} */ text) => (key in rule ? [listed(rule[key]).map(text).join(` ${WORDS.or} `)] : []);
   const sentence = (/** @type {string[]} */ clauses, /** @type {string} */ done) => {
     const text = `${clauses.join(", ")}${done && `: ${done}`}.`;
     return text.charAt(0).toUpperCase() + text.slice(1);
   };
 
   const start = [
-    ...clause("at", () => t("at {time}", { time: given("at") })),
-    ...clause("when", () => t("when {name} changes", { name: inWords(given("when")) })),
-    ...clause("during", () => t("during {time}", { time: given("during").replace("..", " – ") })),
-    ...clause("while", () => t("while {condition}", { condition: inWords(given("while")) })),
-    ...clause("for", () => t("for at least {time}", { time: duration(rule.for) })),
-    ...clause("if", () => t("if {condition}", { condition: inWords(given("if")) })),
+    ...clause("at", (one) => (/^every\b/.test(one) ? time(one) : /^\d/.test(one) ? t("at {time}", { time: time(one) }) : t("at {daylight}", { daylight: time(one) }))),
+    ...clause("when", trigger),
+    ...clause("during", (one) => t("during {time}", { time: time(one) })),
+    ...clause("while", (one) => t("while {condition}", { condition: condition(one) })),
+    ...clause("for", (one) => t("for at least {time}", { time: duration(one) })),
+    ...clause("if", (one) => t("if {condition}", { condition: condition(one) })),
   ];
   const end = [
-    "until" in rule ? t("once {condition}", { condition: inWords(given("until")) }) : t("when that ends"),
-    ...clause("linger", () => t("after {time}", { time: duration(rule.linger) })),
+    "until" in rule ? t("once {condition}", { condition: condition(rule.until) }) : t("when that ends"),
+    ...clause("linger", (one) => t("after {time}", { time: duration(one) })),
   ];
   const sentences = [
     ...(start.length ? [sentence(start, "do" in rule ? actions("do") : "")] : []),
-    ...Object.entries(rule.compute ?? {}).map(([name, formula]) => sentence([t("compute {name}", { name: called(name) })], inWords(String(formula)))),
-    ...clause("else", () => sentence(end, actions("else"))),
+    ...Object.entries(rule.compute ?? {}).map(computed),
+    ...("else" in rule ? [sentence(end, actions("else"))] : []),
+    ...(rule.hands ? [t("A change by hand stays for {time}.", { time: duration(rule.hands) })] : []),
+    ...(rule.level === "safety" ? [t("This is a safety rule: nobody can override it.")] : []),
   ];
-  return { text: sentences.join(" "), inputs: [...inputs] };
+  return { text: sentences.join(" "), inputs: [...inputs], results: [...results] };
 }

@@ -1,12 +1,13 @@
 // The frame around all pages: navigation, search, connection status and login.
 
 import { ask, onLoginNeeded } from "./api.js";
+import { firstView } from "./devices.js";
 import { kv } from "./kvnode.js";
 import { changed, counts, live, onFrame, poll } from "./live.js";
 import { attempt, drawQuestion, drawToasts, icon, say } from "./parts.js";
 import { split } from "./paths.js";
 import { may, session } from "./session.js";
-import { acknowledgement, kinds, loadKinds, openErrors } from "./values.js";
+import { acknowledgement, openErrors } from "./values.js";
 import { classMap, html, nothing, render } from "./vendor/lit.js";
 import { language, locale, t } from "./words.js";
 
@@ -29,6 +30,9 @@ const PAGES = [
   { name: "nodes", title: "Nodes", icon: "nodes", module: "pages/nodes.js", isOffered: () => !session.rules },
 ];
 const FIRST_BOARD = "web.board.home";
+/** A phone has room for this many tabs. If there are more, all but the everyday ones are behind "More". */
+const PHONE_TABS = 5;
+const EVERYDAY = ["", "rooms", "energy", "rules", "inbox"];
 const VALUE = { name: "value", title: "Value", icon: "tree", module: "pages/value.js" };
 const REFRESH_MS = 20_000;
 const COMPARE_MS = 120_000;
@@ -42,6 +46,7 @@ let place = { name: "", rest: "" };
 let page = null;
 let failure = "";
 let conflicts = 0;
+let showsAllTabs = false;
 /** @type {string[]} */
 let drifted = [];
 /** The pages that have something to show to a user with limited rights. @type {Set<string>} */
@@ -69,12 +74,13 @@ async function move() {
     page = null;
   }
   place = to;
+  showsAllTabs = false;
   failure = "";
   try {
-    if (!loaded.has(known.module)) loaded.set(known.module, (await import(base + known.module)).default(kv));
+    if (!loaded.has(known.module)) loaded.set(known.module, (await Promise.all([import(base + known.module), loadStyle(known.name)]))[0].default(kv));
   } catch (error) {
     page = null;
-    failure = `The page ${known.title} failed to load: ${error}`;
+    failure = t("The page {name} failed to load: {error}", { name: t(known.title), error });
     changed();
     return;
   }
@@ -87,20 +93,26 @@ async function move() {
   const main = document.querySelector("main");
   main?.scrollTo(0, 0);
   if (document.activeElement !== search()) main?.focus({ preventScroll: true });
-  requestAnimationFrame(() => {
-    const here = /** @type {HTMLElement | null} */ (document.querySelector(".nav [aria-current]"));
-    here?.parentElement?.scrollTo(here.offsetLeft - innerWidth / 2, 0);
-  });
+}
+
+/** @param {string} name of a page */
+async function loadStyle(name) {
+  if (!others.some((one) => one.name === name && one.hasStyle)) return;
+  const link = Object.assign(document.createElement("link"), { rel: "stylesheet", href: `${base}pages/${name}/page.css` });
+  await new Promise((resolve) => document.head.append(Object.assign(link, { onload: resolve, onerror: resolve })));
 }
 
 const search = () => /** @type {HTMLInputElement | null} */ (document.getElementById("search"));
 
 // -- light and dark --------------------------------------------------------------------------------------------
 
-const system = matchMedia("(prefers-color-scheme: dark)");
+const DARK = "(prefers-color-scheme: dark)";
+/** Only for its event. Chromium drops that if `matches` is read between the change and the next frame. */
+const system = matchMedia(DARK);
+const systemTheme = () => (matchMedia(DARK).matches ? "dark" : "light");
 
 function theme() {
-  return localStorage.getItem("theme") ?? (system.matches ? "dark" : "light");
+  return localStorage.getItem("theme") ?? systemTheme();
 }
 
 function showTheme() {
@@ -111,7 +123,7 @@ function showTheme() {
 
 function switchTheme() {
   const next = theme() === "dark" ? "light" : "dark";
-  if (next === (system.matches ? "dark" : "light")) localStorage.removeItem("theme");
+  if (next === systemTheme()) localStorage.removeItem("theme");
   else localStorage.setItem("theme", next);
   showTheme();
 }
@@ -123,14 +135,10 @@ function draw() {
     render(html`${login()}${drawToasts()}`, app);
     return;
   }
-  const waiting = openErrors().filter((error) => !acknowledgement(error)).length + conflicts;
   render(
     html`<div class="shell">
         <header class="top">${header()}</header>
-        <nav class="nav" aria-label=${t("Pages")}>
-          <div class="brand"><img src="${base}icon.svg" alt="" />kvnode</div>
-          ${PAGES.filter(isOffered).map((one) => link(one, one.name === "inbox" ? waiting : 0))}
-        </nav>
+        ${navigation()}
         <main tabindex="0" data-page=${place.name} class=${classMap({ whole: !!page?.isWhole, behind: !live.isCurrent && !!(live.node || live.since) })}>
           ${failure ? html`<p class="notice bad" role="alert">${failure}</p>` : nothing}
           ${live.since ? html`<p class="notice bad offline" role="alert">${t("No connection since {time}. Values may be out of date. Reconnecting …", { time: clock(live.since) })}</p>` : nothing}
@@ -177,12 +185,23 @@ function content() {
     return page?.draw(place.rest) ?? nothing;
   } catch (error) {
     console.error(error);
-    return html`<p class="notice bad" role="alert">This page cannot be shown: ${String(error)}</p>`;
+    return html`<p class="notice bad" role="alert">${t("This page cannot be shown: {error}", { error })}</p>`;
   }
 }
 
 /** @param {Date} time */
 const clock = (time) => time.toLocaleTimeString(locale, { hour: "2-digit", minute: "2-digit" });
+
+function navigation() {
+  const waiting = openErrors().filter((error) => !acknowledgement(error)).length + conflicts;
+  const tabs = PAGES.filter(isOffered);
+  const isElsewhere = place.name !== "value" && !EVERYDAY.includes(place.name);
+  return html`<nav class=${classMap({ nav: true, crowded: tabs.length > PHONE_TABS, open: showsAllTabs })} aria-label=${t("Pages")}>
+    <div class="brand"><img src="${base}icon.svg" alt="" />kvnode</div>
+    ${tabs.map((one) => link(one, one.name === "inbox" ? waiting : 0))}
+    <button class=${classMap({ more: true, here: isElsewhere })} aria-expanded=${showsAllTabs} @click=${() => ((showsAllTabs = !showsAllTabs), changed())}>${icon("more")}<span>${t("More")}</span></button>
+  </nav>`;
+}
 
 /**
  * @param {{name: string, title: string, icon: string}} one
@@ -190,7 +209,7 @@ const clock = (time) => time.toLocaleTimeString(locale, { hour: "2-digit", minut
  */
 function link(one, count) {
   const isHere = one.name === place.name || (place.name === "value" && one.name === "");
-  return html`<a href="#/${one.name}" aria-current=${isHere ? "page" : nothing}>
+  return html`<a href="#/${one.name}" class=${EVERYDAY.includes(one.name) ? "" : "rare"} aria-current=${isHere ? "page" : nothing}>
     ${icon(one.icon)}<span>${t(one.title)}</span>
     ${count ? html`<span class="badge"><span class="hidden-text">, ${t("waiting")}: </span>${count}</span>` : nothing}
   </a>`;
@@ -204,7 +223,7 @@ function header() {
       <input id="search" type="search" placeholder=${t("Search")} aria-label=${t("Search")} autocomplete="off" spellcheck="false" @input=${find} />
     </form>
     ${live.isCurrent
-      ? html`<span class="state" role="status">${live.node}<span class="wide quiet">live</span></span>`
+      ? html`<span class="state" role="status">${live.node}<span class="wide quiet">${t("live")}</span></span>`
       : since
         ? html`<span class="state away" role="status">${t("no node")}<span class="wide">${t("since {time}", { time: since })}</span></span>`
         : html`<span class="state unknown" role="status">${t("connecting")}</span>`}
@@ -262,6 +281,8 @@ async function join() {
   const [user, password] = (invitation() ?? "").split(/:(.*)/s);
   history.replaceState(null, "", "#/");
   await attempt(() => ask("session", { method: "POST", body: { user, password } }));
+  void firstView(true);
+  await look();
 }
 
 async function logOut() {
@@ -291,7 +312,6 @@ async function lookInto({ name, needs }) {
 }
 
 async function refresh() {
-  if (!Object.keys(kinds).length) await loadKinds();
   if (session.user) await look();
   if (session.rules) await Promise.all(PAGES.map(lookInto));
   conflicts = (await ask("conflicts")).rows.length;
@@ -320,16 +340,13 @@ poll(refresh, REFRESH_MS);
 poll(compareWithFiles, COMPARE_MS);
 window.addEventListener("edited", compareWithFiles);
 /** @type {any} */ (window).kvnode = { counts, live, kv };
-for (const { name, hasStyle } of others) {
-  if (hasStyle) document.head.append(Object.assign(document.createElement("link"), { rel: "stylesheet", href: `${base}pages/${name}/page.css` }));
-}
 document.documentElement.lang = language;
 showTheme();
-if (invitation()) await join();
-onFrame(draw);
 live.watch({ patterns: [FIRST_BOARD] });
 await look();
+if (invitation()) await join();
 if (!session.login) {
   live.connect();
-  void move();
+  await move();
 }
+onFrame(draw);

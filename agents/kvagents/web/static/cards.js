@@ -20,6 +20,8 @@ const SHOWN = /** @type {Record<string, string[]>} */ ({
   charger: ["power", "state", "enabled", "soc"],
 });
 const MOST_PARTS = 4;
+/** Kinds of numbers that are measured or computed, so a card does not offer to raise or lower them. */
+const MEASURED = ["temperature", "humidity", "power", "energy", "voltage", "illuminance", "co2", "battery"];
 
 /**
  * The parts on a device's card, the main one first.
@@ -97,7 +99,7 @@ export function card(device, isLoaded) {
       <a class="name" href=${href(main.path)}>${device.name}</a>
       ${note ? html`<span class="area note" title=${reason || nothing}>${note}</span>` : nothing}
     </div>
-    <div class="bottom">${hasValue ? big(row, isBlind ? { ...what, unit: `% ${t("open")}` } : what) : nothing}${isBlind || !isLoaded ? nothing : control(main.path, what)}</div>
+    <div class="bottom">${hasValue ? big(row, isBlind ? { ...what, unit: `% ${t("open")}` } : what) : nothing}${isBlind || !isLoaded || (!main.source && MEASURED.includes(main.kind)) ? nothing : control(main.path, what)}</div>
     ${isBlind ? blindButtons(device) : others.map((part) => line(device, part))}
   </li>`;
 }

@@ -3,6 +3,7 @@
 import { live } from "./live.js";
 import { plain, when } from "./values.js";
 import { html, nothing } from "./vendor/lit.js";
+import { t } from "./words.js";
 
 /** @param {any} report */
 const startOf = (report) => new Date(plain(report.from)).getTime();
@@ -19,13 +20,13 @@ export function drawCuts(most) {
   if (!reports.length) return nothing;
   reports.sort((a, b) => startOf(b) - startOf(a));
   return html`<section class="card">
-    <h2>Network cuts</h2>
+    <h2>${t("Network cuts")}</h2>
     ${reports.slice(0, most).map(
       (cut) => html`<div class="item">
         <span class="dot info"></span>
         <div>
-          <h3>${cut.there.join(", ")} cut off from ${[cut.here].flat().join(", ")} for ${length(cut.seconds)}</h3>
-          <p class="quiet small">${when(startOf(cut))} · changes on each side: ${sum(cut.wrote_there)} and ${sum(cut.wrote_here)} · conflicts: ${cut.conflicts ?? 0}</p>
+          <h3>${t("{there} cut off from {here} for {time}", { there: cut.there.join(", "), here: [cut.here].flat().join(", "), time: length(cut.seconds) })}</h3>
+          <p class="quiet small">${when(startOf(cut))} · ${t("changes on each side: {there} and {here} · conflicts: {count}", { there: sum(cut.wrote_there), here: sum(cut.wrote_here), count: cut.conflicts ?? 0 })}</p>
         </div>
       </div>`,
     )}

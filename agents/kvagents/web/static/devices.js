@@ -2,8 +2,8 @@
 
 import { ask } from "./api.js";
 import { changed, live } from "./live.js";
-import { parent, pattern, split } from "./paths.js";
-import { deviceOf, deviceTypes, kinds, plain, sourceOf, title, words } from "./values.js";
+import { parent, split } from "./paths.js";
+import { about, deviceOf, deviceTypes, kinds, plain, sourceOf, title, words } from "./values.js";
 import { locale, t } from "./words.js";
 
 /**
@@ -15,11 +15,10 @@ import { locale, t } from "./words.js";
  */
 
 const [SOURCES, ABOUT] = ["@.sources.", "@.about."];
-const [FIRST_SOURCES, FIRST_DEVICES] = [150, 30];
 /** The kinds that people look for first. */
 const WANTED = ["light", "switch", "lock", "fan", "cover", "setpoint", "climate", "smoke", "leak", "open", "motion", "presence", "temperature", "power", "humidity", "co2"];
 const rankOf = (/** @type {Part} */ part) => (part.isEveryday ? WANTED.indexOf(part.kind) + 1 || WANTED.length + 1 : WANTED.length + 2);
-const byName = new Intl.Collator(locale, { numeric: true }).compare;
+export const byName = new Intl.Collator(locale, { numeric: true }).compare;
 const said = (/** @type {string} */ path) => live.get(ABOUT + path)?.value ?? {};
 
 /**
@@ -35,7 +34,8 @@ export function partsOf(entries, others = []) {
     const entry = live.get(SOURCES + path)?.value;
     const source = sourceOf(entry);
     const kind = words(said(path).kind) ?? words(source?.kind) ?? "";
-    if (source || isValue || (Object.hasOwn(kinds, kind) && !entry)) found.set(path, { path, kind, source, isEveryday: !source?.category && kind !== "signal" });
+    const isBookkeeping = !kind && !!source?.agent.startsWith("ems/"); // the Energy page has these totals
+    if (source || isValue || (Object.hasOwn(kinds, kind) && !entry)) found.set(path, { path, kind, source, isEveryday: !source?.category && kind !== "signal" && !isBookkeeping });
   };
   for (const entry of entries) {
     if (entry.startsWith(SOURCES)) add(entry.slice(SOURCES.length));
@@ -152,78 +152,89 @@ export function partOf(device, name) {
 
 /**
  * The name of a part, within its device.
- * @param {Part} part
+ * @param {{path: string, kind: string}} part
  */
 export function labelOf({ path, kind }) {
   const name = title(split(path));
   return words(said(path).name) ?? t(Object.hasOwn(kinds, kind) && name.length > 2 && kind.startsWith(name.toLowerCase()) ? kinds[kind].title : name);
 }
 
+/**
+ * The name of a single point with its device or room. A watch must cover the entries `around` it.
+ * @param {string} path
+ */
+export function nameOf(path) {
+  const { source, kindName, area } = about(path);
+  const device = words(said(parent(path) ?? ":").name) ?? words(source?.device?.name) ?? area;
+  return [device, labelOf({ path, kind: kindName })].filter(Boolean).join(", ");
+}
+
+/** The index page has requested the first view already. */
+let early = { rows: firstRows(), at: Date.now() };
+const EARLY_MS = 3000;
+
+/** @returns {Promise<import("./live.js").Row[]>} */
+function firstRows() {
+  return ask("first-view").then(({ rows }) => rows, () => []);
+}
+
+/** The rows for the first screen of the rooms. With `isNew`, those from before a login are not used. */
+export function firstView(isNew = false) {
+  if (isNew || Date.now() - early.at > EARLY_MS) early = { rows: firstRows(), at: Date.now() };
+  return early.rows;
+}
+
 /** The devices of the whole house, kept up to date. */
 export class House {
-  #about = live.watch({ path: "@.about" });
-  /** @type {import("./live.js").Watch | null} */
-  #sources = null;
-  /** The sources for the first screen of a large house. @type {import("./live.js").Watch | null} */
-  #preview = null;
-  /** @type {string[] | null} */
-  #firstSources = null;
+  /** @type {import("./live.js").Watch[]} */
+  #watches = [];
   #isClosed = false;
   #version = "";
-  #nextAt = 0;
   /** @type {Device[]} */
   #devices = [];
   /** Values that have no description, but belong on the page. @type {string[]} */
   others = [];
+  isPreviewed = false;
 
-  /** With `hasPreview`, a large house loads only its first rooms until {@link loadAll} is called. */
+  /** With `hasPreview`, only the first rooms are loaded until {@link loadAll} is called. */
   constructor({ hasPreview = false } = {}) {
-    if (!hasPreview) this.loadAll();
-    else {
-      const take = (/** @type {any} */ { rows, next }) => (next ? (this.#firstSources = rows.map((/** @type {any} */ row) => row.path)) : this.loadAll());
-      void ask("entries", { query: { path: "@.sources", keys: true, limit: FIRST_SOURCES } }).then(take, () => this.loadAll()).then(changed);
-    }
+    if (hasPreview) void firstView().then((rows) => this.#preview(rows));
+    else this.loadAll();
+  }
+
+  /** @param {import("./live.js").Row[]} rows */
+  #preview(rows) {
+    if (this.#isClosed) return;
+    live.preview = new Map(rows.map((row) => [row.path, row]));
+    this.#devices = devicesOf(partsOf(live.preview.keys()));
+    this.isPreviewed = true;
+    changed();
   }
 
   loadAll() {
-    if (!this.#isClosed) this.#sources ??= live.watch({ path: "@.sources" });
+    if (!this.#isClosed && !this.#watches.length) this.#watches = [live.watch({ path: "@.about" }), live.watch({ path: "@.sources" })];
   }
 
   get isComplete() {
-    return this.#about.isComplete && !!this.#sources?.isComplete;
-  }
-
-  get isPreviewed() {
-    return !!(this.#preview?.isComplete || this.#preview?.problem);
+    return this.#watches.length > 0 && this.#watches.every((watch) => watch.isComplete);
   }
 
   get problem() {
-    return this.#about.problem ?? this.#sources?.problem;
+    return this.#watches.find((watch) => watch.problem)?.problem;
   }
 
   /** The list is the same object for as long as nothing changes. */
   get devices() {
-    if (!this.#about.isComplete) return this.#devices;
-    if (this.#firstSources) this.#preview ??= live.watch({ patterns: [...this.#firstSources.map(pattern), ...this.#firstRooms()] });
-    // While the sources arrive, a description without one would look like a value of its own.
-    const watches = this.isComplete ? [this.#about, this.#sources] : [this.#preview, this.#sources];
-    const version = [...watches.map((watch) => watch?.version), this.isComplete, Object.keys(kinds).length, this.others.length].join();
-    const start = performance.now();
-    if (version === this.#version || (this.#sources && !this.isComplete && start < this.#nextAt)) return this.#devices;
+    if (!this.isComplete) return this.#devices;
+    const version = [...this.#watches.map((watch) => watch.version), this.others.length].join();
+    if (version !== this.#version) this.#devices = devicesOf(partsOf(this.#watches.flatMap((watch) => [...watch.rows.keys()]), this.others));
     this.#version = version;
-    this.#devices = devicesOf(partsOf(watches.flatMap((watch) => [...(watch?.rows.keys() ?? [])]), this.others));
-    this.#nextAt = start + 5 * (performance.now() - start); // leave most of the time for loading
     return this.#devices;
-  }
-
-  /** Patterns for the sources of the devices whose `area` comes first. */
-  #firstRooms() {
-    const placed = [...this.#about.rows.values()].filter((row) => words(row.value?.area)).sort((a, b) => byName(a.value.area, b.value.area));
-    return placed.slice(0, FIRST_DEVICES).map((row) => `${pattern(SOURCES + row.path.slice(ABOUT.length))}.#`);
   }
 
   close() {
     this.#isClosed = true;
-    for (const watch of [this.#about, this.#sources, this.#preview]) if (watch) live.drop(watch);
+    if (this.isPreviewed) live.preview.clear();
+    for (const watch of this.#watches) live.drop(watch);
   }
 }

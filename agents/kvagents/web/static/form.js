@@ -3,7 +3,7 @@
 import { parseExact } from "./api.js";
 import { plain } from "./values.js";
 import { html, ifDefined, nothing } from "./vendor/lit.js";
-import { numberOf } from "./words.js";
+import { numberOf, t } from "./words.js";
 
 /**
  * @typedef {{type?: string | string[], description?: string, default?: any, enum?: any[], minimum?: number, maximum?: number,
@@ -33,7 +33,7 @@ export function field(key, property, state, changed) {
   return html`<div class="field">
     <label for=${id}>${key}</label>
     ${input(id, key, property, state, inherited, described, give)}
-    <span class="hint" id="${id}-hint">${(property.description ?? "").replace(/`/g, "")}</span>
+    <span class="hint" lang="en" id="${id}-hint">${(property.description ?? "").replace(/`/g, "")}</span>
     ${wrong ? html`<span class="wrong" id="${id}-wrong" role="alert">${wrong}</span>` : nothing}
   </div>`;
 }
@@ -53,11 +53,11 @@ function input(id, key, property, state, inherited, described, give) {
   const choices = property.enum ?? (types.length === 1 && types[0] === "boolean" ? [true, false] : null);
   if (choices) {
     return html`<select id=${id} aria-describedby=${described} @change=${(/** @type {any} */ event) => give(event.target.value === "" ? undefined : JSON.parse(event.target.value))}>
-      <option value="" ?selected=${value === undefined}>${inherited === undefined ? "not set" : `${inherited} (inherited)`}</option>
+      <option value="" ?selected=${value === undefined}>${inherited === undefined ? t("not set") : t("{value} (inherited)", { value: inherited })}</option>
       ${choices.map((one) => html`<option value=${JSON.stringify(one)} ?selected=${value === one}>${one}</option>`)}
     </select>`;
   }
-  const placeholder = inherited === undefined ? (property["x-expected"] ?? "") : property["x-secret"] ? "inherited" : text(inherited);
+  const placeholder = inherited === undefined ? (property["x-expected"] ?? "") : property["x-secret"] ? t("inherited") : text(inherited);
   const shown = value === undefined ? "" : text(value);
   const isPlain = types.length > 0 && types.every((type) => type === "string");
   const isNumber = types.length > 0 && types.every((type) => type === "number" || type === "integer");

@@ -3,6 +3,8 @@
 /** @type {Record<string, string>} */
 export const GERMAN = {
   // The frame
+  "More": "Mehr", "live": "aktuell", "now": "jetzt", "d": "Tg.", "Showing {count} of {all}": "{count} von {all} angezeigt",
+  "The page {name} failed to load: {error}": "Die Seite {name} wurde nicht geladen: {error}", "This page cannot be shown: {error}": "Diese Seite lässt sich nicht anzeigen: {error}",
   "Home": "Zuhause", "Rooms": "Räume", "Inbox": "Meldungen", "Set up": "Einrichten", "Values": "Werte", "Agents": "Agenten", "Nodes": "Knoten",
   "Energy": "Energie", "Heating": "Heizung", "Rules": "Regeln", "Network": "Netzwerk", "Pages": "Seiten", "Search": "Suchen",
   "Log in": "Anmelden", "Log out": "Abmelden", "Name": "Name", "Password": "Passwort", "wrong name or password": "Name oder Passwort ist falsch",
@@ -19,6 +21,9 @@ export const GERMAN = {
   "{text} is not a number.": "{text} ist keine Zahl.", "and {count} more": "und {count} weitere",
 
   // Rooms and boards
+  "Boards": "Ansichten", "Board {name}": "Ansicht {name}", "Create": "Anlegen", "Board saved.": "Ansicht gespeichert.", "Restored the previous board.": "Die vorige Ansicht ist wiederhergestellt.",
+  "Board saved. Keep earlier versions, so that you can undo changes?": "Ansicht gespeichert. Frühere Versionen aufheben, um Änderungen zurücknehmen zu können?", "Keep them": "Aufheben",
+  "Move left:": "Nach links:", "Move right:": "Nach rechts:", "Change size:": "Größe ändern:", "Remove:": "Entfernen:", "Path of a value to add": "Pfad des neuen Werts",
   "Other": "Sonstiges", "Devices": "Geräte", "Nothing found": "Nichts gefunden", "Search all values": "Alle Werte durchsuchen", "Nothing to show yet": "Noch nichts zu sehen",
   "Devices appear here as soon as an agent reports them.": "Geräte erscheinen hier, sobald ein Agent sie meldet.",
   "Arrange": "Anordnen", "Choose Arrange to add tiles.": "Mit „Anordnen“ lassen sich Kacheln hinzufügen.", "New board": "Neue Ansicht", "Undo last save": "Speichern zurücknehmen", "Add a tile": "Kachel hinzufügen",
@@ -46,6 +51,24 @@ export const GERMAN = {
   "Set to {value} by {who}, {ago}.": "Auf „{value}“ gesetzt durch {who}, {ago}.", "The rule's reason: {reason}": "Grund der Regel: {reason}",
   "The device reports {value}, which is not what was last asked of it.": "Das Gerät meldet „{value}“ und weicht damit vom letzten Befehl ab.",
   "{value} requested by {who}": "„{value}“ angefordert durch {who}", "changed to {value}": "geändert auf „{value}“", "set to {value} by {who}": "auf „{value}“ gesetzt durch {who}",
+  "Kept at {value} by {who}, whatever anyone else asks.": "Auf „{value}“ gehalten durch {who}, gegen jeden anderen Befehl.", "driving": "regelt",
+  "sets it": "steuert es", "reads it": "liest es", "High": "Höchstwert", "Low": "Tiefstwert", "Plot of {name}": "Verlauf von {name}",
+  "Versions": "Versionen", "Keep history": "Versionen aufheben", "Written": "Geschrieben", "By": "Von", "At node": "Auf Knoten", "Replacing": "Ersetzt", "Had seen": "Kannte", "Undo": "Zurücknehmen",
+  "Restore": "Wiederherstellen", "Restored.": "Wiederhergestellt.", "Show older versions": "Ältere Versionen zeigen",
+  "Up to {versions} versions are now kept, for {days} days.": "Jetzt werden bis zu {versions} Versionen {days} Tage lang aufgehoben.",
+  "About": "Angaben", "Path": "Pfad", "Model": "Modell", "Meaning": "Bedeutung", "Source": "Quelle", "Commands go to": "Befehle gehen an", "Expires": "Läuft ab", "Conflict policy": "Bei Konflikten",
+  "This path cannot be shown": "Dieser Pfad lässt sich nicht anzeigen", "Show the values below it": "Die Werte darunter zeigen", "There is nothing to delete.": "Es gibt nichts zu löschen.",
+  "Delete {name}?": "{name} löschen?", "Delete {count} values?": "{count} Werte löschen?", "Deleted.": "Gelöscht.", "Deleted {count} values.": "{count} Werte gelöscht.",
+  "More than {count} values are below {path}. Delete them with kv delete --recursive.": "Unter {path} liegen mehr als {count} Werte. Sie lassen sich mit kv delete --recursive löschen.",
+
+  // Qualities and their reasons
+  "fresh": "aktuell", "stale": "veraltet", "fault": "gestört", "lost": "kein Kontakt", "missing": "fehlt",
+  "its lease has run out": "seine Gültigkeit ist abgelaufen", "no reading for more than {seconds} s": "seit über {seconds} s kein Messwert",
+  "the device has not reported it yet": "das Gerät hat noch keinen Wert gemeldet", "it has no value": "es gibt keinen Wert",
+  "the agent {agent} has stopped reporting": "der Agent {agent} meldet sich nicht mehr", "the agent {agent} is not running": "der Agent {agent} läuft nicht",
+  "the agent {agent} is starting": "der Agent {agent} startet", "the agent {agent} no longer provides it": "der Agent {agent} liefert den Wert nicht mehr",
+  "the status of the agent {agent} cannot be read": "der Status des Agenten {agent} ist nicht lesbar", "the agent {agent} has errors that cannot be read": "der Agent {agent} hat Fehler, die nicht lesbar sind",
+  "the agent {agent} is too old to report outcomes": "der Agent {agent} ist zu alt, um Ergebnisse zu melden", "the agent {agent} has not answered yet": "der Agent {agent} hat noch nicht geantwortet",
 
   // Kinds and their states
   "Temperature": "Temperatur", "Target temperature": "Solltemperatur", "Humidity": "Luftfeuchte", "Air pressure": "Luftdruck", "Pressure": "Druck", "Illuminance": "Beleuchtungsstärke",
@@ -56,7 +79,7 @@ export const GERMAN = {
   "Smoke": "Rauch", "Problem": "Problem", "Running": "Betrieb", "Switch": "Schalter", "Light": "Licht", "Brightness": "Helligkeit", "Colour temperature": "Farbtemperatur",
   "Lock": "Schloss", "Fan": "Lüfter", "Cover": "Rollladen", "Movement": "Fahrt", "Heating or cooling": "Heizen oder Kühlen", "Button": "Taster", "Mode": "Modus",
   "on": "an", "off": "aus", "open": "offen", "closed": "geschlossen", "clear": "nichts", "detected": "erkannt", "absent": "abwesend", "present": "vorhanden", "dry": "trocken", "wet": "nass",
-  "none": "keines", "stopped": "steht", "running": "läuft", "locked": "verriegelt", "unlocked": "entriegelt", "up": "auf", "down": "ab",
+  "none": "keine", "stopped": "steht", "running": "läuft", "locked": "verriegelt", "unlocked": "entriegelt", "up": "auf", "down": "ab",
 
   // Inbox and setting up
   "All is well": "Alles in Ordnung", "No conflicts and no new errors.": "Keine Konflikte und keine neuen Fehler.", "Errors": "Fehler", "Acknowledge": "Quittieren",
@@ -64,10 +87,18 @@ export const GERMAN = {
   "New devices": "Neue Geräte", "Adopt": "Übernehmen", "Adopt {name}": "{name} übernehmen", "Adopted {name}.": "{name} wurde übernommen.",
   "Devices that announce themselves over MQTT appear here.": "Geräte, die sich über MQTT melden, erscheinen hier.",
   "Batteries and silent devices": "Batterien und stumme Geräte", "No device is silent, and none reports a battery.": "Kein Gerät ist stumm, und keines meldet eine Batterie.",
-  "People": "Personen", "operator": "Betreiber", "To add someone:": "So kommt jemand hinzu:", "Invite": "Einladen", "Invite {name}": "{name} einladen", "Token": "Token",
-  "Make a token on the computer that has the cluster's admin key:": "Auf dem Rechner mit dem Admin-Schlüssel ein Token erzeugen:",
+  "People": "Personen", "operator": "Betreiber", "Invite": "Einladen", "Invite {name}": "{name} einladen",
   "Address of this page, as the phone reaches it": "Adresse, unter der das Telefon diese Seite erreicht", "Show QR code": "QR-Code zeigen", "QR code": "QR-Code",
-  "Whoever scans this code is logged in as {name}. Show it to nobody else.": "Wer diesen Code scannt, ist als {name} angemeldet. Bitte niemand anderem zeigen.",
+  "Anyone who scans this code is logged in as {name}. To revoke it:": "Wer diesen Code scannt, ist als {name} angemeldet. So wird er widerrufen:", "Invite someone": "Jemanden einladen",
+  "Run this on the computer that has the cluster's admin key. It shows the QR code:": "Auf dem Rechner mit dem Admin-Schlüssel zeigt dieser Befehl den QR-Code:",
+  "To get the code on this page instead, start kv web with --admin-key.": "Mit --admin-key gestartet, zeigt kv web den Code gleich auf dieser Seite.",
+  "A new person gets the rights of the group family.": "Eine neue Person erhält die Rechte der Gruppe family.",
+  "There are no users yet, so only browsers on this computer can open these pages.": "Es gibt noch keine Benutzer, daher öffnen nur Browser auf diesem Rechner diese Seiten.",
+  "Resolved {path}.": "{path} ist aufgelöst.", "Conflict at {path}": "Konflikt bei {path}", "too large to show": "zu groß zum Anzeigen", "{author} at {node}": "{author} auf {node}",
+  "JSON, or plain text. It replaces all versions.": "JSON oder einfacher Text. Er ersetzt alle Versionen.", "Acknowledge this error?": "Diesen Fehler quittieren?",
+  "Comment": "Kommentar", "new cable is ordered": "neues Kabel ist bestellt", "once": "einmal", "{count} times": "{count}-mal", "acknowledged": "quittiert", "{count} acknowledged": "{count} quittiert",
+  "critical": "kritisch", "warning": "Warnung", "info": "Hinweis", "Network cuts": "Netzunterbrechungen", "{there} cut off from {here} for {time}": "{there} war {time} lang von {here} getrennt",
+  "changes on each side: {there} and {here} · conflicts: {count}": "Änderungen je Seite: {there} und {here} · Konflikte: {count}",
 
   // Energy and heating
   "Solar": "Sonne", "Grid": "Netz", "House": "Haus", "unknown": "unbekannt", "feeding in": "Einspeisung", "importing": "Bezug", "surplus": "Überschuss", "charging": "lädt", "discharging": "entlädt", "idle": "ruht",
@@ -83,23 +114,69 @@ export const GERMAN = {
   "There is no plan, so the site runs on self-consumption. The schedule agent makes plans.": "Es gibt keinen Plan, daher gilt Eigenverbrauch. Pläne macht der Agent schedule.",
   "This plan has expired and is not followed.": "Dieser Plan ist abgelaufen und wird nicht befolgt.",
   "The next two days cost {cost}, against {other} with self-consumption alone.": "Die nächsten zwei Tage kosten {cost}, mit reinem Eigenverbrauch wären es {other}.",
-  "Night": "Nacht", "Away": "Abwesend",
+  "Run {name}": "{name} betreiben", "{name} misses {energy} kWh": "{name}: Es fehlen {energy} kWh", "Rules for {name}": "Regeln für {name}", "Rule": "Regel", "Allows (W)": "Erlaubt (W)",
+  "Input": "Eingang", "decides": "entscheidet", "{low} to {high}": "{low} bis {high}", "any": "beliebig", "blocked": "gesperrt", "released": "freigegeben", "normal": "Normalbetrieb", "raised": "angehoben",
+  "Auto": "Automatik", "Night": "Nacht", "Away": "Abwesend", "until {time}": "bis {time}", "outside": "außen", "room": "Raum", "supply": "Vorlauf", "outlet": "Auslauf", "inlet": "Einlauf", "target": "Soll",
+  "resting": "Pause", "waiting for flow": "kein Durchfluss", "starting": "startet", "warming up": "heizt auf", "defrosting": "taut ab", "cooling down": "kühlt ab", "running at {load} %": "läuft mit {load} %",
+  "wants heat": "braucht Wärme", "hot water": "Warmwasser", "No heating yet": "Noch keine Heizung",
+  "No decision in the last 30 seconds. Check the agent with": "Keine Entscheidung in den letzten 30 Sekunden. Den Agenten prüft",
+  "Describe a plant at agent.heat.NAME, or try kv demo --heat.": "Eine Anlage wird unter agent.heat.NAME beschrieben. Ein Beispiel zeigt kv demo --heat.",
 
   // Rules
   "ready": "bereit", "paused": "pausiert", "disabled": "abgeschaltet", "not running": "läuft nicht", "error": "Fehler", "new": "neu", "ran": "lief", "ended": "endete",
   "Pause": "Pausieren", "Resume": "Fortsetzen", "For": "Für", "1 hour": "1 Stunde", "2 hours": "2 Stunden", "8 hours": "8 Stunden", "1 day": "1 Tag", "1 week": "1 Woche",
   "Paused until {time}": "Pausiert bis {time}", "It is disabled in its configuration.": "Sie ist in ihrer Konfiguration abgeschaltet.", "It is waiting for its condition.": "Sie wartet auf ihre Bedingung.",
   "Its agent is not running. Start it with: {command}": "Ihr Agent läuft nicht. So wird er gestartet: {command}",
-  "Last run {ago}": "Letzter Lauf {ago}", "Has not run yet": "Noch nie gelaufen", "Edit or delete": "Bearbeiten oder löschen", "Filter": "Filtern", "Filter rules": "Regeln filtern",
+  "Last run {ago}": "Letzter Lauf {ago}", "Has not run yet": "Noch nie gelaufen", "Filter": "Filtern", "Filter rules": "Regeln filtern",
   "No rules yet": "Noch keine Regeln", "Make one from a recipe, or import those of Home Assistant with": "Regeln entstehen aus einer Vorlage, oder aus Home Assistant mit",
-  "is below": "unter", "is above": "über", "is at most": "höchstens", "is at least": "mindestens", "is": "gleich", "is not": "ungleich", "and": "und", "or": "oder", "not": "nicht",
+  "and": "und", "or": "oder", "not": "nicht",
   "at {time}": "um {time}", "when {name} changes": "wenn sich {name} ändert", "during {time}": "in der Zeit {time}", "while {condition}": "solange {condition}", "if {condition}": "falls {condition}",
   "for at least {time}": "mindestens {time} lang", "once {condition}": "sobald {condition}", "when that ends": "wenn das endet", "after {time}": "nach {time}",
-  "compute {name}": "{name} berechnen", "wait {time}": "{time} warten", "send “{message}”": "„{message}“ senden", "set {name} to {value}": "{name} auf {value} setzen", "turn {name} on": "{name} einschalten", "turn {name} off": "{name} ausschalten",
+  "wait {time}": "{time} warten", "send “{message}”": "„{message}“ senden", "set {name} to {value}": "{name} auf {value} setzen", "turn {name} on": "{name} einschalten", "turn {name} off": "{name} ausschalten",
   "It outranks other rules for the same device": "Sie hat Vorrang vor anderen Regeln für dasselbe Gerät",
   "New rule": "Neue Regel", "Recipe": "Vorlage", "Try on last week": "An der letzten Woche testen", "The house has no such device.": "Ein solches Gerät gibt es im Haus nicht.",
   "Light on motion": "Licht bei Bewegung", "Time switch": "Zeitschaltuhr", "Move a blind every day": "Rollladen täglich fahren", "Message if left open": "Nachricht, wenn etwas offen bleibt",
   "Minutes until off": "Minuten bis zum Ausschalten", "Heater": "Heizung", "Device": "Gerät", "From": "Von", "Until": "Bis", "Percent open": "Prozent geöffnet", "After minutes": "Nach Minuten", "Message": "Nachricht",
   "There is a rule of this name already.": "Eine Regel mit diesem Namen gibt es schon.", "Nothing was recorded for {names}.": "Für {names} wurde nichts aufgezeichnet.",
   "Changes that it would have made in the last 7 days: {count}": "Änderungen, die sie in den letzten 7 Tagen gemacht hätte: {count}",
+  "{a} is below {b}": "{a} unter {b} liegt", "{a} is above {b}": "{a} über {b} liegt", "{a} is at most {b}": "{a} höchstens {b} beträgt", "{a} is at least {b}": "{a} mindestens {b} beträgt",
+  "{a} is {b}": "{a} {b} ist", "{a} is not {b}": "{a} nicht {b} ist", "{name} detects motion": "{name} Bewegung erkennt", "{name} detects no motion": "{name} keine Bewegung erkennt",
+  "sunrise": "Sonnenaufgang", "sunset": "Sonnenuntergang", "every": "alle", "at {daylight}": "bei {daylight}", "trigger {name}": "{name} auslösen",
+  "when {name} reports {fields}": "wenn {name} {fields} meldet", "when {name} is pressed": "wenn {name} gedrückt wird", "Keep {name} equal to {formula}.": "{name} wird berechnet als {formula}.",
+  "A change by hand stays for {time}.": "Eine Änderung von Hand bleibt {time} lang bestehen.", "This is a safety rule: nobody can override it.": "Dies ist eine Sicherheitsregel: Niemand kann sie übersteuern.",
+  "was set to {value}": "wurde auf {value} gesetzt", "sent to {name}: {message}": "an {name} gesendet: {message}",
+  "Sensor": "Sensor", "Thermostat": "Thermostat", "Something else": "Etwas anderes", "Names for values": "Namen für Werte", "Add a value": "Wert hinzufügen", "Formulas": "Formeln",
+  "Conditions": "Bedingungen", "Add a condition": "Bedingung hinzufügen", "While": "Solange", "During": "In der Zeit", "At": "Um", "When this changes": "Bei Änderung von", "Only if": "Nur falls",
+  "For at least": "Mindestdauer", "Stay active for": "Nachlaufzeit", "Keep a change by hand for": "Änderung von Hand gilt", "Then": "Dann", "When that ends": "Wenn das endet",
+  "Wait": "Warten", "Send to {name}": "An {name} senden", "Remove {name}": "{name} entfernen", "this action": "Diese Aktion",
+
+  // Values
+  "System": "System", "The system's own entries, below @": "Die Einträge des Systems, unter @", "New value": "Neuer Wert", "JSON, or plain text.": "JSON oder einfacher Text.", "Saved {path}.": "{path} ist gespeichert.",
+  "Pinned branches": "Angeheftete Zweige", "Pin {path}": "{path} anheften", "Everything": "Alles", "in": "unter", "the whole tree": "der Wurzel", "Nothing matches “{text}”": "Nichts passt zu „{text}“",
+  "No values yet": "Noch keine Werte", "Agents write values here, and so does this command:": "Werte kommen von Agenten, oder von diesem Befehl:",
+  "Only the first {count} branches of {path} are shown.": "Nur die ersten {count} Zweige von {path} werden gezeigt.",
+  "Too many to load at once: search covers open branches": "Zu viele, um alle zu laden: Die Suche erfasst nur offene Zweige",
+
+  // Agents
+  "New agent": "Neuer Agent", "Kind": "Art", "Continue": "Weiter", "No agents yet": "Noch keine Agenten", "An agent connects devices. This command starts one:": "Ein Agent bindet Geräte an. Dieser Befehl startet einen:",
+  "State": "Zustand", "Since": "Seit", "Host": "Rechner", "Package": "Paket", "Start it on the host with the devices:": "So startet er auf dem Rechner mit den Geräten:",
+  "Log": "Protokoll", "Show older lines": "Ältere Zeilen zeigen", "Recent problems": "Letzte Probleme", "{name} works again": "{name} funktioniert wieder",
+  "Configuration": "Konfiguration", "Configure": "Konfigurieren", "General": "Allgemein", "Add": "Hinzufügen", "New entry": "Neuer Eintrag", "The entry goes below {path}": "Der Eintrag kommt unter {path}",
+  "Attributes": "Attribute", "{count} more attributes": "{count} weitere Attribute", "not set": "nicht gesetzt", "inherited": "geerbt", "{value} (inherited)": "{value} (geerbt)",
+  "JSON. This kind of agent is not installed here, so nothing checks it.": "JSON. Diese Art von Agent ist hier nicht installiert, daher wird nichts geprüft.",
+  "Saved.": "Gespeichert.", "Save anyway": "Trotzdem speichern", "Delete this entry?": "Diesen Eintrag löschen?",
+
+  // Nodes
+  "Cluster": "Verbund", "Version": "Version", "Store": "Speicher", "good": "in Ordnung", "Conflicts": "Konflikte", "Clients": "Clients", "catching up": "holt auf",
+  "Links": "Verbindungen", "Links, as {node} sees them": "Verbindungen aus Sicht von {node}", "{node} has no peers. To add one:": "{node} hat keine Nachbarn. So kommt einer hinzu:",
+  "Node": "Knoten", "Changes behind": "Rückstand", "Clock ahead": "Uhr geht vor", "Address": "Adresse", "linked": "verbunden", "dialling": "verbindet", "Health": "Prüfung", "Check again": "Erneut prüfen",
+  "Checking …": "Wird geprüft …", "No problems found.": "Keine Probleme gefunden.", "Only operators can see links and health.": "Nur Betreiber sehen Verbindungen und Prüfergebnisse.",
+
+  // Network
+  "Cabling": "Verkabelung", "Diagram": "Diagramm", "To see a diagram, record the cables with": "Für ein Diagramm die Kabel erfassen mit",
+  "Thick lines carry tagged VLANs. Dashed lines close a loop. A dot marks a host that an agent sees.": "Dicke Linien führen getaggte VLANs. Gestrichelte schließen eine Schleife. Ein Punkt heißt: Ein Agent sieht den Rechner.",
+  "Ports": "Anschlüsse", "Port": "Anschluss", "Addresses": "Adressen", "Leads to": "Führt zu", "Untagged": "Ungetaggt", "Tagged": "Getaggt",
+  "Hosts": "Rechner", "Find hosts": "Rechner suchen", "Name, address or MAC": "Name, Adresse oder MAC", "Found {count} of {all}": "{count} von {all} gefunden", "Area": "Ort", "Groups": "Gruppen", "seen": "gesehen",
+  "No hosts yet": "Noch keine Rechner", "These commands add some:": "Diese Befehle legen welche an:", "was written on two nodes at once. Run": "wurde auf zwei Knoten zugleich geschrieben. Das prüft",
+  "Nets": "Netze", "Net": "Netz", "Prefixes": "Präfixe", "DHCP pool": "DHCP-Bereich", "Assigned": "Vergeben", "Unknown devices": "Unbekannte Geräte", "Seen by": "Gesehen von",
 };

@@ -35,6 +35,7 @@ const ICONS = {
   size: "M4 9V4h5M20 15v5h-5M4 4l6 6M20 20l-6-6",
   add: "M12 5v14M5 12h14",
   remove: "M6 6l12 12M18 6 6 18",
+  more: "M4 12h2M11 12h2M18 12h2",
   trash: "M5 7h14M10 7V4h4v3M7 7l1 13h8l1-13",
   undo: "M9 4 4 9l5 5M4 9h10a5.5 5.5 0 0 1 0 11h-3",
   pin: "M9 3h6l-1 7 4 4H6l4-4zM12 14v7",

@@ -122,6 +122,8 @@ class Live {
     this.doubt = null;
     this.giveUp = () => {};
     this.house = this.watch(HOUSE);
+    /** @type {Map<string, Row>} Rows that were read once. They stand in for those of watches that are still loading. */
+    this.preview = new Map();
   }
 
   /** False while the rows may be behind: without a node, after a sleep, and until a new connection has caught up. */
@@ -158,7 +160,7 @@ class Live {
       const row = watch.rows.get(path);
       if (row) return row;
     }
-    return undefined;
+    return this.preview.get(path);
   }
 
   /**

@@ -3,6 +3,7 @@
 import { ApiError, ask, place, set } from "./api.js";
 import { icon, lookOf } from "./icons.js";
 import { changed, live } from "./live.js";
+import { may } from "./session.js";
 import { age, number, plain, text, withUnit } from "./values.js";
 import { html, live as bound, nothing, svg } from "./vendor/lit.js";
 import { numberOf, t } from "./words.js";
@@ -70,7 +71,7 @@ export async function attempt(act) {
   }
 }
 
-/** @type {{title: string, body: any, yes: string, isDanger: boolean, answer: (yes: boolean) => void} | null} */
+/** @type {{title: string, body: any, yes: string, isDanger: boolean, canCancel: boolean, answer: (yes: boolean) => void} | null} */
 let question = null;
 
 /**
@@ -79,9 +80,10 @@ let question = null;
  * @param {any} body
  * @param {string} yes
  * @param {boolean} [isDanger]
+ * @param {boolean} [canCancel] false for a dialog that only shows something
  * @returns {Promise<boolean>}
  */
-export function confirm(title, body, yes, isDanger = false) {
+export function confirm(title, body, yes, isDanger = false, canCancel = true) {
   question?.answer(false);
   return new Promise((resolve) => {
     const answer = (/** @type {boolean} */ given) => {
@@ -90,7 +92,7 @@ export function confirm(title, body, yes, isDanger = false) {
       changed();
       resolve(given);
     };
-    question = { title, body, yes, isDanger, answer };
+    question = { title, body, yes, isDanger, canCancel, answer };
     changed();
     requestAnimationFrame(() => dialog()?.showModal());
   });
@@ -117,7 +119,7 @@ export const drawQuestion = () =>
     <h2 id="question">${question.title}</h2>
     ${question.body}
     <div class="actions">
-      <button @click=${() => question?.answer(false)}>${t("Cancel")}</button>
+      ${question.canCancel ? html`<button @click=${() => question?.answer(false)}>${t("Cancel")}</button>` : nothing}
       <button class=${question.isDanger ? "main danger-main" : "main"} @click=${() => question?.answer(true)}>${question.yes}</button>
     </div>
   </dialog>`;
@@ -126,6 +128,14 @@ export const drawQuestion = () =>
 
 /** @param {string} path */
 export const href = (path) => `#/value/${encodeURIComponent(path)}`;
+
+/**
+ * The name of an agent, as a link for those who may see its configuration.
+ * @param {string} agent
+ */
+export function agentLink(agent) {
+  return may("read", `agent.${String(agent).replace("/", ".")}`) ? html`<a href="#/agents/${encodeURIComponent(agent)}">${agent}</a>` : agent;
+}
 
 /**
  * A value in large letters.

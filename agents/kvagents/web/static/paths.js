@@ -49,7 +49,7 @@ export function element(part) {
  */
 export function shown(part) {
   const found = element(part);
-  return found === "" ? "(empty)" : String(found);
+  return found === "" ? "“”" : String(found);
 }
 
 /**

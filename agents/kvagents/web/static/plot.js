@@ -42,6 +42,11 @@ function load() {
 /** @param {string} name */
 const colour = (name) => getComputedStyle(document.documentElement).getPropertyValue(`--${name}`).trim();
 
+function monthNames() {
+  const format = new Intl.DateTimeFormat(locale, { month: "short" });
+  return { MMM: Array.from({ length: 12 }, (_, month) => format.format(new Date(2000, month))) };
+}
+
 /** A plot of one or more paths. It loads their points and refreshes them periodically. */
 class Chart {
   /**
@@ -136,17 +141,19 @@ class Chart {
       const columns = [points.times, points.mean];
       if (points.low && points.high) {
         bands.push({ series: [series.length, series.length + 1], fill: `${line}2b` });
-        series.push(/** @type {any} */ ({ ...common, label: "High", stroke: `${line}00` }), /** @type {any} */ ({ ...common, label: "Low", stroke: `${line}00` }));
+        series.push(/** @type {any} */ ({ ...common, label: t("High"), stroke: `${line}00` }), /** @type {any} */ ({ ...common, label: t("Low"), stroke: `${line}00` }));
         columns.push(/** @type {any} */ (points.high), /** @type {any} */ (points.low));
       }
       // Extend the last value to the present.
       return isHistory && !this.hasEnded ? columns.map((column, n) => [...column, n ? column[column.length - 1] : points.end]) : columns;
     });
     const range = (/** @type {any} */ _, /** @type {number} */ low, /** @type {number} */ high) => (low === high ? [low - 1, high + 1] : UPlot.rangeNum(low, high, 0.1, true));
-    const ticks = (/** @type {any} */ _, /** @type {number[]} */ found) => found.map((tick) => tick.toLocaleString(locale, { maximumSignificantDigits: 8, useGrouping: false }));
+    const states = this.paths.length === 1 ? about(this.paths[0]).kind?.states : undefined;
+    const label = (/** @type {number} */ tick) => (states ? t(states[tick] ?? "") : tick.toLocaleString(locale, { maximumSignificantDigits: 8, useGrouping: false }));
+    const ticks = (/** @type {any} */ _, /** @type {number[]} */ found) => found.map(label);
     this.drawn?.destroy();
     this.drawn = new UPlot(
-      { ...this.#size(), series, bands, scales: { y: { range } }, axes: [{ ...axis, values: TICKS, space: 76 }, { ...axis, size: 58, values: ticks }], cursor: { drag: { x: true, y: false } } },
+      { ...this.#size(), series, bands, fmtDate: (/** @type {string} */ format) => UPlot.fmtDate(format, monthNames()), scales: { y: { range } }, axes: [{ ...axis, values: TICKS, space: 76 }, { ...axis, size: states ? 86 : 58, values: ticks }], cursor: { drag: { x: true, y: false } } },
       tables.length === 1 ? tables[0] : UPlot.join(tables),
       this.element,
     );
@@ -173,7 +180,7 @@ export function plot(paths, { span = "24h", hasEnded = false } = {}) {
     charts.set(key, chart);
   }
   chart.refresh();
-  const label = `Plot of ${all.join(", ")}`;
+  const label = t("Plot of {name}", { name: all.join(", ") });
   return html`<div class="plot" ?hidden=${chart.count < 2} role="img" aria-label=${label} ${ref(chart.attach)}></div>
     ${chart.points && chart.count < 2 ? html`<p class="quiet">${t("No changes were recorded in this time.")}</p>` : nothing}`;
 }

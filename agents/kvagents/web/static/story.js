@@ -1,20 +1,20 @@
-// The sections of a device's page that explain it: why it is so, what happened, and what uses it.
+// The sections of a device's page that explain it: who holds it, why it is so, and what happened.
 
 import { ask, place } from "./api.js";
+import { nameOf } from "./devices.js";
 import { changed, live } from "./live.js";
 import { attempt, awaited, href, icon } from "./parts.js";
-import { isBelow, matches, parent, shown, split } from "./paths.js";
+import { shown, split } from "./paths.js";
 import { may } from "./session.js";
-import { about, ago, commandPaths, plain, text, when, withUnit } from "./values.js";
+import { about, ago, around, commandPaths, plain, when, withUnit } from "./values.js";
 import { html, nothing } from "./vendor/lit.js";
-import { t } from "./words.js";
+import { locale, t } from "./words.js";
 
 /** @typedef {import("./values.js").About} About */
 /** @typedef {{time: string, value?: any, deleted?: boolean, author?: string, isCommand?: boolean}} Happening */
 
-/** The configuration of the agents that use other agents' values. */
-export const USERS = ["rules", "ems", "heat", "pid", "battery", "schedule", "cal", "notify", "job"].map((kind) => `agent.${kind}.#`);
 const MOST_LINES = 12;
+const DAY_MS = 86_400_000;
 const isRelease = (/** @type {{author?: string}} */ command) => !!command.author?.endsWith(" [release]");
 
 /**
@@ -23,8 +23,14 @@ const isRelease = (/** @type {{author?: string}} */ command) => !!command.author
  */
 export function who(author) {
   const name = (author ?? "").split(" [")[0];
-  if (name.startsWith("rules/")) return t("the rule {name}", { name: shown(split(name.slice("rules/".length)).at(-1) ?? "") });
+  if (name.startsWith("rules/")) return t("the rule {name}", { name: shown(split(name.slice("rules/".length)).at(-1) ?? "").replaceAll("_", " ") });
   return name === "web" ? t("someone on this page") : name === "kv" ? t("someone at the command line") : name || t("someone");
+}
+
+/** A time within the next days, to the minute. @param {string} time */
+function soon(time) {
+  const left = Date.parse(time) - live.now();
+  return left > 6 * DAY_MS ? when(time) : new Date(time).toLocaleString(locale, { weekday: left > DAY_MS / 2 ? "short" : undefined, hour: "2-digit", minute: "2-digit" });
 }
 
 /**
@@ -41,7 +47,7 @@ export function holder(path, what) {
   const release = () => attempt(() => ask(`holds/${place(path)}`, { method: "DELETE" }));
   const isHeld = typeof record?.hold === "number";
   return html`<div class="holder actions">
-    ${isHeld ? html`<span class="tag warn">${t("Held by {who} until {time}", { who: who(record.by), time: when(plain(record.until)) })}</span>` : nothing}
+    ${isHeld ? html`<span class="tag warn">${t("Held by {who} until {time}", { who: who(record.by), time: soon(plain(record.until)) })}</span>` : nothing}
     ${what.writes && present ? html`<button @click=${hold}>${t("Keep for 2 hours")}</button>` : nothing}
     ${what.writes && (isHeld || record?.choice) ? html`<button @click=${release}>${icon("undo")}${t("Back to automatic")}</button>` : nothing}
   </div>`;
@@ -78,6 +84,12 @@ export class Story {
     changed();
   }
 
+  /** The entries that describe the inputs of the rule behind the value. */
+  related() {
+    const inputs = Object.values(this.#cause?.rule?.run?.inputs ?? {}).map((/** @type {any} */ one) => String(one.of));
+    return around(inputs.filter((path) => !path.includes(" ")));
+  }
+
   /**
    * @param {string} path
    * @param {About} what
@@ -85,17 +97,18 @@ export class Story {
   why(path, what) {
     const { command, rule, agent } = this.#cause ?? {};
     const row = live.get(path);
-    if (!row || (what.source && !command)) return nothing;
+    const safety = live.get(commandPaths(what.source)[1] ?? "")?.value?.safety;
+    if (!row || (what.source && !command && !safety)) return nothing;
     const cause = command ?? row;
     const gaps = { value: withUnit(cause, what), who: who(cause.author), ago: ago(cause.time) };
-    const input = (/** @type {any} */ one) => html`<li class="quiet"><a href=${href(one.of)}>${one.of}</a> ${t("was {value}", { value: one.trouble ?? text(one) })}</li>`;
+    const input = (/** @type {any} */ one) => html`<li class="quiet">${one.of.includes(" ") ? one.of : html`<a href=${href(one.of)}>${nameOf(one.of)}</a>`} ${t("was {value}", { value: one.trouble ?? withUnit(one, about(one.of)) })}</li>`;
     return html`<section class="card">
       <h2>${t("Why")}</h2>
       <ul class="chain">
-        ${command && what.source?.accepts !== "action" && plain(command.value) !== plain(row.value)
+        ${command && !safety && what.source?.accepts !== "action" && plain(command.value) !== plain(row.value)
           ? html`<li>${t("The device reports {value}, which is not what was last asked of it.", { value: withUnit(row, what) })}</li>`
           : nothing}
-        <li>${isRelease(cause) ? t("Returned to automatic by {who}, {ago}.", gaps) : t("Set to {value} by {who}, {ago}.", gaps)}</li>
+        <li>${safety ? t("Kept at {value} by {who}, whatever anyone else asks.", { value: withUnit(row, what), who: who(safety) }) : isRelease(cause) ? t("Returned to automatic by {who}, {ago}.", gaps) : t("Set to {value} by {who}, {ago}.", gaps)}</li>
         ${rule?.run?.why ? html`<li>${t("The rule's reason: {reason}", { reason: rule.run.why })}</li>${Object.values(rule.run.inputs ?? {}).map(input)}` : nothing}
         ${agent?.reasons.map((/** @type {string} */ reason) => html`<li>${reason}</li>`)}
       </ul>
@@ -104,7 +117,8 @@ export class Story {
 
   /** @param {About} what */
   logbook(what) {
-    if (this.#lines.length < 2) return nothing;
+    const isMeasured = what.source && !what.source.set && what.kind?.type === "number"; // the plot says it better
+    if (this.#lines.length < 2 || isMeasured) return nothing;
     const line = (/** @type {Happening} */ one) => {
       const value = one.deleted ? t("deleted") : withUnit({ path: "", value: one.value }, what);
       if (one.isCommand && isRelease(one)) return t("returned to automatic by {who}", { who: who(one.author) });
@@ -128,23 +142,4 @@ function recorded(series, before) {
   if (series?.source !== "history" || !before) return [];
   const lines = series.times.map((time, at) => ({ time: new Date(time * 1000).toISOString(), value: series.mean[at] }));
   return lines.filter((one) => one.value !== null && Date.parse(one.time) < Date.parse(before)).map((one) => ({ ...one, value: !!one.value })).reverse();
-}
-
-/**
- * The configuration entries that name one of these points: in full, by a pattern, or below their `in` or `at`.
- * @param {Iterable<import("./live.js").Row>} rows
- * @param {string[]} points
- */
-export function usersOf(rows, points) {
-  /** @type {(value: any) => string[]} */
-  const texts = (value, found = plain(value)) => (typeof found === "string" ? [found] : found && typeof found === "object" ? Object.entries(found).flatMap(([key, inner]) => [key, ...texts(inner)]) : []);
-  /** @type {(path: string) => string} */
-  const baseOf = (path) => plain(live.get(path)?.value?.in) ?? (split(path).length > 3 ? baseOf(parent(path) ?? "") : "");
-  return [...rows].filter((row) => {
-    if (!row.value || typeof row.value !== "object") return false;
-    const [base, at] = [baseOf(row.path), plain(row.value.at)];
-    const names = Object.values(row.value).flatMap((value) => texts(value)).flatMap((one) => one.match(/[\p{L}\p{N}_.:+#-]+/gu) ?? []);
-    const isMeant = (/** @type {string} */ point, /** @type {string} */ name) => point === name || point === `${base}.${name}` || (/\.[+#]/.test(name) && matches(name, point));
-    return points.some((point) => (typeof at === "string" && isBelow(point, at)) || names.some((name) => isMeant(point, name)));
-  });
 }

@@ -1,8 +1,8 @@
 // The meaning, quality and formatting of values. A port of kvnode/data/points.py, quality.py and outcomes.py;
 // both pass tests/agents/web/examples.json.
 
-import { ask, parseExact } from "./api.js";
-import { changed, live } from "./live.js";
+import { parseExact } from "./api.js";
+import { live } from "./live.js";
 import { escape, matches, shown, split } from "./paths.js";
 import { may } from "./session.js";
 import { locale, numberOf, t } from "./words.js";
@@ -26,16 +26,16 @@ const DIGITS = 3;
 /** The error codes of a device that answers, for agents of release 0.2. */
 const FAULTS = ["bad_message", "bad_reading", "conversion", "power_on_value", "type", "no_data", "no_value"];
 
+const catalogue = JSON.parse(document.body.dataset.catalogue ?? "{}");
+
 /** @type {Record<string, Kind>} */
-export let kinds = {};
+export const kinds = catalogue.kinds;
 
 /** @type {Record<string, {main: string, parts: Record<string, string | null>}>} */
-export let deviceTypes = {};
+export const deviceTypes = catalogue.devices;
 
-export async function loadKinds() {
-  [kinds, deviceTypes] = await Promise.all([ask("kinds"), ask("device-types")]);
-  changed();
-}
+/** For pages written against release 0.2. The kinds now come with the index page. */
+export async function loadKinds() {}
 
 /**
  * Unwrap a tagged time, path or float. Other values are returned unchanged.
@@ -210,11 +210,11 @@ export function number(value, digits) {
 export function age(time, now = live.now()) {
   if (!time) return "";
   const seconds = (now - Date.parse(time)) / 1000;
-  if (seconds < 1) return "now";
-  for (const [unit, size] of /** @type {[string, number][]} */ ([["d", 86400], ["h", 3600], ["min", 60], ["s", 1]])) {
+  if (seconds < 1) return t("now");
+  for (const [unit, size] of /** @type {[string, number][]} */ ([[t("d"), 86400], ["h", 3600], ["min", 60], ["s", 1]])) {
     if (seconds >= size) return `${Math.floor(seconds / size)} ${unit}`;
   }
-  return "now";
+  return t("now");
 }
 
 /**
@@ -227,7 +227,7 @@ export const withUnit = (row, what) => (what.unit && typeof row?.value === "numb
 /** @param {string | undefined} time */
 export function ago(time) {
   const found = age(time);
-  return found === "now" ? t("just now") : t("{age} ago", { age: found });
+  return found === t("now") ? t("just now") : t("{age} ago", { age: found });
 }
 
 /** @param {string | number | Date} time */
@@ -266,23 +266,23 @@ export function verdictOf(entry, row, status, now) {
   const isKnown = typeof status?.state === "string";
   const written = Date.parse(row?.time ?? "");
   const isOld = typeof source?.stale_after === "number" && now - written > source.stale_after * 1000;
-  const old = row?.expired ? "its lease has run out" : isOld ? `no reading for more than ${source?.stale_after} s` : "";
+  const old = row?.expired ? t("its lease has run out") : isOld ? t("no reading for more than {seconds} s", { seconds: source?.stale_after }) : "";
   const lost = (/** @type {string} */ why) => (old ? is("stale", `${old}: ${why}`) : is("lost", why));
   if (source && isKnown) {
     const state = stateOf(status, now);
-    if (state !== "running") return lost(`the agent ${source.agent} ${state === "lost" ? "has stopped reporting" : "is not running"}`);
+    if (state !== "running") return lost(state === "lost" ? t("the agent {agent} has stopped reporting", source) : t("the agent {agent} is not running", source));
     const cause = covering(status.down, source.config);
     if (cause) return cause.quality === "fault" ? is("fault", String(cause.reason ?? "")) : lost(String(cause.reason ?? ""));
     const started = Date.parse(plain(status.since));
     const isUnconfirmed = !row || (written < started && (typeof source.stale_after !== "number" || isOld));
-    if (Math.abs(now - started) < STARTING_MS && isUnconfirmed) return is("unknown", `the agent ${source.agent} is starting`);
+    if (Math.abs(now - started) < STARTING_MS && isUnconfirmed) return is("unknown", t("the agent {agent} is starting", source));
   }
-  if (!row) return is("missing", source ? "the device has not reported it yet" : "it has no value");
-  if (!source && entry?.withdrawn && row.author === entry.withdrawn) return is("missing", `the agent ${entry.withdrawn} no longer provides it`);
+  if (!row) return is("missing", source ? t("the device has not reported it yet") : t("it has no value"));
+  if (!source && entry?.withdrawn && row.author === entry.withdrawn) return is("missing", t("the agent {agent} no longer provides it", { agent: entry.withdrawn }));
   if (old) return is("stale", old);
   if (!source) return is("fresh");
-  if (!isKnown) return is("unknown", `the status of the agent ${source.agent} cannot be read`);
-  return !Array.isArray(status.down) && status.errors ? is("unknown", `the agent ${source.agent} has errors that cannot be read`) : is("fresh");
+  if (!isKnown) return is("unknown", t("the status of the agent {agent} cannot be read", source));
+  return !Array.isArray(status.down) && status.errors ? is("unknown", t("the agent {agent} has errors that cannot be read", source)) : is("fresh");
 }
 
 /** @type {WeakMap<object, Map<string, any>>} */
@@ -361,8 +361,8 @@ export function resultOf(source, command, last, found) {
   const holder = command.until ? command.author?.split(" [")[0] : undefined;
   if (last?.outcome && (command.dots?.includes(last.dot) || (holder !== undefined && last.holder === holder))) return { outcome: last.outcome, message: last.message ?? "", took: last.took };
   if (found.quality === "lost") return { outcome: "failed", message: found.reason };
-  if (!source.accepts) return { outcome: "sent", message: `the agent ${source.agent} is too old to report outcomes` };
-  return { outcome: "pending", message: `the agent ${source.agent} has not answered yet` };
+  if (!source.accepts) return { outcome: "sent", message: t("the agent {agent} is too old to report outcomes", source) };
+  return { outcome: "pending", message: t("the agent {agent} has not answered yet", source) };
 }
 
 /** @type {{version: number, types: any[], down: Map<string, any[]>}} */

@@ -11,8 +11,8 @@ const STATES = {
   run: "running", ice: "defrosting", down: "cooling down",
 };
 
-export const stateOf = (part) => STATES[part.state] ?? part.state;
-export const degrees = (value) => (typeof value === "number" ? `${value.toFixed(1)} °C` : "unknown");
+export const stateOf = ({ t }, part) => t(STATES[part.state] ?? part.state);
+export const degrees = ({ values, t }, value) => (typeof value === "number" ? `${values.number(value, 1)} °C` : t("unknown"));
 
 /** From blue at 20 °C to red at 65 °C. */
 function colour(value) {
@@ -21,15 +21,18 @@ function colour(value) {
   return `rgb(${40 + 215 * share} ${140 - 70 * share} ${255 - 225 * share} / 40%)`;
 }
 
-function linesOf(part) {
+function linesOf(kv, part) {
+  const { t } = kv;
+  const labels = { room: t("room"), supply: t("supply"), out: t("outlet"), in: t("inlet") };
   const measured = (...names) =>
-    names.filter((name) => name in part.readings).map((name) => `${name} ${degrees(part.readings[name])}`);
-  if (part.type === "water") return [part.state === "on" ? "wants heat" : "hot water", degrees(part.temp)];
-  if (part.type === "circuit") return [`target ${degrees(part.target)}`, ...measured("room", "supply")];
-  return [part.state === "run" ? `running at ${part.set.load} %` : stateOf(part), ...measured("out", "in")];
+    names.filter((name) => name in part.readings).map((name) => `${labels[name]} ${degrees(kv, part.readings[name])}`);
+  if (part.type === "water") return [part.state === "on" ? t("wants heat") : t("hot water"), degrees(kv, part.temp)];
+  if (part.type === "circuit") return [`${t("target")} ${degrees(kv, part.target)}`, ...measured("room", "supply")];
+  return [part.state === "run" ? t("running at {load} %", part.set) : stateOf(kv, part), ...measured("out", "in")];
 }
 
-export function drawing({ html, svg }, parts) {
+export function drawing(kv, parts) {
+  const { html, svg } = kv;
   const left = parts.filter((part) => SOURCES.includes(part.type));
   const right = parts.filter((part) => ["water", "circuit"].includes(part.type));
   const buffer = parts.find((part) => part.type === "buffer");
@@ -46,15 +49,15 @@ export function drawing({ html, svg }, parts) {
       <rect class="box ${part.problem ? "faulty" : part.set.on ? "firing" : ""}"
         x=${x} y=${y} width=${BOX.width} height=${BOX.height} rx="8" />
       <text class="name" x=${x + 9} y=${y + 20}>${part.name.length > 13 ? `${part.name.slice(0, 12)}…` : part.name}</text>
-      ${linesOf(part).map((line, n) => svg`<text x=${x + 9} y=${y + 38 + 17 * n}>${line}</text>`)}`;
+      ${linesOf(kv, part).map((line, n) => svg`<text x=${x + 9} y=${y + 38 + 17 * n}>${line}</text>`)}`;
   };
   const layers = LAYERS.filter((name) => buffer && name in buffer.readings).map((name) => buffer.readings[name]);
   const layer = (value, index) => {
     const size = (height - 8) / layers.length;
     return svg`<rect x=${middle - half} y=${4 + index * size} width=${TANK} height=${size} fill=${colour(value)} />
-      <text x=${middle} y=${9 + (index + 0.5) * size} text-anchor="middle">${degrees(value)}</text>`;
+      <text x=${middle} y=${9 + (index + 0.5) * size} text-anchor="middle">${degrees(kv, value)}</text>`;
   };
-  const label = parts.map((part) => `${part.name}: ${(part === buffer ? layers.map(degrees) : linesOf(part)).join(", ")}`);
+  const label = parts.map((part) => `${part.name}: ${(part === buffer ? layers.map((value) => degrees(kv, value)) : linesOf(kv, part)).join(", ")}`);
 
   return html`<svg class="plant" viewBox="-2 0 ${WIDTH + 4} ${height}" role="img" aria-label=${label.join(". ")}>
     ${left.map(box(0, BOX.width, middle - half))}

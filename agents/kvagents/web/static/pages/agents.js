@@ -6,6 +6,8 @@ const STATUS = "@.status.agent.";
 /** The number of attributes that the editor shows before it is expanded. */
 const SHOWN = 8;
 const LISTED = 50;
+const LOG_MS = 5000;
+const FIRST_LINES = 10;
 /** The attributes that most people need: for an agent's top entry, and for the entries below it. */
 const FIRST = /** @type {Record<string, string[][]>} */ ({
   modbus: [["host", "unit_id", "device", "dest", "interval", "port"], ["register", "register_type", "type", "scale", "kind", "dest", "src"]],
@@ -19,7 +21,7 @@ const FIRST = /** @type {Record<string, string[][]>} */ ({
 
 /** @param {import("../kvnode.js").Kv} kv */
 export default function agents(kv) {
-  const { api, live, changed, html, nothing, paths, values, parts } = kv;
+  const { api, live, changed, html, nothing, paths, values, parts, t } = kv;
   /** @type {Record<string, any>} */
   let schemas = {};
   /** @type {import("../live.js").Watch[]} */
@@ -33,6 +35,8 @@ export default function agents(kv) {
   /** @type {{path: string, key: string | null, message: string}[]} */
   let problems = [];
   let hasAll = false;
+  /** The log of the running agent that is shown, oldest line first. @type {{agent: string, rows: any[] | null, isWhole: boolean, stop: () => void} | null} */
+  let log = null;
 
   /** @param {string} rest */
   function open(rest) {
@@ -48,6 +52,7 @@ export default function agents(kv) {
     watches.forEach((watch) => live.drop(watch));
     watches = [];
     follow([]);
+    followLog("");
     draft = null;
   }
 
@@ -56,6 +61,16 @@ export default function agents(kv) {
     const former = readings;
     readings = wanted.length ? live.watch({ patterns: wanted.map(paths.pattern) }) : null;
     if (former) live.drop(former);
+  }
+
+  /** @param {string} agent empty to stop */
+  function followLog(agent) {
+    if (agent === (log?.agent ?? "")) return;
+    log?.stop();
+    log = null;
+    if (!agent) return;
+    const mine = (log = { agent, rows: /** @type {any[] | null} */ (null), isWhole: false, stop() {} });
+    mine.stop = kv.poll(async () => (mine.rows = (await api.ask(`log/${api.place(agent)}`)).rows), LOG_MS);
   }
 
   /** The configuration path of the agent `KIND/NAME`. */
@@ -114,9 +129,9 @@ export default function agents(kv) {
 
   async function addAgent() {
     await loading;
-    const fields = html`<div class="field"><label for="kind">Kind</label><select id="kind">${Object.keys(schemas).map((kind) => html`<option>${kind}</option>`)}</select></div>
-      <div class="field"><label for="name">Name</label><input id="name" value="house" /></div>`;
-    if ((await parts.confirm("New agent", fields, "Continue")) && parts.entered("name")) kv.go(`#/agents/${parts.entered("kind")}/${encodeURIComponent(parts.entered("name"))}`);
+    const fields = html`<div class="field"><label for="kind">${t("Kind")}</label><select id="kind">${Object.keys(schemas).map((kind) => html`<option>${kind}</option>`)}</select></div>
+      <div class="field"><label for="name">${t("Name")}</label><input id="name" value="house" /></div>`;
+    if ((await parts.confirm(t("New agent"), fields, t("Continue"))) && parts.entered("name")) kv.go(`#/agents/${parts.entered("kind")}/${encodeURIComponent(parts.entered("name"))}`);
   }
 
   /**
@@ -145,7 +160,7 @@ export default function agents(kv) {
     problems = found.filter((one) => !atField.includes(one));
     if (found.length) return kv.focusSoon(".editor [aria-invalid=true], .editor .notice");
     if (await parts.attempt(() => api.set(path, value, mine.dots))) {
-      parts.say("Saved.");
+      parts.say(t("Saved."));
       if (draft === mine) draft = null;
     }
     changed();
@@ -168,7 +183,7 @@ export default function agents(kv) {
   /** @param {string} path */
   async function remove(path) {
     const row = live.get(path);
-    if (!(await parts.confirm("Delete this entry?", html`<p class="mono">${path}</p>`, "Delete", true))) return;
+    if (!(await parts.confirm(t("Delete this entry?"), html`<p class="mono">${path}</p>`, t("Delete"), true))) return;
     if (await parts.attempt(() => api.remove(path, row?.dots))) draft = null;
     changed();
   }
@@ -177,13 +192,13 @@ export default function agents(kv) {
 
   function list() {
     const found = all();
-    if (!found.length) return parts.empty("agents", "No agents yet", html`<p>An agent connects devices: <code>kv agent run onewire house</code> starts one.</p>`);
-    return html`<nav aria-label="Agents"><ul class="list">
+    if (!found.length) return parts.empty("agents", t("No agents yet"), html`<p>${t("An agent connects devices. This command starts one:")} <code>kv agent run onewire house</code></p>`);
+    return html`<nav aria-label=${t("Agents")}><ul class="list">
       ${found.map(([agent, status]) => {
         const state = values.stateOf(status, live.now());
         return html`<li><a href="#/agents/${encodeURIComponent(agent)}" aria-current=${agent === chosen ? "true" : nothing}>
           <span class="dot ${state}"></span><span class="fill">${agent}</span>
-          ${status?.errors ? html`<span class="badge">${status.errors}<span class="hidden-text"> errors</span></span>` : html`<span class="quiet small">${status ? state : "not running"}</span>`}
+          ${status?.errors ? html`<span class="badge">${status.errors}<span class="hidden-text"> ${t("Errors")}</span></span>` : html`<span class="quiet small">${status ? t(state) : t("not running")}</span>`}
         </a></li>`;
       })}
     </ul></nav>`;
@@ -194,40 +209,55 @@ export default function agents(kv) {
     const status = all().find(([name]) => name === agent || name.startsWith(`${agent}/`))?.[1];
     const errors = values.openErrors().filter((error) => error.value.subsystem === agent);
     const facts = [
-      ["State", status ? values.stateOf(status, live.now()) : "not running"],
-      ["Since", status?.since && values.when(values.plain(status.since))],
-      ["Host", status?.host],
-      ["Package", status?.package && `${status.package} ${status.version ?? ""}`],
+      [t("State"), status ? t(values.stateOf(status, live.now())) : t("not running")],
+      [t("Since"), status?.since && values.when(values.plain(status.since))],
+      [t("Host"), status?.host],
+      [t("Package"), status?.package && `${status.package} ${status.version ?? ""}`],
     ];
     const written = [...(watches[1]?.rows.values() ?? [])].filter((row) => row.value?.agent === agent);
     const listed = written.slice(0, LISTED).map((row) => row.path.slice("@.sources.".length));
     follow(listed);
+    const answers = values.stateOf(status, live.now()) === "running" && status.session && kv.may("write", rootOf(agent));
+    followLog(answers ? status.agent : "");
     return html`<div class="stack">
       <section class="card"><h2>${agent}</h2><dl class="figures">${facts.map(([name, fact]) => (fact ? html`<div><dt>${name}</dt><dd>${fact}</dd></div>` : nothing))}</dl>
-        ${status ? nothing : html`<p class="quiet">Start it on the host with the devices: <code>kv agent run ${agent.replace("/", " ")}</code></p>`}
+        ${status ? nothing : html`<p class="quiet">${t("Start it on the host with the devices:")} <code>kv agent run ${agent.replace("/", " ")}</code></p>`}
       </section>
-      ${errors.length ? html`<section class="card"><h2>Errors</h2>${errors.map((error) => html`<div class="item"><span class="dot ${error.value.severity}"></span><div><h3>${error.value.message}</h3><p class="quiet small">${values.plain(error.value.path)}</p></div></div>`)}</section>` : nothing}
-      ${draft ? editor(draft) : configuration(agent)} ${recent(agent)}
+      ${errors.length ? html`<section class="card"><h2>${t("Errors")}</h2>${errors.map((error) => html`<div class="item"><span class="dot ${error.value.severity}"></span><div><h3>${error.value.message}</h3><p class="quiet small">${values.plain(error.value.path)}</p></div></div>`)}</section>` : nothing}
+      ${draft ? editor(draft) : configuration(agent)} ${log?.rows ? drawLog(log) : recent(agent)}
       ${written.length
-        ? html`<section class="card"><h2>Values<span class="quiet small">${written.length}</span></h2>
+        ? html`<section class="card"><h2>${t("Values")}<span class="quiet small">${written.length}</span></h2>
             <ul class="list">${listed.map((path) => html`<li><a href=${parts.href(path)}><span class="fill">${path}</span><b>${values.withUnit(live.get(path), values.about(path))}</b></a></li>`)}</ul></section>`
         : nothing}
     </div>`;
   }
 
+  /** @param {NonNullable<typeof log>} mine */
+  function drawLog(mine) {
+    const rows = [...(mine.rows ?? [])].reverse();
+    const line = (/** @type {any} */ { time, level, message, error, ...fields }) => html`<li>
+      <time class="quiet">${values.when(time)}</time>
+      <span lang="en"><span class=${level}>${message}</span> <span class="quiet small">${Object.entries(fields).map(([key, value]) => `${key}=${value}`).join(" ")} ${error?.split("\n").at(-1)}</span></span>
+    </li>`;
+    return html`<section class="card"><h2>${t("Log")}</h2>
+      <ol class="logbook log">${rows.slice(0, mine.isWhole ? undefined : FIRST_LINES).map(line)}</ol>
+      ${mine.isWhole || rows.length <= FIRST_LINES ? nothing : html`<button class="plain" @click=${() => ((mine.isWhole = true), changed())}>${t("Show older lines")}</button>`}
+    </section>`;
+  }
+
   /**
-   * What has gone wrong and come right again, from the agent's error records.
+   * For an agent that cannot be asked for its log: what has gone wrong and come right again, from its error records.
    * @param {string} agent
    */
   function recent(agent) {
     const records = [...live.house.rows.values()].filter((row) => row.path.startsWith("@.errors.") && row.value?.subsystem === agent).map((row) => row.value);
     const lines = records.flatMap(({ opened, resolved, message, path }) => [
       { time: values.plain(opened), text: `${values.plain(path)}: ${message}` },
-      { time: values.plain(resolved), text: `${values.plain(path)} works again` },
+      { time: values.plain(resolved), text: t("{name} works again", { name: values.plain(path) }) },
     ]);
     const newest = lines.filter((line) => line.time).sort((a, b) => Date.parse(b.time) - Date.parse(a.time)).slice(0, LISTED);
     if (!newest.length) return nothing;
-    return html`<section class="card"><h2>Recent problems</h2>
+    return html`<section class="card"><h2>${t("Recent problems")}</h2>
       <ol class="logbook">${newest.map((line) => html`<li><time class="quiet">${values.when(line.time)}</time><span>${line.text}</span></li>`)}</ol></section>`;
   }
 
@@ -237,10 +267,10 @@ export default function agents(kv) {
     const rows = entries(agent);
     const root = rootOf(agent);
     return html`<section class="card">
-      <h2>Configuration<span class="fill"></span>${rows.length && kv.may("write", root) ? html`<button @click=${addEntry}>${parts.icon("add")}Add</button>` : nothing}</h2>
+      <h2>${t("Configuration")}<span class="fill"></span>${rows.length && kv.may("write", root) ? html`<button @click=${addEntry}>${parts.icon("add")}${t("Add")}</button>` : nothing}</h2>
       ${rows.length
-        ? html`<ul class="list">${rows.map((row) => html`<li><button @click=${() => edit(row.path)}><span class="fill"><b>${row.path === root ? "General" : row.path.slice(root.length + 1)}</b><br /><span class="quiet small">${summary(row.value)}</span></span>${parts.icon("edit")}</button></li>`)}</ul>`
-        : html`<button @click=${() => edit(root)}>Configure</button>`}
+        ? html`<ul class="list">${rows.map((row) => html`<li><button @click=${() => edit(row.path)}><span class="fill"><b>${row.path === root ? t("General") : row.path.slice(root.length + 1)}</b><br /><span class="quiet small">${summary(row.value)}</span></span>${parts.icon("edit")}</button></li>`)}</ul>`
+        : html`<button @click=${() => edit(root)}>${t("Configure")}</button>`}
     </section>`;
   }
 
@@ -256,18 +286,18 @@ export default function agents(kv) {
     const shown = keys.filter((key, at) => hasAll || at < SHOWN || key in mine.values || key in mine.wrong);
     const isNew = mine.path.endsWith(".");
     return html`<section class="card editor">
-      <h2>${isNew ? "New entry" : mine.path}</h2>
+      <h2>${isNew ? t("New entry") : mine.path}</h2>
       <form @submit=${save}>
-        ${isNew ? html`<div class="field"><label for="entry">Name</label><input id="entry" class="mono" required .value=${mine.name} @input=${(/** @type {any} */ event) => (mine.name = event.target.value)} /><span class="hint">The entry goes below ${mine.path.slice(0, -1)}</span></div>` : nothing}
+        ${isNew ? html`<div class="field"><label for="entry">${t("Name")}</label><input id="entry" class="mono" required .value=${mine.name} @input=${(/** @type {any} */ event) => (mine.name = event.target.value)} /><span class="hint">${t("The entry goes below {path}", { path: mine.path.slice(0, -1) })}</span></div>` : nothing}
         ${problems.map((one) => html`<p class="notice bad offline" role="alert" tabindex="-1">${one.path}: ${one.message}</p>`)}
         ${mine.json === null
           ? kv.repeat(shown, String, (/** @type {string} */ key) => field(key, properties[key] ?? {}, mine, changed))
-          : html`<div class="field"><label for="json">Attributes</label><textarea id="json" class="mono" rows="12" .value=${mine.json} @input=${(/** @type {any} */ event) => (mine.json = event.target.value)}></textarea><span class="hint">JSON. This kind of agent is not installed here, so nothing checks it.</span>${mine.wrong.json ? html`<span class="wrong" role="alert">${mine.wrong.json}</span>` : nothing}</div>`}
-        ${mine.json === null && shown.length < keys.length ? html`<p><button type="button" class="plain" @click=${() => ((hasAll = true), changed())}>${keys.length - shown.length} more attributes</button></p>` : nothing}
+          : html`<div class="field"><label for="json">${t("Attributes")}</label><textarea id="json" class="mono" rows="12" .value=${mine.json} @input=${(/** @type {any} */ event) => (mine.json = event.target.value)}></textarea><span class="hint">${t("JSON. This kind of agent is not installed here, so nothing checks it.")}</span>${mine.wrong.json ? html`<span class="wrong" role="alert">${mine.wrong.json}</span>` : nothing}</div>`}
+        ${mine.json === null && shown.length < keys.length ? html`<p><button type="button" class="plain" @click=${() => ((hasAll = true), changed())}>${t("{count} more attributes", { count: keys.length - shown.length })}</button></p>` : nothing}
         <div class="actions">
-          ${kv.may("write", rootOf(chosen)) ? html`<button class="main">Save</button>` : nothing}<button type="button" @click=${() => ((draft = null), changed())}>Cancel</button>
-          ${mine.json === null && (problems.length || Object.keys(mine.wrong).length) ? html`<button type="button" @click=${(/** @type {Event} */ event) => save(event, false)}>Save anyway</button>` : nothing}
-          ${mine.dots.length && kv.may("write", mine.path) ? html`<button type="button" class="danger" @click=${() => remove(mine.path)}>${parts.icon("trash")}Delete</button>` : nothing}
+          ${kv.may("write", rootOf(chosen)) ? html`<button class="main">${t("Save")}</button>` : nothing}<button type="button" @click=${() => ((draft = null), changed())}>${t("Cancel")}</button>
+          ${mine.json === null && (problems.length || Object.keys(mine.wrong).length) ? html`<button type="button" @click=${(/** @type {Event} */ event) => save(event, false)}>${t("Save anyway")}</button>` : nothing}
+          ${mine.dots.length && kv.may("write", mine.path) ? html`<button type="button" class="danger" @click=${() => remove(mine.path)}>${parts.icon("trash")}${t("Delete")}</button>` : nothing}
         </div>
       </form>
     </section>`;
@@ -279,8 +309,8 @@ export default function agents(kv) {
     draw() {
       if (!chosen && watches[0].isComplete && live.house.isComplete) chosen = all()[0]?.[0] ?? "";
       return html`<div class="page-head">
-          <h1>Agents</h1>
-          <span class="fill"></span>${kv.may("write", "agent.kind.name") ? html`<button @click=${addAgent}>${parts.icon("add")}New agent</button>` : nothing}
+          <h1>${t("Agents")}</h1>
+          <span class="fill"></span>${kv.may("write", "agent.kind.name") ? html`<button @click=${addAgent}>${parts.icon("add")}${t("New agent")}</button>` : nothing}
         </div>
         <div class=${chosen ? "split" : ""}><section class="card">${list()}</section>${chosen && watches[0].isComplete ? details(chosen) : nothing}</div>`;
     },

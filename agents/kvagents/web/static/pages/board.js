@@ -46,7 +46,7 @@ export default function board(kv) {
   }
 
   const isLoaded = () => !!(boards?.isComplete || boards?.problem) && (!live.get(entry()) || stored() !== undefined);
-  const showsRooms = () => isLoaded() && name === FIRST && !draft && !live.get(entry());
+  const showsRooms = () => (isLoaded() || live.preview.size > 0) && name === FIRST && !draft && !live.get(entry());
 
   /** @returns {Tile[]} */
   function tiles() {
@@ -61,6 +61,7 @@ export default function board(kv) {
     if (rest !== name) draft = null;
     name = rest || FIRST;
     boards ??= live.watch({ path: BOARDS });
+    if (name === FIRST && !live.get(entry())) byRoom.open();
   }
 
   function close() {
@@ -99,14 +100,14 @@ export default function board(kv) {
     changed();
     if (row) return;
     const isKept = await api.ask("entries", { query: { path: "@.history.web" } }).then(({ rows }) => rows.length, () => 1);
-    if (isKept || !kv.may("write", "@.history.web")) parts.say("Board saved.");
-    else parts.say("Board saved. Keep earlier versions, so that you can undo changes?", "Keep them", () => void parts.attempt(() => api.set("@.history.web", KEPT, [])));
+    if (isKept || !kv.may("write", "@.history.web")) parts.say(t("Board saved."));
+    else parts.say(t("Board saved. Keep earlier versions, so that you can undo changes?"), t("Keep them"), () => void parts.attempt(() => api.set("@.history.web", KEPT, [])));
   }
 
   async function undo() {
     if (await parts.attempt(() => api.ask(`undo/${api.place(entry())}`, { method: "POST", body: {} }))) {
       draft = null;
-      parts.say("Restored the previous board.");
+      parts.say(t("Restored the previous board."));
     }
   }
 
@@ -140,7 +141,7 @@ export default function board(kv) {
   }
 
   async function create() {
-    const yes = await parts.confirm("New board", html`<div class="field"><label for="board-name">Name</label><input id="board-name" /></div>`, "Create");
+    const yes = await parts.confirm(t("New board"), html`<div class="field"><label for="board-name">${t("Name")}</label><input id="board-name" /></div>`, t("Create"));
     const text = parts.entered("board-name");
     if (!yes || !text) return;
     if (await parts.attempt(() => api.set(entry(text), { title: text, tiles: [] }, []))) kv.go(`#//${encodeURIComponent(text)}`);
@@ -195,8 +196,8 @@ export default function board(kv) {
     const tool = (/** @type {string} */ name, /** @type {string} */ label, /** @type {() => void} */ act) =>
       html`<button data-move=${name} aria-label="${label} ${called}" title=${label} @click=${act}>${parts.icon(name)}</button>`;
     return html`<div class="edit">
-      ${tool("left", "Move left:", () => move(at, at - 1))} ${tool("right", "Move right:", () => move(at, at + 1))} ${tool("size", "Change size:", () => resize(at))}
-      ${tool("remove", "Remove:", () => (draft?.splice(at, 1), changed()))}
+      ${tool("left", t("Move left:"), () => move(at, at - 1))} ${tool("right", t("Move right:"), () => move(at, at + 1))} ${tool("size", t("Change size:"), () => resize(at))}
+      ${tool("remove", t("Remove:"), () => (draft?.splice(at, 1), changed()))}
     </div>`;
   }
 
@@ -205,7 +206,7 @@ export default function board(kv) {
     return html`<div class="page-head">
       <h1>${stored()?.title ?? (name === FIRST ? t("Home") : title(name))}</h1>
       ${names.length > 1
-        ? html`<nav class="tabs" aria-label="Boards">${names.map((one) => (one === name ? nothing : html`<a class="button" href="#//${encodeURIComponent(one)}">${live.get(entry(one))?.value?.title ?? title(one)}</a>`))}</nav>`
+        ? html`<nav class="tabs" aria-label=${t("Boards")}>${names.map((one) => (one === name ? nothing : html`<a class="button" href="#//${encodeURIComponent(one)}">${live.get(entry(one))?.value?.title ?? title(one)}</a>`))}</nav>`
         : nothing}
       <span class="fill"></span>
       ${draft
@@ -225,13 +226,13 @@ export default function board(kv) {
     draw() {
       follow();
       if (showsRooms()) return html`${head()}${byRoom.cards()}`;
-      byRoom.close();
+      if (isLoaded()) byRoom.close();
       const shown = tiles();
       const problem = boards?.problem ?? watch?.problem;
       return html`${head()} ${problem ? html`<p class="notice offline" role="alert">${problem.detail}</p>` : nothing}
         ${draft
           ? html`<form class="page-head" @submit=${add}>
-              <input id="add-tile" class="mono" list="known" aria-label="Path of a value to add" placeholder="home.attic.temp" .value=${kv.bound(adding)} @input=${(/** @type {any} */ event) => (adding = event.target.value)} />
+              <input id="add-tile" class="mono" list="known" aria-label=${t("Path of a value to add")} placeholder="home.attic.temp" .value=${kv.bound(adding)} @input=${(/** @type {any} */ event) => (adding = event.target.value)} />
               <datalist id="known">${known.map((path) => html`<option value=${path}></option>`)}</datalist>
               <button>${parts.icon("add")}${t("Add a tile")}</button>
             </form>`

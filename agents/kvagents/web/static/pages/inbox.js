@@ -28,22 +28,22 @@ export default function inbox(kv) {
    * @param {{value?: any, deleted?: boolean}} version
    */
   async function decide({ path, dots }, version) {
-    if (await parts.attempt(() => (version.deleted ? api.remove(path, dots) : api.set(path, version.value, dots)))) parts.say(`Resolved ${path}.`);
+    if (await parts.attempt(() => (version.deleted ? api.remove(path, dots) : api.set(path, version.value, dots)))) parts.say(t("Resolved {path}.", { path }));
     await parts.attempt(look);
   }
 
   /** @param {Conflict} conflict */
   async function replace(conflict) {
-    const field = html`<div class="field"><label for="other">Value</label><input id="other" class="mono" /><span class="hint">JSON, or plain text. It replaces all versions.</span></div>`;
-    if ((await parts.confirm(conflict.path, field, "Write")) && parts.entered("other")) await decide(conflict, { value: values.typed(parts.entered("other")) });
+    const field = html`<div class="field"><label for="other">${t("Value")}</label><input id="other" class="mono" /><span class="hint">${t("JSON, or plain text. It replaces all versions.")}</span></div>`;
+    if ((await parts.confirm(conflict.path, field, t("Write"))) && parts.entered("other")) await decide(conflict, { value: values.typed(parts.entered("other")) });
   }
 
   /** @param {import("../live.js").Row} error */
   async function acknowledge(error) {
     const yes = await parts.confirm(
-      "Acknowledge this error?",
-      html`<p>${error.value.message}</p><div class="field"><label for="comment">Comment</label><input id="comment" placeholder="new cable is ordered" /></div>`,
-      "Acknowledge",
+      t("Acknowledge this error?"),
+      html`<p>${error.value.message}</p><div class="field"><label for="comment">${t("Comment")}</label><input id="comment" placeholder=${t("new cable is ordered")} /></div>`,
+      t("Acknowledge"),
     );
     const comment = parts.entered("comment");
     if (!yes) return;
@@ -57,15 +57,15 @@ export default function inbox(kv) {
   /** @param {Conflict} conflict */
   function drawConflict(conflict) {
     const mayWrite = kv.may("write", conflict.path);
-    return html`<article class="card" aria-label="Conflict at ${conflict.path}">
+    return html`<article class="card" aria-label=${t("Conflict at {path}", conflict)}>
       <h2><a href=${parts.href(conflict.path)}>${conflict.path}</a><span class="tag warn">${t("conflict")}</span><span class="fill"></span>${mayWrite ? html`<button @click=${() => replace(conflict)}>${t("Write another value")}</button>` : nothing}</h2>
       <ul class="versions">
         ${conflict.siblings.map(
           (one, at) => html`<li class="version">
-            <span class="value">${one.cut ? html`<span class="quiet">too large to show</span>` : one.deleted ? html`<span class="quiet">deleted</span>` : values.text(/** @type {any} */ (one))}</span>
-            <span class="quiet small">${one.author} at ${one.node}, ${values.when(one.time)}</span>
+            <span class="value">${one.cut ? html`<span class="quiet">${t("too large to show")}</span>` : one.deleted ? html`<span class="quiet">${t("deleted")}</span>` : values.text(/** @type {any} */ (one))}</span>
+            <span class="quiet small">${t("{author} at {node}", one)}, ${values.when(one.time)}</span>
             ${at === 0 ? html`<span><span class="tag">${t("shown until you decide")}</span></span>` : nothing}
-            ${one.cut || !mayWrite ? nothing : html`<button class="main" aria-label="${t("Keep this")}: ${one.deleted ? "deleted" : values.text(/** @type {any} */ (one))}" @click=${() => decide(conflict, one)}>${t("Keep this")}</button>`}
+            ${one.cut || !mayWrite ? nothing : html`<button class="main" aria-label="${t("Keep this")}: ${one.deleted ? t("deleted") : values.text(/** @type {any} */ (one))}" @click=${() => decide(conflict, one)}>${t("Keep this")}</button>`}
           </li>`,
         )}
       </ul>
@@ -77,20 +77,20 @@ export default function inbox(kv) {
     const { value } = error;
     const known = values.acknowledgement(error);
     return html`<div class="item">
-      <span class="dot ${value.severity}" role="img" aria-label=${value.severity}></span>
+      <span class="dot ${value.severity}" role="img" aria-label=${t(value.severity)}></span>
       <div>
         <h3>${value.message}</h3>
         <p class="quiet small">
-          <a href="#/agents/${encodeURIComponent(value.subsystem)}">${value.subsystem}</a>, ${values.plain(value.path)}, ${value.count === 1 ? "once" : `${value.count} times`}, ${values.ago(values.plain(value.last))}
+          ${parts.agentLink(value.subsystem)}, ${values.plain(value.path)}, ${value.count === 1 ? t("once") : t("{count} times", value)}, ${values.ago(values.plain(value.last))}
         </p>
-        ${known ? html`<p class="small">${known.author}: ${known.comment || "acknowledged"}</p>` : nothing}
+        ${known ? html`<p class="small">${known.author}: ${known.comment || t("acknowledged")}</p>` : nothing}
       </div>
       <div class="actions">${known || !kv.may("write", error.path.replace("@.errors", "@.acknowledged")) ? nothing : html`<button aria-label="${t("Acknowledge")}: ${value.message}" @click=${() => acknowledge(error)}>${t("Acknowledge")}</button>`}</div>
     </div>`;
   }
 
   /** @param {unknown[]} all */
-  const more = (all) => (all.length > SHOWN ? html`<p class="quiet">and ${all.length - SHOWN} more</p>` : nothing);
+  const more = (all) => (all.length > SHOWN ? html`<p class="quiet">${t("and {count} more", { count: all.length - SHOWN })}</p>` : nothing);
 
   return {
     open() {
@@ -110,7 +110,7 @@ export default function inbox(kv) {
         ${conflicts?.slice(0, SHOWN).map(drawConflict)} ${more(conflicts ?? [])}
         ${errors.length
           ? html`<section class="card">
-              <h2>${t("Errors")}<span class="fill"></span>${errors.length > waiting.length ? html`<button class="plain" aria-pressed=${hasKnown} @click=${() => ((hasKnown = !hasKnown), changed())}>${errors.length - waiting.length} acknowledged</button>` : nothing}</h2>
+              <h2>${t("Errors")}<span class="fill"></span>${errors.length > waiting.length ? html`<button class="plain" aria-pressed=${hasKnown} @click=${() => ((hasKnown = !hasKnown), changed())}>${t("{count} acknowledged", { count: errors.length - waiting.length })}</button>` : nothing}</h2>
               ${shown.slice(0, SHOWN).map(drawError)} ${more(shown)}
             </section>`
           : nothing}

@@ -7,7 +7,7 @@ const DOCTOR_MS = 30_000;
 
 /** @param {import("../kvnode.js").Kv} kv */
 export default function nodes(kv) {
-  const { api, changed, html, nothing } = kv;
+  const { api, changed, html, nothing, values, t } = kv;
   /** @type {any} */
   let status = null;
   /** @type {{severity: string, area: string, what: string, way_out: string}[] | null} */
@@ -37,9 +37,9 @@ export default function nodes(kv) {
     const isUp = peer.state === "linked" || peer.state === "elsewhere";
     return html`<tr>
       <td><span class="dot ${isUp ? "" : "error"}"></span> <b>${peer.name || peer.address}</b></td>
-      <td>${isUp ? "linked" : peer.state}${peer.error ? html`<br /><span class="quiet small">${peer.error}</span>` : nothing}</td>
+      <td>${isUp ? t("linked") : t(peer.state)}${peer.error ? html`<br /><span class="quiet small">${peer.error}</span>` : nothing}</td>
       <td class="number">${peer.lag ?? "?"}</td>
-      <td class="number">${peer.skew_ms === null || peer.skew_ms === undefined ? "–" : `${(peer.skew_ms / 1000).toFixed(1)} s`}</td>
+      <td class="number">${peer.skew_ms === null || peer.skew_ms === undefined ? "–" : `${values.number(peer.skew_ms / 1000, 1)} s`}</td>
       <td>${peer.software ?? "–"}</td>
       <td class="mono small">${peer.address || "–"}</td>
     </tr>`;
@@ -48,26 +48,26 @@ export default function nodes(kv) {
   function drawStatus() {
     const { store } = status;
     const facts = [
-      ["Cluster", status.cluster],
-      ["Version", status.software],
-      ["Values", status.entries?.toLocaleString("en")],
-      ["Store", store && (store.state === "ok" ? "good" : html`<span class="tag bad">${store.state}: ${store.error}</span>`)],
-      ["Conflicts", status.conflicts ? html`<a href="#/inbox">${status.conflicts}</a>` : null],
-      ["Clients", status.clients?.connections],
+      [t("Cluster"), status.cluster],
+      [t("Version"), status.software],
+      [t("Values"), status.entries?.toLocaleString(kv.locale)],
+      [t("Store"), store && (store.state === "ok" ? t("good") : html`<span class="tag bad">${store.state}: ${store.error}</span>`)],
+      [t("Conflicts"), status.conflicts ? html`<a href="#/inbox">${status.conflicts}</a>` : null],
+      [t("Clients"), status.clients?.connections],
     ];
     return html`<section class="card">
-      <h2><span class="dot ${status.current === false ? "warning" : ""}"></span>${status.node}${status.current === false ? html`<span class="tag warn">catching up</span>` : nothing}</h2>
+      <h2><span class="dot ${status.current === false ? "warning" : ""}"></span>${status.node}${status.current === false ? html`<span class="tag warn">${t("catching up")}</span>` : nothing}</h2>
       <dl class="figures">${facts.map(([name, fact]) => (fact === null || fact === undefined ? nothing : html`<div><dt>${name}</dt><dd>${fact}</dd></div>`))}</dl>
     </section>`;
   }
 
   function drawPeers() {
-    if (!status.peers?.length) return html`<section class="card"><h2>Links</h2><p class="quiet">${status.node} has no peers. Add one with <code>kv node run --peer HOST</code>.</p></section>`;
+    if (!status.peers?.length) return html`<section class="card"><h2>${t("Links")}</h2><p class="quiet">${t("{node} has no peers. To add one:", status)} <code>kv node run --peer HOST</code></p></section>`;
     return html`<section class="card">
-      <h2>Links, as ${status.node} sees them</h2>
-      <div class="scroll" tabindex="0" role="region" aria-label="Links">
+      <h2>${t("Links, as {node} sees them", status)}</h2>
+      <div class="scroll" tabindex="0" role="region" aria-label=${t("Links")}>
         <table>
-          <thead><tr><th>Node</th><th>State</th><th class="number">Changes behind</th><th class="number">Clock ahead</th><th>Version</th><th>Address</th></tr></thead>
+          <thead><tr><th>${t("Node")}</th><th>${t("State")}</th><th class="number">${t("Changes behind")}</th><th class="number">${t("Clock ahead")}</th><th>${t("Version")}</th><th>${t("Address")}</th></tr></thead>
           <tbody>${status.peers.map(drawPeer)}</tbody>
         </table>
       </div>
@@ -76,13 +76,13 @@ export default function nodes(kv) {
 
   function drawFindings() {
     return html`<section class="card">
-      <h2>Health<span class="fill"></span><button @click=${examine}>Check again</button></h2>
-      ${refusal ? html`<p class="quiet">${refusal}</p>` : findings === null ? html`<p class="quiet">Checking …</p>` : nothing}
-      ${findings?.length === 0 ? html`<p>No problems found.</p>` : nothing}
+      <h2>${t("Health")}<span class="fill"></span><button @click=${examine}>${t("Check again")}</button></h2>
+      ${refusal ? html`<p class="quiet">${refusal}</p>` : findings === null ? html`<p class="quiet">${t("Checking …")}</p>` : nothing}
+      ${findings?.length === 0 ? html`<p>${t("No problems found.")}</p>` : nothing}
       ${findings?.map(
         (one) => html`<div class="item">
-          <span class="dot ${one.severity}" role="img" aria-label=${one.severity}></span>
-          <div><h3>${one.area}: ${one.what}</h3><p class="quiet small">${one.way_out}</p></div>
+          <span class="dot ${one.severity}" role="img" aria-label=${t(one.severity)}></span>
+          <div lang="en"><h3>${one.area}: ${one.what}</h3><p class="quiet small">${one.way_out}</p></div>
         </div>`,
       )}
     </section>`;
@@ -96,9 +96,9 @@ export default function nodes(kv) {
     close,
     draw: () =>
       html`<div class="stack">
-        <div class="page-head"><h1>Nodes</h1></div>
+        <div class="page-head"><h1>${t("Nodes")}</h1></div>
         ${status ? drawStatus() : nothing}
-        ${kv.session.rules ? html`<p class="quiet">Only operators can see links and health.</p>` : html`${status ? drawPeers() : nothing}${drawFindings()}`} ${drawCuts(20)}
+        ${kv.session.rules ? html`<p class="quiet">${t("Only operators can see links and health.")}</p>` : html`${status ? drawPeers() : nothing}${drawFindings()}`} ${drawCuts(20)}
       </div>`,
   };
 }

@@ -109,11 +109,13 @@ export default function rooms(kv) {
     changed();
   }
 
+  const isLoaded = (/** @type {string} */ path) => covered.has(paths.pattern(path)) || live.preview.has(`@.sources.${path}`);
+
   /** @type {(block: Block, at: number) => any} */
   function drawBlock(block, at) {
     const isShown = isDrawn(block, at);
     const height = heights.get(block.key) ?? TITLE_HEIGHT + CARD_HEIGHT * Math.ceil(block.devices.length / Math.max(2, Math.floor(innerWidth / CARD_WIDTH) - 1));
-    const draw = (/** @type {Device} */ device) => card(device, covered.has(paths.pattern(shownParts(device)[0].path)));
+    const draw = (/** @type {Device} */ device) => card(device, isLoaded(shownParts(device)[0].path));
     return html`<section class="room ${block.devices.length > 2 ? "" : `of-${block.devices.length}`}" data-block=${block.key} .style=${isShown ? "" : `height: ${height}px`}>
       ${block.room === null ? nothing : html`<h2>${block.room}</h2>`}
       ${isShown ? html`<ul class="cards">${repeat(block.devices, (/** @type {Device} */ device) => device.path, draw)}</ul>` : nothing}
@@ -125,7 +127,9 @@ export default function rooms(kv) {
     arrange(house.devices);
     if (house.isComplete) stop ??= kv.poll(look, LOOK_MS);
     follow();
+    // The values on the screen go live first, then the rest of the house loads.
     if (house.isPreviewed && watches.every((watch) => watch.isComplete || watch.problem)) house.loadAll();
+    if (house.isComplete) live.preview.clear();
     const problem = house.problem ?? watches[0]?.problem;
     if (problem) return html`<p class="notice offline" role="alert">${problem.detail}</p>`;
     if (layout.count || !house.isComplete || !hasLooked) return html`<div class="rooms">${repeat(layout.blocks, (/** @type {Block} */ block) => block.key, drawBlock)}</div>`;
@@ -136,6 +140,8 @@ export default function rooms(kv) {
   return {
     close,
     cards,
+    /** Start loading, before the first frame. */
+    open: () => void (house ??= new House({ hasPreview: true })),
     mainParts: () => layout.blocks.flatMap((block) => block.devices.map((device) => shownParts(device)[0])),
     draw: () => html`<div class="page-head"><h1>${t("Rooms")}</h1></div>${cards()}`,
     drawn() {

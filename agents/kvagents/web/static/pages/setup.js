@@ -22,6 +22,7 @@ export default function setup(kv) {
   let followed = { devices: null, paths: new Set() };
   /** @type {{user: string, operator: boolean, groups: string[], logins: string[]}[] | null} */
   let users = null;
+  let canInvite = false;
   let stop = () => {};
 
   // -- discovered devices ----------------------------------------------------------------------------------------
@@ -93,20 +94,36 @@ export default function setup(kv) {
 
   // -- people ----------------------------------------------------------------------------------------------------
 
-  /** Only the holder of the cluster's admin key can make a token, so the page asks for one. @param {string} user */
+  /** Show the QR code that logs a phone in. Without `user`, ask for a new person's name. @param {string} [user] */
   async function invite(user) {
-    const fields = html`<p>${t("Make a token on the computer that has the cluster's admin key:")}</p>
-      <pre class="commands">kv user token ${user} phone</pre>
-      <div class="field"><label for="token">${t("Token")}</label><input id="token" class="mono" autocomplete="off" /></div>
-      <div class="field"><label for="address">${t("Address of this page, as the phone reaches it")}</label><input id="address" .value=${location.origin + location.pathname} /></div>`;
-    if (!(await parts.confirm(t("Invite {name}", { name: user }), fields, t("Show QR code"))) || !parts.entered("token")) return;
-    const text = `${parts.entered("address")}#login=${encodeURIComponent(user)}:${parts.entered("token")}`;
-    const rows = /** @type {string[] | undefined} */ ((await parts.attempt(() => api.ask("qr-code", { method: "POST", body: { text } })))?.rows);
-    if (!rows) return;
+    const title = user ? t("Invite {name}", { name: user }) : t("Invite someone");
+    const url = location.origin + location.pathname;
+    const isLocal = /^(localhost|127\.|\[::1\])/.test(location.hostname);
+    if (!canInvite) {
+      const words = ["kv web invite", user ?? "NAME", ...(isLocal ? [] : ["--url", url])];
+      const how = html`<p>${t("Run this on the computer that has the cluster's admin key. It shows the QR code:")}</p>
+        <pre class="commands">${kv.session.user ? "" : "kv cluster secure\n"}${words.join(" ")}</pre>
+        <p class="quiet small">${t("To get the code on this page instead, start kv web with --admin-key.")}</p>`;
+      return void parts.confirm(title, how, t("Done"), false, false);
+    }
+    const fields = html`${user ? nothing : html`<div class="field"><label for="person">${t("Name")}</label><input id="person" autocapitalize="none" /><span class="hint">${t("A new person gets the rights of the group family.")}</span></div>`}
+      ${isLocal ? html`<div class="field"><label for="address">${t("Address of this page, as the phone reaches it")}</label><input id="address" .value=${url} /></div>` : nothing}`;
+    if ((!user || isLocal) && !(await parts.confirm(title, fields, t("Show QR code")))) return;
+    const body = { user: user ?? parts.entered("person").toLowerCase(), url: parts.entered("address") || url };
+    const made = await parts.attempt(() => api.ask("invitations", { method: "POST", body }));
+    if (!made) return;
+    void look();
+    const rows = /** @type {string[]} */ (made.rows);
     const modules = rows.flatMap((row, y) => [...row].map((bit, x) => (bit === "1" ? `M${x} ${y}h1v1h-1z` : ""))).join("");
     const code = html`<svg class="qr" viewBox="-4 -4 ${rows.length + 8} ${rows.length + 8}" role="img" aria-label=${t("QR code")}>${svg`<path d=${modules} />`}</svg>
-      <p>${t("Whoever scans this code is logged in as {name}. Show it to nobody else.", { name: user })}</p>`;
-    await parts.confirm(t("Invite {name}", { name: user }), code, t("Done"));
+      <p>${t("Anyone who scans this code is logged in as {name}. To revoke it:", { name: made.user })}</p>
+      <pre class="commands">kv user remove ${made.user} ${made.login}</pre>`;
+    await parts.confirm(t("Invite {name}", { name: made.user }), code, t("Done"), false, false);
+  }
+
+  async function look() {
+    ({ rows: users, can_invite: canInvite } = await api.ask("users"));
+    changed();
   }
 
   function people() {
@@ -116,10 +133,8 @@ export default function setup(kv) {
       <div class="actions"><button aria-label=${t("Invite {name}", { name: one.user })} @click=${() => invite(one.user)}>${t("Invite")}</button></div>
     </div>`;
     return html`<section class="card">
-      <h2>${t("People")}</h2>
-      ${users.map(item)}
-      <p class="quiet">${t("To add someone:")}</p>
-      <pre class="commands">${kv.session.user ? "" : "kv cluster secure\n"}${"kv user add NAME\nkv grant NAME read 'home.#'\nkv grant NAME write 'home.#'"}</pre>
+      <h2>${t("People")}<span class="fill"></span><button @click=${() => invite()}>${parts.icon("add")}${t("Invite someone")}</button></h2>
+      ${users.length ? users.map(item) : html`<p class="quiet">${t("There are no users yet, so only browsers on this computer can open these pages.")}</p>`}
     </section>`;
   }
 
@@ -128,7 +143,7 @@ export default function setup(kv) {
       house ??= new House();
       discovered ??= live.watch({ patterns: ["@.mqtt.discovered.#"] });
       stop();
-      if (!kv.session.rules) stop = kv.poll(async () => ((users = (await api.ask("users")).rows), changed()), LOOK_MS);
+      if (!kv.session.rules) stop = kv.poll(look, LOOK_MS);
     },
     close() {
       stop();

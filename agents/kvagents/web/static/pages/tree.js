@@ -10,7 +10,7 @@ const PINS = "pins";
 
 /** @param {import("../kvnode.js").Kv} kv */
 export default function tree(kv) {
-  const { api, live, changed, html, nothing, paths, values, parts } = kv;
+  const { api, live, changed, html, nothing, paths, values, parts, t } = kv;
   const branches = new Branches();
   /** @type {import("../live.js").Watch | null} */
   let watch = null;
@@ -68,7 +68,7 @@ export default function tree(kv) {
   async function load(path) {
     const found = await parts.attempt(() => api.ask(`children/${api.place(path)}`));
     if (!found || !isLarge) return;
-    if (found.more) parts.say(`Only the first ${found.rows.length} branches of ${path} are shown.`);
+    if (found.more) parts.say(t("Only the first {count} branches of {path} are shown.", { count: found.rows.length, path }));
     for (const child of found.rows) {
       if (!hasSystem && child.path === "@") continue;
       branches.find(child.path, true).hasMore = child.has_more;
@@ -128,7 +128,7 @@ export default function tree(kv) {
     const what = values.about(branch.path);
     const state = branch.row.conflict ? "conflict" : values.judge(branch.path);
     return {
-      value: `${values.withUnit(branch.row, what)}${state === "fresh" ? "" : ` (${state})`}`,
+      value: `${values.withUnit(branch.row, what)}${state === "fresh" ? "" : ` (${t(state)})`}`,
       age: values.age(branch.row.time),
       from: what.source?.agent ?? branch.row.author ?? "",
       state,
@@ -142,21 +142,21 @@ export default function tree(kv) {
     const isPinned = pins.includes(target);
     return html`
       <div class="page-head">
-        <h1>Values</h1>
-        <span class="quiet">${isLarge ? "Too many to load at once: search covers open branches" : branches.size.toLocaleString("en")}</span>
+        <h1>${t("Values")}</h1>
+        <span class="quiet">${isLarge ? t("Too many to load at once: search covers open branches") : branches.size.toLocaleString(kv.locale)}</span>
         <span class="fill"></span>
-        <button aria-pressed=${hasSystem} @click=${toggleSystem} title="The system's own entries, below @">System</button>
-        <button @click=${add}>${parts.icon("add")}New value</button>
+        <button aria-pressed=${hasSystem} @click=${toggleSystem} title=${t("The system's own entries, below @")}>${t("System")}</button>
+        <button @click=${add}>${parts.icon("add")}${t("New value")}</button>
       </div>
       ${pins.length || branches.top !== ":"
-        ? html`<div class="pins" role="group" aria-label="Pinned branches">
-            <button aria-pressed=${branches.top === ":"} @click=${() => focus(":")}>Everything</button>
+        ? html`<div class="pins" role="group" aria-label=${t("Pinned branches")}>
+            <button aria-pressed=${branches.top === ":"} @click=${() => focus(":")}>${t("Everything")}</button>
             ${pins.map((path) => html`<button aria-pressed=${branches.top === path} @click=${() => focus(path)}>${path}</button>`)}
           </div>`
         : nothing}
       <div class="above">
-        <span>in</span><b>${at === ":" ? "the whole tree" : at}</b><span class="fill"></span>
-        ${target === ":" ? nothing : html`<button class="plain icon-only" aria-pressed=${isPinned} aria-label="Pin ${target}" title="Pin ${target}" @click=${() => pin(target)}>${parts.icon("pin")}</button>`}
+        <span>${t("in")}</span><b>${at === ":" ? t("the whole tree") : at}</b><span class="fill"></span>
+        ${target === ":" ? nothing : html`<button class="plain icon-only" aria-pressed=${isPinned} aria-label=${t("Pin {path}", { path: target })} title=${t("Pin {path}", { path: target })} @click=${() => pin(target)}>${parts.icon("pin")}</button>`}
       </div>
     `;
   }
@@ -171,14 +171,14 @@ export default function tree(kv) {
 
   async function add() {
     const done = await parts.confirm(
-      "New value",
-      html`<div class="field"><label for="new-path">Path</label><input id="new-path" class="mono" placeholder="home.attic.note" .value=${branches.top === ":" ? "" : `${branches.top}.`} /></div>
-        <div class="field"><label for="new-value">Value</label><input id="new-value" class="mono" placeholder='21.5, true, "text", {"a": 1}' /><span class="hint">JSON, or plain text.</span></div>`,
-      "Write",
+      t("New value"),
+      html`<div class="field"><label for="new-path">${t("Path")}</label><input id="new-path" class="mono" placeholder="home.attic.note" .value=${branches.top === ":" ? "" : `${branches.top}.`} /></div>
+        <div class="field"><label for="new-value">${t("Value")}</label><input id="new-value" class="mono" placeholder="21.5" /><span class="hint">${t("JSON, or plain text.")}</span></div>`,
+      t("Write"),
     );
     const [path, value] = ["new-path", "new-value"].map(parts.entered);
     if (!done || !path) return;
-    if (await parts.attempt(() => api.set(path, values.typed(value), []))) parts.say(`Saved ${path}.`);
+    if (await parts.attempt(() => api.set(path, values.typed(value), []))) parts.say(t("Saved {path}.", { path }));
   }
 
   const listing = {
@@ -201,8 +201,8 @@ export default function tree(kv) {
       return html`${problem ? html`<p class="notice offline" role="alert">${problem.detail}</p>` : nothing}${head()}
         ${list.length || !watch?.isComplete
           ? nothing
-          : parts.empty("tree", branches.filter ? `Nothing matches “${branches.filter}”` : "No values yet", html`<p>Agents write values here, and so does <code>kv set home.attic.temp 21.5</code>.</p>`)}
-        <div class="rows" role="tree" aria-label="Values" tabindex="0" ?hidden=${!list.length}></div>`;
+          : parts.empty("tree", branches.filter ? t("Nothing matches “{text}”", { text: branches.filter }) : t("No values yet"), html`<p>${t("Agents write values here, and so does this command:")} <code>kv set home.attic.temp 21.5</code></p>`)}
+        <div class="rows" role="tree" aria-label=${t("Values")} tabindex="0" ?hidden=${!list.length}></div>`;
     },
     drawn() {
       const place = /** @type {HTMLElement} */ (document.querySelector(".rows"));

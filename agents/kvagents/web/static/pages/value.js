@@ -1,8 +1,8 @@
 // One value and its device: state, controls, cause and past. Versions and other technical matters are under "Details".
 
 import { blindButtons, shownParts } from "../cards.js";
-import { devicesOf, labelOf, partsOf } from "../devices.js";
-import { Story, USERS, holder, usersOf } from "../story.js";
+import { devicesOf, labelOf, partOf, partsOf } from "../devices.js";
+import { Story, holder } from "../story.js";
 
 /** @typedef {import("../devices.js").Device} Device */
 /** @typedef {{dot: string, value?: any, deleted?: boolean, time: string, node: string, author: string, after: Record<string, number>, replaced_by: string | null}} Version */
@@ -31,8 +31,8 @@ export default function value(kv) {
   let related = null;
   /** @type {{key: string, watch: import("../live.js").Watch} | null} */
   let next = null;
-  /** @type {import("../live.js").Watch | null} */
-  let users = null;
+  /** The uses of the device at `path`. @type {{path: string, rows: {entry: string, mode: string, pattern: string}[]} | null} */
+  let uses = null;
   let story = new Story();
   let wrong = "";
   let isEditing = false;
@@ -47,7 +47,6 @@ export default function value(kv) {
   function open(rest) {
     close();
     story = new Story();
-    users = live.watch({ patterns: USERS });
     path = rest || ":";
     history = null;
     if (hasSeries) span = DEFAULT_SPAN;
@@ -60,8 +59,8 @@ export default function value(kv) {
   }
 
   function close() {
-    for (const one of [watch, users, related?.watch, next?.watch]) if (one) live.drop(one);
-    watch = users = related = next = null;
+    for (const one of [watch, related?.watch, next?.watch]) if (one) live.drop(one);
+    watch = uses = related = next = null;
   }
 
   /**
@@ -78,7 +77,7 @@ export default function value(kv) {
     const entries = [...(watch?.rows.keys() ?? []), ...(related?.watch.rows.keys() ?? [])];
     const found = devicesOf(partsOf(entries, live.get(path) ? [path] : []));
     const device = found.find((one) => one.parts.some((part) => part.path === path)) ?? found.find((one) => one.path === path);
-    const points = [...values.commandPaths(what.source), ...(device?.parts.slice(0, MOST_PARTS).map((part) => part.path) ?? [])].map(paths.pattern);
+    const points = [...values.commandPaths(what.source), ...story.related(), ...(device?.parts.slice(0, MOST_PARTS).map((part) => part.path) ?? [])].map(paths.pattern);
     const wanted = [...new Set([...around.flatMap((one) => [`@.sources.${one}`, `@.about.${one}`]), ...ancestors, ...points])];
     // The former watch stays until the new one is complete, since the device is derived from its rows.
     if (next?.watch.isComplete || next?.watch.problem) {
@@ -91,7 +90,7 @@ export default function value(kv) {
 
   /** @param {Device | undefined} device */
   function otherParts(device) {
-    const others = device?.parts.slice(0, MOST_PARTS).filter((part) => part.path !== path) ?? [];
+    const others = device?.parts.slice(0, MOST_PARTS).filter((part) => part.path !== path && !(device.type === "cover" && ["move", "stop"].some((name) => part === partOf(device, name)))) ?? [];
     const line = (/** @type {import("../devices.js").Part} */ part) => {
       const [row, what] = [live.get(part.path), { ...values.about(part.path), name: labelOf(part), area: device?.name ?? "" }];
       const { quality } = values.verdict(part.path);
@@ -105,13 +104,26 @@ export default function value(kv) {
 
   /** @param {Device | undefined} device */
   function usedBy(device) {
-    const found = usersOf(users?.rows.values() ?? [], device?.parts.map((part) => part.path) ?? [path]);
-    if (!found.length) return nothing;
-    const link = (/** @type {string} */ entry, [, kind, name, ...rest] = paths.split(entry)) =>
-      kind === "rules"
-        ? html`<a href="#/rules/${encodeURIComponent([name, ...rest].join("."))}">${parts.icon("rules")}${t("Rule {name}", { name: rest.map(paths.shown).join(" ") || name })}</a>`
-        : html`<a href="#/agents/${encodeURIComponent(`${kind}/${name}`)}">${parts.icon("agents")}${kind}/${name} ${rest.join(".")}</a>`;
-    return html`<section class="card"><h2>${t("Used by")}</h2><ul class="list">${found.map((row) => html`<li>${link(row.path)}</li>`)}</ul></section>`;
+    const place = device?.path ?? path;
+    const isOrdinary = !["@", "agent", "web", undefined].includes(paths.split(place)[0]);
+    if (isOrdinary && related && live.node && uses?.path !== place) {
+      const mine = (uses = { path: place, rows: [] });
+      api.ask(`uses/${api.place(place)}`).then(({ rows }) => ((mine.rows = rows), changed()), () => {});
+    }
+    // The device's own bindings, and agents that record everything, are no news.
+    const own = device?.parts.flatMap((part) => part.source?.config ?? []) ?? [];
+    const rows = uses?.rows.filter(({ entry, pattern }) => !["#", `${paths.split(place)[0]}.#`].includes(pattern) && !own.some((config) => paths.isBelow(config, entry))) ?? [];
+    if (!rows.length) return nothing;
+    const item = (/** @type {string} */ entry) => {
+      const [, kind, name, ...rest] = paths.split(entry);
+      const [href, icon, title] =
+        kind === "rules" ? [`#/rules/${encodeURIComponent([name, ...rest].join("."))}`, "rules", t("Rule {name}", { name: rest.map(paths.shown).join(" ").replaceAll("_", " ") || name })]
+        : kind === "board" ? [`#//${encodeURIComponent(paths.shown(name))}`, "board", t("Board {name}", { name: paths.shown(name) })]
+        : [`#/agents/${encodeURIComponent(`${kind}/${name}`)}`, "agents", `${kind}/${name} ${rest.join(".")}`];
+      const isWriter = rows.some((row) => row.entry === entry && row.mode === "writes");
+      return html`<li><a href=${href}>${parts.icon(icon)}<span class="fill">${title}</span><span class="quiet small">${isWriter ? t("sets it") : t("reads it")}</span></a></li>`;
+    };
+    return html`<section class="card"><h2>${t("Used by")}</h2><ul class="list">${[...new Set(rows.map((row) => row.entry))].map(item)}</ul></section>`;
   }
 
   /** @param {Device} device */
@@ -132,7 +144,7 @@ export default function value(kv) {
   function follow() {
     const row = live.get(path);
     const command = live.get(values.about(path).source?.set ?? path);
-    const now = `${row?.dots} ${command?.dots}`;
+    const now = `${row?.dots} ${command?.dots} ${live.get(values.commandPaths(values.about(path).source)[1] ?? "")?.value?.safety}`;
     if (now === dots || !watch?.isComplete || performance.now() - loadedAt < RELOAD_MS) return;
     [dots, loadedAt] = [now, performance.now()];
     void load();
@@ -177,23 +189,23 @@ export default function value(kv) {
   /** @param {Version} version */
   async function undo(version) {
     const done = await parts.attempt(() => api.ask(`undo/${api.place(path)}`, { method: "POST", body: { to: version.dot } }));
-    if (done) parts.say("Restored.");
+    if (done) parts.say(t("Restored."));
   }
 
   async function remove() {
     const found = await parts.attempt(() => api.ask("entries", { query: { path, limit: 1000 } }));
     if (!found) return;
     const listed = /** @type {{path: string, dots: string[]}[]} */ (found.rows);
-    if (!listed.length) return parts.say("There is nothing to delete.");
-    const count = found.next ? `More than ${listed.length}` : String(listed.length);
-    const title = listed.length === 1 ? `Delete ${listed[0].path}?` : `Delete ${count} values?`;
+    if (!listed.length) return parts.say(t("There is nothing to delete."));
+    const count = listed.length;
+    const title = count === 1 ? t("Delete {name}?", { name: listed[0].path }) : t("Delete {count} values?", { count });
     const body = html`<ul class="mono small">
-      ${listed.slice(0, LISTED).map((one) => html`<li>${one.path}</li>`)} ${listed.length > LISTED ? html`<li>and ${listed.length - LISTED} more</li>` : nothing}
+      ${listed.slice(0, LISTED).map((one) => html`<li>${one.path}</li>`)} ${listed.length > LISTED ? html`<li>${t("and {count} more", { count: count - LISTED })}</li>` : nothing}
     </ul>`;
     if (found.next) {
-      parts.say(`${count} values are below ${path}. Delete them with kv delete --recursive.`);
-    } else if (await parts.confirm(title, body, "Delete", true)) {
-      if (await parts.attempt(() => api.batch(listed.map((one) => ({ path: one.path, delete: true, expect: one.dots }))))) parts.say(listed.length === 1 ? "Deleted." : `Deleted ${listed.length} values.`);
+      parts.say(t("More than {count} values are below {path}. Delete them with kv delete --recursive.", { count, path }));
+    } else if (await parts.confirm(title, body, t("Delete"), true)) {
+      if (await parts.attempt(() => api.batch(listed.map((one) => ({ path: one.path, delete: true, expect: one.dots }))))) parts.say(listed.length === 1 ? t("Deleted.") : t("Deleted {count} values.", { count }));
     }
   }
 
@@ -201,7 +213,7 @@ export default function value(kv) {
     const name = path.replace(/[.:]+/g, "_");
     const entry = { pattern: paths.pattern(path), ...KEEP };
     if (await parts.attempt(() => api.set(`@.history.${paths.escape(name)}`, entry, []))) {
-      parts.say(`Up to ${KEEP.versions} versions are now kept, for ${KEEP.days} days.`);
+      parts.say(t("Up to {versions} versions are now kept, for {days} days.", KEEP));
       void load();
     }
   }
@@ -210,8 +222,8 @@ export default function value(kv) {
 
   function crumbs() {
     const found = paths.split(path);
-    return html`<nav class="crumbs" aria-label="Path">
-      <a href="#/tree">Values</a>
+    return html`<nav class="crumbs" aria-label=${t("Path")}>
+      <a href="#/tree">${t("Values")}</a>
       ${found.slice(0, -1).map((part, at) => html`<span aria-hidden="true">/</span><a href=${parts.href(found.slice(0, at + 1).join("."))}>${paths.shown(part)}</a>`)}
     </nav>`;
   }
@@ -276,26 +288,26 @@ export default function value(kv) {
     if (!rows.length) return nothing;
     const what = values.about(path);
     return html`<section class="card">
-      <h2>Versions<span class="fill"></span>${history.keeps || !kv.may("write", "@.history.web") ? nothing : html`<button @click=${keep}>Keep history</button>`}</h2>
-      <div class="scroll" tabindex="0" role="region" aria-label="Versions">
+      <h2>${t("Versions")}<span class="fill"></span>${history.keeps || !kv.may("write", "@.history.web") ? nothing : html`<button @click=${keep}>${t("Keep history")}</button>`}</h2>
+      <div class="scroll" tabindex="0" role="region" aria-label=${t("Versions")}>
         <table>
-          <thead><tr><th>Value</th><th>Written</th><th>By</th><th>At node</th><th>Replacing</th><th>Having seen</th><th><span class="hidden-text">Undo</span></th></tr></thead>
+          <thead><tr><th>${t("Value")}</th><th>${t("Written")}</th><th>${t("By")}</th><th>${t("At node")}</th><th>${t("Replacing")}</th><th>${t("Had seen")}</th><th><span class="hidden-text">${t("Undo")}</span></th></tr></thead>
           <tbody>
             ${rows.map(
               (one) => html`<tr>
-                <td>${one.deleted ? html`<span class="quiet">deleted</span>` : values.withUnit(one, what)} ${one.isCurrent ? html`<span class="tag good">now</span>` : nothing}</td>
+                <td>${one.deleted ? html`<span class="quiet">${t("deleted")}</span>` : values.withUnit(one, what)} ${one.isCurrent ? html`<span class="tag good">${t("now")}</span>` : nothing}</td>
                 <td>${values.when(one.time)}</td>
                 <td>${one.author}</td>
                 <td>${one.node}</td>
-                <td class="quiet">${rows.filter((old) => old.replaced_by === one.dot).map((old) => (old.deleted ? "deleted" : values.text(old, what))).join(", ") || "–"}</td>
+                <td class="quiet">${rows.filter((old) => old.replaced_by === one.dot).map((old) => (old.deleted ? t("deleted") : values.text(old, what))).join(", ") || "–"}</td>
                 <td class="quiet small">${seen(one.after)}</td>
-                <td class="number">${one.isCurrent || what.writes !== path ? nothing : html`<button class="plain" @click=${() => undo(one)} aria-label="Restore ${values.text(one, what)}">${parts.icon("undo")}Restore</button>`}</td>
+                <td class="number">${one.isCurrent || what.writes !== path ? nothing : html`<button class="plain" @click=${() => undo(one)} aria-label="${t("Restore")} ${values.text(one, what)}">${parts.icon("undo")}${t("Restore")}</button>`}</td>
               </tr>`,
             )}
           </tbody>
         </table>
       </div>
-      ${history.more && limit < KEEP.versions ? html`<button class="plain" @click=${() => ((limit *= 5), load())}>Show older versions</button>` : nothing}
+      ${history.more && limit < KEEP.versions ? html`<button class="plain" @click=${() => ((limit *= 5), load())}>${t("Show older versions")}</button>` : nothing}
     </section>`;
   }
 
@@ -309,16 +321,16 @@ export default function value(kv) {
   function facts(what) {
     const row = live.get(path);
     const rows = [
-      ["Path", html`<span class="mono">${path}</span>`],
-      ["Model", what.source?.device?.model],
-      ["Meaning", what.kind?.title],
-      ["Source", what.source && html`<a href="#/agents/${encodeURIComponent(what.source.agent)}">${what.source.agent}</a>`],
-      ["Commands go to", what.source && what.writes && html`<a href=${parts.href(what.writes)}>${what.writes}</a>`],
-      ["Expires", row?.until && values.when(row.until)],
-      ["Conflict policy", history?.policy],
+      [t("Path"), html`<span class="mono">${path}</span>`],
+      [t("Model"), what.source?.device?.model],
+      [t("Meaning"), what.kind && t(what.kind.title)],
+      [t("Source"), what.source && parts.agentLink(what.source.agent)],
+      [t("Commands go to"), what.source && what.writes && html`<a href=${parts.href(what.writes)}>${what.writes}</a>`],
+      [t("Expires"), row?.until && values.when(row.until)],
+      [t("Conflict policy"), history?.policy],
     ];
     return html`<section class="card">
-      <h2>About</h2>
+      <h2>${t("About")}</h2>
       <dl class="facts">${rows.map(([name, found]) => (found ? html`<dt>${name}</dt><dd>${found}</dd>` : nothing))}</dl>
     </section>`;
   }
@@ -333,9 +345,9 @@ export default function value(kv) {
   }
 
   function missing() {
-    if (watch?.problem) return parts.empty("alert", "This path cannot be shown", watch.problem.detail);
+    if (watch?.problem) return parts.empty("alert", t("This path cannot be shown"), watch.problem.detail);
     if (!kv.may("read", path)) return parts.empty("lock", t("You may not read this path"), nothing);
-    return parts.empty("tree", watch?.isComplete ? t("No value here") : t("Loading"), html`<a href="#/tree/${encodeURIComponent(path)}">Show the values below it</a>`);
+    return parts.empty("tree", watch?.isComplete ? t("No value here") : t("Loading"), html`<a href="#/tree/${encodeURIComponent(path)}">${t("Show the values below it")}</a>`);
   }
 
   return {

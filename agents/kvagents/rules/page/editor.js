@@ -1,0 +1,164 @@
+// The fields of a rule that follows no recipe. Whatever the user does not touch stays exactly as it was.
+
+/** The attributes of a cause, with a label and an example. */
+const CAUSES = {
+  while: ["While", "temp < 20 and not window"],
+  during: ["During", "sunset..23:00"],
+  at: ["At", "07:00 mon-fri"],
+  when: ["When this changes", "button"],
+  if: ["Only if", "lux < 20"],
+  for: ["For at least", "5 min"],
+  until: ["Until", "temp > 21"],
+  linger: ["Stay active for", "5 min"],
+  hands: ["Keep a change by hand for", "2 h"],
+};
+const LISTS = { do: "Then", else: "When that ends" };
+
+/** @typedef {{type: "set" | "event" | "wait", target?: string, value: any, isFirst?: boolean}} Line `isFirst` starts a step. */
+
+const isMap = (value) => value?.constructor === Object;
+
+/** @returns {Line[]} */
+function linesOf(steps) {
+  return [steps ?? []].flat().flatMap((step) => {
+    if (!isMap(step)) return [{ type: "wait", value: step }];
+    const lines = Object.entries(step).flatMap(([target, value]) =>
+      target === "event" && isMap(value) ? Object.entries(value).map(([path, message]) => ({ type: "event", target: path, value: message })) : [{ type: "set", target, value }],
+    );
+    return lines.map((line, at) => ({ ...line, isFirst: !at }));
+  });
+}
+
+/** @param {Line[]} lines */
+function stepsOf(lines) {
+  const steps = [];
+  for (const { type, target, value, isFirst } of lines) {
+    if (type === "wait") {
+      steps.push(value);
+      continue;
+    }
+    const last = steps.at(-1);
+    if (isFirst || !isMap(last) || Object.hasOwn((type === "event" ? last.event : last) ?? {}, target)) steps.push({});
+    (type === "event" ? (steps.at(-1).event ??= {}) : steps.at(-1))[target] = value;
+  }
+  if (steps.length && !isMap(steps.at(-1))) steps.push({}); // a last delay needs a step to wait for
+  return steps.length > 1 ? steps : steps[0];
+}
+
+/**
+ * @param {import("../../web/static/kvnode.js").Kv} kv
+ * @param {Record<string, any>} entry
+ * @param {() => Map<string, import("./form.js").Point>} points
+ * @param {() => void} edited
+ * @param {string} [base] the `in` that it has or inherits
+ */
+export function ruleFields(kv, entry, points, edited, base) {
+  const { html, nothing, parts, paths, repeat, values, t } = kv;
+  const rule = structuredClone(entry);
+  const lines = { do: linesOf(rule.do), else: linesOf(rule.else) };
+  const touched = new Set();
+  const on = (act) => (event) => (act(event.target.value, event.target), edited());
+
+  /** A formula is shown after "=", as in a spreadsheet. A text that would be read as something else gets quotes. */
+  function shown(value) {
+    if (typeof value === "number") return values.number(value, null);
+    if (typeof value?.expr === "string") return `= ${value.expr}`;
+    return typeof value === "string" && parsed(value) === value ? value : JSON.stringify(value);
+  }
+
+  const parsed = (text) => (text.startsWith("=") ? { expr: text.slice(1).trim() } : (kv.numberOf(text) ?? values.typed(text)));
+  const pathOf = (name) => values.plain(rule.use?.[name]) ?? (name.includes(".") || !base ? name : `${values.plain(base)}.${name}`);
+  const isYesNo = (path) => values.kinds[points().get(path)?.kind]?.type === "boolean";
+  const remover = (label, act) => html`<button type="button" class="plain icon-only" aria-label=${t("Remove {name}", { name: label })} @click=${on(act)}>${parts.icon("remove")}</button>`;
+
+  /** A list of points. `chosen` is a name or a path, and stays in the list even if the house has no such point. */
+  function picker(label, chosen, give, isOutput = false) {
+    const others = [...points()].filter(([path, point]) => path !== pathOf(chosen) && (point.isOutput || !isOutput));
+    const options = [[chosen, points().get(pathOf(chosen)) ?? { name: chosen }], ...others];
+    return html`<select aria-label=${label} @change=${on(give)}>
+      ${repeat(options, ([path]) => path, ([path, point]) => html`<option value=${path} .selected=${kv.bound(path === chosen)}>${point.name}</option>`)}
+    </select>`;
+  }
+
+  function addName(path) {
+    const last = paths.shown(paths.split(path).at(-1)).replace(/[^\p{L}\p{N}_]/gu, "_").replace(/^\d/, "_$&");
+    const isTaken = (name) => new RegExp(`\\b${name}\\b`).test(JSON.stringify(Object.values({ ...rule, use: Object.keys(rule.use ?? {}) })));
+    let name = last;
+    for (let number = 2; isTaken(name); number++) name = `${last}${number}`;
+    rule.use = { ...rule.use, [name]: path };
+  }
+
+  function names() {
+    const row = ([name, path]) => html`<div class="row">
+      <code>${name}</code>${picker(name, values.plain(path), (chosen) => (rule.use[name] = chosen))}${remover(name, () => delete rule.use[name])}
+    </div>`;
+    return html`<fieldset>
+      <legend>${t("Names for values")}</legend>
+      ${repeat(Object.entries(rule.use ?? {}), ([name]) => name, row)}
+      <select aria-label=${t("Add a value")} @change=${on((path, list) => (addName(path), (list.value = "")))}>
+        <option value="">${t("Add a value")} …</option>
+        ${repeat([...points()], ([path]) => path, ([path, point]) => html`<option value=${path}>${point.name}</option>`)}
+      </select>
+    </fieldset>`;
+  }
+
+  function causes() {
+    const text = (value) => (typeof values.plain(value) === "string" ? values.plain(value) : JSON.stringify(value));
+    const give = (key) => (typed) => (rule[key] = /^[[{]|^\d+$/.test(typed) ? values.typed(typed) : typed.replace(/^(\d+),(\d+\s*[a-z]+)$/, "$1.$2"));
+    const row = ([key, [label, example]]) => html`<div class="row">
+      <label for="cause-${key}">${t(label)}</label>
+      <input id="cause-${key}" required placeholder=${example} autocapitalize="none" spellcheck="false" value=${text(rule[key])} @input=${on(give(key))} />${remover(t(label), () => delete rule[key])}
+    </div>`;
+    const [present, absent] = [true, false].map((is) => Object.entries(CAUSES).filter(([key]) => key in rule === is));
+    return html`<fieldset>
+      <legend>${t("Conditions")}</legend>
+      ${repeat(present, ([key]) => key, row)}
+      <select aria-label=${t("Add a condition")} @change=${on((key, list) => ((rule[key] = ""), (list.value = ""), kv.focusSoon(`#cause-${key}`)))}>
+        <option value="">${t("Add a condition")} …</option>
+        ${repeat(absent, ([key]) => key, ([key, [label]]) => html`<option value=${key}>${t(label)}</option>`)}
+      </select>
+    </fieldset>`;
+  }
+
+  /** @type {(key: string, line: Line) => any} */
+  function drawLine(key, line) {
+    const change = (more) => (touched.add(key), Object.assign(line, more));
+    const text = (label, read) => html`<input aria-label=${label} required value=${shown(line.value)} @input=${on((typed) => change({ value: read(typed) }))} />`;
+    const drop = remover(t("this action"), () => (touched.add(key), lines[key].splice(lines[key].indexOf(line), 1)));
+    if (line.type === "wait") return html`<div class="row"><span>${t("Wait")}</span>${text(t("Duration"), (typed) => kv.numberOf(typed) ?? typed.replace(",", "."))}${drop}</div>`;
+    if (line.type === "event") return html`<div class="row"><span>${t("Send to {name}", { name: line.target })}</span>${text(t("Message"), parsed)}${drop}</div>`;
+    const choose = (target) => change({ target, value: isYesNo(target) ? line.value !== false : typeof line.value === "boolean" ? 0 : line.value });
+    const states = values.kinds[points().get(pathOf(line.target))?.kind]?.states ?? ["off", "on"];
+    return html`<div class="row">
+      ${picker(t("Device"), line.target, choose, true)}
+      ${typeof line.value === "boolean"
+        ? html`<select aria-label=${t("Value")} @change=${on((chosen) => change({ value: chosen === "1" }))}>${states.map((state, at) => html`<option value=${at} ?selected=${!!at === line.value}>${t(state)}</option>`)}</select>`
+        : text(t("Value"), parsed)}${drop}
+    </div>`;
+  }
+
+  function actions([key, title]) {
+    const [first] = [...points()].find(([, point]) => point.isOutput) ?? [];
+    const adder = (label, line) => html`<button type="button" @click=${on(() => (touched.add(key), lines[key].push(line)))}>${parts.icon("add")}${label}</button>`;
+    return html`<fieldset>
+      <legend>${t(title)}</legend>
+      ${repeat(lines[key], (line) => line, (line) => drawLine(key, line))}
+      <div class="actions">
+        ${first ? adder(t("Device"), { type: "set", target: first, value: isYesNo(first) ? key === "do" : 0 }) : nothing}
+        ${adder(t("Wait"), { type: "wait", value: "5 min" })} ${adder(t("Message"), { type: "event", target: "home.notify", value: "" })}
+      </div>
+    </fieldset>`;
+  }
+
+  const formulas = () => html`<fieldset>
+    <legend>${t("Formulas")}</legend>
+    ${Object.entries(entry.compute).map(([name, formula], at) => html`<div class="row">
+      <label for="formula-${at}"><code>${name}</code></label><input id="formula-${at}" required spellcheck="false" value=${formula} @input=${on((typed) => (rule.compute[name] = typed))} />
+    </div>`)}
+  </fieldset>`;
+
+  return {
+    draw: () => html`${names()}${isMap(entry.compute) ? formulas() : html`${causes()}${Object.entries(LISTS).map(actions)}`}`,
+    build: () => JSON.parse(JSON.stringify({ ...rule, ...Object.fromEntries([...touched].map((key) => [key, stepsOf(lines[key])])) })),
+  };
+}

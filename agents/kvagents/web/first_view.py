@@ -1,0 +1,70 @@
+"""The entries behind the first screen of the rooms.
+
+A page needs seconds to load the points of a large house. It asks for these few while its scripts are still loading, and
+shows them until its watches have caught up.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Mapping
+from typing import Any, Final
+
+from kvagents.web.feeds import MAX_ROWS, stream_row
+from kvnode.client import MISSING, Change, Client, Uptodate
+from kvnode.core.path import Path, Pattern
+from kvnode.data.about import ABOUT
+from kvnode.data.sources import SOURCES
+
+MAX_PLACES: Final = 30
+MAX_POINTS: Final = 150
+FIRST_BOARD: Final = Path(("web", "board", "home"))
+
+
+async def first_rows(kv: Client) -> list[bytes]:
+    """Return the points of the first rooms with their values and descriptions, as rows of a stream. Raises KvError."""
+    about = await _current(kv, [Pattern.below(ABOUT)], MAX_ROWS)
+    places = first_places({path: change.value for path, change in about.items()})
+    sources = await _current(kv, [Pattern.below(Path(SOURCES + place)) for place in places], MAX_POINTS)
+    if len(sources) < MAX_POINTS:
+        async with kv.tree(SOURCES, keys=True) as rows:
+            others = []
+            async for row in rows:
+                others.append(row.path)
+                if len(others) >= MAX_POINTS:
+                    break
+        wanted = [path for path in others if path not in sources][: MAX_POINTS - len(sources)]
+        sources |= await _current(kv, map(Pattern.exact, wanted), MAX_POINTS)
+    points = [Path(path[len(SOURCES) :]) for path in sources]
+    values = await _current(kv, map(Pattern.exact, [FIRST_BOARD, *points]), MAX_POINTS + 1)
+    described = {(*ABOUT, *point[:size]) for point in points for size in range(1, len(point) + 1)}
+    changes = [*(about[path] for path in about if path in described), *sources.values(), *values.values()]
+    return [stream_row(str(change.path), change) for change in changes]
+
+
+def first_places(about: Mapping[Path, Any]) -> list[Path]:
+    """Return the paths whose `area` comes first, given the entries of ``@.about``."""
+    areas = {
+        path: value["area"]
+        for path, value in about.items()
+        if isinstance(value, dict) and isinstance(value.get("area"), str)
+    }
+    keys = {area: _natural(area) for area in set(areas.values())}
+    return [Path(path[len(ABOUT) :]) for path in sorted(areas, key=lambda path: keys[areas[path]])[:MAX_PLACES]]
+
+
+def _natural(name: str) -> str:
+    """Return a sort key that puts "Room 2" before "room 10"."""
+    return re.sub(r"[0-9]+", lambda digits: digits[0].zfill(12), name.strip().casefold())
+
+
+async def _current(kv: Client, patterns: Iterable[Pattern], limit: int) -> dict[Path, Change]:
+    found: dict[Path, Change] = {}
+    if wanted := list(patterns):
+        async with kv.follow(wanted, latest=True, events=False) as items:
+            async for item in items:
+                if isinstance(item, Change) and item.value is not MISSING:
+                    found[item.path] = item
+                if isinstance(item, Uptodate) or len(found) >= limit:
+                    break
+    return found

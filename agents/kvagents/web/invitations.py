@@ -1,0 +1,38 @@
+"""Invitations: a link with a new token, which logs a phone in. Making one takes the cluster's admin key."""
+
+from __future__ import annotations
+
+from itertools import count
+from typing import TYPE_CHECKING, Final
+from urllib.parse import quote
+
+from kvnode.cli.errors import usage
+from kvnode.cli.rows import check_names
+from kvnode.security.logins import new_token
+from kvnode.security.statements import GRANT, LOGIN, USER
+
+if TYPE_CHECKING:
+    from kvnode.cli.admin import Admin
+
+FAMILY: Final = "family"
+FAMILY_RULES: Final = ([["home.#"], [], "read"], [["home.#"], [], "write"])
+DEVICE: Final = "phone"
+
+
+async def invite(admin: Admin, user: str, url: str) -> tuple[str, str]:
+    """Give `user` another token, and return its label and the link for the page at `url`. Raises CliError.
+
+    A new user joins the group ``family``. If that has no grant yet, it gets to read and write ``home.#``.
+    """
+    check_names([user])
+    if "." in user:
+        raise usage(f"{user!r}: the name must not contain a dot")
+    if admin.trust.value(USER, user) is None:
+        await admin.change(USER, user, {"groups": [FAMILY]})
+        if admin.trust.value(GRANT, FAMILY) is None:
+            await admin.grant(FAMILY, FAMILY_RULES)
+    labels = (DEVICE if number == 1 else f"{DEVICE}-{number}" for number in count(1))
+    label = next(one for one in labels if admin.trust.value(LOGIN, f"{user}.{one}") is None)
+    token, login = new_token()
+    await admin.change(LOGIN, f"{user}.{label}", login)
+    return label, f"{url.partition('#')[0]}#login={quote(user, safe='')}:{token}"

@@ -1,0 +1,80 @@
+"""``GET uses/PATH``: the bindings, rules and boards that read or write a path.
+
+The answer takes a plan of every agent. That imports all their code and may run for seconds, so a child process does it,
+once for each version of the configuration.
+"""
+
+from __future__ import annotations
+
+import pickle
+import sys
+from contextlib import suppress
+from hashlib import blake2b
+from typing import TYPE_CHECKING, Any, Final
+
+import anyio
+from aiohttp import web
+
+from kvagents.web.arguments import place_of
+from kvagents.web.house import entries_below
+from kvagents.web.problem import Problem, answer
+from kvagents.web.visitors import Visitor
+from kvnode.client import Refused
+from kvnode.codec.value_bytes import pack
+from kvnode.core.path import Path
+
+if TYPE_CHECKING:
+    from kvagents.framework.planning.uses import Survey
+
+CONFIGURATION: Final = (Path(("agent",)), Path(("web", "board")))
+PLANNING_S: Final = 60.0
+MAX_KEPT: Final = 4
+"""Users with different rights see different configurations."""
+
+
+class Surveys:
+    """The surveys of the latest configurations."""
+
+    def __init__(self) -> None:
+        self._kept: Final[dict[bytes, Survey]] = {}
+        self._planning: Final = anyio.Lock()
+
+    async def of(self, entries: dict[Path, Any]) -> Survey:
+        """Return the uses in these entries. Raises Problem."""
+        given = pickle.dumps({str(path): pack(value) for path, value in entries.items()})
+        key = blake2b(given).digest()
+        async with self._planning:
+            if key not in self._kept:
+                with anyio.CancelScope(shield=True):  # the next page needs it too
+                    self._kept[key] = await _survey_in_child(given)
+            found = self._kept[key]
+            if len(self._kept) > MAX_KEPT:
+                del self._kept[next(iter(self._kept))]
+            return found
+
+
+SURVEYS: Final = web.AppKey("surveys", Surveys)
+
+
+async def uses(request: web.Request, visitor: Visitor) -> web.Response:
+    """The data behind ``kv uses``, from the configuration that the visitor may read."""
+    path = place_of(request)
+    entries: dict[Path, Any] = {}
+    for top in CONFIGURATION:
+        with suppress(Refused):
+            entries |= await entries_below(visitor, top)
+    if not entries:
+        return answer({"rows": []})
+    survey = await request.app[SURVEYS].of(entries)
+    touching = survey.touching(path, await entries_below(visitor, path))
+    found = sorted({(str(use.entry), use.mode, use.pattern.text) for use in touching})
+    return answer({"rows": [{"entry": entry, "mode": mode, "pattern": pattern} for entry, mode, pattern in found]})
+
+
+async def _survey_in_child(entries: bytes) -> Survey:
+    command = [sys.executable, "-P", "-m", "kvagents.web.surveyor"]
+    with anyio.move_on_after(PLANNING_S):
+        done = await anyio.run_process(command, input=entries, stderr=None)
+        survey: Survey = pickle.loads(done.stdout)  # noqa: S301  # written by our own child
+        return survey
+    raise Problem("timeout", f"planning the agents took more than {PLANNING_S:g} s: use kv uses")
