@@ -5,7 +5,6 @@ Exports have only names and types. A project also has functions, rooms and commu
 
 from __future__ import annotations
 
-import csv
 import io
 import re
 import unicodedata
@@ -19,6 +18,7 @@ from kvagents.knx.ets_group import Function, Linked
 from kvagents.knx.ets_group import Group as Group
 from kvagents.knx.ets_house import with_states as with_states
 from kvagents.knx.ets_purpose import USUAL_SUBTYPES
+from kvnode.data import csv_text
 from kvnode.data.encodings import decode_export
 
 MAX_BYTES: Final = 256 * 1024 * 1024
@@ -50,7 +50,7 @@ def read_export(data: bytes) -> list[Group]:
     text = unicodedata.normalize("NFC", decode_export(data))
     try:
         groups = list(_xml(data) if text.lstrip().startswith("<") else _csv(text))
-    except (ValueError, csv.Error) as error:
+    except ValueError as error:
         raise EtsError(str(error)) from None
     if not groups:
         raise EtsError("there is no group address in it; export the group addresses in ETS as XML")
@@ -66,8 +66,7 @@ def _csv(text: str) -> Iterator[Group]:
     """Parse a CSV export. Names take one to three columns, left empty for levels other than the row's."""
     separator = max(";,\t", key=text[:4096].count)
     above: list[str] = ["", ""]
-    rows = [[cell.strip() for cell in row] for row in csv.reader(io.StringIO(text, newline=""), delimiter=separator)]
-    rows = _join_addresses(rows)
+    rows = _join_addresses([cells for _, cells in csv_text.rows(io.StringIO(text, newline=""), separator)])
     usual = Counter(at for cells in rows for at in _address_columns(cells))
     for cells in rows:
         at = max(_address_columns(cells), key=usual.__getitem__, default=None)  # a name may look like an address

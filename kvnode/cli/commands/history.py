@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any, Final
 
 import asyncclick as click
 
 from kvnode.cli.command import command
-from kvnode.cli.durations import DURATION
 from kvnode.cli.render import Output, short_value
 from kvnode.cli.rows import path_argument
 from kvnode.cli.session import session
@@ -17,6 +15,7 @@ from kvnode.cli.settings import settings_of
 from kvnode.cli.table import Table
 from kvnode.core.path import Path
 from kvnode.data.times import age
+from kvnode.data.typed_times import typed_time
 
 if TYPE_CHECKING:
     from kvnode.client import History, Recorded
@@ -38,11 +37,9 @@ class SinceType(click.ParamType[datetime]):
         """Parse a time, or fail with the expected syntax."""
         if isinstance(value, datetime):
             return value
-        with suppress(ValueError, OverflowError):
-            return datetime.fromisoformat(value).astimezone(UTC)
         try:
-            return datetime.now(UTC) - timedelta(seconds=DURATION.convert(value, param, ctx))
-        except (click.BadParameter, OverflowError):
+            return typed_time(value, datetime.now(UTC)).astimezone(UTC)
+        except (ValueError, OverflowError):
             self.fail(
                 f"{value!r} is not a time; write how long ago (2h, 7d), or 2026-01-31 or 2026-01-31T12:30", param, ctx
             )

@@ -21,6 +21,14 @@ def duration_of(key: str, given: str | float) -> float:
         raise AttributeProblem(key, str(error)) from None
 
 
+def seconds_of(attributes: Mapping[str, Any], key: str, default: float, *, least: float = 0.0) -> float:
+    """A duration, given in seconds or as text such as ``5min``."""
+    seconds = duration_of(key, attributes[key]) if key in attributes else default
+    if seconds < least:
+        raise AttributeProblem(key, f"must be at least {least:g} s")
+    return seconds
+
+
 def read_seconds(attributes: Mapping[str, Any], key: str, default: float = 0.0) -> float:
     """A duration of at most a year."""
     if key not in attributes:
@@ -66,3 +74,8 @@ def read_place(attributes: Mapping[str, Any], *, needs_zone: bool = False) -> Pl
     except (KeyError, OSError, ValueError):
         raise AttributeProblem("zone", f"there is no time zone {zone!r}; use a name such as Europe/Berlin") from None
     return Place(zone, *attributes.get("place", ()))
+
+
+def zone_of(attributes: Mapping[str, Any]) -> ZoneInfo | None:
+    """The attribute ``zone``, or None for the machine's time zone."""
+    return ZoneInfo(read_place(attributes).zone) if "zone" in attributes else None
