@@ -19,7 +19,7 @@ from kvhouse.compiling import House, compile_house
 from kvhouse.folder import merge, read_texts
 from kvnode.cli.admin import Admin, is_admin, load_admin
 from kvnode.cli.errors import CliError, Exit
-from kvnode.cli.session import WRITE_GRACE_S, Session
+from kvnode.cli.session import WRITE_GRACE_S, CommandSession
 from kvnode.client import ABSENT, AckTimeout, CasFailed, Del, NotFound, Put, Reading, Refused
 from kvnode.codec.values import pack
 from kvnode.core.path import Path
@@ -70,14 +70,14 @@ class Tree:
         return {path: row.value for path, row in self.rows.items()}
 
 
-async def rows_below(link: Session, top: Path) -> dict[Path, Reading]:
+async def rows_below(link: CommandSession, top: Path) -> dict[Path, Reading]:
     """Read a subtree."""
     async with link.client.tree(top) as rows:
         with link.limit(WRITE_S):
             return {row.path: row async for row in rows}
 
 
-async def read_tree(link: Session, more: Iterable[Path] = ()) -> Tree:
+async def read_tree(link: CommandSession, more: Iterable[Path] = ()) -> Tree:
     """Read the settings, the entries of the last apply, and those at the paths in `more`."""
     record = (await rows_below(link, RECORD)).get(RECORD)
     try:
@@ -99,7 +99,7 @@ async def read_tree(link: Session, more: Iterable[Path] = ()) -> Tree:
 
 
 @dataclass
-class Plan:
+class ApplyPlan:
     """All that an apply would do. `rights` is None if the cluster is not secured."""
 
     checked: Checked
@@ -131,7 +131,7 @@ class Plan:
         return len(self.counted) + len(self.repairs)
 
 
-def make_plan(house: House, tree: Tree) -> Plan:
+def make_plan(house: House, tree: Tree) -> ApplyPlan:
     """Check a house and compare it with the tree. Pure. Raises Invalid."""
     with without_gc():
         versions = {
@@ -140,10 +140,10 @@ def make_plan(house: House, tree: Tree) -> Plan:
         }
         changes = compare(house.entries, versions, tree.records)
         checked = check(house, {path: tree.rows[path].value for sign, path in changes if sign == FOREIGN})
-        return Plan(checked, tree, changes, None if tree.held is None else grants.wanted_grants(checked))
+        return ApplyPlan(checked, tree, changes, None if tree.held is None else grants.wanted_grants(checked))
 
 
-def refuse_drift(plan: Plan) -> None:
+def refuse_drift(plan: ApplyPlan) -> None:
     """Raise CliError if the plan would overwrite an edit that was made elsewhere."""
     if drifted := [path for sign, path in plan.changes if sign == DRIFT]:
         more = f" and {len(drifted) - 1} more" if len(drifted) > 1 else ""
@@ -151,7 +151,7 @@ def refuse_drift(plan: Plan) -> None:
         raise CliError(message, Exit.REFUSED)
 
 
-def entry_writes(plan: Plan) -> list[Put | Del]:
+def entry_writes(plan: ApplyPlan) -> list[Put | Del]:
     """Return the writes that make the tree's entries equal to the files', and that record this. Pure."""
     entries, rows = plan.checked.house.entries, plan.tree.rows
     writes: list[Put | Del] = []
@@ -170,7 +170,7 @@ def entry_writes(plan: Plan) -> list[Put | Del]:
     return writes
 
 
-def left_behind(plan: Plan) -> list[Path]:
+def left_behind(plan: ApplyPlan) -> list[Path]:
     """Return the values and commands of removed bindings that nothing else names. Pure."""
     touched = {path[:3] for sign, path in plan.counted if sign != ADD}
     before = by_agent(plan.tree.values)
@@ -191,7 +191,7 @@ def check_size(writes: Sequence[Put | Del]) -> None:
         raise CliError(message, Exit.REFUSED)
 
 
-async def write(link: Session, writes: Sequence[Put | Del], rights: Mapping[str, grants.Rules] | None) -> None:
+async def write(link: CommandSession, writes: Sequence[Put | Del], rights: Mapping[str, grants.Rules] | None) -> None:
     """Write a batch. With `rights`, agents get them first, and lose their old ones afterwards. Raises CliError."""
     check_size(writes)
     if rights is None:
@@ -214,7 +214,9 @@ async def write(link: Session, writes: Sequence[Put | Del], rights: Mapping[str,
         await grants.sign(admin, rights)
 
 
-async def _release_holds(link: Session, held: Mapping[str, grants.Rules], wanted: Mapping[str, grants.Rules]) -> None:
+async def _release_holds(
+    link: CommandSession, held: Mapping[str, grants.Rules], wanted: Mapping[str, grants.Rules]
+) -> None:
     """Let agents release the holds of removed safety rules while they still may, and delete those that remain."""
     deadline = anyio.current_time() + RELEASE_S
     while left := grants.orphaned(await rows_below(link, grants.HOLDS), held, wanted):
@@ -225,7 +227,7 @@ async def _release_holds(link: Session, held: Mapping[str, grants.Rules], wanted
         await anyio.sleep(POLL_S)
 
 
-async def _batch(link: Session, writes: Sequence[Put | Del]) -> None:
+async def _batch(link: CommandSession, writes: Sequence[Put | Del]) -> None:
     try:
         with link.limit(WRITE_S + WRITE_GRACE_S):
             await link.client.batch(writes, timeout=WRITE_S)
@@ -238,7 +240,7 @@ async def _batch(link: Session, writes: Sequence[Put | Del]) -> None:
         raise CliError(f"nothing was applied: {error.message}", Exit.REFUSED) from None
 
 
-async def apply(link: Session, plan: Plan) -> None:
+async def apply(link: CommandSession, plan: ApplyPlan) -> None:
     """Carry out a plan, drift included. Raises CliError."""
     writes = [*entry_writes(plan), *map(Del, left_behind(plan))]
     must_sign = plan.regranted or (plan.tree.lacks_servers and is_admin())

@@ -13,7 +13,7 @@ import msgspec
 
 from kvagents.framework.planning.uses import Survey, survey
 from kvhouse import applying, grants
-from kvhouse.applying import Plan, Tree
+from kvhouse.applying import ApplyPlan, Tree
 from kvhouse.changes import ADD, CHANGE, DELETE, FOREIGN, Change
 from kvhouse.compiling import House, compile_house
 from kvhouse.errors import Invalid
@@ -21,7 +21,7 @@ from kvhouse.folder import merge
 from kvhouse.renaming import Rename, with_keys
 from kvnode.cli.admin import Admin, is_admin, load_admin
 from kvnode.cli.errors import CliError, Exit, complain
-from kvnode.cli.session import Session
+from kvnode.cli.session import CommandSession
 from kvnode.cli.writing import successor
 from kvnode.client import ABSENT, Del, Put, Reading
 from kvnode.core.path import Path, Pattern
@@ -45,7 +45,7 @@ class Move:
     rename: Rename
     tree: Tree
     texts: dict[str, str]
-    plan: Plan | None
+    plan: ApplyPlan | None
     loose: dict[Path, Any]
     changes: list[Change]
     paths: list[Path]
@@ -170,7 +170,7 @@ def _lost_matches(rename: Rename, after: Survey, moved: Sequence[Path]) -> list[
     return lost
 
 
-async def carry_out(link: Session, move: Move) -> None:
+async def carry_out(link: CommandSession, move: Move) -> None:
     """Edit the files, and write the tree in one batch. If that is refused, the files are put back. Raises CliError."""
     if move.tree.held is not None and not is_admin():
         raise _refusal("grants must follow, and the admin key is not here")
@@ -207,7 +207,7 @@ def _write_files(texts: Mapping[str, str], originals: dict[FilePath, bytes]) -> 
         originals[file] = data
 
 
-async def _flush_counters(link: Session, move: Move) -> dict[Path, Reading]:
+async def _flush_counters(link: CommandSession, move: Move) -> dict[Path, Reading]:
     """Make pulse counters write their totals, which they otherwise do only now and then. Returns the tree's entries."""
     rows = dict(move.tree.rows)
     for more in ({"interval": SETTLE_S / 4}, {}) if move.counters else ():
@@ -238,7 +238,7 @@ def _writes(move: Move, rows: Mapping[Path, Reading], values: Mapping[Path, Read
     return list(writes.values())
 
 
-async def _move_grants(link: Session, move: Move, *, keep_old: bool) -> None:
+async def _move_grants(link: CommandSession, move: Move, *, keep_old: bool) -> None:
     """Let the grants of people and of hand-made agents follow. Those of the house's agents follow from its files."""
     if move.tree.held is None:
         return
@@ -257,7 +257,7 @@ async def _move_grants(link: Session, move: Move, *, keep_old: bool) -> None:
             await admin.change(GRANT, name, {**grant, "rules": rules})
 
 
-async def _move_series(link: Session, rename: Rename) -> None:
+async def _move_series(link: CommandSession, rename: Rename) -> None:
     from kvagents.series.commands.rewrite import rename_series
 
     with link.limit():

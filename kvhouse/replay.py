@@ -13,10 +13,10 @@ from kvagents.framework.past import Past
 from kvagents.framework.planning.uses import Survey, survey
 from kvagents.rules.language import Rule
 from kvagents.rules.replay import Line, Replay
-from kvhouse.applying import Plan
+from kvhouse.applying import ApplyPlan
 from kvhouse.checks import RULES
 from kvnode.cli.progress import Progress
-from kvnode.cli.session import Session
+from kvnode.cli.session import CommandSession
 from kvnode.core.path import Path
 from kvnode.data.plural import counted
 from kvnode.data.value_text import to_data
@@ -67,7 +67,7 @@ def _involved(rules: Mapping[Path, Rule], changed: set[Path], outputs: set[Path]
     return [rule for path, rule in rules.items() if path in changed or any(w.path in outputs for w in rule.writes)]
 
 
-async def replay(link: Session, plan: Plan, since_s: float) -> Replayed:
+async def replay(link: CommandSession, plan: ApplyPlan, since_s: float) -> Replayed:
     """Replay the rules that a plan changes over the last `since_s` seconds."""
     old, new = _rules(survey(plan.tree.values)), _rules(plan.checked.survey)
     entries = [path for _, path in plan.counted if path.is_below(RULES)]

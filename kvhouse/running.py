@@ -32,7 +32,7 @@ from kvnode.cli.errors import CliError, Exit, complain, usage
 from kvnode.cli.key_files import admin_folder
 from kvnode.cli.ports import free_port
 from kvnode.cli.session import open_session
-from kvnode.cli.settings import Settings
+from kvnode.cli.settings import GlobalOptions
 from kvnode.client import Address
 from kvnode.data.private_files import make_private_folder
 from kvnode.store.sqlite import FILE_NAME
@@ -74,7 +74,7 @@ async def _apply_first(house: House, host: Host, folder: FilePath, node: FilePat
     """Apply the house to a new cluster. Later starts never do, so that an old checkout cannot roll it back."""
     if host.has_peer:
         return
-    settings = Settings()
+    settings = GlobalOptions()
     settings.node, settings.timeout_s = f"unix:{node}", PATIENCE_S
     async with open_session(settings) as link:
         tree = await applying.read_tree(link, house.entries)

@@ -12,13 +12,13 @@ import asyncclick as click
 
 from kvnode.cli.errors import CliError, Exit, complain, usage
 from kvnode.cli.render import Output
-from kvnode.cli.session import Session, open_session
-from kvnode.cli.settings import Settings
+from kvnode.cli.session import CommandSession, open_session
+from kvnode.cli.settings import GlobalOptions
 from kvnode.cli.text import printable
 from kvnode.data.prompts import confirm
 
 if TYPE_CHECKING:
-    from kvhouse.applying import Plan
+    from kvhouse.applying import ApplyPlan
 
 FOLDER: Final = click.Path(path_type=FilePath)
 folder_argument: Final = click.argument("folder", metavar="[DIR]", type=FOLDER, default=".")
@@ -26,7 +26,7 @@ yes_option: Final = click.option("--yes", is_flag=True, help="Do not ask for con
 
 
 @asynccontextmanager
-async def planning(settings: Settings, folder: FilePath) -> AsyncIterator[tuple[Session, Plan]]:
+async def planning(settings: GlobalOptions, folder: FilePath) -> AsyncIterator[tuple[CommandSession, ApplyPlan]]:
     """Connect, and compare a house with the tree. Mistakes in the files are reported even without a node."""
     from kvhouse.applying import load, make_plan, read_tree, without_gc
     from kvhouse.checks import check
@@ -52,7 +52,7 @@ def warn(warnings: Sequence[str]) -> None:
         complain(f"warning: {line}")
 
 
-def show_plan(out: Output, plan: Plan, more: dict[str, Any] | None = None) -> None:
+def show_plan(out: Output, plan: ApplyPlan, more: dict[str, Any] | None = None) -> None:
     """Print a plan. `more` is added to the machine-readable form."""
     from kvhouse.changes import DRIFT
 

@@ -19,8 +19,8 @@ from kvnode.data.prompts import ask_secret
 
 from .errors import CliError, Exit
 from .key_files import admin_folder
-from .session import Session, open_session
-from .settings import Settings, settings_of
+from .session import CommandSession, open_session
+from .settings import GlobalOptions, settings_of
 
 if TYPE_CHECKING:
     import asyncclick as click
@@ -143,7 +143,7 @@ def catch_up(admin: Identity, held: Sequence[TrustSet]) -> None:
         raise CliError(f"the admin key in {admin.folder} has been removed from the cluster", Exit.REFUSED)
 
 
-async def held_by(link: Session) -> TrustSet:
+async def held_by(link: CommandSession) -> TrustSet:
     """Fetch the node's trust set. Raises CliError if the node is not in a secured cluster."""
     with link.limit():
         trust = await link.client.trust.get()
@@ -155,7 +155,7 @@ async def held_by(link: Session) -> TrustSet:
 class Admin:
     """An admin session. Read and sign only during a :meth:`turn`."""
 
-    def __init__(self, link: Session, identity: Identity) -> None:
+    def __init__(self, link: CommandSession, identity: Identity) -> None:
         self._link: Final = link
         self._identity: Final = identity
         self._lock: Final = FolderLock(identity.folder)
@@ -237,10 +237,10 @@ class Admin:
 
 
 @asynccontextmanager
-async def administering(ctx: click.Context | Settings) -> AsyncIterator[tuple[Session, Admin]]:
+async def administering(ctx: click.Context | GlobalOptions) -> AsyncIterator[tuple[CommandSession, Admin]]:
     """Open a node session as the admin, for one turn. Raises CliError if the key is missing or no longer valid."""
     identity = load_admin()
-    async with open_session(ctx if isinstance(ctx, Settings) else settings_of(ctx)) as link:
+    async with open_session(ctx if isinstance(ctx, GlobalOptions) else settings_of(ctx)) as link:
         admin = Admin(link, identity)
         async with admin.turn():
             yield link, admin

@@ -29,7 +29,7 @@ from kvnode.transport.tcp import TcpTransport
 
 from .admin import Admin, now_us, own_label, owner_of, refuse_second_admin
 from .errors import CliError, Exit, complain, usage
-from .session import Session
+from .session import CommandSession
 
 KNOCK_S: Final = 15.0
 """Time limit for one node, including the answer of the admin's command."""
@@ -73,7 +73,7 @@ async def _show_recovery_code(text: str, sure: bool) -> None:
         click.echo("that does not match the end of the code", err=True)
 
 
-async def wait_for(link: Session, admin: Admin, names: Sequence[str], how: str, kind: str = NODE) -> None:
+async def wait_for(link: CommandSession, admin: Admin, names: Sequence[str], how: str, kind: str = NODE) -> None:
     """Print the command `how` with a new code in place of CODE, and admit these nodes or users when they use it."""
     secret = secrets.token_bytes(JOIN_BYTES)
     click.echo(f"on {', '.join(names)}:  {how.replace('CODE', written(secret), 1)}")

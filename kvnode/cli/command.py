@@ -18,7 +18,7 @@ from asyncclick.parser import _OptionParser, _ParsingState
 from kvnode.data.after_loop import AfterLoop as AfterLoop
 
 from .elsewhere import NAMES
-from .settings import DEFAULT_TIMEOUT_S, FORMATS, Settings, settings_of
+from .settings import DEFAULT_TIMEOUT_S, FORMATS, GlobalOptions, settings_of
 
 if TYPE_CHECKING:
     from asyncclick.shell_completion import CompletionItem
@@ -43,7 +43,7 @@ def adopted(found: click.Command) -> click.Command:
 
 def _store(field: str) -> Callable[[click.Context, click.Parameter, Any], None]:
     def store(ctx: click.Context, param: click.Parameter, value: Any) -> None:
-        if value is not None and isinstance(ctx.find_root().obj, Settings):
+        if value is not None and isinstance(ctx.find_root().obj, GlobalOptions):
             setattr(settings_of(ctx), field, value)
             settings_of(ctx).timeout_given |= field == "timeout_s"
 

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 from kvnode.cli.errors import CliError, Exit
 from kvnode.cli.render import Output, short_value
-from kvnode.cli.session import Session
+from kvnode.cli.session import CommandSession
 from kvnode.cli.writing import write_limit
 from kvnode.core.path import Path
 
@@ -14,7 +14,9 @@ if TYPE_CHECKING:
     from kvnode.data.points import Points
 
 
-async def command_point(link: Session, out: Output, points: Points, path: Path, value: Any, **options: Any) -> None:
+async def command_point(
+    link: CommandSession, out: Output, points: Points, path: Path, value: Any, **options: Any
+) -> None:
     """Command the point at `path`. Raises CliError unless the device's agent carries the command out."""
     from kvnode.client import Outcome
     from kvnode.client.points import command_path, outcomes

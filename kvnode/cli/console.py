@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator, Iterable, Sequence
 from contextlib import AbstractAsyncContextManager
 from typing import TYPE_CHECKING, Any
 
-from .settings import Settings
+from .settings import GlobalOptions
 
 if TYPE_CHECKING:
     from pathlib import Path as FilePath
@@ -14,15 +14,15 @@ if TYPE_CHECKING:
     from kvnode.core.path import Path
 
     from .progress import Progress
-    from .session import Session
+    from .session import CommandSession
 
 
-class Console(Settings):
+class Console(GlobalOptions):
     """The global options, and ways to connect, to read files and to print. It is the ``obj`` of the root context."""
 
     __slots__ = ()
 
-    def session(self) -> AbstractAsyncContextManager[Session]:
+    def session(self) -> AbstractAsyncContextManager[CommandSession]:
         """Connect to the selected node. The session provides ``client``, and ``limit()`` for the timeout."""
         from .session import open_session
 

@@ -18,7 +18,7 @@ from kvnode.data.sources import STATUS
 from kvnode.data.spelling import did_you_mean
 
 if TYPE_CHECKING:
-    from kvnode.cli.session import Session
+    from kvnode.cli.session import CommandSession
     from kvnode.client import Client
 
 KEYS: Final[Mapping[str, tuple[str, ...]]] = {
@@ -53,7 +53,7 @@ _OTHERS: Final = [
 ]
 
 
-async def review(link: Session, path: Path, value: Any) -> list[str]:
+async def review(link: CommandSession, path: Path, value: Any) -> list[str]:
     """Return one line for each mistake in an entry that has just been written. What cannot be read is not checked."""
     if path[0] == "@":
         return list(system_mistakes(path, value))

@@ -13,7 +13,7 @@ from .errors import CliError, Exit
 if TYPE_CHECKING:
     from kvnode.client import Reading
 
-    from .session import Session
+    from .session import CommandSession
 
 DOTS: Final = "dots separate the elements of a path, as in home.attic"
 _PATTERN: Final = "wildcards need --pattern, as in --pattern home.+.temp"
@@ -38,7 +38,7 @@ def has_slash(path: Path) -> bool:
     return any(isinstance(element, str) and "/" in element for element in path)
 
 
-async def existing(link: Session, path: Path) -> Reading:
+async def existing(link: CommandSession, path: Path) -> Reading:
     """Read the value at `path`. Raises NotFound.
 
     If there are values below `path`, or it contains slashes, raises CliError with a hint and the same exit code.
@@ -56,7 +56,7 @@ async def existing(link: Session, path: Path) -> Reading:
         raise
 
 
-async def similar(link: Session, path: Path) -> Path | None:
+async def similar(link: CommandSession, path: Path) -> Path | None:
     """Suggest an existing path if one element of `path` is misspelt."""
     with link.limit():
         for at, element in enumerate(path):

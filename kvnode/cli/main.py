@@ -13,7 +13,7 @@ import asyncclick as click
 from .command import AfterLoop, KvGroup, Lazy, adopted
 from .console import Console
 from .errors import CliError, Exit, complain, explain, unwrap
-from .settings import Settings, settings_of
+from .settings import GlobalOptions, settings_of
 from .stdout import NAME, name_stdout, silence_stdout
 
 COMPLETE_VAR: Final = "_KV_COMPLETE"
@@ -269,7 +269,7 @@ def main(args: Sequence[str] | None = None) -> int:
     return code
 
 
-async def _run(args: list[str], settings: Settings) -> int | AfterLoop:
+async def _run(args: list[str], settings: GlobalOptions) -> int | AfterLoop:
     cli = root()
     if instruction := os.environ.get(COMPLETE_VAR):
         from asyncclick.shell_completion import shell_complete
@@ -288,7 +288,7 @@ async def _run(args: list[str], settings: Settings) -> int | AfterLoop:
     return result if isinstance(result, (int, AfterLoop)) else Exit.OK
 
 
-def _report(exc: BaseException, settings: Settings) -> int:
+def _report(exc: BaseException, settings: GlobalOptions) -> int:
     """Report the error in one line, and choose the exit code."""
     if isinstance(exc, SystemExit):
         return exc.code if isinstance(exc.code, int) else Exit.FAILED

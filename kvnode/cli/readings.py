@@ -12,7 +12,7 @@ import asyncclick as click
 from kvnode.cli.errors import complain
 from kvnode.cli.hints import nothing_below, similar
 from kvnode.cli.render import Output, short_value
-from kvnode.cli.session import Session, session
+from kvnode.cli.session import CommandSession, session
 from kvnode.core.path import Path, Pattern
 
 if TYPE_CHECKING:
@@ -53,7 +53,7 @@ async def judged_readings(
 
 @asynccontextmanager
 async def _stream(
-    link: Session, path: Path, pattern: Pattern | None, depth: int | None, keys: bool
+    link: CommandSession, path: Path, pattern: Pattern | None, depth: int | None, keys: bool
 ) -> AsyncIterator[AsyncIterator[Reading]]:
     with link.limit():
         rows = link.client.tree(path, pattern=pattern, depth=depth, keys=keys)

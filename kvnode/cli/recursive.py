@@ -12,7 +12,7 @@ from kvnode.data.prompts import confirm
 from .errors import CliError, Exit, usage
 from .progress import Progress
 from .render import Output
-from .session import WRITE_GRACE_S, Session
+from .session import WRITE_GRACE_S, CommandSession
 
 if TYPE_CHECKING:
     from kvnode.client import Del
@@ -22,7 +22,7 @@ BATCH_PATHS: Final = 5_000
 _SYSTEM: Final = "@"
 
 
-async def delete_below(link: Session, out: Output, path: Path, ack: str, *, sure: bool) -> None:
+async def delete_below(link: CommandSession, out: Output, path: Path, ack: str, *, sure: bool) -> None:
     """Delete `path` and its subtree, asking for confirmation unless `sure`.
 
     Raises CliError if there is nothing to delete or the user declines.
@@ -48,7 +48,7 @@ def _deletes(paths: list[Path]) -> list[Del]:
     return [Del(path) for path in paths]
 
 
-async def _paths(link: Session, path: Path) -> list[Path]:
+async def _paths(link: CommandSession, path: Path) -> list[Path]:
     """Return the paths that have a value. At the root, the system tree is excluded."""
     async with link.client.tree(path, keys=True) as rows:
         return [reading.path async for reading in link.each(rows) if path or reading.path[0] != _SYSTEM]

@@ -11,7 +11,7 @@ import anyio
 from .address import node_address
 from .errors import CliError, Exit
 from .key_files import own_identity
-from .settings import Settings, settings_of
+from .settings import GlobalOptions, settings_of
 
 if TYPE_CHECKING:
     import asyncclick as click
@@ -25,7 +25,7 @@ WRITE_GRACE_S: Final = 3.0
 """Extra time for the reply to a write. The node may use the whole timeout before it reports a missing ack."""
 
 
-class Session:
+class CommandSession:
     """A connected client, with its address and timeout."""
 
     def __init__(self, client: Client, address: str, timeout_s: float) -> None:
@@ -52,17 +52,20 @@ class Session:
             yield row
 
 
-def session(ctx: click.Context) -> AbstractAsyncContextManager[Session]:
+Session = CommandSession  # its former name
+
+
+def session(ctx: click.Context) -> AbstractAsyncContextManager[CommandSession]:
     """Connect to the node that the global options select."""
     return open_session(settings_of(ctx))
 
 
 @asynccontextmanager
-async def open_session(settings: Settings) -> AsyncIterator[Session]:
+async def open_session(settings: GlobalOptions) -> AsyncIterator[CommandSession]:
     """Connect to the node that `settings` selects."""
     address = node_address(settings.node)
     async with open_client(address, settings.timeout_s) as client:
-        yield Session(client, address, settings.timeout_s)
+        yield CommandSession(client, address, settings.timeout_s)
 
 
 @asynccontextmanager

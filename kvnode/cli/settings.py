@@ -10,7 +10,7 @@ FORMATS: Final = ("human", "json", "jsonl", "yaml", "csv")
 DEFAULT_TIMEOUT_S: Final = 5.0
 
 
-class Settings:
+class GlobalOptions:
     """The global options. The last occurrence of each wins, wherever it appears.
 
     `endless` is set by commands that run until interrupted, for which Ctrl-C is a normal exit.
@@ -26,7 +26,10 @@ class Settings:
         self.endless = False
 
 
-def settings_of(ctx: click.Context) -> Settings:
+Settings = GlobalOptions  # its former name
+
+
+def settings_of(ctx: click.Context) -> GlobalOptions:
     """Return the current global options."""
-    found: Settings = ctx.find_root().obj
+    found: GlobalOptions = ctx.find_root().obj
     return found

@@ -11,7 +11,7 @@ import asyncclick as click
 from kvnode.cli.errors import CliError, Exit, usage
 from kvnode.cli.render import Output
 from kvnode.cli.rows import DOT
-from kvnode.cli.session import WRITE_GRACE_S, Session, session
+from kvnode.cli.session import WRITE_GRACE_S, CommandSession, session
 from kvnode.cli.settings import settings_of
 from kvnode.core.path import Path
 from kvnode.core.ticks import Dot
@@ -58,14 +58,16 @@ def successor(old: Reading, path: Path, value: Any, expect: Reading | Absent | N
     return Put(path, value, expect, old.expiry, ttl_ms)
 
 
-async def write_one(ctx: click.Context, path: Path, write: Callable[[Session], Awaitable[Written]], said: str) -> None:
+async def write_one(
+    ctx: click.Context, path: Path, write: Callable[[CommandSession], Awaitable[Written]], said: str
+) -> None:
     """Write and print the dot, even if the write was applied but not acknowledged in time."""
     async with session(ctx) as link:
         await write_and_print(link, Output(settings_of(ctx).format), path, write, said)
 
 
 async def write_and_print(
-    link: Session, out: Output, path: Path, write: Callable[[Session], Awaitable[Written]], said: str
+    link: CommandSession, out: Output, path: Path, write: Callable[[CommandSession], Awaitable[Written]], said: str
 ) -> None:
     """Like :func:`write_one`, in an open session."""
     from kvnode.client.rows import written_row
@@ -77,7 +79,7 @@ async def write_and_print(
 
 
 @contextmanager
-def write_limit(link: Session, out: Output, path: Path) -> Iterator[None]:
+def write_limit(link: CommandSession, out: Output, path: Path) -> Iterator[None]:
     """Apply the timeout to a write, and print its dot if only the acknowledgement is missing."""
     try:
         with link.limit(extra_s=WRITE_GRACE_S):

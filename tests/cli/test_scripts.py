@@ -21,7 +21,7 @@ from kvnode.cli.commands.add import add_to
 from kvnode.cli.commands.load import Counts, write_items
 from kvnode.cli.errors import CliError
 from kvnode.cli.lines import Item
-from kvnode.cli.session import Session
+from kvnode.cli.session import CommandSession
 from kvnode.client import Change, Put, connect, sync
 from kvnode.client.sync import SyncClient
 from kvnode.core.path import Path
@@ -128,7 +128,7 @@ def test_competing_additions_are_not_lost() -> None:
         async with served_client() as (node, client):
             async with anyio.create_task_group() as tasks:
                 for _ in range(20):
-                    tasks.start_soon(add_to, Session(client, "", WAIT_S), Path(("n",)), 1, "memory")
+                    tasks.start_soon(add_to, CommandSession(client, "", WAIT_S), Path(("n",)), 1, "memory")
             return node.get("n")
 
     assert anyio.run(compete) == 20
@@ -220,7 +220,7 @@ def test_load_waits_for_a_restart_longer_than_a_read_would() -> None:
     async def load_early() -> None:
         async with connect("memory:a", transport=MemoryTransport(), patient=True) as client:
             with pytest.raises(CliError, match="within 60 s"):
-                await write_items(Session(client, "a", 60), items(), Counts(), "memory", lambda: None)
+                await write_items(CommandSession(client, "a", 60), items(), Counts(), "memory", lambda: None)
 
     anyio.run(load_early, backend="trio", backend_options={"clock": MockClock(autojump_threshold=0)})
 

@@ -17,7 +17,7 @@ import pytest
 from kvnode.cli.admin import admin_folder, administering, create_admin, load_admin
 from kvnode.cli.admission import new_cluster
 from kvnode.cli.errors import CliError
-from kvnode.cli.settings import Settings
+from kvnode.cli.settings import GlobalOptions
 from kvnode.client import KvError, connect
 from kvnode.security.identity import Identity
 from kvnode.security.statements import LOGIN
@@ -151,7 +151,7 @@ def test_commands_that_run_at_once_keep_each_others_grants(kv, attic):
     paths = [f"home.room{number}" for number in range(4)]
 
     async def grant(path):
-        async with administering(Settings()) as (_, admin):
+        async with administering(GlobalOptions()) as (_, admin):
             await admin.grant("eva", [[[path], [], "read"]])
 
     async def work():

@@ -16,7 +16,7 @@ from kvagents.framework.running.connection import Connection
 from kvagents.framework.running.machine import Machine
 from kvagents.knx.bus import Connection as BusConnection
 from kvagents.knx.bus import connected
-from kvagents.knx.config import Bus, Point, TelegramLog, parse_host, plan
+from kvagents.knx.config import Bus, KnxPoint, TelegramLog, parse_host, plan
 from kvagents.knx.point import serve
 from kvagents.knx.telegrams import keep_log
 from kvnode.core.path import Path
@@ -27,7 +27,7 @@ def _read_host(text: str) -> str:
     return text
 
 
-class Knx(AgentKind[Point | TelegramLog]):
+class Knx(AgentKind[KnxPoint | TelegramLog]):
     """Agent kind ``knx``; a binding is a group address, and those of one bus share its connection."""
 
     kind: ClassVar[str] = "knx"
@@ -39,15 +39,15 @@ class Knx(AgentKind[Point | TelegramLog]):
     # A duplicate telegram is harmless, but two agents that obey different commands make a lamp flicker.
     terms: ClassVar[Terms] = Terms(two_holders="unsafe")
 
-    def plan(self, config: Config) -> Plan[Point | TelegramLog]:
+    def plan(self, config: Config) -> Plan[KnxPoint | TelegramLog]:
         """Turn the configuration entries into bindings."""
         return plan(config, checker_for("agent-knx"))
 
-    def bus(self, spec: Point | TelegramLog) -> Path:
+    def bus(self, spec: KnxPoint | TelegramLog) -> Path:
         """The gateway, or the multicast group."""
         return network_bus(spec.bus.host or spec.bus.routing or "", spec.bus.port)
 
-    def connection(self, spec: Point | TelegramLog) -> Connection:
+    def connection(self, spec: KnxPoint | TelegramLog) -> Connection:
         """The bus."""
         return Connection(spec.bus_path, spec.bus)
 
@@ -56,7 +56,7 @@ class Knx(AgentKind[Point | TelegramLog]):
         assert isinstance(connection.spec, Bus)
         return _open(connection.spec, machine)
 
-    async def run(self, path: Path, spec: Point | TelegramLog, link: Link) -> None:
+    async def run(self, path: Path, spec: KnxPoint | TelegramLog, link: Link) -> None:
         """Serve one group address, or keep the log."""
         if isinstance(spec, TelegramLog):
             await keep_log(spec, link, link.shared)

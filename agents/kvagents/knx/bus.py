@@ -70,7 +70,7 @@ class _Job:
     is_abandoned: bool = field(compare=False, default=False)
 
 
-class Connection:
+class KnxConnection:
     """An open bus, see :func:`connected`."""
 
     def __init__(self, bus: Bus, xknx: XKNX) -> None:
@@ -190,11 +190,14 @@ class Connection:
             self.lost.set()
 
 
+Connection = KnxConnection  # its former name
+
+
 @asynccontextmanager
-async def connected(bus: Bus, secrets: Mapping[str, Any]) -> AsyncGenerator[Connection]:
+async def connected(bus: Bus, secrets: Mapping[str, Any]) -> AsyncGenerator[KnxConnection]:
     """Connect to a bus for the block, which is cancelled if the bus is lost. Raises :class:`Failed`."""
     xknx = XKNX(connection_config=_settings(bus, secrets))
-    connection = Connection(bus, xknx)
+    connection = KnxConnection(bus, xknx)
     xknx.telegram_queue.register_telegram_received_cb(connection.take)
     xknx.connection_manager.register_connection_state_changed_cb(connection.state)
     try:

@@ -20,7 +20,7 @@ from kvnode.core.path import Path
 from kvnode.data.encodings import decode_export
 
 if TYPE_CHECKING:
-    from kvagents.knx.bus import Connection, Heard
+    from kvagents.knx.bus import Heard, KnxConnection
     from kvagents.knx.datapoints import Datapoint
     from kvagents.knx.ets import Group
 
@@ -35,7 +35,7 @@ DPT: Final = click.Option(["--dpt"], metavar="TYPE", help="The data point type, 
 
 
 @asynccontextmanager
-async def _bus(host: str | None) -> AsyncIterator[Connection]:
+async def _bus(host: str | None) -> AsyncIterator[KnxConnection]:
     from kvagents.framework.errors import Failed
     from kvagents.framework.running.supervise import first_error
     from kvagents.knx.bus import connected
@@ -142,14 +142,14 @@ async def _names(console: Console, agent: str) -> dict[int, tuple[str, Datapoint
     """Return the name and type of each group address in the agent's configuration."""
     from kvagents.framework.planning.config import Config
     from kvagents.framework.planning.schema_check import checker_for
-    from kvagents.knx.config import Point, plan
+    from kvagents.knx.config import KnxPoint, plan
 
     root = Path(("agent", "knx", agent))
     points = plan(Config(root, await _entries(console, root)), checker_for("agent-knx")).bindings.values()
     return {
         address: (str(Path(point.path[len(root) :])), point.datapoint)
         for point in points
-        if isinstance(point, Point)
+        if isinstance(point, KnxPoint)
         for address in (point.state_address, point.address)
     }
 

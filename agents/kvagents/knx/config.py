@@ -83,7 +83,7 @@ class Bus:
 
 
 @dataclass(frozen=True, slots=True)
-class Point:
+class KnxPoint:
     """One group address. States arrive on `state_address`, which defaults to the same address."""
 
     path: Path
@@ -103,6 +103,9 @@ class Point:
     """The entries of the other parts of its device."""
 
 
+Point = KnxPoint  # its former name
+
+
 @dataclass(frozen=True, slots=True)
 class TelegramLog:
     """The newest telegram of each group address, below `dest`. `known` has name and type of configured addresses."""
@@ -114,7 +117,7 @@ class TelegramLog:
     known: tuple[tuple[int, str, Datapoint], ...]
 
 
-def plan(config: Config, checker: Checker) -> Plan[Point | TelegramLog]:
+def plan(config: Config, checker: Checker) -> Plan[KnxPoint | TelegramLog]:
     """Turn the configuration entries into bindings."""
     if not list(config):
         return not_configured(config, HINT)
@@ -135,7 +138,7 @@ def plan(config: Config, checker: Checker) -> Plan[Point | TelegramLog]:
     )
 
 
-def _read_log(config: Config, path: Path, points: Mapping[Path, Point]) -> TelegramLog | None:
+def _read_log(config: Config, path: Path, points: Mapping[Path, KnxPoint]) -> TelegramLog | None:
     dest = read_path(config, path, "log") if "log" in config.own(path) else None
     if dest is None:
         return None
@@ -179,7 +182,7 @@ def _parts(given: Any, parts: Mapping[str, Mapping[str, Any]]) -> Iterator[tuple
         yield name, found
 
 
-def read_point(config: Config, path: Path) -> Point | None:
+def read_point(config: Config, path: Path) -> KnxPoint | None:
     """Parse the effective attributes at `path` as a point, or return None if they do not describe one."""
     if "address" not in config.own(path):
         return None
@@ -210,7 +213,7 @@ def read_point(config: Config, path: Path) -> Point | None:
     read = attributes.get("read", DEFAULT_READ_S)
     if state == address and (is_action or attributes.get("action") or meaning == "button"):
         read = own.get("read", False)  # a button would answer with its last telegram, and actuators may obey that
-    return Point(
+    return KnxPoint(
         path=path,
         bus_path=bus_path,
         bus=bus,

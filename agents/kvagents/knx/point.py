@@ -12,8 +12,8 @@ from kvagents.framework.link import Link
 from kvagents.framework.planning.convert import ConversionError
 from kvagents.framework.readings.feed import Feed
 from kvagents.framework.tree.kv import WatchItem
-from kvagents.knx.bus import Connection, Heard
-from kvagents.knx.config import Point
+from kvagents.knx.bus import Heard, KnxConnection
+from kvagents.knx.config import KnxPoint
 from kvagents.knx.datapoints import Payload, address_text
 from kvnode.client import Change
 from kvnode.core.path import Path
@@ -24,13 +24,13 @@ TRIGGER: Final = "1.017"
 """The type of which both values mean the same."""
 
 
-async def serve(point: Point, link: Link, bus: Connection) -> None:
+async def serve(point: KnxPoint, link: Link, bus: KnxConnection) -> None:
     """Serve one group address until cancelled."""
     await _Served(point, link, bus).run()
 
 
 class _Served:
-    def __init__(self, point: Point, link: Link, bus: Connection) -> None:
+    def __init__(self, point: KnxPoint, link: Link, bus: KnxConnection) -> None:
         self._point: Final = point
         self._link: Final = link
         self._bus: Final = bus

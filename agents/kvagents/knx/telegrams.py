@@ -8,7 +8,7 @@ from typing import Any
 import anyio
 
 from kvagents.framework.link import Link
-from kvagents.knx.bus import Connection, Heard
+from kvagents.knx.bus import Heard, KnxConnection
 from kvagents.knx.config import TelegramLog
 from kvagents.knx.datapoints import Datapoint, address_text
 
@@ -38,7 +38,7 @@ def shown(heard: Heard, datapoint: Datapoint | None) -> Any:
     return raw if isinstance(raw, int) else bytes(raw).hex()
 
 
-async def keep_log(log: TelegramLog, link: Link, bus: Connection) -> None:
+async def keep_log(log: TelegramLog, link: Link, bus: KnxConnection) -> None:
     """Write the newest telegram of each address to the tree, until cancelled."""
     known = {address: (name, datapoint) for address, name, datapoint in log.known}
 

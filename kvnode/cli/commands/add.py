@@ -14,7 +14,7 @@ from kvnode.cli.command import command
 from kvnode.cli.errors import CliError, Exit
 from kvnode.cli.render import Output
 from kvnode.cli.rows import NUMBER, ack_option, path_argument
-from kvnode.cli.session import WRITE_GRACE_S, Session, session
+from kvnode.cli.session import WRITE_GRACE_S, CommandSession, session
 from kvnode.cli.settings import settings_of
 from kvnode.cli.writing import print_unacked, successor
 from kvnode.core.path import Path
@@ -53,7 +53,7 @@ async def add(ctx: click.Context, path: Path, amount: float, ack: str) -> None:
     out.one(written_row(path, written) | {"value": total}, lambda: str(total))
 
 
-async def add_to(link: Session, path: Path, amount: float, ack: str) -> tuple[float, Written]:
+async def add_to(link: CommandSession, path: Path, amount: float, ack: str) -> tuple[float, Written]:
     """Add, retrying while other writers get in between. Returns the sum and the write."""
     from kvnode.client import CasFailed
 
@@ -68,7 +68,7 @@ async def add_to(link: Session, path: Path, amount: float, ack: str) -> tuple[fl
     raise CliError(f"{path} kept changing for {link.timeout_s:g} s; nothing was added", Exit.REFUSED)
 
 
-async def _increment(link: Session, path: Path, amount: float) -> Put:
+async def _increment(link: CommandSession, path: Path, amount: float) -> Put:
     from kvnode.client import ABSENT, NotFound, Put
 
     try:

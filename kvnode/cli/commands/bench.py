@@ -12,7 +12,7 @@ from kvnode.cli.command import AfterLoop, command
 from kvnode.cli.progress import Progress
 from kvnode.cli.render import Output
 from kvnode.cli.rows import ack_option
-from kvnode.cli.settings import Settings, settings_of
+from kvnode.cli.settings import GlobalOptions, settings_of
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator
@@ -52,7 +52,7 @@ async def bench(ctx: click.Context, far: str | None, ack: str, quick: bool) -> A
     return AfterLoop(lambda: _run(settings, far, ack, QUICK if quick else FULL))
 
 
-def _run(settings: Settings, far: str | None, ack: str, divisor: int) -> int:
+def _run(settings: GlobalOptions, far: str | None, ack: str, divisor: int) -> int:
     """Run the benchmarks on the same kind of event loop as a node, if it is installed."""
     import importlib.util
 
@@ -65,7 +65,7 @@ def _run(settings: Settings, far: str | None, ack: str, divisor: int) -> int:
     return 0
 
 
-async def _bench(settings: Settings, far: str | None, ack: str, sizes: Sizes) -> None:
+async def _bench(settings: GlobalOptions, far: str | None, ack: str, sizes: Sizes) -> None:
     import secrets
 
     from kvnode.cli.benchmark.kv import KvStore

@@ -14,7 +14,7 @@ from kvnode.cli.errors import CliError, Exit, complain, usage
 from kvnode.cli.key_files import admin_folder
 from kvnode.cli.render import Output
 from kvnode.cli.rows import check_names
-from kvnode.cli.session import Session, session
+from kvnode.cli.session import CommandSession, session
 from kvnode.cli.settings import settings_of
 from kvnode.cli.table import print_rows
 
@@ -279,7 +279,7 @@ async def certificates(ctx: click.Context) -> None:
     Output(settings_of(ctx).format).one(found, lambda: printable("".join(found.values()).strip(), multiline=True))
 
 
-async def _other_nodes(link: Session) -> list[str]:
+async def _other_nodes(link: CommandSession) -> list[str]:
     """Return the cluster's members, except the connected node."""
     from kvnode.core.path import Path
 

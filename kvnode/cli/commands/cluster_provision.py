@@ -17,7 +17,7 @@ from kvnode.cli.command import command
 from kvnode.cli.errors import CliError, Exit, complain, usage
 from kvnode.cli.key_files import admin_folder
 from kvnode.cli.render import Output
-from kvnode.cli.session import Session, open_session
+from kvnode.cli.session import CommandSession, open_session
 from kvnode.cli.settings import settings_of
 from kvnode.core.path import Pattern, typed
 from kvnode.core.ticks import check_name
@@ -80,7 +80,7 @@ async def provision(
             links.append(await stack.enter_async_context(open_session(settings)))
         admin_folder().mkdir(parents=True, exist_ok=True, mode=0o700)
         await stack.enter_async_context(FolderLock(admin_folder()))
-        held: dict[Session, TrustSet | None] = {}
+        held: dict[CommandSession, TrustSet | None] = {}
         for link in links:
             with link.limit():
                 held[link] = await link.client.trust.get()

@@ -15,7 +15,7 @@ from kvnode.cli.admin import own_label
 from kvnode.cli.command import command
 from kvnode.cli.errors import CliError, Exit, complain
 from kvnode.cli.render import Output
-from kvnode.cli.session import Session, session
+from kvnode.cli.session import CommandSession, session
 from kvnode.cli.settings import settings_of
 from kvnode.cli.table import print_rows
 from kvnode.client import ABSENT, AckTimeout, CasFailed, Del, KvError, NotFound, Unavailable
@@ -90,7 +90,7 @@ def _plan(status: dict[str, Any], names: Sequence[str]) -> dict[str, str | None]
 class Rollout:
     """Holds the upgrade claim and passes the turn from node to node. The claim expires if this process dies."""
 
-    def __init__(self, link: Session, *, force: bool, wait_s: float) -> None:
+    def __init__(self, link: CommandSession, *, force: bool, wait_s: float) -> None:
         self._kv: Final = link.client
         self._timeout_s: Final = link.timeout_s
         self._wait_s: Final = wait_s

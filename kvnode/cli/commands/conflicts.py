@@ -11,7 +11,7 @@ from kvnode.cli.command import KvGroup, Lazy, command
 from kvnode.cli.errors import CliError, Exit, usage
 from kvnode.cli.render import Output, short_value
 from kvnode.cli.rows import ack_option, path_argument, string_option, value_of
-from kvnode.cli.session import Session, session
+from kvnode.cli.session import CommandSession, session
 from kvnode.cli.settings import settings_of
 from kvnode.cli.table import Table
 from kvnode.cli.writing import write_limit
@@ -80,7 +80,7 @@ async def list_(ctx: click.Context) -> None:
         out.line("no conflicts")
 
 
-async def _find(link: Session, path: Path) -> Reading:
+async def _find(link: CommandSession, path: Path) -> Reading:
     """Read the versions at `path`. A write that raced a delete is found too, because the path still has a value."""
     with link.limit():
         return await link.client.get(path)
@@ -151,7 +151,7 @@ async def resolve(
     out.one(written_row(path, written), lambda: f"{path} {said}  ({written.dot})")
 
 
-async def _end(link: Session, reading: Reading, value: tuple[Any] | None, ack: str) -> Written:
+async def _end(link: CommandSession, reading: Reading, value: tuple[Any] | None, ack: str) -> Written:
     client, dots = link.client, reading.dots
     if value is None:
         return await client.delete(reading.path, ack=ack, timeout=link.timeout_s, expect=dots)

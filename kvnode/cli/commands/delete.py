@@ -12,7 +12,7 @@ from kvnode.cli.hints import existing
 from kvnode.cli.recursive import delete_below
 from kvnode.cli.render import Output
 from kvnode.cli.rows import ack_option, path_argument
-from kvnode.cli.session import Session, session
+from kvnode.cli.session import CommandSession, session
 from kvnode.cli.settings import settings_of
 from kvnode.cli.writing import expect_option, expected, write_one
 from kvnode.core.path import Path
@@ -54,7 +54,7 @@ async def delete(
             await delete_below(link, Output(settings_of(ctx).format), path, ack, sure=sure)
         return
 
-    async def write(link: Session) -> Written:
+    async def write(link: CommandSession) -> Written:
         wanted = expected(expect, absent=False)
         if wanted is None:
             await existing(link, path)

@@ -28,7 +28,7 @@ from kvnode.cli.errors import usage
 from kvnode.cli.progress import Progress
 from kvnode.cli.render import Output, canonical_json
 from kvnode.cli.rows import below_argument
-from kvnode.cli.session import Session, session
+from kvnode.cli.session import CommandSession, session
 from kvnode.cli.settings import settings_of
 from kvnode.codec.values import ValueCodecError, unpack
 from kvnode.core.entry import Siblings, Version, decode_record
@@ -153,7 +153,7 @@ def _spool(spool: IO[str], row: dict[str, Any]) -> None:
     spool.write(f"{canonical_json(row)}\n")
 
 
-async def _each(link: Session, path: Path, with_record: bool, sink: Sink) -> Known:
+async def _each(link: CommandSession, path: Path, with_record: bool, sink: Sink) -> Known:
     """Pass each line to `sink`, and return the node's final known ticks."""
     now_ms = time.time_ns() // 1_000_000
     rows = link.client.dump(path)

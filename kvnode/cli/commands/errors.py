@@ -14,7 +14,7 @@ from kvnode.cli.command import KvGroup, Lazy, command
 from kvnode.cli.errors import CliError, Exit
 from kvnode.cli.render import Output
 from kvnode.cli.rows import PATH
-from kvnode.cli.session import AUTHOR, WRITE_GRACE_S, Session, session
+from kvnode.cli.session import AUTHOR, WRITE_GRACE_S, CommandSession, session
 from kvnode.cli.settings import settings_of
 from kvnode.cli.table import Table
 from kvnode.core.path import Path
@@ -112,13 +112,13 @@ def place_of(name: Path) -> Path:
     return name if name.is_below(ERRORS) else ERRORS / name
 
 
-async def _known(link: Session) -> dict[Path, Any]:
+async def _known(link: CommandSession) -> dict[Path, Any]:
     """Return the acknowledgements, keyed by the paths of their records."""
     async with link.client.tree(ACKNOWLEDGED) as rows:
         return {ERRORS / row.path[len(ACKNOWLEDGED) :]: row.value async for row in rows}
 
 
-async def _troubles(link: Session, top: Path) -> AsyncIterator[Trouble]:
+async def _troubles(link: CommandSession, top: Path) -> AsyncIterator[Trouble]:
     known = await _known(link)
     async with link.client.tree(top) as rows:
         async for row in rows:
@@ -176,7 +176,7 @@ def _print(out: Output, troubles: list[Trouble]) -> None:
     table.end()
 
 
-async def _find(link: Session, name: Path) -> Trouble:
+async def _find(link: CommandSession, name: Path) -> Trouble:
     """Look up a record by name. Raises CliError."""
     from kvnode.client import NotFound
 

@@ -12,7 +12,7 @@ from kvnode.cli.command import command
 from kvnode.cli.errors import CliError, Exit
 from kvnode.cli.render import Output
 from kvnode.cli.rows import PATH
-from kvnode.cli.session import Session, session
+from kvnode.cli.session import CommandSession, session
 from kvnode.cli.settings import settings_of
 from kvnode.cli.stdout import while_read
 from kvnode.core.path import Path
@@ -87,7 +87,9 @@ async def watch(ctx: click.Context, subsystem: Path, severity: str) -> None:
         raise CliError("the node closed the watch", Exit.UNREACHABLE)
 
 
-async def _follow_acknowledgements(link: Session, top: Path, board: Board, out: Output, read: anyio.Event) -> None:
+async def _follow_acknowledgements(
+    link: CommandSession, top: Path, board: Board, out: Output, read: anyio.Event
+) -> None:
     """Follow acknowledgements, and set `read` after the initial snapshot."""
     async for place, value in _changes(link, top):
         if place is None:
@@ -97,7 +99,7 @@ async def _follow_acknowledgements(link: Session, top: Path, board: Board, out: 
     read.set()  # the watch on the records ends too, and reports it
 
 
-async def _changes(link: Session, top: Path) -> AsyncIterator[tuple[Path | None, Any]]:
+async def _changes(link: CommandSession, top: Path) -> AsyncIterator[tuple[Path | None, Any]]:
     """Yield paths and values: the snapshot, a None path as marker, then changes (None for a delete)."""
     from kvnode.client import Change, Uptodate
 

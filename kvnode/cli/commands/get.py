@@ -12,7 +12,7 @@ from kvnode.cli.errors import CliError, Exit, complain
 from kvnode.cli.hints import existing
 from kvnode.cli.render import Output, full_value, short_value
 from kvnode.cli.rows import PATH, lease_text
-from kvnode.cli.session import Session, session
+from kvnode.cli.session import CommandSession, session
 from kvnode.cli.template import FIELDS, template_option, values_output
 from kvnode.core.path import Path
 from kvnode.data.times import age, rfc3339
@@ -61,7 +61,7 @@ async def get(ctx: click.Context, path: tuple[Path, ...], details: bool, templat
         out.one(to_data(reading.value), str)
 
 
-async def _read(link: Session, path: Path) -> tuple[Reading, Verdict | None]:
+async def _read(link: CommandSession, path: Path) -> tuple[Reading, Verdict | None]:
     """Read a value, and warn if it cannot be trusted. The verdict is None unless an agent provides it."""
     from kvnode.client import NotFound
     from kvnode.client.points import load_points
@@ -87,7 +87,7 @@ def _quality(verdict: Verdict | None) -> dict[str, Any]:
     return {} if verdict is None else verdict.row()
 
 
-async def _several(link: Session, out: Output, paths: tuple[Path, ...], details: bool) -> None:
+async def _several(link: CommandSession, out: Output, paths: tuple[Path, ...], details: bool) -> None:
     """Print the values that exist, then raise CliError if any is missing."""
     from kvnode.client import NotFound
     from kvnode.client.rows import details_row, reading_row

@@ -23,7 +23,7 @@ from kvnode.cli.lines import Item, item_of, opened, record_of, rows_of
 from kvnode.cli.progress import Progress
 from kvnode.cli.render import Output
 from kvnode.cli.rows import ack_option
-from kvnode.cli.session import WRITE_GRACE_S, Session, session
+from kvnode.cli.session import WRITE_GRACE_S, CommandSession, session
 from kvnode.cli.settings import settings_of
 from kvnode.codec.values import ValueCodecError, pack
 from kvnode.core.path import Path
@@ -126,7 +126,7 @@ async def _items(
 
 
 async def write_items(
-    link: Session,
+    link: CommandSession,
     items: AsyncIterator[Item],
     counts: Counts,
     ack: str,
@@ -148,7 +148,7 @@ async def write_items(
 class _Batch:
     """Items waiting to be written together. The last one for a path wins."""
 
-    link: Session
+    link: CommandSession
     counts: Counts
     ack: str
     progress: Callable[[], None]
@@ -183,7 +183,7 @@ async def _stream(items: AsyncIterator[Item], batch: _Batch) -> None:
 
 
 async def _write_batch(
-    link: Session, items: dict[Path, Item], counts: Counts, ack: str, refused: Callable[[Path, str], None] | None
+    link: CommandSession, items: dict[Path, Item], counts: Counts, ack: str, refused: Callable[[Path, str], None] | None
 ) -> None:
     same: set[Path] = set()
 
@@ -211,7 +211,7 @@ async def _write_batch(
     counts.unchanged += len(items) - len(puts)
 
 
-async def _refused(link: Session, puts: list[Put], ack: str) -> tuple[Path, Exception] | None:
+async def _refused(link: CommandSession, puts: list[Put], ack: str) -> tuple[Path, Exception] | None:
     """Write the items atomically, or return the path that the node refuses and the reason."""
     from kvnode.client import Refused
 
@@ -232,7 +232,7 @@ def _put(item: Item) -> Put:
     return Put(item.path, item.value, expiry=item.expiry, ttl_ms=item.ttl_ms)
 
 
-async def _differs(link: Session, item: Item) -> bool:
+async def _differs(link: CommandSession, item: Item) -> bool:
     from kvnode.client import NotFound
 
     try:
@@ -245,7 +245,7 @@ async def _differs(link: Session, item: Item) -> bool:
 
 
 async def _load_versions(
-    link: Session, lines: AsyncIterator[tuple[str, dict[str, Any]]], counts: Counts, told: Callable[[], None]
+    link: CommandSession, lines: AsyncIterator[tuple[str, dict[str, Any]]], counts: Counts, told: Callable[[], None]
 ) -> None:
     batch: list[bytes] = []
     size = 0

@@ -10,7 +10,7 @@ import asyncclick as click
 from kvnode.cli.command import command
 from kvnode.cli.errors import CliError, Exit, complain, usage
 from kvnode.cli.render import Output
-from kvnode.cli.session import Session, session
+from kvnode.cli.session import CommandSession, session
 from kvnode.cli.settings import settings_of
 
 
@@ -58,7 +58,7 @@ async def join(
     Output(settings_of(ctx).format).one({"joined": name}, lambda: f"{name} has joined the cluster")
 
 
-async def _announced(link: Session, name: str, seen: str) -> list[str]:
+async def _announced(link: CommandSession, name: str, seen: str) -> list[str]:
     """Return the addresses that a peer listens on. If it dialled us, its link address `seen` is not one of them."""
     from kvnode.client import NotFound
     from kvnode.core.path import Path as TreePath
@@ -73,7 +73,7 @@ async def _announced(link: Session, name: str, seen: str) -> list[str]:
     return []
 
 
-async def _places(link: Session, peers: tuple[str, ...]) -> list[str]:
+async def _places(link: CommandSession, peers: tuple[str, ...]) -> list[str]:
     """Return the addresses to try: the given ones, or else the node's peers."""
     if peers:
         return list(peers)

@@ -11,7 +11,7 @@ import msgspec
 from kvnode.cli.command import KvGroup, Lazy, command
 from kvnode.cli.errors import CliError, Exit
 from kvnode.cli.render import Output
-from kvnode.cli.session import Session, session
+from kvnode.cli.session import CommandSession, session
 from kvnode.cli.settings import settings_of
 from kvnode.cli.table import Table
 from kvnode.core.path import Path
@@ -76,7 +76,7 @@ def _read(reading: Reading) -> Partition | None:
         return None
 
 
-async def _all(link: Session) -> list[tuple[str, Partition]]:
+async def _all(link: CommandSession) -> list[tuple[str, Partition]]:
     found = []
     with link.limit():
         async with link.client.tree(WHERE) as rows:

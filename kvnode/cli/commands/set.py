@@ -13,7 +13,7 @@ from kvnode.cli.errors import complain
 from kvnode.cli.hints import DOTS, has_slash
 from kvnode.cli.render import Output, short_value
 from kvnode.cli.rows import ack_option, path_argument, string_option, value_of
-from kvnode.cli.session import Session, session
+from kvnode.cli.session import CommandSession, session
 from kvnode.cli.settings import settings_of
 from kvnode.cli.writing import absent_option, expect_option, expected, write_and_print
 from kvnode.core.path import Path
@@ -74,7 +74,7 @@ async def set_(
     wanted = expected(expect, if_absent)
     parsed = await value_of(value, as_text)
 
-    async def write(link: Session) -> Written:
+    async def write(link: CommandSession) -> Written:
         return await link.client.set(
             path, parsed, ack=ack, timeout=link.timeout_s, expect=wanted, ttl=ttl, if_changed=if_changed
         )

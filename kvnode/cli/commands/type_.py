@@ -15,7 +15,7 @@ from kvnode.cli.progress import Progress
 from kvnode.cli.readings import readings
 from kvnode.cli.render import Output, short_value
 from kvnode.cli.rows import NUMBER, PATH, PATTERN, ack_option, below_argument, value_of
-from kvnode.cli.session import Session
+from kvnode.cli.session import CommandSession
 from kvnode.cli.settings import settings_of
 from kvnode.cli.stdin import read_text
 from kvnode.cli.table import Table
@@ -82,7 +82,7 @@ async def set_(ctx: click.Context, /, name: Path, pattern: Pattern, ack: str, **
         raise usage(f"the type was not saved: {error}") from None
     path = Path((*TYPES, *name))
 
-    async def write(link: Session) -> Written:
+    async def write(link: CommandSession) -> Written:
         return await link.client.set(path, definition, ack=ack, timeout=link.timeout_s)
 
     await write_one(ctx, path, write, f"type {name} applies to {pattern.text}")
@@ -111,7 +111,7 @@ async def delete(ctx: click.Context, name: Path, ack: str) -> None:
     """See the help text above."""
     path = Path((*TYPES, *name))
 
-    async def write(link: Session) -> Written:
+    async def write(link: CommandSession) -> Written:
         return await link.client.delete(path, ack=ack, timeout=link.timeout_s, expect=await link.client.get(path))
 
     await write_one(ctx, path, write, f"type {name} deleted")

@@ -8,7 +8,7 @@ import pytest
 
 from kvagents.framework.planning.config import Config
 from kvagents.knx.agent import Knx
-from kvagents.knx.config import Point
+from kvagents.knx.config import KnxPoint
 from kvagents.knx.datapoints import address_text
 from kvnode.core.path import Path
 
@@ -16,12 +16,12 @@ ROOT = Path(("agent", "knx", "house"))
 BUS = {"host": "gateway.lan", "dest": "home"}
 
 
-def planned(**entries: Any) -> tuple[dict[str, Point], list[str]]:
+def planned(**entries: Any) -> tuple[dict[str, KnxPoint], list[str]]:
     found = Knx().plan(Config(ROOT, {ROOT / Path.parse(name.replace("__", ".")): e for name, e in entries.items()}))
     return {str(Path(path[3:])): spec for path, spec in found.bindings.items()}, [str(p) for p in found.problems]
 
 
-def house(**entries: Any) -> tuple[dict[str, Point], list[str]]:
+def house(**entries: Any) -> tuple[dict[str, KnxPoint], list[str]]:
     plan = Knx().plan(Config(ROOT, {ROOT: BUS, **{ROOT / name: entry for name, entry in entries.items()}}))
     return {str(Path(path[3:])): spec for path, spec in plan.bindings.items()}, [str(p) for p in plan.problems]
 

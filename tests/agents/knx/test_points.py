@@ -13,7 +13,7 @@ from xknx.telegram import GroupAddress, Telegram
 from xknx.telegram.apci import GroupValueRead, GroupValueResponse, GroupValueWrite
 
 from kvagents.knx import agent
-from kvagents.knx.bus import Connection
+from kvagents.knx.bus import KnxConnection
 from kvagents.knx.config import Bus
 from kvagents.knx.datapoints import Datapoint
 from tests.support.virtual_node import VirtualNode, anyio_backend, running_agent
@@ -26,7 +26,7 @@ ERROR = "@.errors.knx.t.x"
 
 class Wire:
     current_address = "1.1.9"
-    connection: Connection
+    connection: KnxConnection
 
     def __init__(self) -> None:
         self.cemi_handler = self
@@ -45,8 +45,8 @@ def wire(monkeypatch: pytest.MonkeyPatch) -> Wire:
     made: Any = Wire()
 
     @asynccontextmanager
-    async def connected(bus: Bus, secrets: Any) -> AsyncIterator[Connection]:
-        made.connection = Connection(bus, made)
+    async def connected(bus: Bus, secrets: Any) -> AsyncIterator[KnxConnection]:
+        made.connection = KnxConnection(bus, made)
         async with anyio.create_task_group() as tasks:
             tasks.start_soon(made.connection.run)
             yield made.connection

@@ -36,7 +36,7 @@ LOG_LEVEL: Final = click.Option(
 )
 
 
-class Session(Protocol):
+class ConsoleSession(Protocol):
     """A connection to a node."""
 
     @property
@@ -52,6 +52,9 @@ class Session(Protocol):
     def limit(self, extra_s: float = 0.0) -> AbstractContextManager[None]:
         """Apply the command line's timeout to the block."""
         ...
+
+
+Session = ConsoleSession  # its former name
 
 
 class Progress(Protocol):
@@ -72,7 +75,7 @@ class Console(Protocol):
     endless: bool
     """Set by a command that runs until interrupted, so that Ctrl-C counts as a normal exit."""
 
-    def session(self) -> AbstractAsyncContextManager[Session]:
+    def session(self) -> AbstractAsyncContextManager[ConsoleSession]:
         """A connection to the node that the options name."""
         ...
 
