@@ -1,4 +1,4 @@
-"""Reads rows from a file in the JSON Lines, JSON or YAML format that ``kv`` prints.
+"""Reads rows from a file in the JSON Lines, JSON or YAML format that ``kv`` prints, or from a map of paths to values.
 
 JSON with one object per line is streamed and may be of any length. This includes the output of ``kv list`` with
 ``--format json``. Any other layout is read whole, up to :data:`MAX_DOCUMENT_CHARS`.
@@ -7,6 +7,8 @@ JSON with one object per line is streamed and may be of any length. This include
 from __future__ import annotations
 
 import json
+import os
+import re
 from collections.abc import AsyncIterator, Iterator
 from typing import Any, Final
 
@@ -24,8 +26,8 @@ _BLANK: Final = " \t\r\n,"
 _OF_LIST: Final = f"{_BLANK}[]"
 """The characters that may surround an object in a JSON array."""
 
-_YAML: Final = ("- ", "---", "path:")
-"""The possible beginnings of the YAML that ``kv`` prints."""
+_YAML: Final = re.compile(r"\s*(- |---|path:|#|\S+\.\S+:\s)")
+"""The possible beginnings of YAML that is meant to be loaded."""
 
 Line = tuple[int, str]
 Row = tuple[str, dict[str, Any]]
@@ -40,10 +42,24 @@ async def rows_of(fd: int, name: str, drained: Drained | None = None) -> AsyncIt
     around = _OF_LIST if first[1].lstrip().startswith("[") else _BLANK
     found = _by_line(first, lines, name, around) if _is_json(first[1].strip(around)) else _document(first, lines, name)
     async for where, row in found:
-        if not isinstance(row, dict) or not ("path" in row or _METADATA & row.keys()):
+        if _is_by_path(row):
+            if os.path.basename(name).startswith("secrets."):  # its host names look like paths
+                raise usage(f"{name}: secrets do not belong in the tree, where they would be copied to every node")
+            for path, value in row.items():
+                yield f"{name}, {path}", {"path": path, "value": value}
+        elif not _is_row(row):
             raise usage(f"{where}: not a line of a dump (no path)")
-        if "path" in row:
+        elif "path" in row:
             yield where, row
+
+
+def _is_row(row: Any) -> bool:
+    return isinstance(row, dict) and ("path" in row or not _METADATA.isdisjoint(row))
+
+
+def _is_by_path(row: Any) -> bool:
+    """Return True for a map of paths to values. Each key needs a dot, or any YAML file would pass for one."""
+    return isinstance(row, dict) and bool(row) and all("." in key for key in row)
 
 
 def _is_json(text: str) -> bool:
@@ -107,17 +123,25 @@ def _rows_in(text: str) -> Iterator[Any]:
 
 
 def _yaml_rows(text: str) -> Iterator[Any]:
-    """Parse only the YAML that ``kv`` prints, since almost any text is valid YAML."""
+    """Parse only rows and maps of paths, since almost any text is valid YAML."""
     from kvnode.data.yaml_text import documents
 
     try:
         for value in documents(text):
             rows = value if isinstance(value, list) else [value]
-            if not all(isinstance(row, dict) and ("path" in row or _METADATA & row.keys()) for row in rows):
-                raise _NoRows
+            for row in rows:
+                if not (_is_row(row) or _is_by_path(row)):
+                    raise _NoRows(_why_no_row(row))
             yield value
     except (ValueError, RecursionError) as exc:
-        raise _NoRows(f"not YAML: {exc}" if text.lstrip().startswith(_YAML) else "") from None
+        raise _NoRows(f"not YAML: {exc}" if _YAML.match(text) else "") from None
+
+
+def _why_no_row(row: Any) -> str:
+    key = next((key for key in row if "." not in key), None) if isinstance(row, dict) else None
+    if key is None:
+        return ""
+    return f"{key} is not a path such as home.attic; for house files and their rules, use kv apply"
 
 
 def _no_rows(name: str, first: Line, why: str) -> CliError:

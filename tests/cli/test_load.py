@@ -63,6 +63,24 @@ def test_json_laid_out_by_others(kv: Kv, house: FakeClient, tmp_path: FilePath) 
         assert load(kv, house, tmp_path / "f", text) == ({"a": [1], "b": "x"} if "path" in text else {})
 
 
+@pytest.mark.parametrize(
+    "text",
+    [
+        '# kept for long\n\nagent.series.house: {keep: 400d}\n"@.about.a": 12:30\n',
+        'agent.series.house:\r\n  keep: 400d\r\n---\r\n"@.about.a": "12:30"',
+        '{"agent.series.house": {"keep": "400d"}, "@.about.a": "12:30"}',
+    ],
+)
+def test_a_map_of_paths_as_the_manual_shows_it(kv: Kv, fake: FakeClient, tmp_path: FilePath, text: str) -> None:
+    assert load(kv, fake, tmp_path / "f", text) == {"agent.series.house": {"keep": "400d"}, "@.about.a": "12:30"}
+
+
+def test_a_secrets_file_is_not_taken_for_a_map_of_paths(kv: Kv, fake: FakeClient, tmp_path: FilePath) -> None:
+    (tmp_path / "secrets.yaml").write_text("gateway.lan: {password: words}\n")
+    assert kv("load", str(tmp_path / "secrets.yaml")).code == 2
+    assert not fake.entries
+
+
 def test_the_last_line_of_a_path_counts(kv: Kv, house: FakeClient, tmp_path: FilePath) -> None:
     lines = "".join(f'{{"path": "a", "value": {number}}}\n' for number in range(600))
     assert load(kv, house, tmp_path / "f", lines) == {"a": 599}
@@ -80,7 +98,9 @@ def test_the_last_line_of_a_path_counts(kv: Kv, house: FakeClient, tmp_path: Fil
         ('{"path": "a", "value": NaN}', "line 1: not a line of a dump (not JSON: NaN is not a JSON number)"),
         ('{"path": "a", "node": "n"}', "line 1: no value; export with kv list, without --keys"),
         ("- path: a\n  value: 1\n  value: 2", "line 1: not a line of a dump (not YAML: line 3: found duplicate key"),
-        ("server: x", "line 1: not a line of a dump (not JSON)"),
+        ("server: x", "line 1: not a line of a dump (server is not a path such as home.attic;"),
+        ("a.b: 1\nvalues: {a.c: 2}", "(values is not a path such as home.attic; for house files"),
+        ("a.b: 1\na.b: 2", "(not YAML: line 2: found duplicate key"),
         ("a;1\nb;2", "line 1: not a line of a dump (not JSON)"),
         (b"\xff\xfea", "not valid UTF-16 text, despite its byte-order mark"),
         (b'{"path": "\xe9"}', "line 1: not UTF-8 text (byte 11)"),

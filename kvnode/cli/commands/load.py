@@ -50,8 +50,8 @@ class Counts:
 
 @command(
     "load",
-    help="""Write the values of FILE (- for standard input): a dump, or lines with a path and a value, as printed by
-    kv list --format jsonl.
+    help="""Write the values of FILE (- for standard input): a dump, lines with a path and a value as printed by
+    kv list --format jsonl, or a YAML map such as "home.attic.temp: 21.5".
 
     Values that differ are written as new changes. Nothing is deleted. --versions restores the versions themselves,
     with their original dots; it needs a dump made with --records.
