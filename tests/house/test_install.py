@@ -1,0 +1,70 @@
+"""Installing services gives files the same modes, whatever the umask is."""
+
+from __future__ import annotations
+
+import os
+import tempfile
+from collections.abc import Callable, Iterator
+from pathlib import Path
+
+import pytest
+
+from kvnode.service import install
+from tests.support.commands import Result, fake, kv, kv_here
+
+__all__ = ["fake", "kv", "kv_here"]
+Kv = Callable[..., Result]
+
+
+@pytest.fixture(params=[0o077, 0o022], ids=oct)
+def root(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
+    with tempfile.TemporaryDirectory(prefix="kv") as folder:  # short enough for sockets
+        for name in ("STATE", "AGENT_STATE"):
+            monkeypatch.setattr(install, name, f"{folder}/{name}")
+        for name in ("SYSTEM_UNITS", "RUNNING"):
+            monkeypatch.setattr(install, name, Path(folder, name))
+        for name in ("XDG_CONFIG_HOME", "XDG_STATE_HOME", "XDG_RUNTIME_DIR"):
+            monkeypatch.setenv(name, folder)
+        before = os.umask(request.param)
+        try:
+            yield Path(folder)
+        finally:
+            os.umask(before)
+
+
+def mode(path: Path) -> int:
+    return path.stat().st_mode & 0o777
+
+
+def test_a_house_as_user_services(kv_here: Kv, root: Path) -> None:
+    kv_here("init", str(root / "house"))
+    done = kv_here("up", str(root / "house"), "--install", "--user", "--no-start")
+    assert done.code == 0, done.err
+    units = {file.stem: file for file in (root / "systemd/user").iterdir()}
+    agents = {f"kvagent-{name}" for name in ("mqtt", "web", "rules-house", "series-house")}
+    assert units.keys() == {"kvnode-house", *agents}
+    assert {mode(file) for file in units.values()} == {0o600}
+    rules, node = units["kvagent-rules-house"].read_text(), units["kvnode-house"].read_text()
+    socket = root / "kvnode/house/sockets/rules-house.sock"
+    assert f"--node=unix:{socket}" in rules
+    assert f"rules-house:600={socket}" in node
+    assert mode(socket.parent) == mode(root / "kvagents") == 0o700
+    for text in (rules, node):
+        assert "WantedBy=default.target" in text
+        assert "DynamicUser" not in text
+        assert "BindReadOnlyPaths" not in text
+    assert kv_here("up", str(root / "house"), "--install", "--user", "--no-start").out == ""
+
+
+def test_system_services_of_a_house_can_reach_their_files(kv_here: Kv, root: Path) -> None:
+    kv_here("init", str(root / "house"))
+    assert kv_here("up", str(root / "house"), "--install", "--system", "--no-start").code == 0
+    assert {mode(file) for file in (root / "SYSTEM_UNITS").iterdir()} == {0o644}
+    assert mode(root / "AGENT_STATE") == mode(root / "STATE/house/sockets/rules-house") == 0o755
+    assert mode(root / "STATE/house/key.pem") == 0o600
+
+
+def test_the_unit_of_an_agent_can_be_read(kv: Kv, root: Path) -> None:
+    assert kv("agent", "install", "rules", "house", "--system", "--no-start", "--node", "attic:1").code == 0
+    assert mode(root / "SYSTEM_UNITS") == 0o755
+    assert mode(root / "SYSTEM_UNITS/kvagent-rules-house.service") == 0o644
