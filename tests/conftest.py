@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import gc
+import importlib.metadata
 import os
 import signal
 import sys
-from collections.abc import Iterator
+from collections.abc import Generator, Iterator
+from functools import cache
 from pathlib import Path
 from typing import Any
 
@@ -89,9 +91,34 @@ def _no_service_of_this_machine(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("kvnode.cli.address.SERVICE_DIR", "/nonexistent")
 
 
-def pytest_collection_finish() -> None:
+def _modified(folder: str) -> int:
+    return os.stat(folder).st_mtime_ns if os.path.exists(folder) else 0
+
+
+def _entry_points(**selection: str) -> Any:
+    return _read_entry_points(tuple((folder, _modified(folder)) for folder in sys.path), **selection)
+
+
+@cache
+def _read_entry_points(folders: object, **selection: str) -> Any:
+    return _UNCACHED(**selection)
+
+
+# Each `kv` in this process would read the metadata of all installed packages again, often several times.
+_UNCACHED = importlib.metadata.entry_points
+importlib.metadata.entry_points = _entry_points
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_collection() -> Generator[None, object, object]:
     """Spare the garbage collector all modules and collected tests: each full pass over them stalls a test."""
-    gc.freeze()
+    gc.disable()
+    try:
+        return (yield)
+    finally:
+        gc.collect()
+        gc.freeze()
+        gc.enable()
 
 
 def pytest_report_header() -> str:

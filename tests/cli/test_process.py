@@ -245,7 +245,7 @@ def _wait_for_thread(pid: int) -> None:
     ["--help", "get --help", "--version", "completion bash", "plugins", "get home.attic", "list", "dump", "watch home"],
 )
 def test_a_full_disk_at_the_output_is_one_line(node: NodeProcess, line: str, unbuffered: str) -> None:
-    node.kv("set", "home.attic", "1")
+    put(node, "home.attic", 1)
     env = environment({"KV_NODE": node.address, "PYTHONUNBUFFERED": unbuffered})
     with open("/dev/full", "w") as full:
         done = subprocess.run([*KV, *line.split()], env=env, stdout=full, stderr=subprocess.PIPE, text=True)

@@ -9,6 +9,7 @@ import re
 import shlex
 import subprocess
 import sys
+from functools import cache
 from pathlib import Path
 from typing import Any
 
@@ -44,8 +45,11 @@ def compose(*arguments: str, file: str = "docker-compose.yml") -> str:
     return done.stdout
 
 
+compose_once = cache(compose)
+
+
 def services_of(*arguments: str) -> dict[str, Any]:
-    found: dict[str, Any] = json.loads(compose(*arguments, "config", "--format", "json"))["services"]
+    found: dict[str, Any] = json.loads(compose_once(*arguments, "config", "--format", "json"))["services"]
     return found
 
 
