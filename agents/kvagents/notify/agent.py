@@ -30,7 +30,8 @@ from kvagents.notify.outbox import Outbox, Parcel
 from kvagents.notify.troubles import WATCHED, Troubles
 from kvnode.client import ABSENT, Change, Client, EventItem, KvError, Uptodate
 from kvnode.core.path import Path, Pattern
-from kvnode.data.clock import CLOCK, SYSTEM
+from kvnode.data.clock import CLOCK, GAP_S, SYSTEM
+from kvnode.data.clock import SETTLE_S as CLOCK_SETTLES_S
 from kvnode.data.errors import Severity
 
 log = logging.getLogger(__name__)
@@ -79,6 +80,10 @@ class _Sender:
         self._deferrals = 0
         self._resend_at = -math.inf
         self._stepped = SYSTEM.stepped()
+        stored = (*self._outbox.ledger.queue, *self._outbox.ledger.deferred)
+        is_long_ago = any((link.wall() - message.time).total_seconds() > GAP_S for message in stored)
+        self._clock_sure_at: Final = SYSTEM.steady() + (CLOCK_SETTLES_S if is_long_ago else 0)
+        """A long pause looks like a start in a wrong year, so stored messages do not expire before this time."""
         self._heard_before: Final = dict(self._outbox.ledger.heard)
         self._heard: Final[deque[tuple[str, int]]] = deque(maxlen=MAX_REMEMBERED)
         self._outbox.ledger.since = min(self._outbox.ledger.since or link.wall(), link.wall())
@@ -156,7 +161,8 @@ class _Sender:
             troubles = self._troubles.current(now)
             if self._has_date():
                 self._outbox.greet(troubles, now)
-            parcel = self._outbox.next(troubles, now, is_clock_sure=SYSTEM.doubt() is None)
+            is_clock_sure = SYSTEM.doubt() is None and SYSTEM.steady() >= self._clock_sure_at
+            parcel = self._outbox.next(troubles, now, is_clock_sure=is_clock_sure)
             self._save()
             if parcel is not None and wait_s <= 0:
                 await self._send(parcel)

@@ -200,6 +200,18 @@ async def test_a_step_of_the_clock_neither_drops_nor_delays(phone: Phone, days: 
             assert await phone.after(70) == ["Smoke", "Error pump: down"]
 
 
+async def test_a_start_in_a_wrong_year_drops_no_stored_message(phone: Phone):
+    phone.failure = Failed("unreachable", "no route")
+    async with phone.agent():
+        await phone.tree.send("home.notify", "Smoke")
+        await anyio.sleep(5)
+    phone.failure = None
+    machine = Machine(FilePath("unused"), options={"allow": parse_allowed("push.invalid")})
+    with running_on(Clock(lambda: wall().timestamp() + 3650 * 86_400)):
+        async with running(agent.Notify(), phone.tree, machine=machine, wall=SYSTEM.now):
+            assert await phone.after(5) == ["Smoke"]
+
+
 async def test_overlapping_patterns_deliver_once_and_a_deleted_channel_leaves_nothing(phone: Phone):
     async with phone.agent(events=["home.+.alarm", "home.cellar.#"], errors=False):
         phone.error("pump")
