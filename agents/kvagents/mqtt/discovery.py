@@ -12,6 +12,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
+from kvagents.framework.driving.fade import FADE
 from kvagents.mqtt.platforms import STATE, Part, parts_of
 from kvagents.mqtt.platforms import NotUnderstood as NotUnderstood
 from kvagents.mqtt.platforms.availability import availability_readers
@@ -215,6 +216,8 @@ def part_binding(entity: Entity, part: Part, dest: Path, src: Path) -> dict[str,
 
 def _category(entity: Entity, part: Part) -> str | None:
     settings = entity.settings
+    if part.name == FADE:
+        return "setting"  # it takes a map, so it has no place on the board
     if given := _CATEGORIES.get(str(settings.get("entity_category"))):
         return given
     names = f"{element_of(entity.name)} {settings.get('device_class')}"

@@ -114,6 +114,9 @@ def agrees(ours: Any, theirs: Any, part: Part) -> bool:
 def commands(entity: Entity, part: Part) -> list[tuple[Any, str, dict[str, Any]]]:
     """Return commands for a part, each with the action that means the same."""
     key = f"{entity.component}.{part.name}"
+    if key == "light.fade":
+        on = ({"seconds": 2.5, "brightness": 40}, "turn_on", {"transition": 2.5, "brightness_pct": 40})
+        return [on, ({"seconds": 2.5, "switch": False}, "turn_off", {"transition": 2.5})]
     if key in PRESSES:
         return [(True, PRESSES[key], {})]
     if key not in ACTIONS and (key in SWITCHES or part.name == "state"):

@@ -173,7 +173,7 @@ def test_adopting_again_keeps_edits() -> None:
 def test_an_older_entry_is_kept_and_gets_the_missing_parts() -> None:
     old = {ROOT / "old": {"topic": "things/strip", "field": "state", "dest": "home.shelf"}}
     rows = planned(dict([announcement("strip")]), old)
-    assert [row.entry["dest"] for row in rows] == ["home.shelf.brightness", "home.shelf.colour"]
+    assert [row.entry["dest"] for row in rows] == ["home.shelf.brightness", "home.shelf.colour", "home.shelf.fade"]
 
 
 def test_meanings() -> None:

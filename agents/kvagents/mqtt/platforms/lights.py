@@ -8,8 +8,10 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
+from functools import partial
 from typing import Any, Final
 
+from kvagents.framework.driving.fade import FADE, Fade
 from kvagents.mqtt.fields import NOTHING
 
 from .colours import MODES, NAMES, from_mode, rgb_of, scaled, to_mode
@@ -49,13 +51,15 @@ _VARIABLES: Final = {
 
 @dataclass(slots=True)
 class _Schema:
-    """`on` takes the context, and at most one feature: `brightness`, `colour_temp`, `colour` or `effect`."""
+    """`on` takes the context, and features: `brightness`, `colour_temp`, `colour`, `effect` or `transition`."""
 
     on: Callable[..., Messages]
-    off: Callable[[Context], Messages]
+    off: Callable[..., Messages]
     readers: dict[str, tuple[Reader, ...]] = field(default_factory=dict)
     """The parts that the light has."""
     needs_memory: bool = False
+    fades: bool = False
+    """True if `on` and `off` take a `transition`."""
 
 
 def light(settings: EntitySettings) -> Iterator[Part]:
@@ -95,6 +99,26 @@ def light(settings: EntitySettings) -> Iterator[Part]:
     if "effect" in readers and settings.texts("effect_list"):
         effects = settings.texts("effect_list")
         yield Part("effect", readers["effect"], effect, "choice", options=effects, answers=False, notes=notes)
+    if schema.fades and "brightness" in readers:
+        yield Part(FADE, write=partial(_fade, settings, schema), is_action=True)
+
+
+def _fade(settings: Settings, schema: _Schema, value: Any, context: Context) -> Messages:
+    fade = Fade.from_value(value)
+    if not fade.is_on:
+        return schema.off(context, transition=fade.seconds)
+    features = {name: given for name, given in fade.features.items() if name in schema.readers}
+    if "brightness" in features:
+        features["brightness"] = max(1, _level(within(features["brightness"], 0, 100)))
+    if "colour_temp" in features:
+        features["colour_temp"] = _in_its_unit(settings, int(within(features["colour_temp"], 1, _MIRED)))
+    if "colour" in features:
+        features["colour"] = rgb_of(features["colour"])
+    return schema.on(context, transition=fade.seconds, **features)
+
+
+def _in_its_unit(settings: Settings, kelvin: int) -> int:
+    return kelvin if settings.flag("color_temp_kelvin") else _MIRED // max(kelvin, 1)
 
 
 def _level(percent: float) -> int:
@@ -123,10 +147,7 @@ def _colour_temp(settings: EntitySettings, schema: _Schema) -> Part:
     high = _MIRED // least if least else settings.number("max_kelvin", 6_535)
 
     def write(value: Any, context: Context) -> Messages:
-        kelvin = int(within(value, low, high))
-        return schema.on(
-            context, colour_temp=kelvin if settings.flag("color_temp_kelvin") else _MIRED // max(kelvin, 1)
-        )
+        return schema.on(context, colour_temp=_in_its_unit(settings, int(within(value, low, high))))
 
     return Part("colour_temp", schema.readers["colour_temp"], write, "colour_temp", min=low, max=high)
 
@@ -148,8 +169,7 @@ def _json(settings: EntitySettings, send: Sender) -> _Schema:
             message["brightness"] = max(1, round(features["brightness"] * scale / FULL))
         if "colour_temp" in features:
             message["color_temp"] = features["colour_temp"]
-        if "effect" in features:
-            message["effect"] = features["effect"]
+        message |= {name: features[name] for name in ("effect", "transition") if name in features}
         return send(compact(message), context)
 
     def colour(text: str) -> Any:
@@ -162,7 +182,8 @@ def _json(settings: EntitySettings, send: Sender) -> _Schema:
     def reading(name: str, parse: Parse) -> tuple[Reader, ...]:
         return settings.readers("state_topic", "", in_field(name, parse, or_whole=False))
 
-    schema = _Schema(on, lambda context: send(compact({"state": "OFF"}), context))
+    schema = _Schema(on, lambda context, **more: send(compact({"state": "OFF", **more}), context))
+    schema.fades = settings.flag("transition") or not settings.has("transition")
     schema.readers[STATE] = reading("state", words({"ON": True, "OFF": False}))
     if set(modes) - {"onoff"}:
         schema.readers["brightness"] = reading("brightness", _percent(scale))
@@ -194,7 +215,8 @@ def _template(settings: EntitySettings, send: Sender) -> _Schema:
             return NOTHING
         return from_mode("rgb", scaled([as_number(text) for text in texts], FULL))
 
-    schema = _Schema(on, lambda context: turn_off(None, context, state=False))
+    schema = _Schema(on, lambda context, **more: turn_off(None, context, state=False, **more))
+    schema.fades = "transition" in settings.text("command_on_template")
     states = settings.readers("state_topic", "state_template", words({"on": True, "off": False}))
     schema.readers[STATE] = states if settings.has("state_template") else ()
     if settings.has("color_temp_template"):
