@@ -5,12 +5,13 @@ from __future__ import annotations
 from collections.abc import Mapping
 from datetime import time
 from typing import Any
-from zoneinfo import ZoneInfo
 
 from kvagents.framework.planning.attributes import attribute_path
 from kvagents.framework.planning.convert import AttributeProblem
-from kvagents.framework.planning.time_attributes import duration_of, read_place
+from kvagents.framework.planning.time_attributes import seconds_of, zone_of
 from kvnode.core.path import Path
+
+__all__ = ["clock_of", "cycle_of", "optional_path", "path_of", "required", "seconds_of", "zone_of"]
 
 
 def required(attributes: Mapping[str, Any], key: str) -> Any:
@@ -32,14 +33,6 @@ def optional_path(attributes: Mapping[str, Any], key: str) -> Path | None:
     return path_of(attributes, key) if key in attributes else None
 
 
-def seconds_of(attributes: Mapping[str, Any], key: str, default: float, *, least: float = 0.0) -> float:
-    """A duration, given in seconds or as text such as ``5min``."""
-    seconds = duration_of(key, attributes[key]) if key in attributes else default
-    if seconds < least:
-        raise AttributeProblem(key, f"must be at least {least:g} s")
-    return seconds
-
-
 def clock_of(key: str, text: object) -> time:
     """A time of day such as ``7:30``, found in the attribute `key`."""
     try:
@@ -55,8 +48,3 @@ def cycle_of(attributes: Mapping[str, Any], default_s: float) -> float:
     if cycle_s > 10:
         raise AttributeProblem("cycle", "must be at most 10 s, or setpoints would expire")
     return cycle_s
-
-
-def zone_of(attributes: Mapping[str, Any]) -> ZoneInfo | None:
-    """The attribute ``zone``, or None for the machine's time zone."""
-    return ZoneInfo(read_place(attributes).zone) if "zone" in attributes else None

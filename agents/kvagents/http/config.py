@@ -11,7 +11,6 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta, tzinfo
 from typing import Any, Final
-from zoneinfo import ZoneInfo
 
 from kvagents.framework.planning.attributes import (
     STALE_HEARTBEATS,
@@ -24,7 +23,7 @@ from kvagents.framework.planning.attributes import (
 from kvagents.framework.planning.config import Config, Plan, Problem
 from kvagents.framework.planning.convert import AttributeProblem
 from kvagents.framework.planning.schema_check import Checker
-from kvagents.framework.planning.time_attributes import duration_of, read_place
+from kvagents.framework.planning.time_attributes import seconds_of, zone_of
 from kvagents.framework.toolbox.http_client import TIMEOUT_S, Origin
 from kvagents.http.fields import Field, Selector, parse_field
 from kvagents.http.services import HOUR, SERVICES, Quantity
@@ -154,7 +153,7 @@ def _read_request(attributes: Mapping[str, Any]) -> Request:
         usual,
         body=None if body is None else json.dumps(body, default=str),
         headers=tuple(attributes.get("headers", {}).items()),
-        zone=_zone(attributes),
+        zone=zone_of(attributes),
         interval_s=_duration(attributes, "interval", usual.min_interval_s) or usual.interval_s,
         timeout_s=_duration(attributes, "timeout", MIN_INTERVAL_S) or usual.timeout_s,
     )
@@ -170,7 +169,7 @@ def _read_value(config: Config, path: Path, request: Request, quantity: Quantity
         given["step"] = round(step)
     numeric = attributes.get("type") == "number" or (input.converter.is_linear and not input.converter.pairs)
     selector = replace(
-        quantity.selector if quantity else Selector(()), zone=_zone(attributes), numeric=numeric, **given
+        quantity.selector if quantity else Selector(()), zone=zone_of(attributes), numeric=numeric, **given
     )
     if quantity and not attributes.keys() & {"kind", "unit"}:
         kind, unit = read_meaning({"kind": quantity.kind, "unit": quantity.unit})
@@ -185,13 +184,4 @@ def _read_value(config: Config, path: Path, request: Request, quantity: Quantity
 
 
 def _duration(attributes: Mapping[str, Any], key: str, minimum_s: float) -> float | None:
-    if key not in attributes:
-        return None
-    seconds = duration_of(key, attributes[key])
-    if seconds < minimum_s:
-        raise AttributeProblem(key, f"must be at least {minimum_s:g} s here")
-    return seconds
-
-
-def _zone(attributes: Mapping[str, Any]) -> tzinfo | None:
-    return ZoneInfo(read_place(attributes).zone) if "zone" in attributes else None
+    return seconds_of(attributes, key, 0, least=minimum_s) if key in attributes else None
