@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 
 from kvagents.energy.ems.consumers import Need
 from kvagents.energy.schedule.backtest import NONE, OFFLINE, PERFECT, SELF, WEATHER, Backtest
-from kvagents.energy.schedule.config import Settings
+from kvagents.energy.schedule.config import ScheduleSettings
 from kvagents.energy.schedule.scheduler import Scheduler
 from kvagents.energy.simulated.scenario import CAR, PLACE, Scenario, home_site
 from kvagents.energy.times import HOUR_S, QUARTER_S
@@ -67,7 +67,7 @@ def savings() -> list[Month]:
 def plan_times(seed: int, plans: int) -> Iterator[float]:
     """CPU seconds of successive plans for a home with every kind of device, which follows them."""
     scenario = Scenario(seed, 1, TARIFFS[seed % len(TARIFFS)])
-    scheduler = Scheduler(Settings(home_site(**ALL_DEVICES), PLACE, demand_charge=0.5))
+    scheduler = Scheduler(ScheduleSettings(home_site(**ALL_DEVICES), PLACE, demand_charge=0.5))
     for quarter, totals in scenario.history():
         scheduler.record(quarter, totals)
     start = scenario.start + (2 * seed - 1) * HOUR_S

@@ -20,7 +20,7 @@ from kvnode.cli.command import COMMON, adopted
 from kvnode.cli.commands.demo import AgentOption
 from kvnode.cli.errors import EXIT_MEANING
 from kvnode.cli.main import COMMANDS, HOUSE_COMMANDS, root
-from kvnode.cli.settings import Settings
+from kvnode.cli.settings import GlobalOptions
 from kvnode.data.entry_points import COMMANDS as PLUGINS
 from kvnode.data.entry_points import installed
 
@@ -99,7 +99,7 @@ def sections_of(name: str) -> str:
 async def _agent_sections(name: str) -> str:
     cli, own = root(), plugins().get(name)
     parts: list[str] = []
-    async with await cli.make_context("kv", ["--"], obj=Settings(), resilient_parsing=True) as ctx:
+    async with await cli.make_context("kv", ["--"], obj=GlobalOptions(), resilient_parsing=True) as ctx:
         if name in registry.known():
             async with _running(ctx, name) as run:
                 parts.append(_section(run, {option.key for option in registry.load(name).options}))
@@ -140,7 +140,7 @@ async def _page() -> str:
     for entry in installed(PLUGINS):
         if entry.name in HOUSE_COMMANDS:
             cli.add_command(entry.load())
-    async with await cli.make_context("kv", ["--"], obj=Settings(), resilient_parsing=True) as ctx:
+    async with await cli.make_context("kv", ["--"], obj=GlobalOptions(), resilient_parsing=True) as ctx:
         helps = HOUSE_COMMANDS | {name: COMMANDS[name].help for name in cli.list_commands(ctx) if name in COMMANDS}
         helps[FRAMEWORK] = command.get_short_help_str(200)
         own = list(helps)

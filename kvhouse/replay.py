@@ -12,7 +12,7 @@ from typing import Any, Final
 from kvagents.framework.past import Past
 from kvagents.framework.planning.uses import Survey, survey
 from kvagents.rules.language import Rule
-from kvagents.rules.replay import Line, Replay
+from kvagents.rules.replay import Replay, ReplayLine
 from kvhouse.applying import ApplyPlan
 from kvhouse.checks import RULES
 from kvnode.cli.progress import Progress
@@ -30,7 +30,7 @@ class Replayed:
     """The acts of only the old rules (``-``) and only the new ones (``+``), in order of time."""
 
     rules: int
-    differences: list[tuple[str, Line]]
+    differences: list[tuple[str, ReplayLine]]
     not_recorded: Sequence[str]
 
     def as_data(self) -> dict[str, Any]:
@@ -90,5 +90,5 @@ async def replay(link: CommandSession, plan: ApplyPlan, since_s: float) -> Repla
     return Replayed(len(changed), differences, sorted({*before.not_recorded(), *after.not_recorded()}))
 
 
-def _acts(lines: Sequence[Line]) -> dict[tuple[datetime, Path, str], Line]:
+def _acts(lines: Sequence[ReplayLine]) -> dict[tuple[datetime, Path, str], ReplayLine]:
     return {(line.time, line.path, repr(line.value)): line for line in lines if line.rule is not None}

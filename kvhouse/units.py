@@ -13,7 +13,7 @@ from kvagents.framework.running import registry
 from kvhouse.hosts import MOUNTED, Layout, Lineup
 from kvnode.cli.errors import CliError
 from kvnode.service import install as service
-from kvnode.service.install import Places, Plan, is_below_home
+from kvnode.service.install import InstallPlan, Places, is_below_home
 from kvnode.service.unit import HOUSE_MARK, AgentUnit, Unit
 from kvnode.service.whereabouts import code
 
@@ -62,7 +62,9 @@ def check_possible(places: Places, wanted: Mapping[str, str], *, start: bool) ->
         raise CliError("systemd is not running; add --no-start to only write the units, or leave out --install")
     if not places.user and service.RUNNING.is_dir():
         service.check_readable(None)
-    service.check_writable(Plan([(places.units / name, text) for name, text in wanted.items()], []), places, _WORDS)
+    service.check_writable(
+        InstallPlan([(places.units / name, text) for name, text in wanted.items()], []), places, _WORDS
+    )
 
 
 def install(places: Places, wanted: Mapping[str, str], apply: Callable[[], None], *, start: bool) -> Iterator[str]:
@@ -75,7 +77,7 @@ def install(places: Places, wanted: Mapping[str, str], apply: Callable[[], None]
         yield f"removed {file}"
     files = {places.units / name: text for name, text in wanted.items()}
     changed = [file for file, text in files.items() if not file.exists() or file.read_text(encoding="utf-8") != text]
-    service.write(Plan([(file, files[file]) for file in changed], []), places, _WORDS)
+    service.write(InstallPlan([(file, files[file]) for file in changed], []), places, _WORDS)
     yield from (f"wrote {file}" for file in changed)
     if service.RUNNING.is_dir():
         service.run([places.systemctl("daemon-reload")])

@@ -21,7 +21,7 @@ from kvnode.codec import peer as codec
 from kvnode.codec.framing import HEADER_BYTES
 from kvnode.core.effects import Change, Close, LinkId, Now, Persist, Send, Wrote
 from kvnode.core.limits import Limits
-from kvnode.core.messages import Event, Message, Versions
+from kvnode.core.messages import Event, PeerMessage, Versions
 from kvnode.core.path import Pattern
 from kvnode.core.replica import Replica
 from kvnode.node.peers.liveness import LINK_MESSAGES, Liveness, Tell, Verdict
@@ -166,7 +166,7 @@ class Node:
             else:
                 self.mesh.cut(self, verdict.link)
 
-    def _send(self, link: LinkId, seq: int, message: Message) -> None:
+    def _send(self, link: LinkId, seq: int, message: PeerMessage) -> None:
         if link in self.ends:
             data = codec.encode(seq, message)
             self.mesh.carry(self, link, data, type(message).__name__, isinstance(message, Versions | Event))

@@ -9,11 +9,11 @@ from pathlib import Path
 import anyio
 import pytest
 
-from kvnode.testing.soak.run import Plan, soak
+from kvnode.testing.soak.run import SoakPlan, soak
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(400)]
 
-PLAN = Plan(load_s=22.0, rate=30.0, cut_every_s=3.0, restart_least_s=8.0)
+PLAN = SoakPlan(load_s=22.0, rate=30.0, cut_every_s=3.0, restart_least_s=8.0)
 MEMORY_KIB = 16 * 1024
 """Four times what the long form allows; for a slope there may be too few measurements."""
 

@@ -15,7 +15,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from kvnode.client.items import Change, Gap, Uptodate
-from kvnode.client.resume import Item, Mirror
+from kvnode.client.resume import Item, WatchState
 from kvnode.codec.client import cost_of, decode_answer, framed, known_of
 from kvnode.codec.client_messages import DELTA, FULL, RESET, Begin, Marker, Message, Rows
 from kvnode.codec.framing import FrameDecoder
@@ -119,7 +119,7 @@ class Watcher:
         self.scope = scope
         self.options: dict[str, Any] = {"latest": latest, "max_queue": max_queue, "refresh_after": 3}
         self.window = window
-        self.mirror = Mirror()
+        self.mirror = WatchState()
         self.at: str | None = None
         self.stream: WatchStream | None = None
         self.wire: deque[bytes] = deque()

@@ -81,7 +81,7 @@ class Lies:
         )
 
     @property
-    def message(self) -> st.SearchStrategy[m.Message]:
+    def message(self) -> st.SearchStrategy[m.PeerMessage]:
         def some(of: st.SearchStrategy[Any]) -> st.SearchStrategy[tuple[Any, ...]]:
             return st.lists(of, max_size=3).map(tuple)
 

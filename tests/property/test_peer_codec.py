@@ -62,7 +62,7 @@ _acks = st.builds(
     st.integers(0, 2**40),
 )
 
-MESSAGES: st.SearchStrategy[m.Message] = st.one_of(
+MESSAGES: st.SearchStrategy[m.PeerMessage] = st.one_of(
     st.builds(
         m.Hello,
         st.integers(0, 9),
@@ -115,12 +115,12 @@ def plain(what: Any) -> Any:
             what.kind,
             what.expiry,
         )
-    if isinstance(what, m.Message | m.AckState):
+    if isinstance(what, m.PeerMessage | m.AckState):
         return (type(what), *(plain(getattr(what, f)) for f in what.__struct_fields__))
     return tuple(map(plain, what)) if isinstance(what, tuple) else what
 
 
-def _read(payload: bytes) -> m.Message | None:
+def _read(payload: bytes) -> m.PeerMessage | None:
     try:
         return decode(payload).message
     except PeerCodecError as err:
@@ -129,7 +129,7 @@ def _read(payload: bytes) -> m.Message | None:
 
 
 @given(st.integers(0, 2**63), MESSAGES)
-def test_what_is_encoded_comes_back(seq: int, message: m.Message) -> None:
+def test_what_is_encoded_comes_back(seq: int, message: m.PeerMessage) -> None:
     framed = decode(encode(seq, message))
     assert framed.seq == seq
     assert plain(framed.message) == plain(message)
@@ -144,7 +144,7 @@ def test_random_bytes_raise_nothing_else(payload: bytes) -> None:
 
 
 @given(MESSAGES, st.data())
-def test_mutated_messages_raise_nothing_else(message: m.Message, data: st.DataObject) -> None:
+def test_mutated_messages_raise_nothing_else(message: m.PeerMessage, data: st.DataObject) -> None:
     payload = bytearray(encode(1, message))
     for _ in range(data.draw(st.integers(1, 4))):
         at = data.draw(st.integers(0, len(payload) - 1))

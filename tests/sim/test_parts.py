@@ -7,7 +7,7 @@ from random import Random
 import msgspec
 import pytest
 
-from kvnode.client.resume import Mirror
+from kvnode.client.resume import WatchState
 from kvnode.codec import peer
 from kvnode.core.effects import Persist
 from kvnode.core.entry import Version, body_of, encode_record
@@ -132,7 +132,7 @@ def test_a_watching_client_is_told_all() -> None:
 
 
 def test_a_change_that_is_told_twice_is_noticed(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(Mirror, "_is_news", lambda self, key, row, dots: True)
+    monkeypatch.setattr(WatchState, "_is_news", lambda self, key, row, dots: True)
     _breaks("received a duplicate")
 
 

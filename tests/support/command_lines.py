@@ -7,12 +7,12 @@ import shlex
 import asyncclick as click
 
 from kvnode.cli.main import root
-from kvnode.cli.settings import Settings
+from kvnode.cli.settings import GlobalOptions
 
 
 async def parsed(args: list[str]) -> click.Context:
     """The context of the command that would run."""
-    context = await root().make_context("kv", args, obj=Settings())
+    context = await root().make_context("kv", args, obj=GlobalOptions())
     while isinstance(context.command, click.Group):
         left = [*context._protected_args, *context.args]
         if not left and context.command.invoke_without_command:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from kvnode.core.messages import Message, Versions
+from kvnode.core.messages import PeerMessage, Versions
 from kvnode.core.ticks import Dot
 from tests.support.replicas import Net
 
@@ -48,7 +48,7 @@ def relink(net: Net) -> None:
     net.run(1_000)
 
 
-def kinds(net: Net, source: str, target: str) -> list[type[Message]]:
+def kinds(net: Net, source: str, target: str) -> list[type[PeerMessage]]:
     return [type(m) for a, b, m in net.log if (a, b) == (source, target)]
 
 

@@ -33,7 +33,7 @@ from kvnode.core.effects import (
 from kvnode.core.entry import Siblings
 from kvnode.core.history import Past
 from kvnode.core.limits import Limits
-from kvnode.core.messages import Event, Message, Versions
+from kvnode.core.messages import Event, PeerMessage, Versions
 from kvnode.core.path import Path, Pattern
 from kvnode.core.policy import live, read
 from kvnode.core.replica import Replica
@@ -147,7 +147,7 @@ class Net:
         self.nodes: dict[str, Node] = {}
         self.wires: dict[tuple[str, int], Wire] = {}
         self.strangers: dict[str, Stranger] = {}
-        self.log: list[tuple[str, str, Message]] = []
+        self.log: list[tuple[str, str, PeerMessage]] = []
         self._links = 0
         for name in names:
             self.start(name)
@@ -252,16 +252,16 @@ class Net:
             if (wire.source, wire.target) == (a, b):
                 wire.held = False
 
-    def deliver(self, a: str, b: str, count: int) -> list[Message]:
+    def deliver(self, a: str, b: str, count: int) -> list[PeerMessage]:
         """Let `count` messages of a held wire arrive; the sender does not hear that its queue drained."""
-        out: list[Message] = []
+        out: list[PeerMessage] = []
         for link in self.links_of(a, b):
             wire = self.wires[a, link]
             while wire.queue and len(out) < count:
                 out.append(self._arrive(wire, wire.queue.popleft()))
         return out
 
-    def on_the_way(self, a: str, b: str) -> list[Message]:
+    def on_the_way(self, a: str, b: str) -> list[PeerMessage]:
         """What is held between two labels."""
         wires = [w for w in self.wires.values() if (w.source, w.target) == (a, b)]
         return [peer.decode(payload).message for wire in wires for payload in wire.queue]
@@ -344,7 +344,7 @@ class Net:
             node.store.apply(persist)
             node.replica.persisted(persist.token, self.now)
 
-    def _sent(self, label: str, link: int, seq: int, message: Message) -> None:
+    def _sent(self, label: str, link: int, seq: int, message: PeerMessage) -> None:
         payload = peer.encode(seq, message)
         assert len(payload) <= MAX_PAYLOAD_BYTES, f"a {type(message).__name__} of {len(payload)} bytes"
         wire = self.wires.get((label, link))
@@ -360,7 +360,7 @@ class Net:
             self[wire.source].writable(wire.link, self.now)
         return True
 
-    def _arrive(self, wire: Wire, payload: bytes) -> Message:
+    def _arrive(self, wire: Wire, payload: bytes) -> PeerMessage:
         seq, message = peer.decode(payload)
         if wire.target in self.strangers:
             self.strangers[wire.target].got.append(message)
@@ -419,7 +419,7 @@ class Net:
 
     # -- looking ---------------------------------------------------------------------------------------------
 
-    def sent(self, kind: type[Message], source: str | None = None, target: str | None = None) -> list[Any]:
+    def sent(self, kind: type[PeerMessage], source: str | None = None, target: str | None = None) -> list[Any]:
         """The messages of a kind in the log, by their ends."""
         return [m for a, b, m in self.log if isinstance(m, kind) and source in (None, a) and target in (None, b)]
 

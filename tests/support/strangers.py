@@ -8,7 +8,7 @@ from typing import Any
 from kvnode.codec import peer
 from kvnode.core.entry import Version, body_of
 from kvnode.core.hlc import stamp_of
-from kvnode.core.messages import Ack, AckState, Digest, Hello, Message, Versions
+from kvnode.core.messages import Ack, AckState, Digest, Hello, PeerMessage, Versions
 from kvnode.core.path import Path
 from kvnode.core.ticks import Dot, Incarnation, incarnation
 from tests.support.replicas import WALL, Net, Wire, enc
@@ -41,7 +41,7 @@ class Stranger:
         self.link = net._links + 1
         self.label = f"{name}?{self.link}"
         self.seq = 0
-        self.got: list[Message] = []
+        self.got: list[PeerMessage] = []
         self.is_cut = False
         net.strangers[self.label] = self
         net.wires[to, self.link] = Wire(to, self.link, self.label, self.link)
@@ -68,7 +68,7 @@ class Stranger:
         }
         return Hello(**{**fields, **changed})
 
-    def send(self, *messages: Message) -> None:
+    def send(self, *messages: PeerMessage) -> None:
         """Send messages, through the codec, with the numbers that are due."""
         for message in messages:
             self.send_bytes(peer.encode(self.seq, message))
@@ -92,7 +92,7 @@ class Stranger:
         self.introduce()
         self.send(Ack((AckState(self.name, self.session, 1, dict.fromkeys(incs, (1, 2)), incs, ()),)))
 
-    def took(self, kind: type[Message]) -> list[Any]:
+    def took(self, kind: type[PeerMessage]) -> list[Any]:
         """The messages of a kind that came."""
         return [m for m in self.got if isinstance(m, kind)]
 

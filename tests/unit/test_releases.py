@@ -115,7 +115,7 @@ def test_hashes_of_a_store_are_those_that_went_over_the_wire(version: str, tmp_p
     assert replica.tree.print_of_all == check.fingerprint
 
 
-def decoded(among: list[Frame], name: str) -> m.Message:
+def decoded(among: list[Frame], name: str) -> m.PeerMessage:
     return peer.decode(next(f.payload for f in among if f.name == name)).message
 
 

@@ -18,7 +18,7 @@ from kvagents.cal.caldav import CalDavAccount
 from kvagents.cal.compose import compose, parse_start
 from kvagents.cal.config import Calendar
 from kvagents.cal.events import DAY, Event, effective, expand, localized
-from kvagents.framework.cli.console import Console, Session, Unreachable
+from kvagents.framework.cli.console import Console, ConsoleSession, Unreachable
 from kvagents.framework.cli.named_entries import find_named, maps_below
 from kvagents.framework.errors import Failed, shown
 from kvagents.framework.planning.config import Config
@@ -33,7 +33,7 @@ from kvnode.data.prompts import ask_secret
 from kvnode.data.value_text import to_data
 
 
-async def _calendars(session: Session, name: str | None = None) -> dict[str, Calendar]:
+async def _calendars(session: ConsoleSession, name: str | None = None) -> dict[str, Calendar]:
     """The configured calendars by their shortest name, or only the one called `name`."""
     top = Path(("agent", "cal"))
     with session.limit():
@@ -56,17 +56,17 @@ def _warn(text: str) -> None:
     click.echo("kv: " + printable(text), err=True)
 
 
-async def _children(session: Session, parent: Path) -> dict[str, Any]:
+async def _children(session: ConsoleSession, parent: Path) -> dict[str, Any]:
     with session.limit():
         async with session.client.tree(parent) as rows:
             return {str(row.path[-1]): row.value async for row in rows if len(row.path) == len(parent) + 1}
 
 
-async def _sources(session: Session, calendar: Calendar) -> tuple[dict[str, Any], dict[str, Any]]:
+async def _sources(session: ConsoleSession, calendar: Calendar) -> tuple[dict[str, Any], dict[str, Any]]:
     return await _children(session, calendar.at("source")), await _children(session, calendar.at("local"))
 
 
-async def _write(session: Session, values: Mapping[Path, Any]) -> None:
+async def _write(session: ConsoleSession, values: Mapping[Path, Any]) -> None:
     for batch in batches(values):
         with session.limit():
             await session.client.batch([Put(path, value) for path, value in batch.items()])
@@ -143,7 +143,7 @@ async def agenda(console: Console, name: str | None, days: int, start: str) -> N
     console.show(("DAY", "TIME", "CALENDAR", "EVENT"), rows, empty="no events")
 
 
-async def _alarms(session: Session) -> list[tuple[Record, str, str, Calendar]]:
+async def _alarms(session: ConsoleSession) -> list[tuple[Record, str, str, Calendar]]:
     found = [
         (record, key, title, calendar)
         for title, calendar in (await _calendars(session)).items()

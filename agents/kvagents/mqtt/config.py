@@ -84,9 +84,6 @@ class AdoptionRequest:
     dest: Path
 
 
-Request = AdoptionRequest  # its former name
-
-
 @dataclass(frozen=True, slots=True)
 class Discovery:
     """The search for announced devices, on behalf of the agent at `root`."""

@@ -62,14 +62,14 @@ async def _sign(folder: Path, visitor: Visitor, user: str, url: str) -> tuple[st
     from kvagents.web.invitations import invite
     from kvnode.cli.admin import Admin
     from kvnode.cli.errors import CliError, Exit
-    from kvnode.cli.session import Session
+    from kvnode.cli.session import CommandSession
     from kvnode.security.identity import Identity, IdentityError
 
     try:
         identity = await anyio.to_thread.run_sync(Identity.load, folder)
         if identity is None:
             raise Problem("denied", f"there is no admin key in {folder}")
-        admin = Admin(Session(visitor.kv, visitor.kv.node, SIGNING_S), identity)
+        admin = Admin(CommandSession(visitor.kv, visitor.kv.node, SIGNING_S), identity)
         async with admin.turn():
             return await invite(admin, user, url)
     except (IdentityError, OSError) as error:

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from kvnode.store.base import StoreError
-    from kvnode.store.fsck import Report
+    from kvnode.store.fsck import CheckReport
 
 store: Final = KvGroup(
     "store",
@@ -132,7 +132,7 @@ async def check(ctx: click.Context, file: str | None, data: str | None) -> Exit:
     return Exit.OK if report.is_sound else Exit.NOT_FOUND
 
 
-def _show(out: Output, report: Report, *, backup: bool) -> None:
+def _show(out: Output, report: CheckReport, *, backup: bool) -> None:
     schema = "?" if report.schema is None else report.schema
     size = size_text(report.bytes + report.log_bytes)
     out.line(

@@ -13,7 +13,7 @@ from random import Random
 from typing import Final
 
 from kvnode.client.items import Change, Gap, Uptodate
-from kvnode.client.resume import Item, Mirror
+from kvnode.client.resume import Item, WatchState
 from kvnode.codec.client import cost_of, decode_answer, encode_part, known_of
 from kvnode.codec.client_messages import DELTA, FULL, RESET, Begin, Marker, Message, Ranges, Rows
 from kvnode.core.effects import Notify
@@ -45,7 +45,7 @@ class Watcher:
         self._number: Final = number
         self._latest: Final = latest
         self._rng: Final = Random(f"kvnode watcher {world.plan.seed} {number}")
-        self._mirror: Final = Mirror()
+        self._mirror: Final = WatchState()
         self._process: Process | None = None
         self._stream: WatchStream | None = None
         self._connection = 0

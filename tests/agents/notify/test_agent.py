@@ -16,7 +16,7 @@ from kvagents.framework.planning.config import Config, Plan
 from kvagents.framework.running.machine import Machine
 from kvagents.framework.toolbox.http_client import parse_allowed
 from kvagents.notify import agent
-from kvagents.notify.message import MAX_TEXT_BYTES, PRIORITIES, Deferred, Message, Rejected
+from kvagents.notify.message import MAX_TEXT_BYTES, PRIORITIES, Deferred, Notification, Rejected
 from kvagents.notify.outbox import BURST, MAX_QUEUE, Outbox
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
@@ -36,10 +36,10 @@ class Phone:
 
     def __init__(self) -> None:
         self.tree = VirtualNode()
-        self.got: list[Message] = []
+        self.got: list[Notification] = []
         self.failure: Failed | None = None
 
-    async def deliver(self, target: Any, message: Message, **_: Any) -> None:
+    async def deliver(self, target: Any, message: Notification, **_: Any) -> None:
         await anyio.sleep(0.1)
         if self.failure is not None:
             raise self.failure
@@ -234,7 +234,7 @@ def plan(entry: dict[str, Any]) -> Plan[Any]:
 def test_each_event_is_sent_exactly_once_within_the_size_limit(events: list[tuple[int, str]]):
     outbox, texts = Outbox(CHANNEL), []
     for number, (size, priority) in enumerate(events):
-        outbox.add(Message.of({"message": f"<{number}>{'ü' * size}", "priority": priority}, T0))
+        outbox.add(Notification.of({"message": f"<{number}>{'ü' * size}", "priority": priority}, T0))
     while parcel := outbox.next({}, now := T0 + timedelta(minutes=len(texts))):
         texts.append(parcel.message.text)
         outbox.done(parcel, now)

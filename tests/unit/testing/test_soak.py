@@ -18,7 +18,7 @@ from kvnode.core.ticks import Dot, incarnation
 from kvnode.testing.served import served_client
 from kvnode.testing.soak.__main__ import main
 from kvnode.testing.soak.measure import Counts, Files, Process, Row, counts_now, process_now
-from kvnode.testing.soak.run import Plan, Report, write_csv
+from kvnode.testing.soak.run import SoakPlan, SoakReport, write_csv
 from kvnode.testing.soak.trend import (
     MAX_POINTS,
     WARM_UP,
@@ -232,7 +232,9 @@ async def test_a_delete_beside_a_value_is_not_waited_for() -> None:
 
 
 def test_the_summary_and_the_file(tmp_path: Path) -> None:
-    report = Report(rows=ROWS, verdicts=verdicts_of(ROWS, rest(), rest(fds=21), ["n1"]), visits=5, cuts=2, restarts=1)
+    report = SoakReport(
+        rows=ROWS, verdicts=verdicts_of(ROWS, rest(), rest(fds=21), ["n1"]), visits=5, cuts=2, restarts=1
+    )
     assert not report.is_flat
     assert report.lines()[0] == "24000 calls (0 failed), 5 visits, 2 cuts, 1 restarts"
     assert [line for line in report.lines() if line.startswith("FAIL")] == [
@@ -249,7 +251,7 @@ def test_the_summary_and_the_file(tmp_path: Path) -> None:
 
 
 def test_windows_and_restarts_fit_the_time() -> None:
-    short, long = Plan(load_s=40.0), Plan(load_s=36_000.0)
+    short, long = SoakPlan(load_s=40.0), SoakPlan(load_s=36_000.0)
     assert (short.window_s, short.restart_every_s) == (2.0, 20.0)
     assert (long.window_s, long.restart_every_s) == (5.0, 72.0)
 

@@ -15,7 +15,7 @@ from kvnode.testing.torture import __main__ as command
 from kvnode.testing.torture.checker import Violation
 from kvnode.testing.torture.network import NetworkError
 from kvnode.testing.torture.plan import make_plan
-from kvnode.testing.torture.run import Config, Report
+from kvnode.testing.torture.run import Config, TortureReport
 
 NODES = "abcdefg"
 
@@ -49,12 +49,12 @@ def test_a_long_plan_has_everything_in_it() -> None:
 def test_the_command(broken: bool, monkeypatch: pytest.MonkeyPatch, capsys: Any, tmp_path: Path) -> None:
     seen: list[tuple[Config, Path]] = []
 
-    async def torture(config: Config, folder: Path, say: Any) -> Report:
+    async def torture(config: Config, folder: Path, say: Any) -> TortureReport:
         seen.append((config, folder))
         say("so far, so good")
         found = [Violation("vanished", "x", "it is gone")] if broken else []
         status = {"conflicts": 0, "tombstones": 0, "entries": 1, "reports": []}
-        return Report(config, "proxies", healing_s=[1.0], statuses={"a": status}, violations=found)
+        return TortureReport(config, "proxies", healing_s=[1.0], statuses={"a": status}, violations=found)
 
     monkeypatch.setattr(command, "torture", torture)
     monkeypatch.setattr(command.tempfile, "mkdtemp", lambda prefix: str(tmp_path / "run"))
@@ -76,7 +76,7 @@ def test_the_command(broken: bool, monkeypatch: pytest.MonkeyPatch, capsys: Any,
 def test_what_cannot_be_run_is_one_line(
     failure: Exception, monkeypatch: pytest.MonkeyPatch, capsys: Any, tmp_path: Path
 ) -> None:
-    async def torture(config: Config, folder: Path, say: Any) -> Report:
+    async def torture(config: Config, folder: Path, say: Any) -> TortureReport:
         raise failure
 
     monkeypatch.setattr(command, "torture", torture)

@@ -14,21 +14,21 @@ from kvagents.energy.plan import EnergyPlan
 from kvagents.energy.site import Site, read_site
 from kvagents.energy.times import moment
 from kvagents.energy.words import mode_of
-from kvagents.framework.cli.console import Console, Session
+from kvagents.framework.cli.console import Console, ConsoleSession
 from kvagents.framework.planning.config import Config
 from kvagents.framework.tree.reads import reading_at, values_below
 from kvnode.client import Del, Put
 from kvnode.core.path import Path
 
 
-async def entries_of(session: Session, kind: str) -> dict[Path, Any]:
+async def entries_of(session: ConsoleSession, kind: str) -> dict[Path, Any]:
     """The configuration of all agents of a kind."""
     with session.limit():
         entries = await values_below(session.client, Path(("agent", kind)))
     return {path: value for path, value in entries.items() if len(path) > 2}
 
 
-async def site_of(session: Session, name: str) -> Site:
+async def site_of(session: ConsoleSession, name: str) -> Site:
     """The site of an ems. Raises ClickException."""
     root, everything = Path(("agent", "ems", name)), await entries_of(session, "ems")
     entries = {path: value for path, value in everything.items() if path.is_below(root)}

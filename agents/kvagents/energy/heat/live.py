@@ -13,7 +13,7 @@ import asyncclick as click
 from kvagents.energy.heat.config import Plant, Source, read_plant
 from kvagents.energy.heat.report import Row, stages, status_cells, verdict, why_lines
 from kvagents.energy.times import DAY_S, moment
-from kvagents.framework.cli.console import Console, Session
+from kvagents.framework.cli.console import Console, ConsoleSession
 from kvagents.framework.planning.config import Config
 from kvagents.framework.tree.reads import reading_at, values_below
 from kvnode.client import Del, KvError, Put
@@ -23,7 +23,7 @@ TEST_LEASE_MS: Final = 30_000
 POLL_S: Final = 1.0
 
 
-async def _plant(session: Session, name: str) -> Plant:
+async def _plant(session: ConsoleSession, name: str) -> Plant:
     root = Path(("agent", "heat", name))
     with session.limit():
         entries = await values_below(session.client, root)
@@ -35,13 +35,13 @@ async def _plant(session: Session, name: str) -> Plant:
     return plant
 
 
-async def _current(session: Session, path: Path) -> Any:
+async def _current(session: ConsoleSession, path: Path) -> Any:
     with session.limit():
         found = await reading_at(session.client, path)
     return None if found is None or found.expired else found.value
 
 
-async def _decision(session: Session, plant: Plant, name: str) -> Row:
+async def _decision(session: ConsoleSession, plant: Plant, name: str) -> Row:
     value = await _current(session, plant.dest / "why")
     if not isinstance(value, dict) or not {"summary", "parts"} <= value.keys():
         raise click.ClickException(f"no decision in the last 30 s; start the agent with: kv agent run heat {name}")

@@ -16,7 +16,7 @@ import asyncclick as click
 from kvagents.framework.cli.console import Console
 from kvnode.client import KvError, parse_address
 from kvnode.service import install
-from kvnode.service.install import Places, Plan, is_below_home
+from kvnode.service.install import InstallPlan, Places, is_below_home
 from kvnode.service.unit import DEVICES, AgentUnit
 from kvnode.service.whereabouts import code, sudo
 
@@ -64,7 +64,7 @@ def folder_of(places: Places, kind: str, name: str) -> FilePath:
     return places.agents / AgentUnit(kind, name, ()).folder
 
 
-def plan_service(places: Places, service: Service, *, start: bool, hints: Sequence[str] = ()) -> Plan:
+def plan_service(places: Places, service: Service, *, start: bool, hints: Sequence[str] = ()) -> InstallPlan:
     """Plan the installation of the service."""
     import grp  # Windows lacks it, and other commands import this module
 
@@ -86,7 +86,7 @@ def plan_service(places: Places, service: Service, *, start: bool, hints: Sequen
     commands = places.starting(unit.file_name, start=start)
     if start and files[0][0].exists():  # a running service must pick up its new options and key
         commands.append(places.systemctl("restart", unit.file_name))
-    return Plan(files, commands, [*more, *hints])
+    return InstallPlan(files, commands, [*more, *hints])
 
 
 def _without_group(key: str) -> str:

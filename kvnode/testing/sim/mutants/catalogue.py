@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from kvnode.client.resume import Mirror
+from kvnode.client.resume import WatchState
 from kvnode.core import partial_replica, policy, replica, restore, state
 from kvnode.core.acks import Acks
 from kvnode.core.events import Events
@@ -159,7 +159,7 @@ MUTANTS: Final = (
     Mutant("watch-marker-too-early", (Patch(WatchStream, "_produce_pass", serving.produce_marker_first),), _QUICK),
     Mutant(
         "resume-off-by-one",
-        (Patch(Mirror, "request", serving.request_without_the_last),),
+        (Patch(WatchState, "request", serving.request_without_the_last),),
         _dense("slow", (8, 10), (140, 180)),
     ),
     Mutant(

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from msgspec import structs
 
-from kvnode.client.resume import Mirror
+from kvnode.client.resume import WatchState
 from kvnode.codec.client import ranges_of
 from kvnode.codec.client_messages import Marker, Ranges
 from kvnode.core.effects import Change, Refused, Wrote
@@ -22,7 +22,7 @@ from kvnode.node.errors import RefusedError
 
 _produce_pass = WatchStream._produce_pass
 _propose = Driver.propose
-_request = Mirror.request
+_request = WatchState.request
 
 
 def produce_marker_first(self: WatchStream, current_pass: Pass, emit: Emit) -> None:
@@ -33,7 +33,7 @@ def produce_marker_first(self: WatchStream, current_pass: Pass, emit: Emit) -> N
     _produce_pass(self, current_pass, emit)
 
 
-def request_without_the_last(self: Mirror) -> tuple[Ranges | None, bool]:
+def request_without_the_last(self: WatchState) -> tuple[Ranges | None, bool]:
     """A client that reconnects reports all it has seen but the last change of each run."""
     context, mirrored = _request(self)
     if context is None:
