@@ -47,7 +47,7 @@ async def run_mirror(spec: ItemGlobs, link: Link) -> None:
             kind, unit = read_meaning({"kind": kind_of(item)})
             link.feeds(dest, link.path, None, kind=kind, unit=unit)
         written[item] = value
-        link.tell(dest, ABSENT if value is None else value)
+        link.tell(dest, ABSENT if value is None else value, lazy=value is not None)
 
     with venus.listening(copy), ExitStack() as stack:
         stack.callback(link.on_connection(lambda is_up: reconnected.set() if is_up else None))

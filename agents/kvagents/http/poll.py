@@ -135,7 +135,7 @@ class Poller:
         input, now = value.input, anyio.current_time()
         if input.filter.wants(result, now, self._written.get(dest)):
             self._written[dest] = Written(result, now)
-            self._link.tell(dest, result, config=input.path)
+            self._link.tell(dest, result, config=input.path, lazy=True)
 
     def _report(self, path: Path, error: Failed) -> None:
         """Report a failure. An error marks values as lost, so it is a warning while forecasts cover the present."""

@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Sequence
 from datetime import UTC, datetime
 from functools import partial
 from importlib.metadata import EntryPoint
@@ -21,9 +20,10 @@ from kvagents.framework.cli.take import take
 from kvagents.framework.planning.config import Config, Problem
 from kvagents.framework.running import registry
 from kvagents.framework.running.agent import ROOT, AgentKind
-from kvagents.framework.running.run import machine_of, options_of, run_until_signal
+from kvagents.framework.running.run import checked_addresses, machine_of, options_of, run_until_signal
 from kvagents.framework.running.server import run_server
 from kvagents.framework.tree.reads import values_below
+from kvnode.client.identity import identity_in
 from kvnode.core.path import ROOT as TREE
 from kvnode.core.path import Path, Pattern
 from kvnode.data.about import ABOUT
@@ -32,25 +32,17 @@ from kvnode.data.plural import counted
 from kvnode.data.sources import SOURCES
 
 
-@contextmanager
-def _as_usage_error(ctx: click.Context) -> Iterator[None]:
-    try:
-        yield
-    except ValueError as error:
-        raise click.UsageError(str(error), ctx) from None
-
-
 def _run_command(kind: AgentKind[Any]) -> click.Command:
     async def run(ctx: click.Context, agent_name: str, log_level: str, **given: Any) -> AfterLoop:
         general = getattr(ctx.find_root().obj, "node", None)
         nodes = given.pop("node") or ([general] if general else [])
-        with _as_usage_error(ctx):
+        try:
             overrides, machine = options_of(kind, given), machine_of(kind, agent_name, given)
-
-        async def main() -> None:
-            with _as_usage_error(ctx):
-                await run_until_signal(kind, agent_name, nodes, overrides, machine=machine)
-
+            addresses = checked_addresses(kind, agent_name, nodes)
+            identity_in(machine.data)
+        except ValueError as error:
+            raise click.UsageError(str(error)) from None
+        main = partial(run_until_signal, kind, agent_name, addresses, overrides, machine=machine)
         return AfterLoop(partial(run_server, f"{kind.kind}/{agent_name}", log_level, main))
 
     text = (

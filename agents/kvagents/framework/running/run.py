@@ -63,7 +63,7 @@ async def serve(
     that never enter the tree, and `process` stands in for this process in claims. Raises ValueError for an invalid
     address or name.
     """
-    addresses = _checked(kind, name, nodes)
+    addresses = checked_addresses(kind, name, nodes)
     identity = None if machine is None else identity_in(machine.data)
     log.info("started", extra={"nodes": ", ".join(addresses)})
     task_status.started()
@@ -94,7 +94,7 @@ async def _name_of_node(address: str, author: str, identity: Identity | None) ->
             await anyio.sleep(ASK_AGAIN_S)
 
 
-def _checked(kind: AgentKind[Any], name: str, nodes: Sequence[str]) -> list[str]:
+def checked_addresses(kind: AgentKind[Any], name: str, nodes: Sequence[str]) -> list[str]:
     """Validate the node addresses and the agent's name, and return the addresses. Raises ValueError."""
     if not name:
         raise ValueError("the name of an agent must not be empty")
@@ -169,6 +169,6 @@ async def run_until_signal(
     machine: Machine | None = None,
 ) -> None:
     """Run :func:`serve` until SIGINT or SIGTERM. Raises ValueError for an invalid address or name."""
-    addresses = _checked(kind, name, nodes)
+    addresses = checked_addresses(kind, name, nodes)
     async with until_signal() as tasks:
         await tasks.start(partial(serve, kind, name, addresses, overrides, machine=machine))

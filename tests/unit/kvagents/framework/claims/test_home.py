@@ -2,32 +2,25 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 import anyio
 import pytest
-import trio.testing
 
 from kvagents.framework.claims.keeper import Process
-from kvagents.framework.running.agent import Agent
 from kvnode.client import ABSENT
-from tests.unit.kvagents.framework.driving.test_drive import PUMP, Pump, tree, wall
+from tests.support.virtual_node import RunningAgent, VirtualNode, anyio_backend
+from tests.unit.kvagents.framework.driving.test_drive import PUMP, Pump, tree
 
+__all__ = ["anyio_backend"]
 pytestmark = pytest.mark.anyio
 
 HAS = "@.claims.pump.t.home"
 
 
-@pytest.fixture
-def anyio_backend() -> Any:
-    return "trio", {"clock": trio.testing.MockClock(autojump_threshold=0)}
-
-
-def at(node: str, kv: Any, pump: Pump) -> Agent[Any]:
+async def run_at(node: str, tree: VirtualNode, pump: Pump) -> None:
     async def here() -> str:
         return node
 
-    return Agent(pump, "t", kv, wall=wall, random=lambda: 0.0, process=Process(node, 1), here=here)
+    await RunningAgent(pump, tree, "t", process=Process(node, 1), here=here).run()
 
 
 async def test_the_device_is_handed_over_after_it_was_made_safe():
@@ -35,7 +28,7 @@ async def test_the_device_is_handed_over_after_it_was_made_safe():
     cellar, attic = Pump(), Pump()
     async with anyio.create_task_group() as tasks:
         for node, pump in (("attic", attic), ("cellar", cellar)):
-            tasks.start_soon(at(node, kv, pump).run)
+            tasks.start_soon(run_at, node, kv, pump)
         await anyio.sleep(5)
         assert kv.at(HAS) == "cellar"
         kv.put("set", "on")
@@ -54,7 +47,7 @@ async def test_who_has_the_device_keeps_it_until_it_says_otherwise():
     kv = tree({"agent.pump.t": {**PUMP, "home": "attic"}, HAS: "cellar"})
     attic = Pump()
     async with anyio.create_task_group() as tasks:
-        tasks.start_soon(at("attic", kv, attic).run)
+        tasks.start_soon(run_at, "attic", kv, attic)
         kv.put("set", "on")
         await anyio.sleep(600)
         assert attic.done == []

@@ -9,7 +9,8 @@ import pytest
 
 from kvagents.framework.tree.grants import CHECK_S
 from kvnode.core.path import Path
-from tests.unit.kvagents.framework.driving.test_drive import ERROR, PUMP, Pump, anyio_backend, running, tree
+from tests.support.virtual_node import anyio_backend
+from tests.unit.kvagents.framework.driving.test_drive import ERROR, PUMP, Pump, running, tree
 
 __all__ = ["anyio_backend"]
 
