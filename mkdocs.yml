@@ -89,7 +89,6 @@ nav:
       - Points and commands: reference/points.md
       - Kinds of values: reference/kinds.md
       - Error codes: reference/errors.md
-      - Flash wear: reference/flash-wear.md
       - Wire protocol: reference/wire.md
       - Serial link layer: reference/serial-link.md
       - Performance: reference/performance.md

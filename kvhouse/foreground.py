@@ -148,19 +148,20 @@ def _start_compact(supervisor: Supervisor, startup: Startup, apply: Callable[[],
     return Exit.OK
 
 
-def _set_up(request: Request, line: socket.socket) -> None:
-    """Prepare the host and send its :class:`Startup`. Apply the house when the supervisor answers."""
-    from kvhouse import running
+SetUp = Callable[[Request], tuple[Startup, Callable[[], object]]]
 
-    startup, apply = running.set_up(request)
+
+def _set_up(prepare: SetUp, request: Request, line: socket.socket) -> None:
+    """Prepare the host and send its :class:`Startup`. Apply the house when the supervisor answers."""
+    startup, apply = prepare(request)
     line.sendall(msgspec.msgpack.encode(startup))
     line.shutdown(socket.SHUT_WR)
     line.recv(1)
     apply()
 
 
-def run(request: Request) -> int:
-    """Run a host until a signal stops it. Raises CliError."""
+def run(request: Request, prepare: SetUp) -> int:
+    """Run a host until a signal stops it. `prepare` runs in a child, so its imports cost no lasting memory. Raises CliError."""
     drop_service_variables()
     if not request.compact:
         share_modules()
@@ -169,7 +170,7 @@ def run(request: Request) -> int:
         with ours:
             with theirs:
                 setup = supervisor.start(
-                    Program("setup", partial(reporting, partial(_set_up, request, theirs)), sys.maxsize)
+                    Program("setup", partial(reporting, partial(_set_up, prepare, request, theirs)), sys.maxsize)
                 )
             message = supervisor.receive(ours)
             if not message:

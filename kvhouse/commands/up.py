@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Callable
 from functools import partial
 from pathlib import Path as FilePath
 
@@ -62,8 +63,14 @@ async def up(
     if not install and (user is not None or dry_run or not start):
         raise usage("--user, --system, --no-start and --dry-run need --install")
     request = foreground.Request(folder, host, invitation, free_ports, compact)
+
+    def set_up(request: foreground.Request) -> tuple[foreground.Startup, Callable[[], None]]:
+        from kvhouse import running
+
+        return running.set_up(request)
+
     if not (install or simulate):
-        return AfterLoop(partial(foreground.run, request))
+        return AfterLoop(partial(foreground.run, request, set_up))
     from kvhouse import running
 
     if install:

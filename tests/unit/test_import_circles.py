@@ -8,15 +8,8 @@ import grimp
 import pytest
 
 KNOWN = {
-    "kvagents.rules.home_assistant.actions": {"kvagents.rules.home_assistant.sequences"},
     "kvnode.client.holds": {"kvnode.client.api"},
     "kvnode.client.points": {"kvnode.client.api"},
-    "kvnode.core.reconcile": {"kvnode.core.partial_replica"},
-    "kvnode.core.restore": {"kvnode.core.state"},
-    **{
-        f"kvnode.testing.sim.{name}": {"kvnode.testing.sim.world", "kvnode.testing.sim.host"}
-        for name in ("happened", "host", "laws", "net", "watch", "watcher")
-    },
 }
 """Imports that close a circle, by the importing module. Add none."""
 

@@ -103,7 +103,8 @@ def test_every_entity_with_a_state_is_read(demo: Demo):
     ],
 )
 def test_commands_are_confirmed_by_the_state(demo: Demo, entity: str, part: str, value: Any, shown: str, wanted: Any):
-    assert demo.kv.command(demo.paths[entity] + part, value, timeout=30).outcome is Outcome.DONE
+    path = demo.paths[entity].removesuffix(".mode") + part if part else demo.paths[entity]
+    assert demo.kv.command(path, value, timeout=30).outcome is Outcome.DONE
     state = demo.state(entity)
     assert {"state": state["state"], **state["attributes"]}[shown] == wanted
 
