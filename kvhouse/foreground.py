@@ -161,7 +161,10 @@ def _set_up(prepare: SetUp, request: Request, line: socket.socket) -> None:
 
 
 def run(request: Request, prepare: SetUp) -> int:
-    """Run a host until a signal stops it. `prepare` runs in a child, so its imports cost no lasting memory. Raises CliError."""
+    """Run a host until a signal stops it. Raises CliError.
+
+    `prepare` runs in a child, so its imports cost no lasting memory.
+    """
     drop_service_variables()
     if not request.compact:
         share_modules()

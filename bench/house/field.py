@@ -57,7 +57,8 @@ class Bus:
 
     async def react(self, *, moves: bool) -> float:
         """Report motion or its end, and return the seconds until the lamp's telegram arrives."""
-        self._telegrams.lamp = arrival = asyncio.get_running_loop().create_future()
+        arrival: asyncio.Future[float] = asyncio.get_running_loop().create_future()
+        self._telegrams.lamp = arrival
         began = time.perf_counter()
         await self.gateway.say(MOTION, SWITCH.encode(moves))
         return await arrival - began

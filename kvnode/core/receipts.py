@@ -1,8 +1,8 @@
 """Receipts for lazy writes, which are acknowledged only once they are on disk (R12).
 
 A node relays a change to a peer that does not confirm it in time (see :mod:`.lazy_push`). An acknowledgement would come
-far too late for that, so the peer reports to its other neighbours what it holds in memory. A receipt only saves sending:
-ack levels and garbage collection ignore it.
+far too late for that, so the peer reports to its other neighbours what it holds in memory. A receipt only saves
+sending: ack levels and garbage collection ignore it.
 """
 
 from __future__ import annotations

@@ -163,7 +163,7 @@ class Points:
     def next_change(self, path: Path, written: Version | None, now: datetime) -> datetime:
         """Return the time after which :meth:`judge` may rate the value differently, although no entry has changed."""
         source = self.sources.get(path)
-        return next_change(source, written, source and self.statuses.get(source.agent), now)
+        return next_change(source, written, None if source is None else self.statuses.get(source.agent), now)
 
     def result(self, path: Path, command: Command, now: datetime) -> Result | None:
         """Return what has become of a command for the point at `path`, or None if it takes no commands."""

@@ -77,7 +77,7 @@ class Checker:
         plain = {key: _plain(item) for key, item in value.items() if key in properties}
         if all(conforms(item, self._rules[key]) for key, item in plain.items()):
             return  # the common case, twenty times as fast as the validator
-        wrong = {error.absolute_path[0] for error in self._validator.iter_errors(plain) if error.absolute_path}
+        wrong = {str(error.absolute_path[0]) for error in self._validator.iter_errors(plain) if error.absolute_path}
         # JSON has no NaN or infinity, so JSON Schema does not reject them.
         wrong |= {key for key, item in plain.items() if isinstance(item, float) and not math.isfinite(item)}
         for key in sorted(wrong):

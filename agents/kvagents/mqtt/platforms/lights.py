@@ -103,7 +103,7 @@ def light(settings: EntitySettings) -> Iterator[Part]:
         yield Part(FADE, write=partial(_fade, settings, schema), is_action=True)
 
 
-def _fade(settings: Settings, schema: _Schema, value: Any, context: Context) -> Messages:
+def _fade(settings: EntitySettings, schema: _Schema, value: Any, context: Context) -> Messages:
     fade = Fade.from_value(value)
     if not fade.is_on:
         return schema.off(context, transition=fade.seconds)
@@ -117,7 +117,7 @@ def _fade(settings: Settings, schema: _Schema, value: Any, context: Context) -> 
     return schema.on(context, transition=fade.seconds, **features)
 
 
-def _in_its_unit(settings: Settings, kelvin: int) -> int:
+def _in_its_unit(settings: EntitySettings, kelvin: int) -> int:
     return kelvin if settings.flag("color_temp_kelvin") else _MIRED // max(kelvin, 1)
 
 
