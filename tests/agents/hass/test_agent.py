@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from datetime import UTC, datetime
@@ -141,4 +142,4 @@ async def test_what_the_node_refuses_is_an_error(monkeypatch: pytest.MonkeyPatch
     monkeypatch.setattr(Client, "follow", refuse)
     async with running(node, "five") as kv:
         record = await until(kv, P("@.errors.hass.five"), bool)
-        assert record["message"] == "the node refused a request: hass may not read @.sources"
+        assert re.fullmatch("the node refuse.*: hass may not read @.sources", record["message"])

@@ -14,11 +14,11 @@ import math
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from itertools import islice
-from typing import Any, Final, NamedTuple, cast
+from typing import Any, Final, NamedTuple
 
 import anyio
 
-from kvagents.framework.tree.kv import FullKv, Kv
+from kvagents.framework.tree.kv import Kv
 from kvagents.framework.tree.unsynced import Unsynced
 from kvnode.client import ABSENT, AckTimeout, Closed, Del, KvError, NotFound, ProtocolError, Put, Unavailable, Written
 from kvnode.core.path import Path
@@ -165,9 +165,10 @@ async def _write_some(
 
 
 async def _write_together(kv: Kv, items: Iterable[tuple[Path, Any]], author: str | None, ack: str) -> list[Written]:
-    if hasattr(kv, "batch"):
+    batch = getattr(kv, "batch", None)
+    if batch is not None:
         writes = [Del(path) if value is ABSENT else Put(path, value) for path, value in items]
-        return await cast("FullKv", kv).batch(writes, ack=ack, timeout=WRITE_TIMEOUT_S, idempotent=True, author=author)
+        return list(await batch(writes, ack=ack, timeout=WRITE_TIMEOUT_S, idempotent=True, author=author))
     for path, value in items:  # a tree that knows only what Kv has
         with suppress(NotFound):  # it was never written
             if value is ABSENT:
