@@ -71,6 +71,7 @@ class FollowOptions(TypedDict, total=False):
     events: bool
     keys: bool
     wait_s: float
+    batch: float
 
 
 class HoldOptions(TypedDict, total=False):

@@ -30,14 +30,14 @@ PINNED: list[tuple[p.Message, list[Any]]] = [
     (p.Get(7, b"k"), [66, 7, b"k"]),
     (
         p.Batch(7, (p.Op(("a", 1), b"\x01", (DOT,), 9),), "disk", 5000, "me"),
-        [67, 7, [[["a", 1], b"\x01", [[INC, 3]], 9, None, False]], "disk", 5000, "me"],
+        [67, 7, [[["a", 1], b"\x01", [[INC, 3]], 9, None, False]], "disk", 5000, "me", False, False],
     ),
     (p.Tree(7, ("a",), "a.+", 2, 10, b"k", True), [68, 7, ["a"], "a.+", 2, 10, b"k", True, False]),
     (
         p.Watch(7, (), None, None, True, 10, {INC: (1, 3)}, True, 50),
-        [69, 7, [], None, None, True, 10, {INC: [1, 3]}, True, 50, False],
+        [69, 7, [], None, None, True, 10, {INC: [1, 3]}, True, 50, False, 0],
     ),
-    (p.SendEvent(7, ("a",), b"\x01", None), [70, 7, ["a"], b"\x01", None]),
+    (p.SendEvent(7, ("a",), b"\x01", None), [70, 7, ["a"], b"\x01", None, False]),
     (p.Events(7, ("a",), None, None, 10, 9), [71, 7, ["a"], None, None, 10, 9]),
     (p.Status(7), [72, 7]),
     (p.GcExplain(7, ("a",)), [73, 7, ["a"]]),
@@ -73,10 +73,10 @@ PINNED: list[tuple[p.Message, list[Any]]] = [
     (p.Chunk(7, b"d"), [106, 7, b"d"]),
     (
         fm.Follow(7, 2, ("a.#",), 10, ("b",), True, False, True, {INC: (1, 3)}, True, 50),
-        [107, 7, 2, ["a.#"], 10, ["b"], True, False, True, {INC: [1, 3]}, True, 50],
+        [107, 7, 2, ["a.#"], 10, ["b"], True, False, True, {INC: [1, 3]}, True, 50, 0],
     ),
     (fm.Changes(7, ("a.#",), 50, 10, b"p"), [108, 7, ["a.#"], 50, 10, b"p"]),
-    (tm.TrustGet(7, b"h"), [109, 7, b"h"]),
+    (tm.TrustGet(7, b"h"), [109, 7, b"h", 0]),
     (tm.TrustPut(7, (msgspec.Raw(b"\x05"),)), [110, 7, [5]]),
     (tm.Joins(7), [111, 7]),
     (tm.Admit(7, 3, b"w"), [112, 7, 3, b"w"]),
@@ -106,7 +106,7 @@ def test_no_message_was_forgotten() -> None:
 def test_rows_carry_bodies_as_they_were_written() -> None:
     body = Body(("a", 1), 65536, 0, msgspec.Raw(b"\x01"), "me")
     row = p.Row((p.Sib(INC, 3, body),), 1, p.CONFLICT, b"\x02", None)
-    plain = [[[INC, 3, [["a", 1], 65536, 0, 1, "me", None, None, None, None]]], 1, 1, b"\x02", None]
+    plain = [[[INC, 3, [["a", 1], 65536, 0, 1, "me", None, None, None, None, False]]], 1, 1, b"\x02", None]
     for message, fields in ((p.Rows(7, (row,)), [100, 7, [plain], 0]), (p.Got(7, row), [96, 7, plain])):
         payload = _payload(message)
         assert msgpack.unpackb(payload) == fields
