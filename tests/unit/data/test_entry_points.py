@@ -42,7 +42,7 @@ def test_each_kind_has_an_extra_and_all_has_them_all(project: dict[str, Any]):
 def test_an_entry_point_is_named_as_its_folder(project: dict[str, Any]):
     for group in (AGENTS, COMMANDS, DEMOS, PAGES):
         for name, value in project["entry-points"][group].items():
-            assert name in {"agent", "plan", "restore", *value.partition(":")[0].split(".")}, (group, name)
+            assert name in {"agent", "house", "plan", "restore", *value.partition(":")[0].split(".")}, (group, name)
 
 
 def test_our_own_load(project: dict[str, Any]):

@@ -8,6 +8,7 @@ import anyio
 import pytest
 
 from kvagents.framework.tree.grants import CHECK_S
+from kvnode.client import Client
 from kvnode.core.path import Path
 from tests.support.virtual_node import anyio_backend
 from tests.unit.kvagents.framework.driving.test_drive import ERROR, PUMP, Pump, running, tree
@@ -42,16 +43,18 @@ async def test_an_error_right_after_the_start_outlasts_the_time_to_count_as_work
 
 
 @pytest.mark.anyio
-async def test_a_refused_read_back_is_written_when_the_rights_change():
+async def test_a_refused_read_back_is_written_when_the_rights_change(monkeypatch):
     kv, pump = tree({"agent.pump.t": PUMP, "set": "on"}), Pump()
-    kv.user, kv.trust = "pump", AsyncMock()
-    kv.trust.get.return_value = Mock(value=lambda *_: {})
-    kv.trust.update.return_value = b"before"
+    trust = AsyncMock()
+    monkeypatch.setattr(Client, "user", "pump")
+    monkeypatch.setattr(Client, "trust", trust)
+    trust.get.return_value = Mock(value=lambda *_: {})
+    trust.update.return_value = b"before"
     kv.refuses.add(Path(("is",)))
     async with running(kv, pump):
         assert kv.at(ERROR)["resolved"] is None
         kv.refuses.clear()
-        kv.trust.update.return_value = b"after"
+        trust.update.return_value = b"after"
         await anyio.sleep(2 * CHECK_S)
         assert (pump.done, kv.at("is")) == ([1], "on")
         assert kv.at(ERROR)["resolved"] is not None
