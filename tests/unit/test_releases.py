@@ -192,6 +192,10 @@ def test_what_clients_and_nodes_said_means_the_same(version: str) -> None:
 REVIEWED = {
     ("Batch", "ops", "ttl_ms"): "a feature of the node's hello: refused",
     ("Batch", "ops", "if_changed"): "harmless: the value is written though it is the same",
+    ("Batch", "lazy"): "harmless: the write is at the level memory, and so is stored sooner",
+    ("Batch", "quiet"): "harmless: an answer comes that nobody waits for",
+    ("SendEvent", "quiet"): "harmless: an answer comes that nobody waits for",
+    ("Watch", "batch_ms"): "harmless: changes come at once",
     ("Events", "back_ms"): "harmless: only new events come, as before",
     ("Tree", "keys"): "harmless: values come that nobody asked for",
     ("Watch", "keys"): "harmless: values come that nobody asked for",

@@ -38,6 +38,7 @@ _LIMITS: Final = {
     "limits.max_value_bytes": "Maximum value size in bytes (default 1048576).",
     "limits.max_batch_changes": "Maximum changes per batch (default 10000).",
     "limits.max_skew_ms": "Timestamps further ahead than this do not advance the clock (default 60000).",
+    "limits.max_lazy_ms": "Readings are on disk within this time (default 30000).",
     "limits.max_connections": "Maximum open connections (default 1024).",
     "limits.max_history_bytes": "Maximum history size in bytes (default 1073741824).",
 }

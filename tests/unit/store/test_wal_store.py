@@ -18,7 +18,7 @@ from random import Random
 from sqlite3 import Connection, connect
 
 import pytest
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from kvnode.core.effects import Persist
@@ -403,16 +403,19 @@ def test_a_damaged_commit_with_sound_ones_behind_it_is_a_doubt(killed: Path) -> 
 
 
 @given(st.integers(0, 1), st.integers(0, 1 << 30), st.integers(0, 7))
+@example(number=1, at=262144, bit=0)
 def test_a_bit_anywhere(master: Path, number: int, at: int, bit: int) -> None:
     """What is left is an earlier state, or there is a doubt."""
     with tempfile.TemporaryDirectory() as name:
         bent = copied(master, Path(name) / "bent")
         log = log_of(bent, number)
         data = bytearray(log.read_bytes())
-        data[at % frames(log)[-1][1]] ^= 1 << bit
+        at %= frames(log)[-1][1]
+        is_padding = not any(start <= at < end for start, end in frames(log))
+        data[at] ^= 1 << bit
         log.write_bytes(data)
         found = held(bent)
-        assert found.doubts or found == change(29)
+        assert found.doubts or found == change(30 if is_padding else 29)
         assert check(str(bent / FILE_NAME)).is_sound == (not found.doubts)
 
 

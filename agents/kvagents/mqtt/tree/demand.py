@@ -8,9 +8,15 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
-from .paths import EXACT, STATUSES, TYPED
+from kvnode.data.about import ABOUT
+from kvnode.data.sources import SOURCES
 
-ALWAYS: Final = (f"{EXACT}.#", "@.mqtt.#", "@.sources.#", "@.about.#")
+from .large import PARTS
+from .paths import EXACT, STATUSES, TYPED
+from .presence import BROKERS, WILLS
+from .view import RETAINED
+
+ALWAYS: Final = tuple(f"{top}.#" for top in (EXACT, BROKERS, PARTS, RETAINED, WILLS, SOURCES, ABOUT))
 EVERYTHING: Final = "#"
 _FIRST_LEVELS: Final = frozenset({"#", "+", STATUSES, TYPED.rstrip("/")})
 
