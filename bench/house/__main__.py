@@ -79,7 +79,7 @@ def _comparison(figures: Mapping[str, Figures]) -> str:
         reference = read(figures[REFERENCE]) if REFERENCE in figures else None
         cells = [_cell(read(one), None if name == REFERENCE else reference) for name, one in figures.items()]
         rows.append((title, *cells))
-    return table(("measure", *figures), rows)
+    return table(("the house", *figures), rows)
 
 
 def _cell(value: float | None, reference: float | None) -> str:

@@ -69,6 +69,13 @@ def test_what_is_stated_of_kvnode_was_measured(pattern: str) -> None:
     assert value(stated) == rounded(value(MEASURED[STATED[pattern]]["kvnode"]))
 
 
+def test_the_house_is_that_of_the_results() -> None:
+    measured = rows(RESULTS.replace("memory (PSS)", "memory"), "the house")
+    for row, cells in rows(PERFORMANCE, "the house").items():
+        for cell, system in zip(cells.values(), ("kvnode", "compact", "home-assistant"), strict=True):
+            assert value(cell) == rounded(value(measured[row][system])), (row, system)
+
+
 def test_the_figures_of_the_readme_are_on_the_page() -> None:
     stated = re.findall(rf"({NUMBER}) (?:ms|s|bytes|single writes)\b", " ".join(README.split()))
     assert stated
