@@ -109,7 +109,7 @@ def test_the_demo_house_works_on_every_page(chromium):
                 english |= {text for text in shown if GERMAN.get(text, text) != text}
                 if address in ("", "energy", "rules", "heat"):
                     german.check(f"german-{address or 'rooms'}")
-        assert english - NAMES == set()
+        assert english - NAMES - {"driving"} == set()  # the log of an agent stays English
 
 
 def test_a_user_logs_in_and_gets_only_the_controls_they_may_use(tab, node):
