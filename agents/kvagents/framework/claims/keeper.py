@@ -20,7 +20,6 @@ from kvagents.framework.claims.claim import WRITE_TIMEOUT_S, Claim, Claimant, Te
 from kvagents.framework.tree.kv import Kv, WatchItem
 from kvnode.client import ABSENT, AckTimeout, CasFailed, Change, Expect, KvError, NotFound, Reading
 from kvnode.core.path import Path
-from kvnode.core.ticks import name_of
 from kvnode.data.clock import SYSTEM
 
 log = logging.getLogger(__name__)
@@ -240,7 +239,7 @@ class Keeper:
         If even that misleads, the claim changes hands once, because only the first read counts.
         """
         node = getattr(self._kv, "node", "")
-        claims = (Claim.from_value(one.value) for one in reading.siblings if name_of(one.dot.inc) == node)
+        claims = (Claim.from_value(one.value) for one in reading.siblings if one.node == node)
         return [claim for claim in claims if claim is not None and self._process.ran_before_boot(claim)]
 
     async def _write(self) -> None:
