@@ -113,6 +113,8 @@ def test_a_simulated_house_is_changed_exported_and_renamed(root: Path) -> None:
     file = Path(shutil.copy(FIXTURE / "house.yaml", house))
     with machine.up(house, "--simulate"):
         machine.until("home.hall.motion", "false")
+        # The replay below needs this first value, and series records nothing from before its own start.
+        wait_for(lambda: "home.hall.motion" in machine.kv("series", "list", code=None), "the first record")
         machine.kv("set", "--raw", "home.hall.motion", "true")
         machine.until("home.hall.lamp", "true")
         machine.kv("export", root / "copy")

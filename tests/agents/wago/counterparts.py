@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from typing import Any
 
 import anyio
-from anyio.abc import ByteStream, TaskGroup
+from anyio.abc import ByteStream, TaskGroup, TaskStatus
 from anyio.from_thread import BlockingPortal, start_blocking_portal
 from anyio.streams.stapled import StapledObjectStream
 
@@ -27,11 +27,17 @@ class Listening:
         self.host = f"127.0.0.1:{self._port}"
 
     def start(self) -> None:
-        self._task, self._port = self._portal.start_task(self._server.listen, "127.0.0.1", self._port)
+        self._task, (self._scope, self._port) = self._portal.start_task(self._listen)
 
     def stop(self) -> None:
-        self._task.cancel()
-        self._portal.call(anyio.wait_all_tasks_blocked)
+        """Returns when the port is closed."""
+        self._portal.call(self._scope.cancel)
+        self._task.result()
+
+    async def _listen(self, *, task_status: TaskStatus[tuple[anyio.CancelScope, int]]) -> None:
+        async with anyio.create_task_group() as tasks:
+            port = await tasks.start(self._server.listen, "127.0.0.1", self._port)
+            task_status.started((tasks.cancel_scope, port))
 
     def set(self, bit: Bit, level: bool) -> None:
         self._portal.call(self._server.set, bit, level)
