@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import gc
 import os
 import signal
 import sys
 from typing import Final
 
 _FILES: Final = ("stdin", "stdout", "stderr")
+_ATOMIC_BYTES: Final = 4096
+"""A pipe takes this much whole or not at all."""
 
 
 def run() -> None:
@@ -19,14 +22,33 @@ def run() -> None:
     heeded = signal.getsignal(signal.SIGINT) is signal.default_int_handler
     if heeded:
         signal.signal(signal.SIGINT, signal.SIG_DFL)
+    gc.disable()  # imports make hardly any garbage
+    if sys.argv[1:2] == ["get"] and _got_quickly():
+        os._exit(0)
     from kvnode.cli.main import main
 
+    gc.freeze()
+    gc.enable()
     if heeded:
         signal.signal(signal.SIGINT, signal.default_int_handler)
     code = main()
     if heeded:
         signal.signal(signal.SIGINT, signal.SIG_DFL)
+    gc.freeze()  # or Python would search all modules for garbage before it ends
     sys.exit(code)
+
+
+def _got_quickly() -> bool:
+    """Answer the plainest form of ``kv get``. If the output fails, the full command reports that."""
+    from kvnode.cli.quick_get import quick_get
+
+    if sys.stdout is None or (text := quick_get(sys.argv[2:])) is None:
+        return False
+    data = f"{text}\n".encode(sys.stdout.encoding, sys.stdout.errors or "strict")
+    try:
+        return len(data) <= _ATOMIC_BYTES and os.write(1, data) == len(data)
+    except OSError:
+        return False
 
 
 def _open_standard_files() -> None:

@@ -9,7 +9,6 @@ from pathlib import Path
 from typing import Final
 
 from kvnode.data.host_port import split_host
-from kvnode.service.whereabouts import sudo
 
 from .errors import CliError, Exit, usage
 
@@ -83,6 +82,8 @@ def _answers(address: str) -> bool:
 
 def _other_user_hint(path: Path) -> str:
     """Suggest a command for a node that runs as another user, with a private socket and no loopback port."""
+    from kvnode.service.whereabouts import sudo
+
     where = _listens_at(path.stem)
     other = f"kv --node {where}" if where else "kv --node with the address that it listens on"
     return f"the node {path.stem} runs as another user; use {other}, or {sudo()}"

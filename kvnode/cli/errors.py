@@ -6,13 +6,14 @@ import contextlib
 import sys
 from collections.abc import Sequence
 from enum import IntEnum
-from typing import Final
-
-import asyncclick as click
+from typing import TYPE_CHECKING, Final
 
 from kvnode.service.errors import ServiceError
 
 from .text import printable
+
+if TYPE_CHECKING:
+    import asyncclick as click
 
 
 class Exit(IntEnum):
@@ -101,6 +102,8 @@ def explain(exc: BaseException) -> tuple[Exit, str]:
 
 
 def _explain(exc: BaseException) -> tuple[Exit, str]:
+    import asyncclick as click  # the shortcut of kv get does without it
+
     if isinstance(exc, CliError):
         return exc.exit, str(exc)
     if isinstance(exc, ServiceError):
@@ -126,7 +129,7 @@ def _explain(exc: BaseException) -> tuple[Exit, str]:
 
 def _chosen(exc: click.ClickException) -> Exit:
     """Return the exit code chosen by a plug-in's exception type. click's default of 1 does not count."""
-    if exc.exit_code == click.ClickException.exit_code:
+    if exc.exit_code == 1:
         return Exit.USAGE
     return next((code for code in Exit if code == exc.exit_code), Exit.FAILED)
 

@@ -12,54 +12,59 @@
 :mod:`kvnode.client.sync` is the same for programs without an event loop.
 """
 
-from kvnode.data.outcomes import Outcome, Result
-from kvnode.data.quality import Verdict
-from kvnode.data.sources import Quality
-from kvnode.transport.address import DEFAULT_PORT, Address, AddressError, parse_address
+from importlib import import_module
+from importlib.util import find_spec
+from typing import TYPE_CHECKING, Any, Final
 
-from . import errors
-from .api import Client, connect
-from .arguments import Expect
-from .changes import ChangesStream
-from .children import Child
-from .errors import (
-    AckTimeout,
-    CasFailed,
-    Closed,
-    KvError,
-    NotFound,
-    ProtocolError,
-    Refused,
-    StoreUnavailable,
-    Unavailable,
-)
-from .follow import FollowItem, FollowStream
-from .history import History, Recorded
-from .holds import Hold
-from .items import (
-    ABSENT,
-    MISSING,
-    OMITTED,
-    Absent,
-    Change,
-    Del,
-    EventItem,
-    EventsLost,
-    Gap,
-    Omitted,
-    Put,
-    Reading,
-    Sibling,
-    Undecodable,
-    Unrecorded,
-    Uptodate,
-    Written,
-)
-from .mirror import LiveMirror, Unfit, Update
-from .options import Options
-from .points import PointState
-from .resume import Item
-from .streams import BackupStream, DumpRow, DumpStream, EventStream, TreeStream, WatchStream
+if TYPE_CHECKING:
+    from kvnode.data.outcomes import Outcome, Result
+    from kvnode.data.quality import Verdict
+    from kvnode.data.sources import Quality
+    from kvnode.transport.address import DEFAULT_PORT, Address, AddressError, parse_address
+
+    from . import errors
+    from .api import Client, connect
+    from .arguments import Expect
+    from .changes import ChangesStream
+    from .children import Child
+    from .errors import (
+        AckTimeout,
+        CasFailed,
+        Closed,
+        KvError,
+        NotFound,
+        ProtocolError,
+        Refused,
+        StoreUnavailable,
+        Unavailable,
+    )
+    from .follow import FollowItem, FollowStream
+    from .history import History, Recorded
+    from .holds import Hold
+    from .items import (
+        ABSENT,
+        MISSING,
+        OMITTED,
+        Absent,
+        Change,
+        Del,
+        EventItem,
+        EventsLost,
+        Gap,
+        Omitted,
+        Put,
+        Reading,
+        Sibling,
+        Undecodable,
+        Unrecorded,
+        Uptodate,
+        Written,
+    )
+    from .mirror import LiveMirror, Unfit, Update
+    from .options import Options
+    from .points import PointState
+    from .resume import Item
+    from .streams import BackupStream, DumpRow, DumpStream, EventStream, TreeStream, WatchStream
 
 __all__ = [
     "ABSENT",
@@ -120,3 +125,40 @@ __all__ = [
     "errors",
     "parse_address",
 ]
+
+_PUBLIC: Final = {
+    "kvnode.data.outcomes": "Outcome Result",
+    "kvnode.data.quality": "Verdict",
+    "kvnode.data.sources": "Quality",
+    "kvnode.transport.address": "DEFAULT_PORT Address AddressError parse_address",
+    ".api": "Client connect",
+    ".arguments": "Expect",
+    ".changes": "ChangesStream",
+    ".children": "Child",
+    ".errors": "AckTimeout CasFailed Closed KvError NotFound ProtocolError Refused StoreUnavailable Unavailable",
+    ".follow": "FollowItem FollowStream",
+    ".history": "History Recorded",
+    ".holds": "Hold",
+    ".items": "ABSENT MISSING OMITTED Absent Change Del EventItem EventsLost "
+    "Gap Omitted Put Reading Sibling Undecodable Unrecorded Uptodate Written",
+    ".mirror": "LiveMirror Unfit Update",
+    ".options": "Options",
+    ".points": "PointState",
+    ".resume": "Item",
+    ".streams": "BackupStream DumpRow DumpStream EventStream TreeStream WatchStream",
+}
+"""The names by module. They are imported on first use, because ``kv get`` must start quickly."""
+
+if not TYPE_CHECKING:
+
+    def __getattr__(name: str) -> Any:
+        for module, names in _PUBLIC.items():
+            if name in names.split():
+                globals()[name] = getattr(import_module(module, __name__), name)
+                return globals()[name]
+        if not name.startswith("_") and find_spec(f"{__name__}.{name}") is not None:
+            return import_module(f"{__name__}.{name}")
+        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+
+    def __dir__() -> list[str]:
+        return sorted({*globals(), *__all__})

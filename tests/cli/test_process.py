@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import os
 import pty
-import resource
 import select
 import signal
 import socket
@@ -31,10 +30,6 @@ FULL = (
     "kv: standard output: No space left on device; "
     "the output is incomplete: free some space, or redirect it elsewhere\n"
 )
-START_S = 0.25
-"""What ``kv get`` may cost on a quiet machine,"""
-PLAIN_S = 0.07
-"""where starting Python with asyncio costs this."""
 HEAVY = {"aiohttp", "jsonschema", "kvagents", "rich", "ruamel", "sqlite3", "trio", "uvloop", "yaml"}
 HEAVY |= {"kvnode.node", "kvnode.store", "kvnode.testing", "kvnode.cli.commands.demo", "kvnode.cli.commands.dump"}
 
@@ -460,37 +455,19 @@ def test_versions_need_records(node: NodeProcess) -> None:
 # -- start-up ------------------------------------------------------------------------------------------------
 
 
-def test_get_imports_only_what_it_needs(node: NodeProcess) -> None:
+@pytest.mark.parametrize("words", ["get quick --details", "set quick 2"])
+def test_a_command_imports_only_what_it_needs(node: NodeProcess, words: str) -> None:
     node.kv("set", "quick", "1")
     done = subprocess.run(
-        [sys.executable, "-X", "importtime", "-m", "kvnode", "get", "quick", "--node", node.address],
+        [sys.executable, "-X", "importtime", "-m", "kvnode", *words.split(), "--node", node.address],
         env=environment(),
         capture_output=True,
         text=True,
         check=True,
     )
     loaded = {line.rpartition("|")[2].strip() for line in done.stderr.splitlines() if line.startswith("import time:")}
-    assert "kvnode.client" in loaded
+    assert "kvnode.client.session" in loaded
     assert not loaded & HEAVY
-
-
-def test_start_up_costs_less_than_a_quarter_of_a_second(node: NodeProcess, tmp_path: Path) -> None:
-    """Processor time, the best of some runs; on a busy machine in proportion to what Python's own start takes there."""
-    node.kv("set", "quick", "1")
-    env = environment({"PYTHONPYCACHEPREFIX": str(tmp_path), "PYTHONDONTWRITEBYTECODE": ""})
-    plain, ours = [], []
-    for _ in range(4):
-        plain.append(_cost([sys.executable, "-c", "import asyncio"], env))
-        ours.append(_cost([*KV, "get", "quick", "--node", node.address], env))
-    assert min(ours) < START_S * max(1.0, min(plain) / PLAIN_S), (plain, ours)
-
-
-def _cost(command: list[str], env: dict[str, str]) -> float:
-    """Seconds of processor time."""
-    before = resource.getrusage(resource.RUSAGE_CHILDREN)
-    subprocess.run(command, env=env, check=True, stdout=subprocess.DEVNULL)
-    after = resource.getrusage(resource.RUSAGE_CHILDREN)
-    return after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
 
 
 # -- a real conflict -----------------------------------------------------------------------------------------

@@ -1,0 +1,109 @@
+"""A shortcut for ``kv get PATH``, which scripts call in loops: it needs no event loop and no option parser.
+
+Importing those takes longer than all the rest. The shortcut only prints a trustworthy value from a node on this
+machine. In any other case it prints nothing, and the full command runs and explains.
+"""
+
+from __future__ import annotations
+
+import socket
+from collections.abc import Sequence
+from datetime import UTC, datetime
+from itertools import count
+from typing import Any, Final, TypeVar
+
+import msgspec
+
+from kvnode.client.items import Reading, Undecodable, reading_of
+from kvnode.codec.client_messages import PROTOCOL_MAX, PROTOCOL_MIN, ClientHello, Get, Got, Message, ServerHello
+from kvnode.codec.framing import FrameDecoder, frame
+from kvnode.core.path import Path
+from kvnode.data.points import Points
+from kvnode.data.value_text import to_data
+from kvnode.transport.address import parse_address
+
+from .address import node_address
+from .errors import CliError
+from .key_files import own_folder
+from .render import Output, full_value, json_line
+from .text import printable
+
+PATIENCE_S: Final = 0.5
+"""A node that is slower is left to the full command, with its own timeout."""
+_OPTIONS: Final = ("--node", "--format")
+_FORMATS: Final = ("human", "json")
+_Answer = TypeVar("_Answer", ServerHello, Got)
+
+
+def quick_get(arguments: Sequence[str]) -> str | None:
+    """Return the output of ``kv get`` with these arguments, or None if that takes the full command."""
+    words, options = [], {}
+    rest = iter(arguments)
+    for word in rest:
+        name, is_joined, value = word.partition("=")
+        if name in _OPTIONS:
+            options[name] = value if is_joined else next(rest, "")
+        else:
+            words.append(word)
+    format = options.get("--format", "human")
+    is_plain = len(words) == 1 and words[0].isascii() and not words[0].startswith("-")
+    if not is_plain or format not in _FORMATS or "" in options.values():
+        return None
+    try:
+        reading = _trusted(node_address(options.get("--node")), Path.parse(words[0]))
+        if reading is None or isinstance(reading.value, Undecodable):
+            return None
+        return _text(reading.value, Output(format))
+    except (CliError, OSError, ValueError, msgspec.MsgspecError):
+        return None
+
+
+def _text(value: Any, out: Output) -> str:
+    if not out.human:
+        return json_line(to_data(value))
+    text = full_value(value, terminal=out.terminal)
+    return printable(text, multiline=True) if out.terminal else text
+
+
+def _trusted(node: str, path: Path) -> Reading | None:
+    """Read a value from a local node, if it exists and is fresh. Raises OSError, ValueError or MsgspecError."""
+    address = parse_address(node)
+    target: str | tuple[bytes, int]
+    if address.kind == "unix":
+        family, target = socket.AF_UNIX, address.path
+    elif address.kind == "tcp" and address.is_loopback and not (own_folder() / "key.pem").exists():
+        family = socket.AF_INET6 if ":" in address.host else socket.AF_INET
+        target = address.host.encode(), address.port  # a text would load the IDNA codec
+    else:
+        return None
+    with socket.socket(family) as connection:
+        connection.settimeout(PATIENCE_S)
+        connection.connect(target)
+        hello = _ask(connection, ClientHello(PROTOCOL_MIN, PROTOCOL_MAX, "kvnode-python", "kv"), ServerHello)
+        if hello.protocol != PROTOCOL_MAX:
+            return None
+        points, numbers = Points(), count(1)
+
+        def get(entry: Path) -> Reading | None:
+            row = _ask(connection, Get(next(numbers), entry.key), Got).row
+            return None if row is None else reading_of(row)
+
+        needs = () if path[:1] == ("@",) else points.needs(path)
+        for entry, is_subtree in needs:
+            if is_subtree:
+                return None
+            if (found := get(entry)) is not None:
+                points.take(entry, found.value)
+        reading = get(path)
+    if reading is None or reading.expired or not points.judge(path, reading, datetime.now(UTC)).is_fresh:
+        return None
+    return reading
+
+
+def _ask(connection: socket.socket, request: Message, answer: type[_Answer]) -> _Answer:
+    connection.sendall(frame(msgspec.msgpack.encode(request)))
+    decoder = FrameDecoder()
+    while data := connection.recv(1 << 16):
+        for payload in decoder.feed(data):
+            return msgspec.msgpack.decode(payload, type=answer)
+    raise ConnectionResetError
