@@ -11,7 +11,7 @@ from typing import Any, Final
 from kvhouse.compiling import Host, House
 from kvhouse.errors import Invalid
 from kvhouse.grants import SERVER_USERS, user_of
-from kvhouse.options import words_of
+from kvhouse.options import FILES, words_of
 from kvnode.cli.address import SERVICE_DIR
 from kvnode.cli.errors import usage
 from kvnode.client import Address, AddressError, parse_address
@@ -28,8 +28,6 @@ MOUNTED: Final = FilePath("/run/kvnode-socket")
 SOCKET: Final = "node.sock"
 SOCKETS: Final = "sockets"
 _BROKER_LISTENERS: Final = ("listen", "tls-listen", "websocket", "tls-websocket")
-_FILES: Final = ("certfile", "keyfile", "cafile", "users", "programs")
-"""Options that name files, relative to the folder of the house."""
 
 
 def choose_host(house: House, name: str | None) -> Host:
@@ -160,7 +158,7 @@ def lineup(
 
 def _options(item: Any, folder: FilePath) -> dict[str, Any]:
     given = {key.replace("_", "-"): value for key, value in ((item and item.value) or {}).items()}
-    return given | {key: folder.absolute() / str(given[key]) for key in _FILES if given.get(key)}
+    return given | {key: folder.absolute() / str(given[key]) for key in FILES if given.get(key)}
 
 
 def _url(address: Address, *, has_certificate: bool) -> str:

@@ -21,6 +21,8 @@ _COMMANDS: Final = {
 }
 _MANAGED: Final = frozenset({"name", "data", "node", "socket", "config", "show-config", "format", "timeout"})
 """``kv up`` chooses these."""
+FILES: Final = ("certfile", "keyfile", "cafile", "users", "acl", "programs")
+"""Options that name files. They are relative to the folder of the house, and need exist only on their own host."""
 
 
 def words_of(options: Mapping[str, Any]) -> list[str]:
@@ -79,7 +81,7 @@ def _check_agent(root: Path, item: Item) -> list[str]:
             problems.append(item.place_of(key).says("this is the same on all hosts; put it under agents"))
         elif _flag(key) not in local:
             problems.append(item.place_of(key).says(_unknown(key, local)))
-        elif key in options:
+        elif key in options and key not in FILES:
             try:
                 options[key].read(",".join(map(str, value)) if isinstance(value, list) else str(value))
             except ValueError as error:

@@ -45,6 +45,11 @@ def test_format_1_compiles_as_it_did_however_it_is_saved(data: bytes, tmp_path: 
     assert entries == json.loads((FIXTURE / "entries.json").read_text(encoding="utf-8"))
 
 
+def test_the_files_of_a_host_are_not_looked_for_in_the_working_folder() -> None:
+    house = "hosts: {attic: {job: {programs: my-programs}}}\nagents: {job.house.greet: {program: greet}}"
+    assert checked(house).warnings == []
+
+
 @pytest.mark.parametrize(
     ("old", "new", "message"),
     [
