@@ -9,6 +9,7 @@ from kvagents.energy.battery.agent import Battery
 from kvagents.energy.battery.config import Pack
 from kvagents.energy.battery.monitor import Monitor, Readings, power_limits
 from kvagents.framework.control import Image, Sample
+from kvagents.framework.planning.uses import READS, survey
 from kvnode.core.path import Path
 from tests.agents.energy.home import NOW, open_home, steady_plant
 
@@ -150,3 +151,9 @@ async def test_a_typo_opens_the_relay():
         home.world.kv.put("agent.battery.home", ENTRY | {"cels": 16})
         await anyio.sleep(16)
         assert not home.plant.is_connected
+
+
+def test_a_house_can_find_the_sensors_that_it_must_grant():
+    uses = survey({Path.parse("agent.battery.home"): ENTRY}).uses
+    read = {str(use.target) for use in uses if use.mode == READS}
+    assert {"home.pack.current", "home.pack.cell.1", "home.pack.cell.16", "home.pack.temperature.1"} <= read
