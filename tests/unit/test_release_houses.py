@@ -3,22 +3,41 @@
 from __future__ import annotations
 
 import json
+import shutil
 import tempfile
 from collections.abc import Iterator
 from contextlib import closing
+from datetime import UTC
 from pathlib import Path as FilePath
 from typing import Any
 
+import msgspec
 import pytest
 
+from kvagents.energy.battery.config import Pack
+from kvagents.energy.battery.monitor import Monitor
+from kvagents.energy.ems.tables import TABLES
+from kvagents.framework.control import Gains, Pid
+from kvagents.framework.planning.config import Config
+from kvagents.framework.planning.uses import survey
+from kvagents.framework.toolbox.spool import Spool
+from kvagents.job.record import Record
 from kvagents.mqtt.io.session_file import SessionFile
+from kvagents.notify.agent import Notify
+from kvagents.notify.outbox import Outbox
 from kvagents.rules.state import State
+from kvagents.satellite.simulated import THERMOMETER_PIN, SimulatedBoard
+from kvagents.series.remote import Sample
 from kvagents.series.store import Store
+from kvagents.web.remembered import Remembered
 from kvhouse import archive
 from kvnode.cli.commands.dump import dump_row
 from kvnode.core.path import Path
+from kvnode.data.clock import Clock
 from kvnode.data.holds import Decision, SafetyHold
 from kvnode.data.value_text import parse_json
+from kvnode.security.identity import Identity
+from kvnode.security.rights import rights_of
 from kvnode.store.wal_store import WalStore
 from tests.fixtures.releases.make_house import Host, make_house
 from tests.support.releases import RELEASES, VERSIONS
@@ -76,11 +95,61 @@ def test_series_and_sessions_are_whole(restored: FilePath) -> None:
     assert [client for client, _, _ in SessionFile(restored / "agents/mqtt").load()] == ["tablet"]
 
 
+def test_the_queue_for_a_database_is_whole(restored: FilePath) -> None:
+    (folder,) = (restored / "agents/series-house/queues").iterdir()
+    records = Spool(folder, max_bytes=1 << 20).first(100)
+    assert {msgspec.msgpack.decode(record, type=Sample).value for record in records} == {20.5, 21.25}
+
+
+def test_keys_and_rights_stay_valid(restored: FilePath) -> None:
+    node = Identity.load(restored / "node")
+    assert node.trust.whose(node.key.public) == ("node", "attic")
+    rights = rights_of(node.trust, "gpio-house")
+    assert [rights.reads(P(path)) for path in ("home.lamp", "home.temp")] == [True, False]
+
+
+def test_a_browser_stays_logged_in(recorded: FilePath, restored: FilePath) -> None:
+    before_it_expires = Clock(lambda: 0.0)
+    user, token = Remembered(restored / "agents/web", before_it_expires).find((recorded / "cookie").read_text())
+    assert (restored / "config/admin/login-link").read_text().strip().endswith(f"#login={user}:{token}")
+
+
+def test_configuration_and_boards_keep_their_meaning(restored: FilePath) -> None:
+    found = survey(values_in(restored / "node"))
+    assert found.problems == []
+    assert P("web.board.home") in {use.entry for use in found.touching(P("home.temp"))}
+
+
+def test_jobs_and_notifications_continue(restored: FilePath) -> None:
+    values = values_in(restored / "node")
+    job = Record.from_value(values[P("@.jobs.house.greet")])
+    assert (job.runs, job.last.stdout.strip()) == (1, "Hello")
+    root = P("agent.notify.house")
+    (channel,) = Notify().plan(Config(root, {root / "phone": values[root / "phone"]})).bindings.values()
+    ledger = Outbox(channel, values[P("@.notify.house.phone")]).ledger
+    assert "Washing done" in [message.text for message in ledger.queue]
+
+
+def test_controllers_continue_with_their_accounts_and_states(restored: FilePath) -> None:
+    values = values_in(restored / "node")
+    top = P("home.energy") / TABLES["days"].below
+    days = TABLES["days"].rows({path[len(top) :]: value for path, value in values.items() if path.is_below(top)}, UTC)
+    assert sum(day["kwh"] for day in days if day["account"] == "import") > 0
+    assert Pid(Gains(kp=20, ki=0.1), low=0, high=100).restore(values[P("pid.house.bath.saved")])
+    saved = values[P("home.battery.saved")] | {"soc": 80.0}
+    assert Monitor(Pack(P("at"), P("sensors"), 1, 200, 100, 100), saved, saved["time"].timestamp()).soc == 80.0
+
+
 @pytest.mark.proof
 @pytest.mark.timeout(400)
 def test_the_restored_host_runs_its_house_unchanged(recorded: FilePath, host: Host) -> None:
     host.kv("restore", recorded / "host.tar.gz")
-    with host.up(recorded / "house", "--free-ports"):
-        assert host.kv("plan", recorded / "house") == "no changes\n"
+    house = shutil.copytree(recorded / "house", host.root / "house")
+    board = SimulatedBoard(host.root / "flash", host.root / "ttySIM")
+    shutil.unpack_archive(recorded / "flash.zip", board.folder)
+    board[THERMOMETER_PIN] = 50  # in half degrees
+    with board, host.up(house, "--free-ports"):
+        assert host.kv("plan", house) == "no changes\n"
         assert "home.valve" in host.kv("holds", shows="safety")
         assert "20.5" in host.kv("series", "query", "home.temp", "--since", "2020-01-01", shows="21.25")
+        host.kv("get", "home.shed.temp", shows="25")
