@@ -33,7 +33,8 @@ WAIT_S: Final = 40.0
 """Timeout for a command to exit or an expected line to appear."""
 RETRY_S: Final = 0.2
 READS: Final = re.compile(
-    r"^kv (series list|get|list|tree|status|dump|gc|conflicts list|node status|errors|agent status|why|holds)\b"
+    r"^kv (get|list|tree|status|dump|gc|errors|why|holds"
+    r"|series (list|query)|ems plan|conflicts list|(node|agent) status)\b"
 )
 """Commands that are retried: nodes that have just started need a moment to find each other."""
 FOREGROUND: Final = re.compile(

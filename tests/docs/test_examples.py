@@ -46,7 +46,10 @@ def test_nothing_to_type_is_left_out(name: str) -> None:
     assert len([step for step in steps_of(ROOT / name) if step.command and step.terminal != "editor"]) == len(typed)
 
 
-NEEDS = {"docs/agents/dbus.md": pytest.mark.needs("dbus-daemon")}
+MARKS = {
+    "docs/agents/dbus.md": pytest.mark.needs("dbus-daemon"),
+    **{f"docs/agents/{kind}.md": pytest.mark.proof for kind in ("akumuli", "battery", "schedule")},
+}
 
 
 @pytest.fixture
@@ -57,7 +60,7 @@ def home() -> Iterator[Path]:
 
 
 @pytest.mark.integration
-@pytest.mark.parametrize("name", [pytest.param(name, marks=NEEDS.get(name, ())) for name in PAGES])
+@pytest.mark.parametrize("name", [pytest.param(name, marks=MARKS.get(name, ())) for name in PAGES])
 def test_examples(name: str, home: Path) -> None:
     kv = home / ".local/bin/kv"
     kv.parent.mkdir(parents=True)

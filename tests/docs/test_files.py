@@ -92,3 +92,10 @@ def test_entries_have_only_attributes_that_their_agent_knows() -> None:
     assert entries
     unknown = [(name, set(entry) - {"agent"} - attributes_of(entry["agent"])) for name, entry in entries]
     assert [(name, keys) for name, keys in unknown if keys] == []
+
+
+def test_no_page_installs_the_project_from_an_index() -> None:
+    """No index has it. A checkout, a wheel's file and a git URL are fine."""
+    from_index = re.compile(r"(?i)\binstall (-\S+ )*['\"`]?kvnode(\[[\w,]+\]['\"`\s](?!@)|['\"`]|$)", re.MULTILINE)
+    assert from_index.search("pip install 'kvnode[knx]'") is not None
+    assert [name for name, text in PAGES.items() if from_index.search(text)] == []

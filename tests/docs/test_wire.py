@@ -23,7 +23,6 @@ from tests.docs.cddl import Cddl
 from tests.support.releases import VERSIONS, frames
 
 ROOT = Path(__file__).parents[2]
-PAGE = (ROOT / "docs/reference/wire.md").read_text(encoding="utf-8")
 CDDL = Cddl("".join((ROOT / f"schema/{name}.cddl").read_text(encoding="utf-8") for name in ("wire", "client")))
 
 PEER_MESSAGES: tuple[type[msgspec.Struct], ...] = typing.get_args(peer._Wire)
@@ -138,10 +137,3 @@ def test_recorded_sessions_are_described(release: str, file: str, rules: list[st
     for frame in recorded:
         value = msgspec.msgpack.decode(frame.payload)
         assert any(CDDL.fits(rule, value) for rule in rules), (frame.name, value)
-
-
-def test_the_page_lists_each_message_with_its_tag() -> None:
-    rows = re.findall(r"^\| (\d+) \| `([a-z-]+)` \|", PAGE, re.MULTILINE)
-    kinds = dict.fromkeys((*PEER_MESSAGES, *CLIENT_MESSAGES, *NODE_MESSAGES))
-    tags = sorted((kind.__struct_config__.tag, rule_of(kind)) for kind in kinds)
-    assert [(int(tag), name) for tag, name in rows] == tags

@@ -7,7 +7,6 @@ import re
 from pathlib import Path
 
 from kvagents.framework.planning.expression import FUNCTIONS, MAX_CHARS, MAX_NODES
-from kvagents.framework.readings import polling as schedule
 
 ROOT = Path(__file__).parents[2]
 PAGE = (ROOT / "docs" / "how-to" / "write-an-agent.md").read_text()
@@ -25,7 +24,7 @@ def lines(text: str) -> set[str]:
 def test_its_code_is_that_of_the_example() -> None:
     *code, contract = blocks("python")
     sources = [file.read_text() for file in (EXAMPLE / "kvagent_dimmer").glob("*.py")]
-    known = lines("\n".join([*sources, schedule.__doc__ or ""]))  # the loop is tested where it stands
+    known = lines("\n".join(sources))
     assert {line for block in code for line in lines(block)} <= known
     assert lines(*blocks("toml")) <= lines((EXAMPLE / "pyproject.toml").read_text())
     assert "CONTRACT" in contract
