@@ -154,7 +154,7 @@ def test_any_other_rule_is_changed_field_by_field_and_keeps_the_rest(tab, web):
     page.get_by_label("Only if", exact=True).fill("humidity < 35")
     page.get_by_label("Duration").fill("7,5 min")
     button(page.get_by_role("group", name="Then"), "Device").click()
-    page.get_by_role("combobox", name="Device").last.select_option("home.living_room.thermostat.setpoint")
+    page.get_by_role("combobox", name="Device").nth(2).select_option("home.living_room.thermostat.setpoint")
     page.get_by_role("textbox", name="Value").fill("19,5")
     tab.check("editor")
     button(page, "Try on last week").click()
