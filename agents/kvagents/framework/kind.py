@@ -110,6 +110,20 @@ class AgentKind(ABC, Generic[Spec]):
         """Like :meth:`open`, with access to local settings such as secrets. The framework calls this method."""
         return self.open(connection)
 
+    def is_passive(self, spec: Spec) -> bool:
+        """Return True if a binding only reacts to callbacks of its shared connection.
+
+        It then gets no task, which saves most of its memory: :meth:`listen` is called instead of :meth:`run`.
+        """
+        return False
+
+    def listen(self, path: Path, spec: Spec, link: Link) -> Callable[[], None]:
+        """Attach a passive binding to ``link.shared``, and return the function that detaches it.
+
+        It reports its health with ``link.failed`` and ``link.works``, and never calls ``link.up``.
+        """
+        raise NotImplementedError(f"{type(self).__name__} defines is_passive() but not listen()")
+
     @abstractmethod
     async def run(self, path: Path, spec: Spec, link: Link) -> None:
         """Run one binding until cancelled. Raise :class:`Failed` to report an error and be restarted."""

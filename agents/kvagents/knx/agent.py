@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Callable
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from typing import Any, ClassVar
 
@@ -17,7 +17,7 @@ from kvagents.framework.running.machine import Machine
 from kvagents.knx.bus import Connection as BusConnection
 from kvagents.knx.bus import connected
 from kvagents.knx.config import Bus, KnxPoint, TelegramLog, parse_host, plan
-from kvagents.knx.point import serve
+from kvagents.knx.point import listen, serve
 from kvagents.knx.telegrams import keep_log
 from kvnode.core.path import Path
 
@@ -55,6 +55,15 @@ class Knx(AgentKind[KnxPoint | TelegramLog]):
         """Connect to a bus."""
         assert isinstance(connection.spec, Bus)
         return _open(connection.spec, machine)
+
+    def is_passive(self, spec: KnxPoint | TelegramLog) -> bool:
+        """A point that sends nothing but read requests."""
+        return isinstance(spec, KnxPoint) and spec.output is None and not spec.respond
+
+    def listen(self, path: Path, spec: KnxPoint | TelegramLog, link: Link) -> Callable[[], None]:
+        """Write the telegrams of one group address to the tree."""
+        assert isinstance(spec, KnxPoint)
+        return listen(spec, link, link.shared)
 
     async def run(self, path: Path, spec: KnxPoint | TelegramLog, link: Link) -> None:
         """Serve one group address, or keep the log."""

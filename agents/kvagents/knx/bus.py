@@ -8,11 +8,13 @@ from __future__ import annotations
 
 import heapq
 import logging
+import math
 from collections import defaultdict
 from collections.abc import AsyncGenerator, Callable, Mapping
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field
 from enum import IntEnum
+from functools import partial
 from typing import Any, Final
 
 import anyio
@@ -70,6 +72,15 @@ class _Job:
     is_abandoned: bool = field(compare=False, default=False)
 
 
+@dataclass(order=True, slots=True)
+class _Poll:
+    due: float
+    number: int
+    address: int = field(compare=False)
+    again_s: Callable[[Failed | None], float | None] | None = field(compare=False)
+    """None once it has been ended."""
+
+
 class KnxConnection:
     """An open bus, see :func:`connected`."""
 
@@ -80,12 +91,16 @@ class KnxConnection:
         self._jobs: Final[list[_Job]] = []
         self._count = 0
         self._queued = anyio.Event()
+        self._polls: Final[list[_Poll]] = []
+        self._ended_polls = 0
+        self._polls_changed = anyio.Event()
         self.lost: Final = anyio.Event()
 
     @property
     def waiting(self) -> int:
         """The number of queued telegrams."""
-        return len(self._jobs)
+        now = anyio.current_time()
+        return len(self._jobs) + sum(poll.due <= now and poll.again_s is not None for poll in self._polls)
 
     def on(self, address: int | None, hear: Hear) -> Callable[[], None]:
         """Call `hear` for each telegram to a group address, and return a function that unsubscribes.
@@ -93,7 +108,7 @@ class KnxConnection:
         None matches all addresses, and includes telegrams sent from here.
         """
         self._listeners[address].append(hear)
-        return lambda: self._listeners[address].remove(hear)
+        return partial(self._listeners[address].remove, hear)
 
     async def write(self, address: int, payload: Payload) -> None:
         """Send a value; returns when the bus has taken it. Raises :class:`Failed`."""
@@ -106,6 +121,45 @@ class KnxConnection:
     async def read(self, address: int) -> None:
         """Request the value at an address. Any response arrives like other telegrams. Raises :class:`Failed`."""
         await self._send(address, GroupValueRead(), Urgency.READ)
+
+    def keep_reading(self, address: int, again_s: Callable[[Failed | None], float | None]) -> Callable[[], None]:
+        """Request the value at an address soon, and return a function that ends this.
+
+        After each request, `again_s` gets its error or None. It returns the time until the next, or None to stop.
+        """
+        self._count += 1
+        poll = _Poll(anyio.current_time(), self._count, address, again_s)
+        heapq.heappush(self._polls, poll)
+        self._polls_changed.set()
+        return partial(self._end_poll, poll)
+
+    def _end_poll(self, poll: _Poll) -> None:
+        poll.again_s = None
+        self._ended_polls += 1
+        if 2 * self._ended_polls > len(self._polls):
+            self._polls[:] = sorted(one for one in self._polls if one.again_s is not None)
+            self._ended_polls = 0
+
+    async def _poll_all(self) -> None:
+        """Queue one read request at a time, so that thousands of waiting ones take little memory."""
+        while True:
+            due = self._polls[0].due if self._polls else math.inf
+            if due > anyio.current_time():
+                self._polls_changed = anyio.Event()
+                with anyio.CancelScope(deadline=due):
+                    await self._polls_changed.wait()
+                continue
+            poll, error = heapq.heappop(self._polls), None
+            try:
+                if poll.again_s is not None:
+                    await self.read(poll.address)
+            except Lost:
+                raise
+            except Failed as failure:
+                error = failure
+            if poll.again_s is not None and (pause_s := poll.again_s(error)) is not None:
+                poll.due = anyio.current_time() + pause_s
+                heapq.heappush(self._polls, poll)
 
     async def _send(self, address: int, payload: Any, urgency: Urgency) -> None:
         self._count += 1
@@ -123,6 +177,7 @@ class KnxConnection:
         """Send queued telegrams and monitor the gateway. Raises :class:`Lost`."""
         async with anyio.create_task_group() as tasks:
             tasks.start_soon(self._send_all)
+            tasks.start_soon(self._poll_all)
             if self._bus.host is not None:
                 tasks.start_soon(self._check_tunnel)
             await self.lost.wait()

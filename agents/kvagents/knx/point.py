@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Any, Final
 
 import anyio
@@ -29,6 +30,13 @@ async def serve(point: KnxPoint, link: Link, bus: KnxConnection) -> None:
     await _Served(point, link, bus).run()
 
 
+def listen(point: KnxPoint, link: Link, bus: KnxConnection) -> Callable[[], None]:
+    """Serve a group address that has no output and does not respond, and return the function that ends this."""
+    served = _Served(point, link, bus)
+    served.begin()
+    return served.end
+
+
 class _Served:
     def __init__(self, point: KnxPoint, link: Link, bus: KnxConnection) -> None:
         self._point: Final = point
@@ -39,30 +47,42 @@ class _Served:
         """The current value, for answering read requests."""
         self._reported: Payload | None = None
         """The last telegram at the state address."""
-        self._heard = anyio.Event()
-        self._asked = anyio.Event()
+        self._heard: anyio.Event | None = None
+        self._asked: anyio.Event | None = None
+        self._ends: Final[list[Callable[[], None]]] = []
+        self._failed_reads = 0
 
-    async def run(self) -> None:
-        point = self._point
-        ends = [self._bus.on(point.state_address, self._hear)]
+    def begin(self) -> None:
+        """Subscribe to the point's addresses, and have its state read."""
+        point, ends = self._point, self._ends
+        ends.append(self._bus.on(point.state_address, self._hear))
         if point.output is not None or point.siblings:
             ends.append(self._bus.on(point.address, self._hear_command))
         if point.respond:
+            self._asked = anyio.Event()
             ends.append(self._bus.on(point.address, self._hear_question))
             if point.output is not None:
                 ends.append(self._link.subscribe(point.output.src, self._hear_tree, config=point.path))
+        if self._feed is not None and point.read_s is not None:
+            ends.append(self._bus.keep_reading(point.state_address, self._next_read_s))
+
+    def end(self) -> None:
+        """Undo :meth:`begin`."""
+        for end in self._ends:
+            end()
+
+    async def run(self) -> None:
+        point = self._point
         try:
+            self.begin()
             async with anyio.create_task_group() as tasks:
                 if point.respond:
                     tasks.start_soon(self._answer)
-                if self._feed is not None and point.read_s is not None:
-                    tasks.start_soon(self._read, point.read_s)
                 if point.output is not None:
                     await drive(self._link, point.output, self._set, cooldown_s=point.cooldown_s)
                 await anyio.sleep_forever()
         finally:
-            for end in ends:
-                end()
+            self.end()
 
     # -- from the bus ------------------------------------------------------------------------------------------
 
@@ -77,7 +97,8 @@ class _Served:
             return
         is_echo = heard.is_answer and heard.payload == self._reported and self._is_button
         self._state = self._reported = heard.payload
-        self._heard.set()
+        if self._heard is not None:
+            self._heard.set()
         if self._point.input is not None and self._point.input.is_event:
             is_echo = heard.is_answer
             if self._point.datapoint.number == TRIGGER:
@@ -100,13 +121,14 @@ class _Served:
         given = self._point.input
         return given is not None and given.filter.heartbeat_s == 0 and given.stale_after_s is None
 
-    async def _read(self, every_s: float) -> None:
-        """Request the state at startup and periodically. Many addresses do not respond, which is not an error."""
-        while True:
-            await self._bus.read(self._point.state_address)
-            if not every_s:
-                return
-            await anyio.sleep(every_s * (0.9 + 0.2 * self._link.random()))
+    def _next_read_s(self, error: Failed | None) -> float | None:
+        """Return when to request the state again. Many addresses do not respond, which is not an error."""
+        link, every_s = self._link, self._point.read_s
+        self._failed_reads = 0 if error is None else self._failed_reads + 1
+        if error is not None:
+            link.failed(self._point.path, error.code, error.message, error.severity)
+            return link.policy.delay_s(self._failed_reads, link.random)
+        return every_s * (0.9 + 0.2 * link.random()) if every_s else None
 
     # -- to the bus --------------------------------------------------------------------------------------------
 
@@ -117,7 +139,7 @@ class _Served:
             payload = point.datapoint.encode(value)
         except ValueError as error:
             raise Failed("value", str(error)) from None
-        self._heard = anyio.Event()
+        heard = self._heard = anyio.Event()
         self._overtake(*point.siblings)
         await self._bus.write(point.address, payload)
         if point.state_address == point.address:
@@ -126,9 +148,9 @@ class _Served:
                 self._feed.tell(value)  # the bus does not echo our own telegrams
             return None
         is_action = point.output is not None and point.output.rules.is_action
-        return await self._confirmation(value, payload) if point.confirm and not is_action else None
+        return await self._confirmation(value, payload, heard) if point.confirm and not is_action else None
 
-    async def _confirmation(self, value: Any, payload: Payload) -> Any:
+    async def _confirmation(self, value: Any, payload: Payload, heard: anyio.Event) -> Any:
         """Wait until the actuator's state is `payload`. Returns `value` then, or else the value that it settled on.
 
         Many actuators report only changes, and dimmers report the steps on their way.
@@ -136,8 +158,9 @@ class _Served:
         point, has_reported = self._point, False
         with anyio.move_on_after(ANSWER_S):
             while self._reported is None or point.datapoint.decode(self._reported) != point.datapoint.decode(payload):
-                await self._heard.wait()
-                self._heard, has_reported = anyio.Event(), True
+                await heard.wait()
+                heard = self._heard = anyio.Event()
+                has_reported = True
             return value
         if not has_reported or self._reported is None:
             raise Failed("no_answer", f"{address_text(point.state_address)} does not report a new state")
@@ -146,7 +169,7 @@ class _Served:
     # -- read requests -----------------------------------------------------------------------------------------
 
     def _hear_question(self, heard: Heard) -> None:
-        if heard.payload is None:
+        if heard.payload is None and self._asked is not None:
             self._asked.set()
 
     def _hear_tree(self, item: WatchItem) -> None:
@@ -160,7 +183,7 @@ class _Served:
             return  # the output reports this error
 
     async def _answer(self) -> None:
-        while True:
+        while self._asked is not None:
             await self._asked.wait()
             self._asked = anyio.Event()
             if self._state is not None:

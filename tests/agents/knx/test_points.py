@@ -9,6 +9,7 @@ from typing import Any
 
 import anyio
 import pytest
+from xknx.exceptions import ConfirmationError
 from xknx.telegram import GroupAddress, Telegram
 from xknx.telegram.apci import GroupValueRead, GroupValueResponse, GroupValueWrite
 
@@ -169,3 +170,36 @@ async def test_only_a_telegram_of_a_button_is_a_press(wire: Wire):
         for value in (True, True, False):
             await wire.say("1/0/1", write("1.017", value))
         assert [value for path, value in kv.writes if str(path) == "bell"] == [True] * 3
+
+
+async def test_listening_addresses_share_a_task_and_change_one_by_one(wire: Wire):
+    async with running(kv := point("7.001", dest="v")):
+        await anyio.sleep(1)
+        tasks = len(anyio.get_running_tasks())
+        for number in range(30):
+            kv.put(f"agent.knx.t.p{number}", {"address": f"2/0/{number}", "dpt": "7.001", "dest": f"v{number}"})
+        await anyio.sleep(10)
+        assert len(anyio.get_running_tasks()) <= tasks + 2
+        assert wire.sent.count(GroupValueRead()) == 31
+        kv.put("agent.knx.t.p0", {"address": "2/0/0", "dpt": "7.001", "dest": "moved"})
+        kv.put("agent.knx.t.p1", {"address": "2/0/1", "dpt": "7.001", "dest": "v1", "src": "set"})
+        await anyio.sleep(10)
+        assert wire.sent.count(GroupValueRead()) == 33
+        for number in range(3):
+            await wire.say(f"2/0/{number}", write("7.001", number + 5))
+        assert [kv.at(path) for path in ("moved", "v1", "v2")] == [5, 6, 7]
+        assert kv.at("@.sources.moved")["agent"] == "knx/t"
+        assert not [path for path, _ in kv.writes if str(path) == "v0"]
+
+
+async def test_a_read_request_that_the_bus_does_not_confirm_is_reported_and_repeated(wire: Wire):
+    async def unconfirmed(telegram: Telegram) -> None:
+        raise ConfirmationError("no confirmation")
+
+    wire.send_telegram = unconfirmed
+    async with running(kv := point("7.001", dest="v")):
+        await anyio.sleep(1)
+        assert kv.at(ERROR)["code"] == "not_confirmed"
+        del wire.send_telegram
+        await anyio.sleep(60)
+        assert wire.sent == [GroupValueRead()]

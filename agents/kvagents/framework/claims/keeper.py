@@ -123,6 +123,7 @@ class Keeper:
         self._changed = anyio.Event()
         self._drives_changed = anyio.Event()
         self._drives = False
+        self._working: Final[dict[anyio.CancelScope, None]] = {}
 
     @property
     def drives(self) -> bool:
@@ -150,14 +151,14 @@ class Keeper:
 
     async def while_it_drives(self, work: Callable[[], Awaitable[None]]) -> None:
         """Run the work until it finishes or this session stops driving."""
-        async with anyio.create_task_group() as tasks:
-            tasks.start_soon(self._cancel_on_loss, tasks.cancel_scope)
-            await work()
-            tasks.cancel_scope.cancel()
-
-    async def _cancel_on_loss(self, scope: anyio.CancelScope) -> None:
-        await self.until(drives=False)
-        scope.cancel()
+        with anyio.CancelScope() as scope:
+            self._working[scope] = None
+            try:
+                if not self._drives:
+                    scope.cancel()
+                await work()
+            finally:
+                del self._working[scope]
 
     async def run(self) -> None:
         """Acquire and renew the claim, or stand by, until cancelled."""
@@ -267,5 +268,7 @@ class Keeper:
         else:
             who = f"{holder.holder} {holder.session}" if holder else ""
             log.warning("no longer driving", extra={"claim": str(self._path), "holder": who})
+            for scope in self._working:
+                scope.cancel()
         self._drives_changed.set()
         self._drives_changed = anyio.Event()

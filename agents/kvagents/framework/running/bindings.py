@@ -6,6 +6,7 @@ import gc
 import logging
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Final, Generic
 
 import anyio
@@ -20,6 +21,7 @@ from kvagents.framework.link import Link, Services
 from kvagents.framework.planning.config import Config, Plan, Problem
 from kvagents.framework.planning.declare import sources_of
 from kvagents.framework.running.connection import Connections, OpenConnection
+from kvagents.framework.running.passive import Group, PassiveBindings
 from kvagents.framework.running.supervise import Run, Supervisor, describe
 from kvagents.framework.tree.volatile import Volatile
 from kvnode.core.path import Path
@@ -91,6 +93,10 @@ class Bindings(Generic[Spec]):
         self._supervisor: Final = Supervisor(
             tasks, self._run, services.reporter, random=services.random, policy=services.policy
         )
+        self._passive: Final = PassiveBindings(kind, services.reporter)
+        self._groups: Final = Supervisor(
+            tasks, self._run_group, services.reporter, random=services.random, policy=services.policy
+        )
 
     async def apply(self, config: Config) -> None:
         """Start and stop bindings to match the configuration."""
@@ -106,11 +112,15 @@ class Bindings(Generic[Spec]):
         reporter.declare(found.points)
         self._volatile.keep(plan.volatile)
         self._buses.keep(found.buses, self._tasks)
-        await self._supervisor.apply(plan.bindings)
+        active, groups = self._passive.split(plan.bindings)
+        self._passive.keep_only(groups)
+        await self._supervisor.apply(active)
+        self._passive.add(groups)
+        await self._groups.apply({group.connection.path: group for group in groups})
         self._services.outputs.keep_below(plan.bindings)
         await self._buses.keep_only(found.buses, self._services.kv)
-        reporter.tell_facts({"bindings": self._supervisor.bindings})
-        log.info("configured", extra={"bindings": self._supervisor.bindings, "problems": len(plan.problems)})
+        reporter.tell_facts({"bindings": len(plan.bindings)})
+        log.info("configured", extra={"bindings": len(plan.bindings), "problems": len(plan.problems)})
 
     async def _run(self, path: Path, spec: Spec, run: Run) -> None:
         bus = self._kind.bus(spec)
@@ -130,6 +140,29 @@ class Bindings(Generic[Spec]):
             await keeper.while_it_drives(drive)
             if not has_ended:
                 self._services.reporter.points.deactivate(path)
+
+    async def _run_group(self, path: Path, group: Group, run: Run) -> None:
+        """Run the passive bindings of the connection at `path`, whenever this agent drives its bus."""
+        keeper = self._keeper if group.bus is None else self._buses[group.bus]
+
+        async def listen(session: OpenConnection) -> None:
+            def drives() -> bool:
+                return keeper.drives and self._keeper.drives and not session.is_over
+
+            link_for = partial(Link, self._services, run=run, drives=drives, token=keeper.token, shared=session.shared)
+            await self._passive.listen(group, link_for)
+
+        async def drive() -> None:
+            with self._passive.driving(group):
+                await self._connections.use(group.connection, listen)
+
+        while True:
+            if group.bus is None:
+                await drive()
+            else:
+                await self._stand_by(self._buses[group.bus], group.bus, path)
+                await keeper.while_it_drives(drive)
+                self._passive.give_up(group)
 
     async def _stand_by(self, keeper: Keeper, bus: Path, path: Path) -> None:
         """Wait for the bus. A long wait is reported once at `path`, which bindings may share."""

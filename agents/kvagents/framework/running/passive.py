@@ -1,0 +1,121 @@
+"""Runs the bindings that only listen, with one task for all those of a connection.
+
+A task with its cancel scopes takes over 10 KiB, several times as much as such a binding itself.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager
+from dataclasses import dataclass
+from typing import Final, Generic
+
+import anyio
+
+from kvagents.framework.kind import AgentKind, Spec
+from kvagents.framework.link import Link
+from kvagents.framework.running.connection import Connection
+from kvagents.framework.running.supervise import describe
+from kvagents.framework.tree.reporter import Reporter
+from kvnode.core.path import Path
+
+
+@dataclass(frozen=True, slots=True)
+class Group:
+    """What the passive bindings of one task have in common."""
+
+    connection: Connection
+    bus: Path | None
+
+
+class PassiveBindings(Generic[Spec]):
+    """The passive bindings of an agent. Each starts and stops without disturbing the others of its group."""
+
+    def __init__(self, kind: AgentKind[Spec], reporter: Reporter) -> None:
+        self._kind: Final = kind
+        self._reporter: Final = reporter
+        self._members: Final[dict[Group, dict[Path, Spec]]] = {}
+        self._driven: Final[set[Group]] = set()
+        self._linkers: Final[dict[Group, Callable[[Path], Link]]] = {}
+        """For each group whose connection is open, the maker of its bindings' links."""
+        self._ends: Final[dict[Path, Callable[[], None]]] = {}
+
+    def split(self, bindings: Mapping[Path, Spec]) -> tuple[dict[Path, Spec], dict[Group, dict[Path, Spec]]]:
+        """Separate the bindings that need a task from the passive ones, and group the latter."""
+        active: dict[Path, Spec] = {}
+        groups: dict[Group, dict[Path, Spec]] = {}
+        by_path: dict[Path, Group] = {}
+        for path, spec in bindings.items():
+            connection = self._kind.connection(spec) if self._kind.is_passive(spec) else None
+            group = None if connection is None else Group(connection, self._kind.bus(spec))
+            if group is not None and by_path.setdefault(group.connection.path, group) == group:
+                groups.setdefault(group, {})[path] = spec
+            else:
+                active[path] = spec
+        return active, groups
+
+    def keep_only(self, wanted: Mapping[Group, Mapping[Path, Spec]]) -> None:
+        """Stop the bindings that are gone or have changed."""
+        for group, members in list(self._members.items()):
+            kept = wanted.get(group, {})
+            for path in [path for path, spec in members.items() if kept.get(path) != spec]:
+                del members[path]
+                self._end(path)
+            if not members:
+                del self._members[group]
+
+    def add(self, wanted: Mapping[Group, Mapping[Path, Spec]]) -> None:
+        """Start the new bindings, as far as their groups are running."""
+        for group, specs in wanted.items():
+            members = self._members.setdefault(group, {})
+            new = [path for path in specs if path not in members]
+            members.update(specs)  # also the equal ones, so that the earlier plan can be freed
+            if group in self._driven:
+                self._declare(new)
+            if group in self._linkers:
+                for path in new:
+                    self._begin(group, path)
+
+    @contextmanager
+    def driving(self, group: Group) -> Iterator[None]:
+        """Declare the points of a group's bindings, including those that are added during the block."""
+        self._driven.add(group)
+        try:
+            self._declare(list(self._members.get(group, ())))
+            yield
+        finally:
+            self._driven.discard(group)
+
+    def give_up(self, group: Group) -> None:
+        """Leave the points of a group to the agent that has taken over its bus."""
+        for path in self._members.get(group, ()):
+            self._reporter.points.deactivate(path)
+
+    async def listen(self, group: Group, link_for: Callable[[Path], Link]) -> None:
+        """Run a group's bindings on its open connection, until cancelled."""
+        self._linkers[group] = link_for
+        try:
+            for path in self._members.get(group, ()):
+                self._begin(group, path)
+            await anyio.sleep_forever()
+        finally:
+            del self._linkers[group]
+            for path in self._members.get(group, ()):
+                self._end(path)
+
+    def _declare(self, paths: list[Path]) -> None:
+        for path in paths:
+            self._reporter.points.doubt(path)
+            self._reporter.points.activate(path)
+        if self._reporter.points.has_changed:
+            self._reporter.status_changed()
+
+    def _begin(self, group: Group, path: Path) -> None:
+        try:
+            self._ends[path] = self._kind.listen(path, self._members[group][path], self._linkers[group](path))
+        except Exception as error:  # it must not take the others with it
+            self._reporter.failed(path, *describe(error))
+
+    def _end(self, path: Path) -> None:
+        if (end := self._ends.pop(path, None)) is not None:
+            end()
