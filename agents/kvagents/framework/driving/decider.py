@@ -52,7 +52,10 @@ class Traits:
 
 
 class Decider:
-    """Decides for one output while its binding runs. `answer` records an outcome, and `last` returns the last one."""
+    """Decides for one output while its binding runs. `answer` records an outcome, and `last` returns the last one.
+
+    `guard` takes the author of an action, and returns the reason why a hold on another output overrules it.
+    """
 
     def __init__(
         self,
@@ -61,6 +64,7 @@ class Decider:
         *,
         answer: Callable[[Command, Result], None],
         last: Callable[[], Last | None],
+        guard: Callable[[str], str | None],
         wall: Callable[[], datetime],
         now: float,
     ) -> None:
@@ -68,6 +72,7 @@ class Decider:
         self._control, self._arbiter, self._trail = parts
         self._answer: Final = answer
         self._last: Final = last
+        self._guard: Final = guard
         self._wall: Final = wall
         self.insisting: Insisting | None = None
         self._order: Order | None = None
@@ -118,7 +123,9 @@ class Decider:
     def _objection(self, order: Order, mark: Mark) -> str | None:
         """A lease under a safety hold meets none: it waits, so that its end still leads to the fail-safe value."""
         if self._traits.rules.is_action:
-            return "an action cannot be held" if mark.intent is Intent.HOLD else None
+            if mark.intent is Intent.HOLD:
+                return "an action cannot be held"
+            return None if self._control.has_taken(order.command) else self._guard(order.author)
         if self.insisting is not None and order.lease_s is None and not self._control.has_taken(order.command):
             return self.insisting.hold.refusal
         return self._arbiter.objection(order.author, mark)

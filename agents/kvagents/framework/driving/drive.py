@@ -18,6 +18,7 @@ import anyio
 
 from kvagents.framework.driving.answers import DONE, SENT, compare, is_hopeless
 from kvagents.framework.driving.decider import Decider, Order, Traits
+from kvagents.framework.driving.fade import faded_points
 from kvagents.framework.driving.insisting import Insisting
 from kvagents.framework.driving.output_control import Control
 from kvagents.framework.driving.output_policy import NOTHING, Apply, Command, Refuse
@@ -123,11 +124,18 @@ class _Driver:
             (control, *link.outputs.memory(output, now)),
             answer=self._answer,
             last=partial(link.outputs.last, output.src),
+            guard=self._hold_against_fade,
             wall=link.wall,
             now=now,
         )
         self._ends: list[Callable[[], None]] = []
         self._is_listening = self._is_defied = False
+
+    def _hold_against_fade(self, author: str) -> str | None:
+        """A fade obeys the holds on its light."""
+        sources = filter(None, map(self._link.reporter.points.sources.get, faded_points(self._output.state)))
+        reasons = (self._link.outputs.hold_against(source.set, author) for source in sources if source.set)
+        return next(filter(None, reasons), None)
 
     async def find_state(self, read: Callable[[], Awaitable[Any]] | None, *, is_new: bool) -> None:
         """Replace the state that an earlier run left in the tree. The device may have lost power since."""

@@ -35,6 +35,10 @@ class FollowedHolds:
             subscribe(self._hear)
         return lambda: self._listeners[src].pop(tell, None)
 
+    def in_force(self, src: Path) -> SafetyHold | None:
+        """Return the hold on a command path."""
+        return self._holds.in_force(src)
+
     def _hear(self, item: WatchItem) -> None:
         if isinstance(item, Change):
             src = self._holds.take(item.path, item.value)

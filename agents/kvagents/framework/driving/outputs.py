@@ -31,7 +31,7 @@ from kvagents.framework.tree.volatile import Volatile
 from kvagents.framework.tree.writer import Writer, write_all
 from kvnode.client import ABSENT, KvError, NotFound, Refused
 from kvnode.core.path import Path
-from kvnode.data.holds import MANUAL, Decision
+from kvnode.data.holds import MANUAL, Decision, Mark
 from kvnode.data.outcomes import COMMANDS as COMMANDS
 from kvnode.data.outcomes import Last
 
@@ -189,6 +189,12 @@ class Outputs:
             self._decisions[src] = decision
         self._record(src)
         return True
+
+    def hold_against(self, src: Path, author: str) -> str | None:
+        """Return the reason why a hold would overrule a command of this author at `src`, or None."""
+        if (hold := self.holds.in_force(src)) is not None:
+            return hold.refusal
+        return self._arbiters[src].objection(author, Mark()) if src in self._arbiters else None
 
     def declare_manual(self, path: Path, output: Path | None = None) -> None:
         """Announce that a value at `path` puts a controller under manual control, for ``kv holds`` and ``kv release``.
