@@ -24,8 +24,7 @@ from kvagents.mqtt.platforms import Context
 from kvagents.mqtt.platforms.availability import Availability
 from kvagents.mqtt.platforms.parts import Reader
 from kvagents.mqtt.session.topics import fits
-from kvagents.mqtt.templates import Renderer, TemplateFailed
-from kvagents.mqtt.templates.renderer import NeedsWorker, render_at_once
+from kvagents.mqtt.templates.renderer import NeedsWorker, Renderer, TemplateFailed, render_at_once
 from kvagents.mqtt.tree.large import is_head
 from kvagents.mqtt.tree.paths import EXACT, path_of, topic_of
 from kvagents.mqtt.tree.payloads import payload_of
@@ -62,6 +61,11 @@ class Shared:
         """See :meth:`Renderer.render`."""
         return await self.run(lambda context: context.render(template, variables, payload), {})
 
+    async def start_worker(self) -> None:
+        """Start the process that runs templates, so that the first command need not wait for it."""
+        with suppress(TemplateFailed):  # the command will report it
+            await self.render("{{ 0 }}", {})
+
 
 class _Heard(NamedTuple):
     reader: Reader
@@ -82,6 +86,8 @@ async def serve_adopted(spec: Adopted, link: Link, shared: Shared) -> None:
             if spec.refresh and spec.input is not None:
                 tasks.start_soon(point.refresh)
             if spec.output is not None:
+                if any(key.endswith("_template") and ("command" in key or "set_" in key) for key in spec.entity):
+                    tasks.start_soon(shared.start_worker)
                 answers = spec.input is not None and spec.part.answers
                 await drive(link, spec.output, point.command, answer_s=ANSWER_S if answers else 0.0)
 

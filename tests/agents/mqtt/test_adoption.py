@@ -24,10 +24,9 @@ from kvagents.mqtt.config import Adopted
 from kvagents.mqtt.fields import NOTHING
 from kvagents.mqtt.platforms import Context
 from kvagents.mqtt.platforms.availability import Availability
-from kvagents.mqtt.templates import Renderer, TemplateFailed
 from kvagents.mqtt.templates.additions import environment
 from kvagents.mqtt.templates.plain import render_plain
-from kvagents.mqtt.templates.renderer import NeedsWorker, render_at_once
+from kvagents.mqtt.templates.renderer import NeedsWorker, Renderer, TemplateFailed, render_at_once
 from kvagents.mqtt.tree.paths import path_of
 from kvnode.client import connect
 from kvnode.core.path import Path

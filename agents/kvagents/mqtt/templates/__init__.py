@@ -2,9 +2,5 @@
 
 Any MQTT client can announce a template. Jinja's sandbox keeps a template from reaching Python's internals, but not from
 looping or allocating without end. Templates therefore run in a child process (:mod:`.worker`), whose CPU time and
-memory the kernel limits.
+memory the kernel limits. This module imports nothing, so that the child starts quickly.
 """
-
-from .renderer import Renderer, TemplateFailed
-
-__all__ = ["Renderer", "TemplateFailed"]
