@@ -92,7 +92,7 @@ def test_why_a_value_is_as_it_is(kv: Kv, fake: FakeClient) -> None:
     lines = kv("why", "home.set").out.splitlines()
     assert lines[0] == "home.set = 21"
     assert lines[1].startswith(f"  written   {TIME} (")
-    assert lines[2:5] == ["  by        kv, at node a", f"  change    {INC}:7", "  knowing   a:6, b:3"]
+    assert lines[2:5] == ["  by        kv, at node a", f"  change    {INC}:7", "  after     a:6, b:3"]
     assert lines[5].startswith("  replaced  20  (")
     assert lines[5].endswith(f", kv at b, {OTHER}:3)")
     assert len(lines) == 6
@@ -111,7 +111,7 @@ def test_why_with_siblings_names_the_policy(kv: Kv, fake: FakeClient) -> None:
     fake.recalled = history(NOW, recorded(ABSENT, 9, OTHER), policy="max")
     out = kv("why", "home.set").out
     assert "concurrent version: (deleted)\n" in out
-    assert "  knowing   no earlier changes, or only those that all members now have\n" in out
+    assert out.count("  after     ") == 1, "the delete followed no other change"
     assert out.endswith("  shown     by policy max: the greatest value\n")
 
 

@@ -41,9 +41,9 @@ REASONS: Final = {
     "why",
     help="""Show why PATH has its value: who wrote it, on which node, when, and what the writer had seen.
 
-    "knowing" lists the changes to this path that the writer had seen, by node and number. Replaced versions are shown
-    if the node kept them (see kv history). If there are concurrent versions, the policy says which one is read.
-    Deletes are explained too, as long as they are remembered.
+    "after" lists the changes to this path that the writer had seen, by node and number, until all members have them.
+    Replaced versions are shown if the node kept them (see kv history). If there are concurrent versions, the policy
+    says which one is read. Deletes are explained too, as long as they are remembered.
 
     For a device's value, its quality is shown too, and the last command with its outcome. If a rule, a controller or
     a calendar issued the command, so is its reason.""",
@@ -112,8 +112,9 @@ def _version_lines(found: History, recorded: Recorded, now: datetime) -> list[st
         f"  written   {rfc3339(version.time)} ({age(version.time, now)})",
         f"  by        {version.author or 'an unnamed client'}, at node {version.node}",
         f"  change    {version.dot}",
-        f"  knowing   {recorded.knowing or 'no earlier changes, or only those that all members now have'}",
     ]
+    if recorded.knowing:
+        lines.append(f"  after     {recorded.knowing}")
     for other in replaced(found, recorded):
         who = f"{other.version.author or '-'} at {other.version.node}"
         lines.append(f"  replaced  {shown(other)}  ({age(other.version.time, now)}, {who}, {other.version.dot})")
