@@ -60,7 +60,8 @@ class Ocpp(AgentKind[Charger]):
     def bus(self, spec: Charger) -> Path:
         """The listening port."""
         host = spec.listen.host
-        return network_bus("localhost" if host in ("0.0.0.0", "::") else host, spec.listen.port)  # noqa: S104
+        is_wildcard = host in ("0.0.0.0", "::")  # noqa: S104  # compared, not bound
+        return network_bus("localhost" if is_wildcard else host, spec.listen.port)
 
     def connection(self, spec: Charger) -> Connection:
         """The server."""

@@ -148,16 +148,16 @@ class Box(ChargePoint):  # type: ignore[misc]  # the library ships no types
 
     # Real boxes break the schemas in harmless ways, such as long names, so their reports are read leniently.
 
-    @on("BootNotification", skip_schema_validation=True)  # type: ignore[untyped-decorator]
+    @on("BootNotification", skip_schema_validation=True)  # type: ignore[untyped-decorator]  # ocpp has no types
     def _on_boot(self, **_: Any) -> Any:
         self.booted.set()
         return call_result.BootNotification(time_text(SYSTEM.now()), HEARTBEAT_S, "Accepted")
 
-    @on("Heartbeat")  # type: ignore[untyped-decorator]
+    @on("Heartbeat")  # type: ignore[untyped-decorator]  # ocpp has no types
     def _on_heartbeat(self) -> Any:
         return call_result.Heartbeat(time_text(SYSTEM.now()))
 
-    @on("StatusNotification", skip_schema_validation=True)  # type: ignore[untyped-decorator]
+    @on("StatusNotification", skip_schema_validation=True)  # type: ignore[untyped-decorator]  # ocpp has no types
     def _on_status(self, connector_id: object = 0, status: str = "", error_code: object = "", **_: Any) -> Any:
         if connector_id == self.charger.connector and status in STATES:
             self.state, self.fault = status, shown(error_code) if status == "Faulted" else ""
@@ -166,24 +166,24 @@ class Box(ChargePoint):  # type: ignore[misc]  # the library ships no types
                 self._report({"connected": status in PLUGGED_IN})
         return call_result.StatusNotification()
 
-    @on("MeterValues", skip_schema_validation=True)  # type: ignore[untyped-decorator]
+    @on("MeterValues", skip_schema_validation=True)  # type: ignore[untyped-decorator]  # ocpp has no types
     def _on_meter_values(self, connector_id: object = 0, meter_value: object = None, **_: Any) -> Any:
         if connector_id == self.charger.connector:
             self._report(readings_of(meter_value))
         return call_result.MeterValues()
 
-    @on("Authorize")  # type: ignore[untyped-decorator]
+    @on("Authorize")  # type: ignore[untyped-decorator]  # ocpp has no types
     def _on_authorize(self, id_tag: str) -> Any:
         return call_result.Authorize(self._verdict(id_tag))
 
-    @on("StartTransaction", skip_schema_validation=True)  # type: ignore[untyped-decorator]
+    @on("StartTransaction", skip_schema_validation=True)  # type: ignore[untyped-decorator]  # ocpp has no types
     def _on_start(self, id_tag: object = "", **_: Any) -> Any:
         return call_result.StartTransaction(int(SYSTEM.wall()) % 2**31, self._verdict(str(id_tag)))
 
-    @on("StopTransaction", skip_schema_validation=True)  # type: ignore[untyped-decorator]
+    @on("StopTransaction", skip_schema_validation=True)  # type: ignore[untyped-decorator]  # ocpp has no types
     def _on_stop(self, **_: Any) -> Any:
         return call_result.StopTransaction()
 
-    @on("DataTransfer", skip_schema_validation=True)  # type: ignore[untyped-decorator]
+    @on("DataTransfer", skip_schema_validation=True)  # type: ignore[untyped-decorator]  # ocpp has no types
     def _on_data(self, **_: Any) -> Any:
         return call_result.DataTransfer("UnknownVendorId")

@@ -107,12 +107,12 @@ class _Call(ChargePoint):  # type: ignore[misc]  # the library ships no types
                 await self.call(call.MeterValues(1, [{"timestamp": time_text(SYSTEM.now()), "sampled_value": samples}]))
                 await anyio.sleep(box.every_s)
 
-    @on("SetChargingProfile")  # type: ignore[untyped-decorator]
+    @on("SetChargingProfile")  # type: ignore[untyped-decorator]  # ocpp has no types
     def _on_profile(self, cs_charging_profiles: dict[str, Any], **_: Any) -> Any:
         self._box.schedule = cs_charging_profiles["charging_schedule"]
         return call_result.SetChargingProfile("Accepted")
 
-    @on("TriggerMessage")  # type: ignore[untyped-decorator]
+    @on("TriggerMessage")  # type: ignore[untyped-decorator]  # ocpp has no types
     def _on_trigger(self, **_: Any) -> Any:
         self._state = ""
         return call_result.TriggerMessage("Accepted")
