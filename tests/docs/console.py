@@ -314,11 +314,11 @@ class Session:
 
     def _port(self, written: str) -> str:
         if written not in self.ports:
-            self.ports[written] = str(_free_udp_port() if written == _KNX_PORT else free_port())
+            self.ports[written] = str(free_udp_port() if written == _KNX_PORT else free_port())
         return self.ports[written]
 
 
-def _free_udp_port() -> int:
+def free_udp_port() -> int:
     """Not from `free_port`, which reserves a TCP port by holding the UDP port of the same number."""
     with socket.socket(type=socket.SOCK_DGRAM) as probe:
         probe.bind(("127.0.0.1", 0))

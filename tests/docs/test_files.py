@@ -12,20 +12,25 @@ from typing import Any
 
 import pytest
 
+from kvagents.framework.planning.uses import survey
 from kvhouse.applying import load
 from kvhouse.checks import check
 from kvhouse.compiling import compile_house
 from kvhouse.folder import merge
+from kvnode.core.path import Path
 from kvnode.data.schemas import read_schema
 from kvnode.data.yaml_text import native_documents
+from tests.agents.conftest import kv_here, node
 from tests.docs.sources import ROOT
+
+__all__ = ["kv_here", "node"]
 
 PAGES = {
     str(page.relative_to(ROOT)): page.read_text(encoding="utf-8")
     for page in sorted([ROOT / "README.md", *(ROOT / "docs").rglob("*.md")])
     if page.name != "python.md" or page.parent.name != "reference"  # its blocks are signatures
 }
-BLOCK = re.compile(r"^( *)```(\w+)([^\n]*)\n(.*?)^\1```$", re.MULTILINE | re.DOTALL)
+BLOCK = re.compile(r"^( *)```(\w*)([^\n]*)\n(.*?)^\1```$", re.MULTILINE | re.DOTALL)
 
 
 def blocks(text: str, language: str, *, titled: bool = True) -> list[str]:
@@ -67,6 +72,19 @@ def test_houses_that_no_page_runs_have_no_mistakes() -> None:
     assert houses
     for name, block in houses:
         check(compile_house(merge({name: block})), is_complete=False)
+
+
+@pytest.mark.integration
+def test_kv_load_takes_the_entries_that_pages_show(node, kv_here, tmp_path) -> None:
+    found = [block for text in PAGES.values() for block in blocks(text, "yaml") if block.startswith("agent.")]
+    assert found
+    node.start()
+    for block in found:
+        (tmp_path / "entries.yaml").write_text(block, encoding="utf-8")
+        loaded = kv_here("--node", node.address, "load", str(tmp_path / "entries.yaml"))
+        assert loaded.code == 0, loaded.err
+        (entries,) = native_documents(block)
+        assert survey({Path.parse(path): value for path, value in entries.items()}).problems == []
 
 
 def test_the_example_house_has_no_mistakes() -> None:
