@@ -2,6 +2,9 @@
 
 A rename arrives as a removal and an addition. Both names are *unsettled* until the registry has been read again, and
 their watchers hear nothing meanwhile.
+
+Most changes are those of sensors. When they come quickly, they are passed on together, so that they share a write to
+the node. Any other change takes them along at once, which keeps the order.
 """
 
 from __future__ import annotations
@@ -19,6 +22,8 @@ from kvagents.hass.adopted.api import ANSWER_S, Api, Login, connected
 from kvagents.hass.adopted.parts import State
 
 SETTLE_S: Final = 0.5
+GATHER_S: Final = 0.05
+"""The longest time for which the change of a sensor waits for others."""
 STARTING_S: Final = 1.0
 """The interval between checks of a Home Assistant that is still starting."""
 
@@ -54,6 +59,8 @@ class States:
         self._unsettled: Final[set[str]] = set()
         self._has_snapshot: Final = anyio.Event()
         self._moved = anyio.Event()
+        self._gathered: dict[str, tuple[State, State]] = {}
+        self._has_gathered = anyio.Event()
         self._events: Final[dict[str, Callable[[Any], None]]] = {}
 
     async def load(self) -> None:
@@ -74,6 +81,14 @@ class States:
             self.degrees = (await self.api.ask("get_config"))["unit_system"]["temperature"]
             await self._settle()
 
+    async def pass_on_sensors(self) -> None:
+        """Run until cancelled."""
+        while True:
+            await self._has_gathered.wait()
+            self._has_gathered = anyio.Event()
+            self._pass_on()
+            await anyio.sleep(GATHER_S)
+
     async def forward(self, event_type: str, hear: Callable[[Any], None]) -> None:
         """Pass the data of these events to `hear`, instead of to an earlier listener. Raises Failed."""
         await self._subscribe("subscribe_events", lambda event: hear(event["data"]), event_type=event_type)
@@ -83,12 +98,16 @@ class States:
         await self._subscribe("subscribe_trigger", lambda event: hear(True), trigger=dict(trigger))
 
     async def _subscribe(self, request: str, hear: Callable[[Any], None], **fields: Any) -> None:
+        def take(event: Any) -> None:
+            self._pass_on()
+            self._events[key](event)
+
         key = json.dumps(fields, sort_keys=True)
         is_new = key not in self._events
         self._events[key] = hear
         if is_new:
             try:
-                await self.api.ask(request, lambda event: self._events[key](event), **fields)
+                await self.api.ask(request, take, **fields)
             except Failed:
                 del self._events[key]
                 raise
@@ -145,13 +164,28 @@ class States:
         for entity, change in event.get("c", {}).items():
             before = self.all.get(entity)
             if before is not None:
-                after = self.all[entity] = _changed(before, change)
-                if entity not in self._unsettled:
-                    for watch in self._watches.get(entity, ()):
-                        watch.hear(before, after)
+                self.all[entity] = _changed(before, change)
+                if entity not in self._unsettled and self._watches.get(entity):
+                    self._gather(entity, before)
         self._has_snapshot.set()
 
+    def _gather(self, entity: str, before: State) -> None:
+        if entity in self._gathered:
+            self._pass_on()
+        self._gathered[entity] = before, self.all[entity]
+        if entity.startswith("sensor."):
+            self._has_gathered.set()
+        else:
+            self._pass_on()
+
+    def _pass_on(self) -> None:
+        gathered, self._gathered = self._gathered, {}
+        for entity, (before, after) in gathered.items():
+            for watch in self._watches.get(entity, ()):
+                watch.hear(before, after)
+
     def _unsettle(self, entity: str) -> None:
+        self._pass_on()
         if self._has_snapshot.is_set():
             self._unsettled.add(entity)
             self._moved.set()
@@ -175,5 +209,6 @@ async def following(login: Login) -> AsyncIterator[States]:
         await states.load()
         async with anyio.create_task_group() as tasks:
             tasks.start_soon(states.follow_renames)
+            tasks.start_soon(states.pass_on_sensors)
             yield states
             tasks.cancel_scope.cancel()
