@@ -18,6 +18,16 @@ pytestmark = [pytest.mark.integration, pytest.mark.needs("chromium")]
 HALL = {"in": "home.hall", "while": "motion and lux < 20", "do": {"lamp": True}, "else": {"lamp": False}}
 FRIDGE = {"in": "home.kitchen", "while": "fridge == '<b>open</b>'", "do": {"event": {"home.notify": "Open"}}}
 
+BATH = {
+    "in": "home.bath",
+    "when": "tap",
+    "do": [
+        {"lamp.fade": {"seconds": 30, "brightness": 80}},
+        "20 min or until level > 90",
+        {"event": {"home.notify": {"template": "Filled to {{ level }}"}, "home.hass.call.vacuum.start": {}}},
+    ],
+}
+
 
 @pytest.fixture
 def agent(node: NodeProcess) -> Iterator[None]:
@@ -47,5 +57,10 @@ def test_a_rule_is_traced_paused_and_resumed(tab: Tab, web: WebProcess):
     hall.get_by_role("button", name="Resume").press("Enter")
     web.wait_for("agent.rules.house.hall", HALL)
     web.wait_for("home.hall.lamp", False)
+    web.write({"agent.rules.house.bath": BATH})
+    expect(page.get_by_role("article", name="house.bath")).to_contain_text(
+        "fade lamp to 80 over 30 s, wait up to 20 min until level is above 90, "
+        "send “Filled to [level]”, call vacuum.start in Home Assistant."
+    )
     page.get_by_role("searchbox", name="Filter rules").fill("kitchen")
     expect(page.get_by_role("article")).to_have_count(1)

@@ -13,6 +13,10 @@ const BUILT_IN = ["value", "old", "hour", "day_of_week", "sun", "true", "false",
 const COMPARISONS = { "<": "{a} is below {b}", ">": "{a} is above {b}", "<=": "{a} is at most {b}", ">=": "{a} is at least {b}", "==": "{a} is {b}", "!=": "{a} is not {b}" };
 const TIMES = /\b(sunrise|sunset|every|mon|tue|wed|thu|fri|sat|sun)\b/g;
 const DAYS = ["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
+const WAIT = /^(?:([^']{1,50}?) or )?until (.+)$/s;
+const PLACEHOLDER = /\{\{(.+?)\}\}/gs;
+const FADE = ".fade";
+const CALLS = "home.hass.call.";
 
 /**
  * @param {import("../../web/static/kvnode.js").Kv} kv
@@ -68,12 +72,40 @@ export function explain({ t, values, locale }, rule, pointAt) {
       return not ? `${WORDS.not} (${text})` : text;
     });
 
+  /** @param {any} value a constant, an expression or a template */
+  function shown(value, path = "") {
+    if (typeof value?.expr === "string") return formula(value.expr);
+    if (typeof value?.template === "string") return value.template.replace(PLACEHOLDER, (_, inner) => `[${formula(inner.trim())}]`);
+    return values.withUnit({ path, value }, values.about(path));
+  }
+
+  /** @param {any} step */
+  function wait(step) {
+    const [, limit, test] = WAIT.exec(step) ?? [];
+    if (!test) return t("wait {time}", { time: duration(step) });
+    return limit ? t("wait up to {time} until {condition}", { time: duration(limit), condition: condition(test) }) : t("wait until {condition}", { condition: condition(test) });
+  }
+
+  /** @param {[string, any]} entry */
+  function sent([path, message]) {
+    if (path.startsWith(CALLS)) return t("call {service} in Home Assistant", { service: path.slice(CALLS.length) });
+    return message === true ? t("trigger {name}", { name: called(path) }) : t("send “{message}”", { message: shown(message?.message ?? message) });
+  }
+
+  /** @type {(light: string, command: any) => string} */
+  function fade(light, { seconds, switch: isOn, ...parts }) {
+    const gaps = { name: pointAt(light)?.name ?? light, time: seconds?.expr ? `${shown(seconds)} s` : duration(seconds) };
+    if (isOn === false || parts.brightness === 0) return t("fade {name} out over {time}", gaps);
+    const value = Object.entries(parts).map(([part, one]) => shown(one, `${light}.${part}`)).join(", ");
+    return value ? t("fade {name} to {value} over {time}", { ...gaps, value }) : t("fade {name} in over {time}", gaps);
+  }
+
   /** @param {any} step */
   function action(step) {
-    if (step === null || typeof step !== "object") return [t("wait {time}", { time: duration(step) })];
-    const shown = (/** @type {any} */ value, path = "") => (typeof value?.expr === "string" ? formula(value.expr) : values.withUnit({ path, value }, values.about(path)));
+    if (step === null || typeof step !== "object") return [wait(step)];
     return Object.entries(step).flatMap(([name, value]) => {
-      if (name === "event") return Object.entries(value ?? {}).map(([path, message]) => (message === true ? t("trigger {name}", { name: called(path) }) : t("send “{message}”", { message: shown(message?.message ?? message) })));
+      if (name === "event") return Object.entries(value ?? {}).map(sent);
+      if (pathOf(name)?.endsWith(FADE) && value?.seconds !== undefined) return [fade(pathOf(name).slice(0, -FADE.length), value)];
       const isSwitched = typeof value === "boolean" && (values.kinds[pointOf(name)?.kind]?.states?.[1] ?? "on") === "on";
       if (!isSwitched) return [t("set {name} to {value}", { name: called(name), value: shown(value, pathOf(name)) })];
       return [value ? t("turn {name} on", { name: called(name) }) : t("turn {name} off", { name: called(name) })];
