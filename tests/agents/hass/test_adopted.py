@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from pathlib import Path as FilePath
@@ -20,8 +21,10 @@ from kvagents.hass.adopted.entries import Adoption, Entity, choose, entities_of
 from kvagents.hass.adopted.parts import PARTS, State
 from kvagents.hass.agent import Hass
 from kvagents.hass.values import read_values
+from kvagents.rules.home_assistant.entities import Tree
 from kvnode.client import Client, Outcome, Put, Quality, connect
 from kvnode.core.path import Path, Pattern
+from kvnode.data.holds import SafetyHold
 from kvnode.data.sources import STATUS, Source
 from kvnode.testing.processes import NodeProcess
 from tests.agents.hass.fake_api import TOKEN, FakeApi
@@ -104,6 +107,18 @@ def test_turning_the_export_off_leaves_adopted_entities():
     assert ROOT / ("a",) in plan.bindings
     assert not any(ROOT.is_below(path) for path in plan.bindings), "its failure would cover the adopted points"
     assert [problem.message for problem in plan.problems] == ["the state of sensor.b cannot be set"]
+
+
+def test_stored_entries_keep_their_meaning():
+    lines = (FilePath(__file__).parents[2] / "fixtures/house-entries/hass-adopted.jsonl").read_text().splitlines()
+    config = Config(ROOT, {P(row["path"]): row["versions"][0]["value"] for row in map(json.loads, lines)})
+    plan, tree = read_plan(config), Tree()
+    tree.adopt(config)
+    assert not plan.problems
+    assert plan.bindings[ROOT / ("light", "den_lamp", "fade")].output.src == P("home.den.lamp.fade.set")
+    assert plan.bindings[ROOT / "services"].triggers["remote_button_1_button_short_press"]["device_id"] == "d2"
+    assert tree.places == {("area_id", "den"): ["light.den_lamp"], ("device_id", "d1"): ["light.den_lamp"]}
+    assert (tree.titles, tree.registry) == ({"light.den_lamp": "Den lamp"}, {"e1": "light.den_lamp"})
 
 
 def write_token(folder: FilePath, url: str, token: str) -> None:
@@ -215,3 +230,20 @@ async def test_a_wrong_token_is_sent_once_and_only_allowed_services_are_called(n
                 await anext(items)
                 await api.push("knock", {"data": {"times": 3}})
                 assert (await anext(items)).value == {"times": 3}
+
+
+@pytest.mark.anyio
+@pytest.mark.integration
+async def test_a_fade_obeys_the_holds_on_its_light(node: NodeProcess, tmp_path: FilePath):
+    api, out = FakeApi(), {"seconds": 2, "switch": False}
+    api.add("light.den", "on", supported_features=32)
+    async with following(api, node, "fourth", tmp_path, TOKEN) as kv:
+        await has_quality(kv, "fourth.den", Quality.FRESH)
+        await kv.hold("fourth.den", True, 600)
+        assert (await kv.command("fourth.den.fade", out, author="rules/house.night")).outcome is Outcome.OVERRULED
+        assert (await kv.command("fourth.den.fade", out)).outcome is Outcome.SENT, "a person may choose again"
+        hold = SafetyHold(P("fourth.den.set"), "rules/house.fire", True)
+        await kv.set(hold.path, hold.entry())
+        await until(kv, P("@.commands.hass.fourth.fourth.den.set"), lambda record: record.get("safety"))
+        assert (await kv.command("fourth.den.fade", out)).message == hold.refusal
+        assert [service for service, _ in api.calls].count("light.turn_off") == 1

@@ -259,6 +259,7 @@ PARTS: Final[Mapping[str, Mapping[str, Part]]] = {
         "artist": Part("text", _label("media_artist")),
         "content_type": Part("text", _label("media_content_type")),
         "app_id": Part("text", _label("app_id")),
+        "app_name": Part("text", _label("app_name")),
         "album": Part("text", _label("media_album_name")),
     },
     "vacuum": {
