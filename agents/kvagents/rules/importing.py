@@ -20,11 +20,12 @@ from kvagents.framework.planning.config import Config, Problem
 from kvagents.framework.tree.reads import values_below
 from kvagents.rules.checks import IGNORED, read_plan
 from kvagents.rules.files import MAX_BYTES, entries_of, merged, read_document
-from kvagents.rules.home_assistant import Entities, Translation, automations_in, translate
+from kvagents.rules.home_assistant import Entities, Translation, automations_in, has_automations, translate
 from kvagents.rules.home_assistant.definitions import Definitions
 from kvagents.rules.home_assistant.entities import Tree
 from kvagents.rules.home_assistant.loading import load_data, load_file
 from kvagents.rules.home_assistant.needs import Needs, Usage, needs_of
+from kvagents.rules.home_assistant.storage import add_stored
 from kvagents.rules.home_assistant.syntax import Unreadable
 from kvagents.rules.overview import RULES
 from kvnode.client import ABSENT, Client, Put, Refused
@@ -60,13 +61,12 @@ def read_file(file: str) -> Any:
 def _read_input(file: str) -> Any:
     """Like :func:`read_file`, but automations may use all of Home Assistant's YAML."""
     data, name = _contents(file)
+    if has_automations(document := load_data(data, FilePath(file))):
+        return document
     try:
         return read_document(data, name)
     except Failed as error:
-        document = load_data(data, FilePath(file))
-        if not automations_in(document):
-            raise click.ClickException(error.message) from None
-        return document
+        raise click.ClickException(error.message) from None
 
 
 def _definitions(document: Any, file: str, config: str | None) -> Definitions:
@@ -74,6 +74,9 @@ def _definitions(document: Any, file: str, config: str | None) -> Definitions:
     definitions, folder = Definitions(), FilePath(file).absolute().parent
     nearby = [] if file == "-" else [place / "configuration.yaml" for place in (folder, folder.parent)]
     main = FilePath(config) if config else next((one for one in nearby if one.is_file()), None)
+    if main is not None or file != "-":
+        for problem in add_stored(definitions, folder if main is None else main.parent):
+            click.echo(f"warning: {problem}", err=True)
     if main is None and file != "-":
         beside = {domain: folder / f"{domain}s.yaml" for domain in ("script", "scene", "group")}
         definitions.add({domain: load_file(one) for domain, one in beside.items() if one.is_file()})
@@ -241,6 +244,7 @@ async def _import(ctx: click.Context, file: str, name: str, dry_run: bool, print
         with session.limit():
             old, sources = await config_in_tree(session.client, name)
             tree, agents = await _tree(session.client, sources, definitions.degrees) if automations else (Tree(), {})
+        tree.registry = definitions.registry | tree.registry
         before = Config(root, old, sources)
         entities = Entities(paths, tree.sources, tree, definitions)
         translations = _checked(translate(automations, entities), before, new) if automations else []

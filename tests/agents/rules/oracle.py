@@ -26,6 +26,8 @@ from tests.agents.rules.house import ROOT, at, plan
 DATA = FilePath(__file__).parent / "home_assistant"
 APART_S = 30
 """The two compute the times of the sun differently."""
+SUN_APART_S = 180
+"""Near the horizon, Home Assistant renews ``sun.sun`` every two minutes, and the rules look once a minute."""
 TWO_STATES = {
     **dict.fromkeys(("binary_sensor", "switch", "light", "fan", "input_boolean", "siren", "remote"), ("on", "off")),
     **dict.fromkeys(("humidifier", "calendar", "schedule", "update"), ("on", "off")),
@@ -35,6 +37,7 @@ TWO_STATES = {
 }
 OTHERS = ("sensor", "number", "input_number", "select", "input_select", "input_text", "climate", "media_player")
 OTHERS += ("vacuum", "alarm_control_panel", "weather", "water_heater", "lawn_mower")
+KNOWN = (*TWO_STATES, *OTHERS, "counter", "group", "sun", "timer")
 FIXED = {
     "turn_on": ("", True), "turn_off": ("", False), "lock": ("", True), "unlock": ("", False), "press": ("", True),
     "open_valve": ("", True), "close_valve": ("", False), "open_cover": ("", 100), "close_cover": ("", 0),
@@ -108,7 +111,7 @@ def random_day(config: Mapping[str, Any], seed: int, count: int = 60) -> Day:
 def _wanted(conditions: Any, states: Mapping[str, list[Any]]) -> Iterator[tuple[str, Any]]:
     """Yield states that meet the plain conditions."""
     for block in _blocks(conditions):
-        for entity in re.findall(r"\w+\.\w+", str(block.get("entity_id"))):
+        for entity in re.findall(r"\w+\.\w+", str(block.get("entity_id")).lower()):
             subject = f"{entity}.{block['attribute']}" if "attribute" in block else entity
             low, high = (block.get(key) if is_number(block.get(key)) else None for key in ("above", "below"))
             for value in states.get(subject, ()):
@@ -126,12 +129,13 @@ def _blocks(node: Any) -> Iterator[dict[str, Any]]:
 
 
 def _states_in(config: Mapping[str, Any]) -> dict[str, list[Any]]:
-    text = json.dumps(config)
+    text = json.dumps(config).lower()  # entity ids have no case
     services = set(re.findall(r'"(?:action|service)": "([\w.]+)', text))
     entities = sorted(set(re.findall(rf"\b(?:{'|'.join([*TWO_STATES, *OTHERS])})\.\w+", text)) - services)
+    entities += [one for one in re.findall(r"states\('(\w+\.\w+)", text) if one.partition(".")[0] not in KNOWN]
     found: dict[str, list[Any]] = {name: [] for name in entities if not name.startswith("input_number.real")}
     for block in _blocks(config):
-        for entity in re.findall(r"\w+\.\w+", str(block.get("entity_id"))):
+        for entity in re.findall(r"\w+\.\w+", str(block.get("entity_id")).lower()):
             if entity in found:
                 values = found.setdefault(f"{entity}.{block['attribute']}" if "attribute" in block else entity, [])
                 values += [
@@ -190,8 +194,9 @@ def _commands(log: list[Any]) -> Iterator[tuple[float, str, Any]]:
         if service == "mqtt.publish":
             yield time_s, f"mqtt.{data['topic']}", data.get("payload", "")
         elif service.startswith("notify.") or service == "persistent_notification.create":
-            target = service if service.startswith("notify.") else "notify.notify"
-            yield time_s, target, {key: data[key] for key in ("title", "message", "data") if data.get(key)}
+            for target in listed(data.get("entity_id", service if service.startswith("notify.") else "notify.notify")):
+                fields = {key: data[key] for key in ("title", "message", "data") if data.get(key)}
+                yield from ((time_s, f"{target}{one}", fields) for one in _endings(data.get("target")))
         elif entity is not None:
             if fixed := FIXED.get(service) or FIXED.get(service.partition(".")[2]):
                 yield time_s, entity + fixed[0], fixed[1]
@@ -201,6 +206,10 @@ def _commands(log: list[Any]) -> Iterator[tuple[float, str, Any]]:
                 if key == "transition" or not service.endswith("turn_off"):
                     part, value = _setting(key, value)
                     yield time_s, entity + part, value
+
+
+def _endings(targets: Any) -> list[str]:
+    return [f".{one}" for one in listed(targets)] or [""]
 
 
 def _setting(key: str, value: Any) -> tuple[str, Any]:
@@ -276,6 +285,9 @@ def in_rules(day: Day, titles: Mapping[str, str] = {}) -> list[Command]:
     for cover in re.findall(r"\bcover\.\w+", json.dumps(day.config)):
         parts = {"state": "", "status": ".status", "stop": ".stop", "tilt": ".current_tilt_position"}
         tree.adopted[cover] = {part: Adopted(Path.parse(f"home.{cover}{ending}")) for part, ending in parts.items()}
+    for person in re.findall(r"\b(?:person|device_tracker)\.\w+", json.dumps(day.config)):
+        path = Path.parse(f"home.{person}")
+        tree.adopted[person] = {"state": Adopted(path), "zone": Adopted(path / "zone")}
     translations = translate(automations_in(day.config) or [], Entities({}, (), tree, definitions))
     problems = [one.problem for one in translations if one.problem]
     assert not problems, problems
@@ -309,14 +321,16 @@ def _as_commanded(path: Path, value: Any) -> tuple[str, Any]:
     if path[1] != "notify":
         return str(Path(path[1:])), value
     fields = value if isinstance(value, dict) else {"message": value}
-    return f"notify.{path[-1]}", {key: one for key, one in fields.items() if one and key != "priority"}
+    return ".".join(["notify", *(path[2:] or ["notify"])]), {
+        key: one for key, one in fields.items() if one and key != "priority"
+    }
 
 
-def differences(theirs: Sequence[Command], ours: Sequence[Command]) -> list[str]:
+def differences(theirs: Sequence[Command], ours: Sequence[Command], apart_s: int = APART_S) -> list[str]:
     """Name the commands that only one side has given."""
     found, rest = [], list(ours)
     for one in theirs:
-        twin = next((own for own in rest if own[1:] == one[1:] and abs(own.time_s - one.time_s) <= APART_S), None)
+        twin = next((own for own in rest if own[1:] == one[1:] and abs(own.time_s - one.time_s) <= apart_s), None)
         if twin is None:
             found.append(f"{line(one)}: only Home Assistant")
         else:

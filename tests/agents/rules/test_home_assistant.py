@@ -62,6 +62,65 @@ def test_a_limit_in_an_unknown_unit_is_not_guessed(kv: Kv, fake: FakeClient, tmp
     assert "adopt sensor.mains again" in imported(kv, tmp_path, SIMPLE | {"triggers": trigger}).out
 
 
+def test_a_mapped_entity_keeps_its_unit_or_the_report_says_that_it_is_unknown(
+    kv: Kv, fake: FakeClient, tmp_path: FilePath
+):
+    fake.put(reading("@.sources.home.grid", Source("modbus/x", ROOT, kind="power").value()))
+    (tmp_path / "map.yaml").write_text("sensor.mains: home.grid")
+    trigger = {"trigger": "numeric_state", "entity_id": "sensor.mains", "above": 4}
+    (tmp_path / "a.json").write_text(json.dumps(SIMPLE | {"triggers": trigger}))
+    command = ("rules", "import", str(tmp_path / "a.json"), "--map", str(tmp_path / "map.yaml"))
+    assert "the unit of sensor.mains is not known, so its numbers are taken as W" in kv(*command).out
+    meter = {"entity": "sensor.mains", "part": "state", "dest": "home.a", "hass_unit": "kW"}
+    adopt(fake, "agent.hass.house.adopted.a", meter, kind="power")
+    assert "not known" not in kv(*command).out
+    assert (rule(fake)["when"], rule(fake)["if"]) == ("home.grid", "value > 4000.0 and not (old > 4000.0)")
+
+
+def test_what_was_set_up_in_the_user_interface_is_read(kv: Kv, fake: FakeClient, tmp_path: FilePath):
+    shown = {"sensor": {"unit_of_measurement": "kW"}}
+    stored = {
+        "core.entity_registry": {
+            "entities": [
+                {"id": "f00", "entity_id": "sensor.mains", "platform": "mqtt", "unique_id": "m", "options": shown},
+                {"id": "f01", "entity_id": "input_number.goal", "platform": "input_number", "unique_id": "old_name"},
+            ]
+        },
+        "input_number": {"items": [{"id": "old_name", "min": 5, "max": 30}, {"id": "least", "min": 2, "max": 9}]},
+        "core.restore_state": [
+            {"state": {"entity_id": "input_number.goal", "state": "21.5", "attributes": {}}},
+            {"state": {"entity_id": "automation.old", "state": "off", "attributes": {"id": "17"}}},
+        ],
+        "counter": "damaged",
+    }
+    (tmp_path / ".storage").mkdir()
+    for name, data in stored.items():
+        (tmp_path / ".storage" / name).write_text(json.dumps({"version": 1, "data": data}))
+    meter = {"entity_id": "sensor.mains", "part": "state", "dest": "home.a", "entity": {"unit_of_measurement": "W"}}
+    adopt(fake, "agent.mqtt.house.a", meter, kind="power")
+    trigger = {"trigger": "device", "domain": "sensor", "type": "power", "entity_id": "f00", "above": 4}
+    condition = {"condition": "numeric_state", "entity_id": "input_number.goal", "above": "input_number.least"}
+    done = imported(kv, tmp_path, [SIMPLE | {"triggers": trigger, "conditions": condition}, SIMPLE | {"id": 17}])
+    assert rule(fake)["if"] == "value > 4000.0 and not (old > 4000.0) and goal > least"
+    assert [fake.entries[Path.parse(f"home.input_number.{name}")].value for name in ("goal", "least")] == [21.5, 2]
+    assert "it is turned off in Home Assistant" in done.out
+    assert "counter is left out" in done.err
+
+
+@pytest.mark.parametrize(("written", "delay"), [("1:30", "90 s"), ("'1:30'", "90 min"), ("01:30", "90 min")])
+def test_a_duration_is_read_as_home_assistant_reads_it(
+    kv: Kv, fake: FakeClient, tmp_path: FilePath, written: str, delay: str
+):
+    text = f"alias: Hall\ntriggers: {json.dumps(SIMPLE['triggers'])}\nactions:\n- delay: {written}\n- {json.dumps(ON)}"
+    imported(kv, tmp_path, text)
+    assert rule(fake)["do"][0] == delay
+
+
+def test_each_document_of_a_file_is_an_automation(kv: Kv, fake: FakeClient, tmp_path: FilePath):
+    imported(kv, tmp_path, "".join(f"{json.dumps(SIMPLE | {'alias': name})}\n---\n" for name in "ab"))
+    assert list(fake.entries) == [ROOT / ("a",), ROOT / ("b",)]
+
+
 def test_a_device_trigger_finds_its_entity_by_the_id_of_the_registry(kv: Kv, fake: FakeClient, tmp_path: FilePath):
     adopt(
         fake,
@@ -215,6 +274,8 @@ def test_entities_are_mapped_or_found_by_name(kv: Kv, fake: FakeClient, tmp_path
             },
             "relies on changes of the attributes of fan.a",
         ),
+        ({"triggers": SIMPLE["triggers"] | {"to": "On"}}, "the state On of binary_sensor.pir has no equivalent"),
+        ({"triggers": {"trigger": "state", "entity_id": "sun.sun", "not_to": "above_horizon"}}, "needs a state"),
         ({"actions": [{"delay": 3}, ON], "mode": "queued"}, "mode queued"),
     ],
 )

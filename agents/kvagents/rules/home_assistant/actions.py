@@ -232,10 +232,20 @@ def _script(name: str, variables: Any, scope: Scope, *, may_detach: bool, may_wa
     items = sequence(mapping(script).get("sequence"), with_variables(defaults, inner))
     if not waits(items):
         return items
-    if may_detach and not variables:
+    delays = _time_taken(items, scope.mode) if may_wait else []
+    if may_detach and not variables and delays is not None:
         scope.extras.scripts[name] = None
-        return [{"event": {str(SCRIPTS / (name.partition(".")[2],)): True}}]
+        return [{"event": {str(SCRIPTS / (name.partition(".")[2],)): True}}, *delays]
     if not may_wait:
         raise Unsupported(f"starting {name} with variables is not supported, because it has a delay")
     scope.extras.notes[f"{name} is part of this rule, so its mode does not apply to other callers"] = None
     return items
+
+
+def _time_taken(script: Sequence[Item], mode: str) -> list[str] | None:
+    """Return the delays that keep a caller in this mode busy while a script runs, or None if they are not fixed."""
+    if mode == "parallel":
+        return []
+    delays = [item for item in script if isinstance(item, str)]
+    branches = [item for item in script if isinstance(item, Branch)]
+    return None if waits(branches) or any("until" in delay for delay in delays) else delays

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from itertools import islice, takewhile
+from itertools import groupby, islice, takewhile
 from typing import Any, Final
 
 from kvagents.framework.driving.fade import FADE
@@ -77,6 +77,11 @@ def automations_in(document: Any) -> list[Any] | None:
     return found if any(_is_automation(one) or isinstance(one, Unreadable) for one in found) else None
 
 
+def has_automations(document: Any) -> bool:
+    """Return True if a document has an automation, or an unreadable part in the place of one."""
+    return any(_is_automation(one) or isinstance(one, Unreadable) for one in automations_in(document) or ())
+
+
 def _kind(trigger: Mapping[str, Any]) -> Any:
     return trigger.get("trigger", trigger.get("platform"))
 
@@ -96,8 +101,11 @@ def translate(automations: Sequence[Any], entities: Entities) -> list[Translatio
         title = " ".join(str(block.get("alias") or f"automation {block.get('id', number)}").split())
         name = _unique(slug(title)[:MAX_NAME] or "automation", names)
         scope = Scope(entities, Extras())
+        entities.assumed.clear()
         try:
             require_readable(given)
+            if str(block.get("id")) in entities.definitions.turned_off:
+                raise Unsupported("it is turned off in Home Assistant")
             own = _Automation(block, name, scope, held).rules()
             rules = {_unique(name, names) if n else name: one for n, one in enumerate(own)} | _shared_rules(scope)
         except (Unsupported, PathError) as error:
@@ -106,7 +114,11 @@ def translate(automations: Sequence[Any], entities: Entities) -> list[Translatio
             found.append(Translation(title, problem="its actions are nested too deeply"))
         else:
             rules = {key: _with_names(rule, entities) for key, rule in rules.items()}
-            found.append(Translation(title, rules, None, scope.extras.values, tuple(scope.extras.notes)))
+            units = [
+                f"the unit of {entity} is not known, so its numbers are taken as {unit}"
+                for entity, unit in entities.assumed.items()
+            ]
+            found.append(Translation(title, rules, None, scope.extras.values, (*scope.extras.notes, *units)))
     return found
 
 
@@ -204,7 +216,8 @@ class _Automation:
                         "trigger.platform": _kind(trigger),
                         **cause.variables,
                     }
-                    yield cause, replace(self._scope, variables=variables, lead_s=LEAD_S if is_timed else 0.0)
+                    lead_s, at = LEAD_S if is_timed else 0.0, cause.attributes.get("at")
+                    yield cause, replace(self._scope, variables=variables, lead_s=lead_s, at=at)
 
     def _by_state(self, trigger: dict[str, Any]) -> list[dict[str, Any]]:
         """Split a trigger on any change of a switch in two, if templates use the new state. It is then a constant."""
@@ -229,7 +242,7 @@ class _Automation:
 
     def _ways(self, cause: Cause, scope: Scope, key: str) -> list[tuple[Cause, str, list[Any]]]:
         """Return the test and the steps of each way through the actions."""
-        scope = with_variables(self._block.get("variables"), scope)
+        scope = with_variables(self._block.get("variables"), replace(scope, mode=self._mode))
         guard = all_hold(self._part("condition"), scope)
         is_last = self._mode != "restart"
         items = [] if guard == FALSE else sequence(self._part(key), scope, is_last=is_last, is_outermost=True)
@@ -240,7 +253,7 @@ class _Automation:
         ways = list(islice(found, MAX_RULES + 1))
         if len(ways) > MAX_RULES:
             raise Unsupported(f"it would need more than {MAX_RULES} rules")
-        return [(test, do) for test, do in ways if do]
+        return [(test, do) for test, do in ways if test != FALSE]
 
     def _independent(self, items: Sequence[Item]) -> list[Sequence[Item]]:
         """Split off the branches that have nothing to do with the rest, so that their ways do not multiply."""
@@ -295,14 +308,18 @@ class _Automation:
             path = self._new_relay()
             self._continuations.append((items, path))
             for test, do in self._branches(items, TRUE):
-                self._add({"when": path}, test, do)
+                if do:
+                    self._add({"when": path}, test, do)
         return {"event": {path: True}}
 
     def _connect(self, ways: list[tuple[Cause, str, list[Any]]]) -> None:
         """Add the rules. While one of them waits, the mode applies to all."""
+        has_delay = any(waits(do) for _, _, do in ways)
+        if not (has_delay and self._mode == "restart"):  # or else a run that does nothing ends the one before
+            ways = [way for way in ways if way[2]]
         if len(ways) > MAX_RULES:
             raise Unsupported(f"it would need more than {MAX_RULES} rules")
-        if len(ways) > 1 and any(waits(do) for _, _, do in ways):
+        if len(ways) > 1 and has_delay:
             shared = ways[0][2]
             if all(do == shared for _, _, do in ways):
                 relay = self._relay(TRUE, shared)
@@ -314,10 +331,22 @@ class _Automation:
                     (cause, all_of([idle, test]), merged([begin, *do, end]) if waits(do) else do)
                     for cause, test, do in ways
                 ]
+            elif self._mode == "restart":
+                ways = [(cause, test, self._until_next(do, n)) for n, (cause, test, do) in enumerate(ways, 1)]
             else:
                 raise Unsupported(f"a delay in one of several branches is not supported in mode {self._mode}")
         for way in ways:
             self._way(*way)
+
+    def _until_next(self, do: list[Any], number: int) -> list[Any]:
+        """Note which way was taken last, and let the steps after a delay act only if it is still this one."""
+        path = RELAYS / (self._name, "last")
+        is_last = f"{self._scope.boolean(path)} == {number}"
+        steps: list[Item] = [{str(path): number}]
+        for is_delay, group in groupby(do, lambda step: isinstance(step, str)):
+            own = [step for step in group if step]
+            steps += self._relay(is_last, own) if own and not is_delay and waits(steps) else own
+        return merged(steps)
 
     def _way(self, cause: Cause, test: str, do: list[Any]) -> None:
         if "while" in cause.attributes:

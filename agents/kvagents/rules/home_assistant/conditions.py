@@ -27,6 +27,7 @@ from kvagents.rules.home_assistant.syntax import (
     Unsupported,
     blocks,
     duration,
+    is_number,
     is_template,
     listed,
     mapping,
@@ -34,7 +35,7 @@ from kvagents.rules.home_assistant.syntax import (
     seconds,
     time_of_day,
 )
-from kvagents.rules.home_assistant.templates import constant, template_test
+from kvagents.rules.home_assistant.templates import constant, template_number, template_test
 
 _SINCE: Final = {"sunrise": f"hour >= 12 or not {DARK}", "sunset": f"hour >= 12 and {DARK}"}
 
@@ -68,7 +69,18 @@ def _condition(block: Mapping[str, Any], scope: Scope) -> str:
         join = any_of if block.get("match") == "any" else all_of
         return join(_state(one, block, scope) for one in subjects(block))
     if kind == "numeric_state":
-        only(block, "a numeric_state condition", "condition", "entity_id", "attribute", "above", "below")
+        only(
+            block,
+            "a numeric_state condition",
+            "condition",
+            "entity_id",
+            "attribute",
+            "above",
+            "below",
+            "value_template",
+        )
+        if "value_template" in block:
+            return all_of(computed_in_range(one, block, scope) for one in subjects(block))
         return all_of(in_range(name_of(one, entities), block, entities, one) for one in subjects(block))
     if kind == "template":
         return template_test(block.get("value_template"), scope)
@@ -79,6 +91,13 @@ def _condition(block: Mapping[str, Any], scope: Scope) -> str:
     if kind == "sun":
         return _sun({**block, "options": {}, **mapping(block.get("options"))}, scope)
     raise Unsupported(f"{kind} conditions are not supported")
+
+
+def computed_in_range(entity: str, block: Mapping[str, Any], scope: Scope) -> str:
+    """Build the test of a ``numeric_state`` with a ``value_template``."""
+    if "attribute" in block or not all(is_number(block.get(key, 0)) for key in ("above", "below")):
+        raise Unsupported("value_template is supported only with fixed limits, and without attribute")
+    return in_range(template_number(block["value_template"], entity, scope), block, scope.entities)
 
 
 def _state(entity: str, block: Mapping[str, Any], scope: Scope) -> str:
@@ -119,14 +138,14 @@ def _sun(block: Mapping[str, Any], scope: Scope) -> str:
         raise Unsupported("a sun condition takes sunrise or sunset")
     after_s, before_s = (seconds(block.get(key, 0)) for key in ("after_offset", "before_offset"))
     is_night = (after, before) == ("sunset", "sunrise")
-    if is_night and not after_s and not before_s:
+    if is_night and not after_s and not before_s and scope.at not in ("sunrise", "sunset"):
         return DARK
 
-    def since(event: str, offset_s: float, lead_s: float) -> str:
+    def since(event: str, offset_s: float) -> str:
         if not offset_s:
-            return _SINCE[event]
-        return scope.flag(f"after_{event}", {"during": f"{solar_time(event, offset_s - lead_s)}..24:00"})
+            return TRUE if scope.at == event else _SINCE[event]
+        return scope.flag(f"after_{event}", {"during": f"{solar_time(event, offset_s - scope.lead_s)}..24:00"})
 
-    parts = [since(after, after_s, scope.lead_s)] if after else []
-    parts += [negated(since(before, before_s, 0))] if before else []
+    parts = [since(after, after_s)] if after else []
+    parts += [negated(since(before, before_s))] if before else []
     return any_of(parts) if is_night else all_of(parts)

@@ -25,6 +25,14 @@ class Definitions:
     degrees: str | None = None
     titles: dict[str, str] = field(default_factory=dict)
     """The friendly names that the configuration gives."""
+    restored: dict[str, str] = field(default_factory=dict)
+    """The last states of helpers."""
+    turned_off: set[str] = field(default_factory=set)
+    """The ids of automations that are off."""
+    units: dict[str, str] = field(default_factory=dict)
+    """The units in which entities are shown."""
+    registry: dict[str, str] = field(default_factory=dict)
+    """Entity ids by their id in the registry."""
 
     def add(self, document: Any) -> None:
         """Add those of a configuration or a package."""
@@ -52,12 +60,14 @@ class Definitions:
             self.degrees = "°C" if section["unit_system"] == "metric" else "°F"
         for entity, given in section["customize"].items() if isinstance(section.get("customize"), dict) else ():
             if isinstance(given, dict) and isinstance(given.get("friendly_name"), str):
-                self.titles[entity] = given["friendly_name"]
+                self.titles[entity.lower()] = given["friendly_name"]
 
     def initial(self, helper: str) -> Any:
-        """Return the value that a new helper has in Home Assistant, or None if that is not known."""
+        """Return the value that a helper has when Home Assistant starts, or None if that is not known."""
         domain, given = helper.partition(".")[0], self.helpers.get(helper, {})
         value = given.get("initial")
+        if value is None or (domain == "counter" and is_on(given.get("restore", True))):
+            value = self.restored.get(helper, value)
         if isinstance(value, Unreadable | list | dict):
             return None
         if domain == "timer":

@@ -142,6 +142,8 @@ class Entities:
         """The entities that have been looked up."""
         self.names: Final[dict[str, Path]] = {}
         """The names that expressions use for them."""
+        self.assumed: Final[dict[str, str]] = {}
+        """The tree's units for entities whose own is not known, so that their numbers could not be converted."""
         self._units: Final = {one.path: one.unit for parts in self.tree.adopted.values() for one in parts.values()}
         self._endings: Final[dict[str, list[Path]]] = {}
         self._matched: Final[set[Path]] = {*given.values(), *self._units}
@@ -214,12 +216,27 @@ class Entities:
             if there is not None:
                 raise Unsupported(f"the unit of {path} is not known until its agent has run")
             return None, None
+        here = describe(path, source, About()).unit
+        if here is not None and (registered := self.definitions.units.get(entity)):
+            if registered != here and conversion(registered, here) is None:
+                raise Unsupported(f"{entity} is in {registered}, which cannot be converted to the {here} of {path}")
+            return registered, here
         if source.config in self.tree.rescaled:
             raise Unsupported(f"Home Assistant's unit for {path} is not known; adopt {entity} again")
-        here = describe(path, source, About()).unit
-        if path not in self._units and here in ("°C", "°F"):
-            there = self.definitions.degrees
+        if path not in self._units:
+            there = self._unit_of_mapped(entity, here)
         return there, here
+
+    def _unit_of_mapped(self, entity: str, here: str | None) -> str | None:
+        """Return Home Assistant's unit for an entity whose point, in the unit `here`, was not adopted from it."""
+        adopted = self.tree.adopted.get(entity, {}).get("state")
+        if adopted is not None and (source := self.tree.sources.get(adopted.path)) is not None:
+            return adopted.unit or describe(adopted.path, source, About()).unit
+        if here in ("°C", "°F") and self.definitions.degrees:
+            return self.definitions.degrees
+        if here not in (None, "%", "K"):
+            self.assumed[entity] = here
+        return None
 
     def _find(self, entity: str) -> Path:
         domain, name, *attribute = entity.split(".", 2)

@@ -6,11 +6,12 @@ are never read, because rules are copied to all nodes.
 
 from __future__ import annotations
 
+import re
 import warnings
 from pathlib import Path as FilePath
 from typing import Any, Final
 
-from ruamel.yaml.nodes import MappingNode, Node, SequenceNode
+from ruamel.yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
 from kvagents.rules.files import MAX_BYTES
 from kvagents.rules.home_assistant.syntax import Unreadable, listed
@@ -24,6 +25,8 @@ _STANDARD: Final = "tag:yaml.org,2002:"
 _PLAIN: Final = {_STANDARD + name for name in ("null", "bool", "int", "float")}
 _IRRELEVANT: Final = ("lovelace", "frontend", "sensor", "template", "recorder", "logbook", "history", "customize")
 """Top-level keys of a configuration whose includes are not worth reading."""
+_DURATIONS: Final = ("delay", "for", "timeout", "duration", "offset", "after_offset", "before_offset")
+_SEXAGESIMAL: Final = re.compile(r"([+-]?)([1-9]\d{0,5}):([0-5]?\d)")
 
 
 class _TooLarge(Exception):
@@ -45,6 +48,12 @@ def _bounded(file: FilePath, load: Any) -> Any:
         return load(_Loader())
     except (_TooLarge, RecursionError):
         return Unreadable(f"{file} has more than {MAX_ITEMS} values, or is nested too deeply")
+
+
+def _sexagesimal(node: Node) -> int | None:
+    """In Home Assistant's YAML 1.1, ``1:30`` without quotes is the number 90, whereas ``"1:30"`` is 90 minutes."""
+    found = _SEXAGESIMAL.fullmatch(node.value) if isinstance(node, ScalarNode) and not node.style else None
+    return None if found is None else int(f"{found[1]}1") * (int(found[2]) * 60 + int(found[3]))
 
 
 class _Loader:
@@ -77,6 +86,7 @@ class _Loader:
             return Unreadable(f"{error.place(file)}: not valid YAML")
         self._open.append(file.resolve())
         documents = [self._value(node, file.parent, is_top=len(self._open) == 1) for node in nodes]
+        documents = [one for one in documents if one is not None]
         self._open.pop()
         return documents[0] if len(documents) == 1 else [item for one in documents for item in listed(one)]
 
@@ -92,6 +102,8 @@ class _Loader:
                 if key.value == "<<":
                     for merged in listed(self._value(item, folder)):
                         found = merged | found if isinstance(merged, dict) else found | {"<<": merged}
+                elif key.value in _DURATIONS and (length_s := _sexagesimal(item)) is not None:
+                    found[key.value] = length_s
                 elif not (is_top and key.value in _IRRELEVANT):
                     found[str(key.value)] = self._value(item, folder)
             return found

@@ -27,7 +27,7 @@ BELOW_HORIZON: Final = "sun <= -0.833"
 MAX_NESTING: Final = 8
 _WORDS: Final = {"select", "input_select", "text", "input_text", "timer"}
 _TEXTS: Final = {*_WORDS, "sensor", "climate", "media_player", "water_heater", "vacuum", "alarm_control_panel"}
-_ON_OFF: Final = {"on": True, "true": True, "off": False, "false": False}
+_ON_OFF: Final = {"on": True, "off": False}
 _SWITCHED: Final = {
     *("binary_sensor", "calendar", "fan", "humidifier", "input_boolean", "light", "remote", "schedule", "siren"),
     *("switch", "update"),
@@ -139,16 +139,22 @@ def _group_is(group: str, state: str, entities: Entities) -> str:
     found = members(group, entities)
     domains = {one.partition(".")[0] for one in found}
     on, off = ("home", "not_home") if domains <= set(_PEOPLE) else ("on", "off")
-    if domains == {"cover"}:
+    if domains <= {"cover", "valve"}:
         on, off = "open", "closed"
     nested = any(is_group(one, entities) for one in entity_ids(entities.definitions.groups[group].get("entities")))
     needs_all = is_on(entities.definitions.groups[group].get("all", False))
     if state not in (on, off) or domains & _TEXTS or (nested and needs_all):
         raise Unsupported(f"the state {state} of {group} has no equivalent")
-    test = (all_of if needs_all else any_of)(is_in(one, on, entities) for one in found)
+    test = (all_of if needs_all else any_of)(is_in(one, _on_state(one), entities) for one in found)
     if state == on:
         return test
     return all_of([unless(test, entities), any_of(f"known({name})" for name in entities.paths_in(test))])
+
+
+def _on_state(member: str) -> str:
+    """Return the state in which an entity turns its group on."""
+    domain = member.partition(".")[0]
+    return "home" if domain in _PEOPLE else "open" if domain in ("cover", "valve") else "on"
 
 
 def has_state(name: str, entity: str, states: Any, entities: Entities | None = None) -> str:
@@ -173,9 +179,10 @@ def _has_state(name: str, entity: str, state: Any, entities: Entities) -> str:
     if domain == "cover" and text in ("open", "closed"):
         return f"{name} > 0" if text == "open" else f"{name} == 0"
     words = _BOOLEANS.get(domain, {} if domain in _TEXTS else _ON_OFF)
-    if text.lower() in words:
-        return name if words[text.lower()] else f"not {name}"
-    if domain == "cover" or domain in _BOOLEANS:
+    text = {"True": "on", "False": "off"}[text] if isinstance(state, bool) and words is _ON_OFF else text
+    if text in words:
+        return name if words[text] else f"not {name}"
+    if domain == "cover" or domain in _BOOLEANS or domain in _SWITCHED:
         raise Unsupported(f"the state {text} of {entity} has no equivalent")
     return f"{name} == {text!r}"
 

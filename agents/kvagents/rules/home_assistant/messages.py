@@ -36,7 +36,8 @@ def remote_call(service: str, data: Mapping[str, Any], scope: Scope) -> Step:
 def notification(service: str, data: dict[str, Any], scope: Scope) -> list[Step]:
     """Build an event for each target, at a path of its own."""
     names = entity_ids(constant(data.pop("entity_id", None), scope)) if service == "notify.send_message" else [service]
-    only(data, service, "message", "title", "data", "notification_id")
+    only(data, service, "message", "title", "data", "notification_id", "target")
+    targets = [str(one) for one in listed(constant(data.get("target"), scope))]
     texts = {key: as_text(rendered(data.get(key, ""), scope), scope.entities) for key in ("title", "message")}
     if any(fnmatchcase(str(texts["message"]), command) for command in _PHONE_COMMANDS):
         raise Unsupported(f"{texts['message']} needs Home Assistant: kv agent run hass --allow {service}")
@@ -51,7 +52,8 @@ def notification(service: str, data: dict[str, Any], scope: Scope) -> list[Step]
     for name in names:
         is_default = name in ("notify.notify", "persistent_notification.create")
         path = scope.entities.given.get(name, NOTIFY if is_default else NOTIFY / (name.partition(".")[2],))
-        made.append({"event": {str(path): event if len(event) > 1 else event["message"]}})
+        for place in [path / (target,) for target in targets] or [path]:
+            made.append({"event": {str(place): event if len(event) > 1 else event["message"]}})
     return made
 
 

@@ -83,7 +83,7 @@ def needs_of(
             needs.unconnected[path] = f"nothing sends it: kv hass adopt --event {path[-1]}"
     delivered = list(_patterns(_values_of("notify", "events", agents)))
     for path in sorted(usage.sent, key=str):
-        if path[:-1] == NOTIFY and not any(pattern.matches(path) for pattern in delivered):
+        if path != NOTIFY and path.is_below(NOTIFY) and not any(pattern.matches(path) for pattern in delivered):
             needs.unconnected[path] = "no channel delivers it; add it to the events of a notify channel"
     return needs
 

@@ -72,6 +72,10 @@ class Scope:
     lead_s: float = 0.0
     depth: int = 0
     """The number of scripts that are being expanded."""
+    mode: str = "single"
+    """That of the automation."""
+    at: Any = None
+    """The present time, if it is that of a trigger, such as ``sunset``."""
 
     def after_delay(self) -> Scope:
         """Return the scope after a delay, when variables no longer equal the values that they were computed from."""
@@ -80,7 +84,7 @@ class Scope:
             for name, value in self.variables.items()
             if isinstance(value, Computed)
         }
-        return replace(self, variables={**self.variables, **late})
+        return replace(self, variables={**self.variables, **late}, at=None)
 
     def flag(self, title: str, cause: Mapping[str, Any]) -> str:
         """Add a state rule that keeps a value true while it is active, and return the name of that value."""

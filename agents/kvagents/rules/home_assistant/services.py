@@ -165,7 +165,7 @@ def _stepped(service: str, entity: str, entities: Entities) -> Any:
     if given is None:
         raise Unsupported(f"{service} needs the definition of {entity}")
     if service == "counter.reset":
-        return entities.definitions.initial(entity)
+        return number(given.get("initial") or 0)
     text = f"{entities.name(entity)} {'+' if service.endswith('increment') else '-'} {number(given.get('step', 1))}"
     for function, keys in (("max", ("min", "minimum")), ("min", ("max", "maximum"))):
         for key in (key for key in keys if given.get(key) is not None):

@@ -6,7 +6,7 @@ A template yields a constant, or a :class:`~.scope.Computed`.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from functools import lru_cache
 from typing import Any, Final
 
@@ -28,6 +28,7 @@ from kvagents.rules.home_assistant.logic import (
     name_of,
     subjects,
     unless,
+    words_of,
 )
 from kvagents.rules.home_assistant.scope import Computed, Scope
 from kvagents.rules.home_assistant.syntax import Unsupported, is_number, is_template, mapping, number
@@ -56,6 +57,11 @@ _UNDEFINED: Final = object()
 
 class _TooComplex(Exception):
     pass
+
+
+@dataclass(frozen=True, slots=True)
+class _StateOf:
+    entity: str
 
 
 def rendered(value: Any, scope: Scope) -> Any:
@@ -100,6 +106,19 @@ def template_test(template: Any, scope: Scope) -> str:
         return TRUE if str(found).strip().lower() == "true" else FALSE
     if found.type != "boolean":
         raise Unsupported(f"the template is not a comparison: {shown(template)}")
+    return found.expression
+
+
+def template_number(template: Any, entity: str, scope: Scope) -> str:
+    """Translate a template that calculates a number from ``state``, the state object of `entity`."""
+    found = rendered(template, replace(scope, variables={**scope.variables, "state": _StateOf(entity)}))
+    if isinstance(found, Computed) and found.entity is not None:
+        found = Computed(as_number(found.entity, scope.entities), "number")
+    if not isinstance(found, Computed) or found.type != "number":
+        raise Unsupported(f"the template is not a calculation: {shown(template)}")
+    used = set(scope.entities.paths_in(found.expression).values())
+    if any(path in used and not f"{one}.".startswith(f"{entity}.") for one, path in scope.entities.paths.items()):
+        raise Unsupported(f"the template reads more than {entity}: {shown(template)}")
     return found.expression
 
 
@@ -200,8 +219,10 @@ class _Translator:
             return self._joined([self._value(one) for one in node.nodes])
         if isinstance(node, nodes.CondExpr) and node.expr2 is not None:
             return self._choice(self._test(self._value(node.test)), self._value(node.expr1), self._value(node.expr2))
-        if isinstance(node, nodes.Compare) and len(node.ops) == 1:
-            return self._compare(self._value(node.expr), node.ops[0].op, self._value(node.ops[0].expr))
+        if isinstance(node, nodes.Compare):
+            sides = [self._value(node.expr), *(self._value(one.expr) for one in node.ops)]
+            links = zip(sides, (one.op for one in node.ops), sides[1:], strict=False)
+            return _boolean(all_of(self._test(self._compare(*link)) for link in links))
         if isinstance(node, nodes.Call | nodes.Filter):
             return self._call(node)
         if isinstance(node, nodes.Test) and node.name in ("defined", "none"):
@@ -241,12 +262,14 @@ class _Translator:
         first, *rest = name.split(".")
         if isinstance(found := self._variables.get(name), Unsupported):
             raise found
+        if isinstance(own := self._variables.get(first), _StateOf):
+            return self._named(".".join(["states", own.entity, *rest]))
         if name in self._variables:
             return found
         if first == "now()" and ".".join(rest) in _CLOCK:
             return Computed(f"({_CLOCK[rest[0]]})", "number")
         if first == "states" and rest[2:] == ["state"]:
-            return Computed(entity=".".join(rest[:2]))
+            return self._of_entity("states", ".".join(rest[:2]))
         if first == "states" and len(rest) == 4 and rest[2] == "attributes":
             return self._of_entity("state_attr", ".".join(rest[:2]), rest[3])
         parent, _, key = name.rpartition(".")
@@ -305,6 +328,7 @@ class _Translator:
     def _of_entity(self, function: str, entity: Any, *more: Any) -> Any:
         if any(isinstance(one, Computed) for one in _leaves([entity, *more])) or len(entity_ids(entity)) != 1:
             raise _TooComplex
+        (entity,) = entity_ids(entity)
         has_attribute = function.endswith("_attr")
         if len(more) != has_attribute + function.startswith("is_"):
             raise _TooComplex
@@ -322,12 +346,14 @@ class _Translator:
         return Computed(entity=subject)
 
     def _number(self, function: str, value: Any, default: Any = None) -> Any:
-        if isinstance(value, Computed) and value.entity is not None:
-            entity = value.entity
-            if entity.startswith(("input_text.", "input_select.", "text.", "select.")):
+        if isinstance(value, Computed) and (value.entity is not None or value.type == "previous"):
+            entity = value.entity or value.expression
+            if entity.startswith(("input_text.", "input_select.", "text.", "select.")) or words_of(entity):
                 raise _TooComplex
             text = as_number(entity, self._entities)
-            if default is not None:
+            if value.entity is None:
+                text = self._entities.scaled(entity, "old", to_tree=False)
+            elif default is not None:
                 text = f"({text} if known({name_of(entity, self._entities)}) else {_operand(default)})"
             value = Computed(text, "number")
         value = _native(value)
@@ -344,6 +370,12 @@ class _Translator:
                 raise _TooComplex
             test = self._is_among(left, right if isinstance(right, list) else [right])
             return _boolean(test if operator in ("eq", "in") else unless(test, self._entities))
+        switches = [one.entity for one in (left, right) if isinstance(one, Computed) and one.entity]
+        if operator in ("eq", "ne") and len(switches) == 2 and words_of(switches[0]) == words_of(switches[1]) != {}:
+            same = any_of(
+                all_of(is_in(one, word, self._entities) for one in switches) for word in words_of(switches[0]).values()
+            )
+            return _boolean(same if operator == "eq" else unless(same, self._entities))
         if operator not in _SIGNS:
             raise _TooComplex
         found = _calculated(f"{{}} {_SIGNS[operator]} {{}}", *map(self._attribute_as_number, (left, right)))

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field, replace
 from itertools import product
 from typing import Any, Final
 
-from kvagents.rules.home_assistant.conditions import solar_time
+from kvagents.rules.home_assistant.conditions import computed_in_range, solar_time
 from kvagents.rules.home_assistant.devices import device_event, state_block
 from kvagents.rules.home_assistant.entities import Entities, slug
 from kvagents.rules.home_assistant.logic import (
@@ -62,6 +62,7 @@ def causes(trigger: Mapping[str, Any], entities: Entities, extras: Extras | None
     kind = trigger.get("trigger", trigger.get("platform"))
     block = {key: value for key, value in trigger.items() if key not in ("trigger", "platform", "options")}
     block |= mapping(trigger.get("options"))
+    block |= {side: None for side in ("from", "to") if block.get(side) == "*"}
     if kind == "device" and "entity_id" not in block:
         yield Cause({"when": device_event(block, entities)})
         return
@@ -219,6 +220,8 @@ def _two_states(block: Mapping[str, Any], entity: str, hold_s: float, scope: Sco
     targets = listed(block.get("to")) or [opposite.get(str(one), one) for one in listed(block.get("from"))]
     if not targets or any(one in UNKNOWN for one in listed(block.get("from"))):
         raise Unsupported(f"a trigger on {entity} needs a state in to or from")
+    if any(one not in UNKNOWN for key in ("not_from", "not_to") for one in listed(block.get(key))):
+        raise Unsupported(f"not_from and not_to are not supported for {entity}")
     for state in targets:
         yield _edge(is_in(entity, state, scope.entities), hold_s)
 
@@ -232,9 +235,11 @@ def _matches(name: str, block: Mapping[str, Any], key: str, entity: str, scope: 
 
 
 def _numeric(block: Mapping[str, Any], entity: str, hold_s: float, scope: Scope) -> Iterator[Cause]:
-    only(block, "a numeric_state trigger", "entity_id", "attribute", "above", "below", "for")
+    only(block, "a numeric_state trigger", "entity_id", "attribute", "above", "below", "for", "value_template")
     entities = scope.entities
-    if not entity.startswith("sun.") and not all(is_number(block.get(key, 0)) for key in ("above", "below")):
+    if "value_template" in block:
+        yield _edge(computed_in_range(entity, block, scope), hold_s)
+    elif not entity.startswith("sun.") and not all(is_number(block.get(key, 0)) for key in ("above", "below")):
         yield _moving_limit(block, entity, hold_s, scope)
     elif hold_s or entity.startswith("sun."):
         yield _edge(in_range(name_of(entity, entities), block, entities, entity), hold_s)

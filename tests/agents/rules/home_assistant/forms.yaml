@@ -7,6 +7,7 @@ group:
   shutters: [cover.east, cover.west]
   alarms: {entities: [binary_sensor.smoke, binary_sensor.heat], all: true}
   beds: [light.bed_1, switch.bed_2]
+  openings: [cover.east, binary_sensor.flap]
 counter:
   visits: {initial: 1, step: 2, maximum: 9}
 input_number:
@@ -208,3 +209,48 @@ automation:
     actions:
       - wait_for_trigger: {trigger: state, entity_id: switch.a, to: "off", for: 180}
       - *mark
+  - alias: restart by a run that does nothing
+    mode: restart
+    triggers: {trigger: state, entity_id: binary_sensor.hatch}
+    actions:
+      - {condition: state, entity_id: binary_sensor.hatch, state: "off"}
+      - delay: 600
+      - *mark
+  - alias: restart by another branch
+    mode: restart
+    triggers:
+      - {trigger: state, entity_id: binary_sensor.hatch, to: "on", id: opened}
+      - {trigger: state, entity_id: binary_sensor.hatch, to: "off", for: 30}
+    actions:
+      - if: {condition: trigger, id: opened}
+        then: {action: light.turn_on, entity_id: light.a}
+        else: [{delay: 300}, *mark, {delay: 400}, {action: light.turn_off, entity_id: light.a}]
+  - alias: busy while its script runs
+    triggers: {trigger: state, entity_id: binary_sensor.hatch}
+    actions: [*mark, {action: script.rinse}]
+  - alias: sun conditions at the moment of the trigger
+    triggers: [{trigger: sun, event: sunset}, {trigger: sun, event: sunrise}, {trigger: sun, event: sunset, offset: -600}]
+    actions:
+      - {if: {condition: sun, after: sunset, before: sunrise}, then: *mark}
+      - {if: {condition: sun, before: sunset, before_offset: -600}, then: {action: light.turn_on, entity_id: light.a}}
+  - alias: a star for any state
+    triggers: {trigger: state, entity_id: sensor.press, from: busy, to: "*"}
+    actions: *mark
+  - alias: a group of several domains
+    triggers: {trigger: state, entity_id: group.openings, to: "off"}
+    actions: *mark
+  - alias: capitals in entity ids
+    triggers: {trigger: state, entity_id: Sensor.Depth}
+    conditions: "{{ 5 < states.sensor.DEPTH.state | int < 80 }}"
+    actions: *mark
+  - alias: a rising number
+    triggers: {trigger: state, entity_id: sensor.depth}
+    conditions: "{{ trigger.to_state.state | float > trigger.from_state.state | float }}"
+    actions: *mark
+  - alias: two equal states
+    triggers: {trigger: state, entity_id: switch.a}
+    conditions: "{{ states('switch.a') == states('binary_sensor.hatch') }}"
+    actions: *mark
+  - alias: numeric_state with a template
+    triggers: {trigger: numeric_state, entity_id: sensor.depth, value_template: "{{ state.state | float / 10 }}", above: 2}
+    actions: {action: notify.desk, data: {message: Deep, target: [ada, bo]}}

@@ -132,6 +132,7 @@ async def play(case, folder, clock):
     text = json.dumps(config)
     services = {*re.findall(r'"(?:action|service)": "(\w+)\.(\w+)"', text), ("cover", "set_cover_position")}
     services |= {(domain, name) for domain in (*SWITCHED, "media_player") for name in ("turn_on", "turn_off", "toggle")}
+    services |= {("cover", "open_cover"), ("cover", "close_cover")}
     services |= set(re.findall(r"\b(notify)\.(\w+)", text))
     for domain, name in services:
         if domain not in (*REAL, *config):
