@@ -31,10 +31,13 @@ COMPACT_KINDS: Final = frozenset(
 """The agents that neither drive a bus nor run programs. With ``--compact``, only the others get a process each."""
 _SHARED: Final = (
     "anyio._backends._asyncio",
+    "cryptography.hazmat.backends.openssl.backend",
+    "cryptography.hazmat.primitives.asymmetric.ec",
     "kvagents.framework.cli.agent_commands",
     "kvagents.framework.driving.drive",
     "kvagents.framework.running.server",
-    "kvnode.security.greeting",
+    "kvnode.client.trust",
+    "sqlite3",
     "uvloop",
 )
 """Most programs need these modules. Importing them before the fork saves memory and time."""

@@ -8,10 +8,11 @@ from __future__ import annotations
 
 import math
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final
 
 Schema = Mapping[str, Any]
+_Check = Callable[[Any, Any, Schema], bool]
 
 _ANNOTATIONS: Final = frozenset({"$schema", "$id", "title", "description", "default"})
 
@@ -23,7 +24,7 @@ def conforms(value: Any, schema: Schema) -> bool:
     """
     for keyword, wanted in schema.items():
         if keyword in _CHECKS:
-            if not _CHECKS[keyword](value, wanted, schema):
+            if not _is_json(value) or not _CHECKS[keyword](value, wanted, schema):
                 return False
         elif not _is_annotation(keyword):
             return False
@@ -39,8 +40,8 @@ def _is_annotation(keyword: str) -> bool:
     return keyword in _ANNOTATIONS or keyword.startswith("x-")
 
 
-def _has_no_bounds(value: Any) -> bool:
-    return value is None or type(value) is bool
+def _is_json(value: Any) -> bool:
+    return value is None or type(value) in (bool, str, list, dict) or _is_number(value)
 
 
 def _is_number(value: Any) -> bool:
@@ -56,25 +57,52 @@ def _has_type(value: Any, wanted: Any, schema: Schema) -> bool:
     return kind is not None and type(value) is kind
 
 
-def _has_properties(value: Any, wanted: Mapping[str, Schema], schema: Schema) -> bool:
-    return type(value) is dict and all(conforms(value[name], wanted[name]) for name in wanted if name in value)
+def _has_properties(value: dict[str, Any], wanted: Mapping[str, Schema], schema: Schema) -> bool:
+    return all(conforms(value[name], wanted[name]) for name in wanted if name in value)
 
 
-def _has_no_others(value: Any, wanted: Any, schema: Schema) -> bool:
-    return wanted is False and type(value) is dict and value.keys() <= schema.get("properties", {}).keys()
+def _has_others(value: dict[str, Any], wanted: Any, schema: Schema) -> bool:
+    others = value.keys() - schema.get("properties", {}).keys()
+    if isinstance(wanted, bool):
+        return wanted or not others
+    return all(conforms(value[name], wanted) for name in others)
+
+
+def _fits_one(value: Any, wanted: Sequence[Schema], schema: Schema) -> bool:
+    """Only the type rules an alternative out for certain."""
+    possible = [one for one in wanted if not _is_of_another_type(value, one)]
+    return len(possible) == 1 and conforms(value, possible[0])
+
+
+def _is_of_another_type(value: Any, schema: Schema) -> bool:
+    is_ambiguous = type(value) is float  # 1e3 is an integer
+    return "type" in schema and not is_ambiguous and not _has_type(value, schema["type"], schema)
+
+
+def _of(kinds: tuple[type, ...], check: _Check) -> _Check:
+    """Return a check that applies only to values of these types, as most keywords do."""
+    return lambda value, wanted, schema: type(value) not in kinds or check(value, wanted, schema)
 
 
 _TYPES: Final = {"object": dict, "array": list, "string": str, "integer": int, "boolean": bool, "null": type(None)}
-_CHECKS: Final[Mapping[str, Callable[[Any, Any, Schema], bool]]] = {
+_TEXT, _LIST, _MAP, _NUMBER = (str,), (list,), (dict,), (int, float)
+_CHECKS: Final[Mapping[str, _Check]] = {
     "type": _has_type,
+    "oneOf": _fits_one,
     "enum": lambda value, wanted, schema: type(value) is str and value in wanted,
-    "pattern": lambda value, wanted, schema: type(value) is str and re.search(wanted, value) is not None,
-    "minLength": lambda value, wanted, schema: type(value) is str and len(value) >= wanted,
-    "maxLength": lambda value, wanted, schema: type(value) is str and len(value) <= wanted,
-    "maxItems": lambda value, wanted, schema: type(value) is list and len(value) <= wanted,
-    "items": lambda value, wanted, schema: type(value) is list and all(conforms(item, wanted) for item in value),
-    "minimum": lambda value, wanted, schema: value >= wanted if _is_number(value) else _has_no_bounds(value),
-    "maximum": lambda value, wanted, schema: value <= wanted if _is_number(value) else _has_no_bounds(value),
-    "properties": _has_properties,
-    "additionalProperties": _has_no_others,
+    "pattern": _of(_TEXT, lambda value, wanted, schema: re.search(wanted, value) is not None),
+    "minLength": _of(_TEXT, lambda value, wanted, schema: len(value) >= wanted),
+    "maxLength": _of(_TEXT, lambda value, wanted, schema: len(value) <= wanted),
+    "minItems": _of(_LIST, lambda value, wanted, schema: len(value) >= wanted),
+    "maxItems": _of(_LIST, lambda value, wanted, schema: len(value) <= wanted),
+    "items": _of(_LIST, lambda value, wanted, schema: all(conforms(item, wanted) for item in value)),
+    "minimum": _of(_NUMBER, lambda value, wanted, schema: value >= wanted),
+    "exclusiveMinimum": _of(_NUMBER, lambda value, wanted, schema: value > wanted),
+    "maximum": _of(_NUMBER, lambda value, wanted, schema: value <= wanted),
+    "minProperties": _of(_MAP, lambda value, wanted, schema: len(value) >= wanted),
+    "maxProperties": _of(_MAP, lambda value, wanted, schema: len(value) <= wanted),
+    "required": _of(_MAP, lambda value, wanted, schema: all(name in value for name in wanted)),
+    "propertyNames": _of(_MAP, lambda value, wanted, schema: all(conforms(name, wanted) for name in value)),
+    "properties": _of(_MAP, _has_properties),
+    "additionalProperties": _of(_MAP, _has_others),
 }

@@ -12,7 +12,6 @@ import subprocess
 import sys
 import sysconfig
 import tempfile
-import venv
 from collections.abc import Sequence
 from importlib.metadata import distributions, version
 from importlib.util import find_spec
@@ -74,6 +73,8 @@ def _installer(verb: str) -> list[str]:
 
 def _plugin_environment() -> str:
     """Create the environment for plug-ins, or update it for the current Python, and return its interpreter."""
+    import venv
+
     for link in PLUGIN_HOME.glob("bin/python*"):
         link.unlink()
     venv.create(PLUGIN_HOME, symlinks=True)

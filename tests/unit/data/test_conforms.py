@@ -9,6 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from jsonschema import Draft202012Validator
 
+from kvagents.framework.planning.schema_check import resolved
 from kvnode.data.conforms import conforms
 from kvnode.data.schemas import read_schema
 
@@ -91,3 +92,31 @@ def test_it_never_says_yes_where_the_validator_says_no(document: dict[str, Any])
 @given(st.dictionaries(st.sampled_from([*RIGHT]), st.none()))
 def test_any_part_of_what_is_right_conforms(part: dict[str, None]) -> None:
     assert conforms({key: RIGHT[key] for key in part}, NODE)
+
+
+_AGENT_RULES = [
+    rule
+    for name in ("mqtt", "rules", "series")
+    for rule in resolved(read_schema(f"agent-{name}"))["properties"].values()
+]
+_nested = st.recursive(
+    _scalars, lambda inner: st.lists(inner, max_size=3) | st.dictionaries(st.text(max_size=2), inner, max_size=2)
+)
+
+
+@given(_nested)
+def test_nor_for_the_attributes_of_agents(value: Any) -> None:
+    for rule in _AGENT_RULES:
+        assert not conforms(value, rule) or is_valid(value, rule), rule
+
+
+@pytest.mark.parametrize(
+    ("key", "value"), [("field", "power"), ("field", ["a", 0]), ("table", {"ON": True}), ("table", [[0, 0], [1, 9.5]])]
+)
+def test_usual_attributes_need_no_validator(key: str, value: Any) -> None:
+    assert conforms(value, resolved(read_schema("agent-mqtt"))["properties"][key])
+
+
+def test_a_value_that_fits_two_alternatives_does_not_conform() -> None:
+    assert not conforms(1e3, {"oneOf": [{"type": "number"}, {"type": "integer"}]})
+    assert not conforms(2, {"oneOf": [{"type": "integer"}, {"multipleOf": 2}]})

@@ -33,14 +33,18 @@ def load(kind: str) -> AgentKind[Any]:
     entry = found.get(kind)
     if entry is None:
         raise RegistryError(f"there is no agent {kind!r}; installed are: {', '.join(found) or 'none'}")
-    package = entry.dist.name if entry.dist else entry.module
     try:
         loaded = entry.load()
     except Exception as error:
         # A third-party package may raise anything on import.
         why = complaint(entry, error)
-        raise RegistryError(f"the agent {kind!r} of package {package!r} does not load: {why}") from error
+        raise RegistryError(f"the agent {kind!r} of package {_package(entry)!r} does not load: {why}") from error
     if not (isinstance(loaded, type) and issubclass(loaded, AgentKind)):
-        raise RegistryError(f"the agent {kind!r} of package {package!r} is not an AgentKind: {entry.value}")
+        raise RegistryError(f"the agent {kind!r} of package {_package(entry)!r} is not an AgentKind: {entry.value}")
     made: AgentKind[Any] = loaded()
     return made
+
+
+def _package(entry: EntryPoint) -> str:
+    """This parses the package's metadata, so only messages ask for it."""
+    return entry.dist.name if entry.dist else entry.module

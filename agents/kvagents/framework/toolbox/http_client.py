@@ -1,4 +1,4 @@
-"""Outgoing HTTP for agents. This is the only module that imports httpx2.
+"""Outgoing HTTP for agents. Only this module sends requests with httpx2.
 
 URLs come from the tree, which many can write, so the machine decides where requests and credentials may go::
 
@@ -21,7 +21,7 @@ from __future__ import annotations
 import logging
 import re
 import ssl
-from collections.abc import Callable, Container, Iterable, Iterator, Mapping
+from collections.abc import Callable, Container, Iterator, Mapping
 from contextlib import aclosing
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
@@ -34,8 +34,11 @@ import httpx2
 import msgspec
 
 from kvagents.framework.errors import Failed, shown
-from kvagents.framework.kind import Option
 from kvagents.framework.running.machine import Machine
+from kvagents.framework.toolbox.origins import ALLOW as ALLOW
+from kvagents.framework.toolbox.origins import Origin as Origin
+from kvagents.framework.toolbox.origins import is_allowed as is_allowed
+from kvagents.framework.toolbox.origins import parse_allowed as parse_allowed
 from kvagents.framework.toolbox.text import one_line
 from kvagents.framework.toolbox.tls import client_context
 from kvnode.data.clock import SYSTEM
@@ -50,74 +53,12 @@ MAX_RETRY_AFTER_S: Final = 86_400.0
 MAX_EXCERPT: Final = 200
 """Characters of an error page that a message quotes."""
 
-_PORTS: Final = {"http": 80, "https": 443}
 _LOOPBACK: Final = ("127.0.0.1", "::1", "localhost")
 _PLACEHOLDER: Final = re.compile(rb"(?:\{|%7B)secret(?::|%3A)(\w+)(?:\}|%7D)")
 _HEADER: Final = re.compile(r"[\w!#$%&'*+.^`|~-]+\n[\t -~]*", re.ASCII)
 
 for _name in ("httpx2", "httpcore2"):  # they log whole URLs and headers
     logging.getLogger(_name).setLevel(logging.WARNING)
-
-
-@dataclass(frozen=True, slots=True)
-class Origin:
-    """The server that a URL points to. As text it is HOST, or HOST:PORT if the port is not the default."""
-
-    scheme: str
-    host: str
-    port: int
-
-    @classmethod
-    def of(cls, url: str) -> Origin:
-        """Raises ValueError unless `url` is an HTTP or HTTPS URL without credentials."""
-        try:
-            parsed = httpx2.URL(url)
-        except (httpx2.InvalidURL, UnicodeError):
-            raise ValueError("the URL is not valid") from None
-        host = parsed.raw_host.decode().lower()
-        if parsed.scheme not in _PORTS or not host:
-            raise ValueError("expected a URL that starts with https:// or http://")
-        if parsed.userinfo:
-            raise ValueError("user and password belong in the secrets file, not in the URL")
-        port = _PORTS[parsed.scheme] if parsed.port is None else parsed.port
-        if not re.fullmatch(r"[\w.:-]+", host) or not 0 < port < 65536:
-            raise ValueError("the host or port of the URL is not valid")
-        return cls(parsed.scheme, host, port)
-
-    def __str__(self) -> str:
-        host = f"[{self.host}]" if ":" in self.host else self.host
-        return host if self.port == _PORTS[self.scheme] else f"{host}:{self.port}"
-
-
-def parse_allowed(text: str) -> frozenset[tuple[str, int]]:
-    """Parse ``--allow``: HOST (ports 80 and 443), HOST:PORT, ``*.DOMAIN`` or a URL, separated by commas."""
-    allowed = set()
-    for word in text.replace(",", " ").split():
-        host = word.removeprefix("*.")
-        try:
-            origins = [Origin.of(host if "://" in host else f"{scheme}://{host}") for scheme in _PORTS]
-        except ValueError:
-            raise ValueError(f"expected HOST, HOST:PORT or *.DOMAIN, not {shown(word)}") from None
-        allowed |= {(word.removesuffix(host) + origin.host, origin.port) for origin in origins}
-    return frozenset(allowed)
-
-
-def is_allowed(origin: Origin, allowed: Iterable[tuple[str, int]]) -> bool:
-    """True if the result of :func:`parse_allowed` covers this server."""
-    return any(
-        port == origin.port and (origin.host.endswith(host[1:]) if host.startswith("*.") else host == origin.host)
-        for host, port in allowed
-    )
-
-
-ALLOW: Final = Option(
-    "allow",
-    "HOST[:PORT]",
-    "a host that the agent may contact, or *.DOMAIN; can be repeated (default: none)",
-    parse_allowed,
-    local=True,
-    repeatable=True,
-)
 
 
 @dataclass(frozen=True, slots=True)
