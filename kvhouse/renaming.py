@@ -155,7 +155,8 @@ def with_keys(text: str, additions: Mapping[tuple[int, str], Mapping[str, Any]])
 def _insertions(text: str, node: Any, more: Mapping[str, Any]) -> Iterator[Edit]:
     start, end = node.start_mark.index, node.end_mark.index
     if not isinstance(node, yaml.MappingNode) or not node.value:
-        yield start, end, " " * (start == end) + _inline(dict(more))
+        space = " " if start == end else ""
+        yield start, end, space + _inline(dict(more))
         return
     existing = {key.value: value for key, value in node.value}
     for key in more.keys() & existing.keys():
