@@ -270,7 +270,7 @@ class _OldModules:
             vars(module).update({old: getattr(found, new) for old, new in CLASSES.get(name, {}).items()})
 
     def get_code(self, fullname: str) -> CodeType:
-        """What ``python -m`` runs: the program under its new name."""
+        """Return the code for ``python -m``: the program under its new name."""
         run = f"from runpy import run_module; run_module({MODULES[fullname][0]!r}, run_name='__main__', alter_sys=True)"
         return compile(run, fullname, "exec")
 

@@ -13,7 +13,7 @@ from typing import Any, Final, Literal, NamedTuple
 from kvagents.framework.errors import Failed, shown
 
 Timing = Literal["start", "end", "instant"]
-"""Whether a timestamp is the start or the end of the period that its value covers, or a point on a curve."""
+"""The meaning of a timestamp: the start or the end of the period that its value covers, or a point on a curve."""
 
 MAX_SLOTS: Final = 10_000
 GAP_FACTOR: Final = 1.5

@@ -1,4 +1,4 @@
-"""What differs between boards. Each port is a module with a class `Port`; `hardware.Hardware` has the interface."""
+"""Board-specific code. Each port is a module with a class `Port`; `hardware.Hardware` has the interface."""
 
 import select
 import sys

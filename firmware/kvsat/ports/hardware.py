@@ -10,7 +10,7 @@ if TYPE_CHECKING:
 
 
 class Hardware(Console):
-    """What drivers may use. Pins are GPIO numbers."""
+    """The interface for drivers. Pins are GPIO numbers."""
 
     def __init__(self) -> None:
         super().__init__()

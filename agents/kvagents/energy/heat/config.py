@@ -138,7 +138,7 @@ def read_plant(config: Config) -> tuple[Plant | None, list[Problem]]:
 
 
 def is_still_wanted(plant: Plant, config: Config) -> bool:
-    """Whether all of the entries of `plant` still exist and are enabled."""
+    """Return True if all entries of `plant` still exist and are enabled."""
     paths = (config.root, *(config.root / Path.parse(part.name) for part in plant.parts))
     return all(path in config and config.inherited(path).get("enabled", True) is True for path in paths)
 

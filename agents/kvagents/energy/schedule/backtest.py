@@ -1,4 +1,4 @@
-"""What recorded or simulated days would have cost under different strategies. Pure.
+"""Computes what recorded or simulated days would have cost under different strategies. Pure.
 
 The planner sees only what was known at the time. Strategies end with different states of charge, so each is credited
 with what its charge is worth over the two following days.
