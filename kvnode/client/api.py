@@ -48,6 +48,7 @@ from .items import ABSENT, Del, Put, Reading, Sibling, Written, reading_of, writ
 from .mirror import LiveMirror
 from .options import Options
 from .points import PointState, command_path, load_points, outcomes, read_point
+from .posted import PostedBatch
 from .reconnect import Reconnect
 from .session import LinkChanges, Session
 from .streams import RESUME_WAIT_S, BackupStream, DumpStream, EventStream, TreeStream, WatchStream
@@ -334,6 +335,14 @@ class Client:
         if not ops:
             return []
         return await self._write(ops, ack, timeout, author, again=idempotent)
+
+    def post_batch(self, writes: Iterable[Put], ended: Callable[[], None]) -> PostedBatch:
+        """Like an idempotent :meth:`batch` at the level ``lazy``, without waiting. The node applies it at once, but may
+        take a second to say so. `ended` is called then.
+        """
+        ops, timeout_ms = tuple([op_of(write) for write in writes]), int(WRITE_TIMEOUT_S * 1000)
+        request = p.Batch(self._session.next_id(), ops, "memory", timeout_ms, lazy=True, quiet=True)
+        return PostedBatch(self._session, request, ended)
 
     async def _write(
         self, ops: Sequence[p.Op], ack: str, timeout_s: float, author: str | None, *, again: bool

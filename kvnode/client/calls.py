@@ -9,7 +9,7 @@ import msgspec
 
 from kvnode.codec import client_messages as p
 from kvnode.codec.client import AnyRequest
-from kvnode.transport.wakeups import Ending
+from kvnode.transport.wakeups import Completion
 
 from .errors import NOT_DONE, UNKNOWN, KvError, ProtocolError, error, unavailable
 
@@ -25,7 +25,7 @@ class Call(msgspec.Struct, eq=False):
     request: AnyRequest
     frame: bytes
     limit: float
-    ended: Ending
+    ended: Completion
     read: bool
     again: bool
     sent: bool = False

@@ -24,8 +24,8 @@ from kvnode.codec.framing import FrameError
 from kvnode.data.clock import SYSTEM, Clock
 from kvnode.transport.address import Address
 from kvnode.transport.base import Connection, ConnectionClosed
+from kvnode.transport.wakeups import Completion, Wakeup, endings
 from kvnode.transport.wakeups import clock as loop_clock
-from kvnode.transport.wakeups import endings
 
 from .calls import Call, Calls, result_of, unexpected
 from .errors import NOT_DONE, UNKNOWN, Closed, KvError, ProtocolError, StoreUnavailable, error, unavailable
@@ -85,7 +85,7 @@ class Session:
         """Set by :meth:`close`."""
         self._deferred: list[bytes] = []
         self._full = anyio.Event()
-        self._wake = anyio.Event()
+        self._wake: Final = Wakeup()
         self._next_check = 0.0
         self._heard = 0.0
         self._pinged: float | None = None
@@ -223,6 +223,23 @@ class Session:
         A `read` changes nothing, and `again` marks a write as safe to resend. Raises the error that the node returns,
         Unavailable or Closed. Cancelling the call also cancels it at the node.
         """
+        ended = self._ending()
+        call = self.start(request, timeout_s, ended, read=read, again=again)
+        try:
+            await ended
+        except BaseException:
+            if self._calls.by_id.pop(request.id, None) is not None and call.sent:
+                self.send(p.Cancel(request.id))
+            raise
+        try:
+            return result_of(call)
+        except StoreUnavailable as err:
+            if self.options.write_without_disk and isinstance(request, p.Batch) and request.ack == "disk":
+                raise await self._write_without_disk(request, err, timeout_s, again=again) from None
+            raise
+
+    def start(self, request: AnyRequest, timeout_s: float, ended: Completion, *, read: bool, again: bool) -> Call:
+        """Begin a :meth:`call`. `ended` is completed when it has its reply or error. Raises KvError."""
         if self._closed is not None:
             raise self._closed
         calls = self._calls.by_id
@@ -233,23 +250,13 @@ class Session:
         except FrameError as err:
             raise error("too_large", str(err)) from None
         limit = self._time() + timeout_s
-        call = Call(request, frame, limit, self._ending(), read, again or read, suspended_s=self._suspended())
-        calls[request.id] = call
+        call = calls[request.id] = Call(
+            request, frame, limit, ended, read, again or read, suspended_s=self._suspended()
+        )
         self._post(call)
         if self._calls.limit_of(call) < self._next_check:
             self._wake.set()
-        try:
-            await call.ended
-        except BaseException:
-            if calls.pop(request.id, None) is not None and call.sent:
-                self.send(p.Cancel(request.id))
-            raise
-        try:
-            return result_of(call)
-        except StoreUnavailable as err:
-            if self.options.write_without_disk and isinstance(request, p.Batch) and request.ack == "disk":
-                raise await self._write_without_disk(request, err, timeout_s, again=again) from None
-            raise
+        return call
 
     async def _write_without_disk(
         self, request: p.Batch, failure: StoreUnavailable, timeout_s: float, *, again: bool
@@ -361,9 +368,8 @@ class Session:
             now = self._time()
             self._fail_overdue(now)
             self._next_check = min(self._calls.next_limit(), self._liveness(now))
-            self._wake = anyio.Event()
-            with anyio.CancelScope(deadline=self._next_check):
-                await self._wake.wait()
+            self._wake.clear()
+            await self._wake.wait(self._next_check - now)
 
     def _fail_overdue(self, now: float) -> None:
         for call in self._calls.overdue(now, self._suspended()):

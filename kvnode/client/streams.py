@@ -19,6 +19,7 @@ from kvnode.codec.client import cost_of, known_of
 from kvnode.core.entry import Version, decode_record
 from kvnode.core.path import Path, path_key
 from kvnode.core.ticks import Known
+from kvnode.transport.wakeups import Wakeup
 
 from .errors import Closed, KvError, ProtocolError, error, unavailable
 from .inbox import Inbox, NewestInbox, Waiting
@@ -54,7 +55,7 @@ class Stream(ABC, Generic[T]):
         paid = self._give_back
         self._inbox: Final[Waiting[T]] = Inbox(paid) if key is None else NewestInbox(paid, key)
         self._due = 0
-        self._filled: anyio.Event | None = None
+        self._filled: Final = Wakeup()
         self._over = False
         self._error: KvError | None = None
 
@@ -84,8 +85,7 @@ class Stream(ABC, Generic[T]):
                 raise self._error
             if self._over:
                 raise StopAsyncIteration
-            if self._filled is None:
-                self._filled = anyio.Event()
+            self._filled.clear()
             await self._filled.wait()
         return self._inbox.take()
 
@@ -140,9 +140,7 @@ class Stream(ABC, Generic[T]):
             self._notice()
 
     def _notice(self) -> None:
-        if self._filled is not None:
-            self._filled.set()
-            self._filled = None
+        self._filled.set()
 
     def _give_back(self, cost: int) -> None:
         self._due += cost

@@ -116,8 +116,8 @@ class Op(msgspec.Struct, frozen=True, array_like=True, gc=False):
 class Batch(Message, frozen=True, array_like=True, tag=67):
     """Apply these writes atomically. `ack` is an ack level in its text form. Answer: Wrote.
 
-    `lazy` turns the level ``memory`` into ``lazy``, in a way that older nodes ignore. With `quiet`, only a failure is
-    answered, except by older nodes.
+    `lazy` turns the level ``memory`` into ``lazy``, in a way that older nodes ignore. With `quiet`, the answer to a
+    success waits up to a second for other output, which saves waking the client.
     """
 
     id: int
@@ -168,7 +168,7 @@ class Watch(Message, frozen=True, array_like=True, tag=69):
 
 
 class SendEvent(Message, frozen=True, array_like=True, tag=70):
-    """Send an unstored message to listeners on all nodes. Answer: Done, unless `quiet` (see :class:`Batch`)."""
+    """Send an unstored message to listeners on all nodes. Answer: Done; with `quiet`, only a failure."""
 
     id: int
     path: Elements

@@ -39,6 +39,7 @@ GAP_S: Final = 86_400.0
 """The longest pause between two runs of a program that is believed at once."""
 LOOK_S: Final = 1.0
 """The interval for reading the clocks during a wait. The event loop's timers notice neither steps nor suspension."""
+SLOW_LOOK_S: Final = 10.0
 CLOCK: Final = "clock"
 """The error code for work that waits for the clock."""
 _NOISE_S: Final = 0.1
@@ -50,6 +51,15 @@ def loop_time() -> float:
         return asyncio.get_running_loop().time()
     except RuntimeError:
         return anyio.current_time()
+
+
+def until_next(period_s: float) -> float:
+    """Return the time until the event loop's clock next shows a multiple of `period_s`, between 0.01 and 1.01 of it.
+
+    A regular check waits for this long, so that all such checks on a machine share one wakeup of its processor.
+    """
+    early_s = period_s / 100  # a timer may fire a little early
+    return period_s - (loop_time() + early_s) % period_s + early_s
 
 
 def _system_wall() -> float:
@@ -140,7 +150,7 @@ class _Lookout:
     def start(self) -> None:
         if not self._is_running:
             self._is_running, self._seen = True, self._read()
-            asyncio.get_running_loop().call_later(LOOK_S, self._look)
+            asyncio.get_running_loop().call_later(until_next(LOOK_S), self._look)
 
     def _look(self) -> None:
         seen, self._seen = self._seen, self._read()
@@ -149,7 +159,7 @@ class _Lookout:
                 scope.cancel()
         self._is_running = bool(self.scopes)
         if self._is_running:
-            asyncio.get_running_loop().call_later(LOOK_S, self._look)
+            asyncio.get_running_loop().call_later(until_next(LOOK_S), self._look)
 
 
 @dataclass(frozen=True, slots=True)
@@ -185,11 +195,15 @@ class Clock:
                 await anyio.sleep_forever()
         await anyio.sleep(max(left, 0))
 
-    async def wait(self, event: anyio.Event, seconds: float) -> None:
-        """Wait for `event`, for `seconds` of steady time, or for a step of the wall clock, whichever comes first."""
+    async def wait(self, event: anyio.Event, seconds: float, *, prompt: bool = True) -> None:
+        """Wait for `event`, for `seconds` of steady time, or for a step of the wall clock, whichever comes first.
+
+        Unless `prompt`, a step or a suspension is noticed only within :data:`SLOW_LOOK_S`, which costs less.
+        """
         end, stepped = self.steady() + seconds, self.stepped()
         while True:
-            with self._interrupted(end - self.steady()):
+            left = end - self.steady()
+            with self._interrupted(left) if prompt else anyio.move_on_after(min(left, until_next(SLOW_LOOK_S))):
                 await event.wait()
             if event.is_set() or self.steady() >= end or self.stepped() != stepped:
                 return

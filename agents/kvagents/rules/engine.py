@@ -140,6 +140,10 @@ class Engine:
         """Return a rule's persistent state."""
         return self._rules[path].state
 
+    def saved(self, path: Path) -> Mapping[str, Any]:
+        """Return the stored form of a state that :meth:`changed` has reported."""
+        return self._rules[path].saved or {}
+
     def troubles(self) -> dict[Path, tuple[str, str] | None]:
         """Return the error code and message of each rule, or None for a rule that works."""
         return {path: running.trouble for path, running in self._rules.items()}

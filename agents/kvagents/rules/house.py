@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import logging
+import math
 from collections.abc import AsyncIterator, Callable, Mapping
-from contextlib import AsyncExitStack, nullcontext
+from contextlib import AsyncExitStack
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from functools import partial
@@ -28,10 +29,11 @@ from kvagents.rules.safety import Safety
 from kvagents.rules.state import STATES, State
 from kvnode.client import ABSENT, Change, EventItem, KvError, Uptodate
 from kvnode.core.path import Element, Path
-from kvnode.data.clock import SYSTEM, loop_time
+from kvnode.data.clock import SYSTEM, loop_time, until_next
 from kvnode.data.holds import HOLDS
 from kvnode.data.outcomes import COMMANDS
 from kvnode.data.sources import Quality
+from kvnode.transport.wakeups import Wakeup
 
 log = logging.getLogger(__name__)
 
@@ -97,8 +99,8 @@ class House:
         self._last_writer: Final[dict[Path, Path]] = {}
         self._is_node_away = False
         self._starting = self._forgetting = 0
-        self._wake = anyio.Event()
-        self._to_write = anyio.Event()
+        self._wake: Final = Wakeup()
+        self._to_write: Final = Wakeup()
         self._session = 0
         self._tasks: TaskGroup | None = None
 
@@ -180,7 +182,7 @@ class House:
         for act in acts:
             member.writes |= act.writes
         if acts:
-            member.writes[state_of(rule.path)] = self._value_of(rule, state)
+            member.writes[state_of(rule.path)] = self._value_of(rule, state.value())
         if await link.is_at_its_end():
             for path, value in member.writes.items():
                 link.leave(path, value)
@@ -215,7 +217,7 @@ class House:
         """Judge the inputs again of each rule that has been busy, or whose inputs may have aged."""
         stepped = SYSTEM.stepped()
         while True:
-            await anyio.sleep(CHECK_S)
+            await anyio.sleep(until_next(CHECK_S))
             before, stepped = stepped, SYSTEM.stepped()
             for member in self._members.values():
                 if member.check_at is None or stepped != before or member.link.wall() >= member.check_at:
@@ -317,26 +319,26 @@ class House:
             self._tasks.start_soon(self._check_often)
             with anyio.move_on_after(STARTUP_S):
                 while self._starting or not self._members:
-                    self._wake = anyio.Event()
+                    self._wake.clear()
                     await self._wake.wait()
             for member in list(self._members.values())[:1]:
                 self._tasks.start_soon(self._forget, member.rule.path[:3], member.link)
             while True:
-                self._wake = anyio.Event()
+                self._wake.clear()
                 wait_s = self._step()
-                with nullcontext() if wait_s is None or wait_s > CHECK_S else anyio.move_on_after(wait_s):
-                    await self._wake.wait()
+                await self._wake.wait(math.inf if wait_s is None or wait_s > CHECK_S else wait_s)
 
     def _step(self) -> float | None:
         """Step the engine, and return the seconds until the next step is due."""
         if not self._members:
             return None
         link = next(iter(self._members.values())).link
-        for act in self._engine.step(self._now(link)):
+        now = self._now(link)
+        for act in self._engine.step(now):
             self._queue(act)
         for path in self._engine.changed():
             member = self._members[path]
-            member.writes[state_of(path)] = self._value_of(member.rule, self._engine.state(path))
+            member.writes[state_of(path)] = self._value_of(member.rule, self._engine.saved(path))
             self._to_write.set()
         for path, trouble in self._engine.troubles().items():
             member = self._members[path]
@@ -345,13 +347,12 @@ class House:
                 self._to_write.set()
             unheld = self._safety.trouble(member.rule) if member.rule.is_safety else None
             self._report(member, member.refusal or unheld or trouble)
-        now = self._now(link)
         due = self._engine.due(now)
         return None if due is None else max((due - now).total_seconds(), 0.0)
 
-    def _value_of(self, rule: Rule, state: State) -> dict[str, Any]:
+    def _value_of(self, rule: Rule, state: Mapping[str, Any]) -> dict[str, Any]:
         sets = list(dict.fromkeys(write.command for write in rule.writes))
-        return {**state.value(), "by": self._session, "sets": sets}
+        return {**state, "by": self._session, "sets": sets}
 
     def _queue(self, act: Act) -> None:
         member = self._members[act.rule.path]
@@ -378,7 +379,7 @@ class House:
     async def _write_all(self) -> None:
         """Send pending writes in one batch per rule, and retry while no node is reachable."""
         while True:
-            self._to_write = anyio.Event()
+            self._to_write.clear()
             waiting = [member for member in self._members.values() if member.writes or member.events or member.holds]
             for start in range(0, len(waiting), WRITES_AT_ONCE):
                 await self._write_together(waiting[start : start + WRITES_AT_ONCE])

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
+from functools import cached_property
 from typing import Any, Final, Self
 
 from kvagents.rules.facts import Fact
@@ -69,7 +70,7 @@ class Progress:
         return cls(str(entry["did"]), tuple(entry["waits"]), _time(entry["due"]), dict(entry["given"]))
 
 
-@dataclass(slots=True)
+@dataclass
 class Run:
     """One run in the trace: its cause, inputs and actions. `did` is ``do``, ``else`` or ``skipped``."""
 
@@ -86,6 +87,11 @@ class Run:
         sent = {str(path): value for path, value in self.sent.items()}
         more = {key: value for key, value in (("wrote", wrote), ("sent", sent)) if value}
         return {"time": self.time, "did": self.did, "why": self.why, "inputs": self.inputs, **more}
+
+    @cached_property
+    def final_value(self) -> dict[str, Any]:
+        """The :meth:`value` of a run that a newer one has followed, and that therefore no longer changes."""
+        return self.value()
 
     @classmethod
     def from_value(cls, value: Any) -> Self:
@@ -129,7 +135,7 @@ class State:
         times = {"since": self.since, "waits": self.waits, "done": self.done, "stopped": self.stopped}
         wants = {str(path): want.entry() for path, want in self.wants.items()}
         finish = {str(path): value for path, value in self.finish.items()}
-        runs = [run.value() for run in self.runs]
+        runs = [run.final_value if at else run.value() for at, run in enumerate(self.runs)]
         more = {"schedule": self.schedule, "wants": wants, "finish": finish, "runs": runs}
         rest = {"progress": self.progress and self.progress.entry(), "lapsed": self.lapsed}
         return {

@@ -164,7 +164,7 @@ class Series(AgentKind[Target]):
                 link.failed(place, "store_full", message, Severity.WARNING)
             elif steady - full > 7 * DAY / SECOND:
                 link.works(place)
-            await SYSTEM.wait(anyio.Event(), TIDY_S)
+            await SYSTEM.wait(anyio.Event(), TIDY_S, prompt=False)
 
     async def _forward(self, spec: Target, outbox: Outbox, recorder: Recorder, link: Link) -> None:
         assert spec.server is not None

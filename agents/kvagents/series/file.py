@@ -20,6 +20,7 @@ from kvagents.series.meaning import About
 from kvagents.series.sampling import TimedValue
 from kvagents.series.store import ALIVE, FILE, Store
 from kvnode.core.path import Path
+from kvnode.data.clock import until_next
 
 SYNC_S: Final = 10.0
 """Interval between syncs, and so the most data that a power cut can lose."""
@@ -58,7 +59,7 @@ class File:
         """Sync the log regularly, until cancelled."""
         synced = None
         while True:
-            await anyio.sleep(SYNC_S)
+            await anyio.sleep(until_next(SYNC_S))
             if self._store.written != synced or self._failure is not None:
                 synced = self._store.written
                 await self.use(Store.sync)

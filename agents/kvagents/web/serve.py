@@ -33,6 +33,7 @@ from kvagents.web.visitors import AUTHOR, Visitors
 from kvnode.client import Address, Client, connect
 from kvnode.client.identity import Identity, identity_in
 from kvnode.data.after_loop import AfterLoop
+from kvnode.data.clock import until_next
 from kvnode.data.host_port import join_host
 
 KIND: Final = "web"
@@ -128,6 +129,6 @@ async def _report(kv: Client, visitors: Visitors, nodes: Sequence[str], identity
             tasks.start_soon(reporter.run)
             while True:
                 reporter.tell_facts({"viewers": visitors.streams, "pid": os.getpid()})
-                await anyio.sleep(STATUS_EVERY_S)
+                await anyio.sleep(until_next(STATUS_EVERY_S))
     finally:
         await say_goodbye(reporter.farewell, nodes, AUTHOR, identity)

@@ -26,7 +26,7 @@ class ClientWrites:
     """Passes writes to the driver, and their replies to `send`.
 
     At most `most` writes are pending at once: the request reader pauses while :attr:`is_full`. Every write is answered
-    within `timeout_ms`. `author` is the default author.
+    within `timeout_ms`. `author` is the default author. `send_later` takes the replies that need not go at once.
     """
 
     def __init__(
@@ -40,6 +40,7 @@ class ClientWrites:
         principal: str | None = None,
         types: TypeGuard | None = None,
         may_read: Callable[[Path], bool] = lambda path: True,
+        send_later: Callable[[p.Message], object] | None = None,
     ) -> None:
         self._types: Final = types
         self._may_read: Final = may_read
@@ -47,6 +48,7 @@ class ClientWrites:
         self._principal: Final = principal
         self._driver: Final = driver
         self._send: Final = send
+        self._send_later: Final = send_later or send
         self._author: Final = author
         self._most: Final = most
         self._timeout_ms: Final = timeout_ms
@@ -102,23 +104,21 @@ class ClientWrites:
             self._driver.abandon(write)
 
     def close(self) -> None:
-        """Clean up after the client has disconnected. Quiet writes still take effect: it had no answer to wait for."""
+        """Clean up after the client has disconnected. Quiet writes still take effect: it did not wait for them."""
         for id, write in list(self._waiting.items()):
             if write.done != self._answer_quietly:
                 self.cancel(id)
 
     def _answer_quietly(self, write: PendingWrite) -> None:
-        if write.error is None:
-            del self._waiting[write.id]
-        else:
-            self._answer(write)
+        (self._send_later if write.error is None else self._send)(self._reply(write))
 
     def _answer(self, write: PendingWrite) -> None:
-        id = write.id
-        del self._waiting[id]
+        self._send(self._reply(write))
+
+    def _reply(self, write: PendingWrite) -> p.Message:
+        del self._waiting[write.id]
         if write.error is not None:
-            self._send(failure(id, write.error))
-            return
+            return failure(write.id, write.error)
         wrote = tuple([(*w.dot, w.stamp) for w in write.wrote])
         unchanged = tuple([at for at, w in enumerate(write.wrote) if w.unchanged])
-        self._send(p.Wrote(id, wrote, unchanged))
+        return p.Wrote(write.id, wrote, unchanged)

@@ -28,7 +28,7 @@ CALLS = {
     "backup", "batch", "changes", "children", "close", "compact", "conflicts", "delete", "dump", "events", "follow",
     "gc_explain", "get", "history", "inspection", "is_connected", "user", "link_changes", "load", "mirror", "node",
     "retire", "send", "set", "status", "tree", "trust", "undo", "watch", "point", "command", "hold", "release", "holds",
-    "post",
+    "post", "post_batch",
 }  # fmt: skip
 INC = "attic~0123456789abcdef"
 

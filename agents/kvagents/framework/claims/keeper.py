@@ -18,9 +18,10 @@ import anyio
 
 from kvagents.framework.claims.claim import WRITE_TIMEOUT_S, Claim, Claimant, Terms
 from kvagents.framework.tree.kv import Kv, WatchItem
-from kvnode.client import ABSENT, AckTimeout, CasFailed, Change, Expect, KvError, NotFound, Reading
+from kvnode.client import ABSENT, AckTimeout, CasFailed, Change, Expect, KvError, NotFound, Reading, Written
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM
+from kvnode.transport.wakeups import Wakeup
 
 log = logging.getLogger(__name__)
 
@@ -120,9 +121,13 @@ class Keeper:
             lambda claim: where.knows_dead(claim) or is_dead(claim.session) or claim in (self._before_boot or ()),
         )
         self._expect: Expect = ABSENT
-        self._changed = anyio.Event()
+        self._changed: Final = Wakeup()
         self._drives_changed = anyio.Event()
         self._drives = False
+        self._news = 0
+        """Counts the changes of the claim, except this session's renewals."""
+        self._renewed_after: int | None = None
+        """That count at the last step, if it renewed the claim. Without news, the next renewal need not read it."""
         self._working: Final[dict[anyio.CancelScope, None]] = {}
 
     @property
@@ -165,10 +170,8 @@ class Keeper:
         async with anyio.create_task_group() as tasks:
             tasks.start_soon(self._watch)
             while True:
-                self._changed = anyio.Event()
-                wait_s = await self._bounded_step()
-                with anyio.move_on_after(wait_s):
-                    await self._changed.wait()
+                self._changed.clear()
+                await self._changed.wait(await self._bounded_step())
 
     async def release(self, kv: Kv) -> None:
         """Give the claim up, after :meth:`run`. Raises KvError."""
@@ -184,6 +187,7 @@ class Keeper:
                 async with self._kv.watch(self._path) as items:
                     async for item in items:
                         if not self._is_own_renewal(item):
+                            self._news += 1
                             self._changed.set()
             await anyio.sleep(RETRY_S)
 
@@ -205,9 +209,12 @@ class Keeper:
 
     async def _step(self) -> float:
         """Read the claim, write it if necessary, and return the time to wait."""
+        news, renewed_after, self._renewed_after = self._news, self._renewed_after, None
         try:
-            await self._read()
-            await self._write()
+            if news != renewed_after:
+                await self._read()
+            if await self._write():
+                self._renewed_after = news
         except CasFailed:
             return CONTENDED_S  # lost a race; read again
         except KvError as error:
@@ -243,19 +250,27 @@ class Keeper:
         claims = (Claim.from_value(one.value) for one in reading.siblings if one.node == node)
         return [claim for claim in claims if claim is not None and self._process.ran_before_boot(claim)]
 
-    async def _write(self) -> None:
+    async def _write(self) -> bool:
+        """Write the claim if that is due. Return True after a renewal, which leaves nothing else in the entry."""
         began = SYSTEM.steady()
         claim = self._claimant.to_write(began, self._wall())
-        if claim is not None:
-            is_lazy = self._drives and self._terms.ack == "disk"  # a crash that loses a renewal leaves the claim
-            ack = "lazy" if is_lazy else self._terms.ack
-            try:
-                await self._kv.set(self._path, claim.value(), timeout=WRITE_TIMEOUT_S, expect=self._expect, ack=ack)
-            except AckTimeout:  # the claim stands, which is enough unless peers have to confirm it
-                if self._terms.ack != "disk":
-                    raise
-            self._claimant.wrote(claim, began)
-            await self._read()
+        if claim is None:
+            return False
+        is_lazy = self._drives and self._terms.ack == "disk"  # a crash that loses a renewal leaves the claim
+        ack, written = "lazy" if is_lazy else self._terms.ack, None
+        try:
+            written = await self._kv.set(
+                self._path, claim.value(), timeout=WRITE_TIMEOUT_S, expect=self._expect, ack=ack
+            )
+        except AckTimeout:  # the claim stands, which is enough unless peers have to confirm it
+            if self._terms.ack != "disk":
+                raise
+        self._claimant.wrote(claim, began)
+        if is_lazy and isinstance(written, Written):
+            self._expect = frozenset([written.dot])
+            return True
+        await self._read()
+        return False
 
     def _update_drives(self) -> None:
         drives = self._claimant.may_drive(SYSTEM.steady())

@@ -10,7 +10,6 @@ from __future__ import annotations
 import logging
 import math
 from collections.abc import Awaitable, Callable
-from contextlib import nullcontext
 from functools import partial
 from typing import Any, Final, NamedTuple
 
@@ -36,6 +35,7 @@ from kvnode.data.clock import loop_time
 from kvnode.data.errors import Severity
 from kvnode.data.holds import HOLDS, SafetyHold
 from kvnode.data.outcomes import Last, Outcome, Result, holder_of
+from kvnode.transport.wakeups import Wakeup
 
 log = logging.getLogger(__name__)
 
@@ -118,7 +118,7 @@ class _Driver:
         self._unfulfilled: Command | None = None
         """The last command, if it is a level that has failed. The device may yet get there."""
         self._errors = output.path / (COMMAND,)
-        self._wake = anyio.Event()
+        self._wake: Final = Wakeup()
         self._decider = Decider(
             traits,
             (control, *link.outputs.memory(output, now)),
@@ -285,7 +285,7 @@ class _Driver:
 
     async def _next(self, cooldown_s: float) -> None:
         """Perform the next action, or wait for one."""
-        self._wake = anyio.Event()
+        self._wake.clear()
         if self._awaited is not None and loop_time() >= self._awaited.until:
             self._end_waiting()
         now = loop_time()
@@ -305,8 +305,7 @@ class _Driver:
         else:
             self._save()
             deadline = min(self._decider.deadline(), math.inf if self._awaited is None else self._awaited.until)
-            with nullcontext() if deadline == math.inf else anyio.CancelScope(deadline=deadline):
-                await self._wake.wait()
+            await self._wake.wait(deadline - loop_time())
 
     async def _insist(self, insisting: Insisting) -> None:
         self._save()

@@ -8,8 +8,6 @@ from datetime import datetime, timedelta
 from types import TracebackType
 from typing import Any, Final, NamedTuple, Self
 
-import anyio
-
 from kvagents.framework.control import Image, Sample
 from kvagents.framework.tree.followed_points import FollowedPoints
 from kvagents.framework.tree.follower import Follower
@@ -21,6 +19,7 @@ from kvnode.data.points import Point
 from kvnode.data.quality import LONGEST_VERDICT
 from kvnode.data.sources import Quality, Source
 from kvnode.data.units import conversion
+from kvnode.transport.wakeups import Wakeup
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,10 +66,10 @@ class Inputs:
     ) -> None:
         self._paths: Final = dict(paths)
         self._wall: Final = wall
-        self._followed: Final = FollowedPoints(follower, config=config, changed=lambda: self._changed.set())
+        self._changed: Final = Wakeup()
+        self._followed: Final = FollowedPoints(follower, config=config, changed=self._changed.set)
         self._held: Final[dict[Path, Change]] = {}
         self._arrived: Final[dict[Path, _Arrival]] = {}
-        self._changed = anyio.Event()
 
     async def __aenter__(self) -> Self:
         """Start following, and wait for the initial snapshot."""
@@ -81,7 +80,7 @@ class Inputs:
         except BaseException:
             self._followed.close()
             raise
-        self._changed = anyio.Event()
+        self._changed.clear()
         return self
 
     async def __aexit__(
@@ -126,7 +125,7 @@ class Inputs:
     async def changed(self) -> None:
         """Wait until an input, or the status of its agent, has changed since the last call returned."""
         await self._changed.wait()
-        self._changed = anyio.Event()
+        self._changed.clear()
 
     def next_change(self) -> datetime:
         """Return the time before which no quality changes, unless an entry does or the clock is stepped."""

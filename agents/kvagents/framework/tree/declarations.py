@@ -96,6 +96,8 @@ class Declarations:
 
     def settle(self, entry: Path) -> None:
         """Withdraw the points at and below a working entry that were not declared again."""
+        if not self._unconfirmed:
+            return
         for path in [path for path in self._unconfirmed if self.sources[path].config.is_below(entry)]:
             self._withdraw(path)
 

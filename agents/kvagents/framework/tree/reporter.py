@@ -149,7 +149,7 @@ class Reporter(Watcher):
         if problem is not None:
             if path in self.book and self.book[path].code != problem.code:
                 self.failed(path, problem.code, str(problem))
-        elif self.book.works(path, self._wall()):
+        elif path in self.book and self.book.works(path, self._wall()):
             log.info("works again", extra={"path": str(path)})
             self._wake.set()
 
@@ -267,7 +267,8 @@ class Reporter(Watcher):
                 continue
             if self.points.has_changed:
                 continue
-            await SYSTEM.wait(self._wake, STATUS_EVERY_S)  # after a step, the last status would look old
+            # After a step of the clock, the last status looks old, and the agent's points look lost.
+            await SYSTEM.wait(self._wake, STATUS_EVERY_S, prompt=bool(self.points.sources))
 
     def _report_silence(self) -> None:
         """Open an error for each point whose readings are overdue for no known reason."""

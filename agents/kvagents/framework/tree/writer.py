@@ -5,12 +5,14 @@ of each path is kept until it is written: :meth:`Writer.tell` never waits and ne
 at a time; values that arrive meanwhile join the next one, so a burst of a thousand takes only a few batches.
 
 Readings are *lazy*: the node puts them on its disk later, together. If it crashes before that, they are written again.
+They are also *posted*: the next write does not wait for their answer, and that answer comes with other traffic.
 """
 
 from __future__ import annotations
 
 import logging
 import math
+from collections import deque
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from itertools import islice
@@ -21,8 +23,10 @@ import anyio
 from kvagents.framework.tree.kv import Kv
 from kvagents.framework.tree.unsynced import Unsynced
 from kvnode.client import ABSENT, AckTimeout, Closed, Del, KvError, NotFound, ProtocolError, Put, Unavailable, Written
+from kvnode.client.posted import PostedBatch
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM
+from kvnode.transport.wakeups import Wakeup
 
 log = logging.getLogger(__name__)
 
@@ -30,6 +34,8 @@ WRITE_TIMEOUT_S: Final = 5.0
 RETRY_S: Final = 0.5
 MAX_BATCH: Final = 500
 """Values in one write."""
+MOST_POSTED: Final = 32
+"""Writes of readings that may be unanswered."""
 AWAY: Final = (Unavailable, Closed, ProtocolError)
 """Errors after which the same write may succeed."""
 
@@ -50,14 +56,20 @@ class Writer:
     def __init__(self, kv: Kv) -> None:
         self._kv = kv
         self._pending: dict[Path, _Pending] = {}
-        self._wake = anyio.Event()
+        self._post_batch: Final[Callable[..., PostedBatch] | None] = getattr(kv, "post_batch", None)
+        self._posted: Final[deque[tuple[PostedBatch, dict[Path, _Pending]]]] = deque()
+        self._unanswered: dict[Path, _Pending] = {}
+        """The posted values that no newer one has replaced."""
+        self._failing: Final[set[Path]] = set()
+        """The paths whose last write has failed. Their values are not posted."""
+        self._wake: Final = Wakeup()
         self._is_away = False
         self.unsynced: Final = Unsynced()
 
     @property
     def waiting(self) -> int:
         """The number of pending values."""
-        return len(self._pending)
+        return len(self._pending) + len(self._unanswered)
 
     def tell(
         self,
@@ -75,6 +87,7 @@ class Writer:
         waited for `good_s` seconds is dropped, because it would be taken for news.
         """
         self._pending.pop(path, None)
+        self._unanswered.pop(path, None)
         self.unsynced.forget(path)
         good_until = math.inf if good_s == math.inf else SYSTEM.steady() + good_s
         self._pending[path] = _Pending(value, refused, stored, good_until, lazy)
@@ -83,19 +96,55 @@ class Writer:
     def take(self) -> dict[Path, Any]:
         """Remove and return all pending values, so that :meth:`run` does not write them."""
         self._drop_old()
-        pending, self._pending = self._pending, {}
+        pending, self._pending, self._unanswered = self._unanswered | self._pending, {}, {}
         return {path: write.value for path, write in pending.items()}
 
     async def run(self) -> None:
         """Write until cancelled."""
         while True:
-            while not self._pending:
-                self._wake = anyio.Event()
-                await self._wake.wait()
+            self._wake.clear()
+            while self._posted and self._posted[0][0].done():
+                self._settle(*self._posted.popleft())
             self._drop_old()
             batch = dict(islice(self._pending.items(), MAX_BATCH))
-            if batch and not await self._write(batch):
-                await anyio.sleep(RETRY_S)
+            if batch and not self._post(batch):
+                if not await self._write(batch):
+                    await anyio.sleep(RETRY_S)
+            elif not self._pending:
+                await self._wake.wait()
+
+    def _post(self, batch: dict[Path, _Pending]) -> bool:
+        """Send these values without waiting, if all are readings and the node keeps up."""
+        if self._post_batch is None or len(self._posted) >= MOST_POSTED or self._is_away or not self._kv.is_connected:
+            return False
+        puts = [Put(path, one.value) for path, one in batch.items() if one.is_lazy and one.value is not ABSENT]
+        if len(puts) < len(batch) or not self._failing.isdisjoint(batch):
+            return False
+        try:
+            self._posted.append((self._post_batch(puts, self._wake.set), batch))
+        except KvError:
+            return False
+        self._unanswered |= batch
+        for path in batch:
+            del self._pending[path]
+        return True
+
+    def _settle(self, posted: PostedBatch, batch: Mapping[Path, _Pending]) -> None:
+        """Handle the answer to posted values. After a failure they take the ordinary way, which finds the cause."""
+        newest = [path for path, pending in batch.items() if self._unanswered.get(path) is pending]
+        for path in newest:
+            del self._unanswered[path]
+        try:
+            written = dict(zip(batch, posted.result(), strict=True))
+        except KvError:
+            self._failing.update(newest)
+            self._pending = {path: batch[path] for path in newest} | self._pending
+            return
+        for path in newest:
+            self.unsynced.note(path, batch[path].value, written[path])
+        for pending in batch.values():
+            if pending.stored is not None:
+                pending.stored()
 
     def _drop_old(self) -> None:
         timed = [(path, one.good_until) for path, one in self._pending.items() if one.good_until < math.inf]
@@ -124,11 +173,14 @@ class Writer:
                 del self._pending[path]
                 if is_lazy and isinstance(outcome, Written):
                     self.unsynced.note(path, pending.value, outcome)
-            if not isinstance(outcome, KvError):
+            if isinstance(outcome, KvError):
+                self._failing.add(path)
+                if pending.refused is not None:
+                    pending.refused(outcome)
+            else:
+                self._failing.discard(path)
                 if pending.stored is not None:
                     pending.stored()
-            elif pending.refused is not None:
-                pending.refused(outcome)
         return True
 
 

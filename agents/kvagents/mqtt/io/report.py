@@ -21,6 +21,7 @@ from kvagents.mqtt.session import Broker, Connection, Session
 from kvnode.client import Client
 from kvnode.client.identity import Identity
 from kvnode.core.path import Path
+from kvnode.data.clock import until_next
 
 from .clock import steady
 
@@ -82,7 +83,7 @@ class BrokerReporter:
                 while True:
                     facts = {"clients": len(self._broker.connections), "sessions": len(self._broker.sessions)}
                     reporter.tell_facts({**facts, "pid": os.getpid()})
-                    await anyio.sleep(STATUS_EVERY_S)
+                    await anyio.sleep(until_next(STATUS_EVERY_S))
 
     async def say_goodbye(self, nodes: Sequence[str], identity: Identity | None) -> None:
         """Write the final status at shutdown."""

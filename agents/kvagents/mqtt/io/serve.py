@@ -23,7 +23,7 @@ from kvagents.mqtt.tree import TreeUpstream, TreeView, TypedValues
 from kvnode.client import Address, Client, connect
 from kvnode.client import Options as ClientOptions
 from kvnode.client.identity import Identity, identity_in
-from kvnode.data.clock import SYSTEM
+from kvnode.data.clock import SYSTEM, until_next
 from kvnode.data.kinds import kinds
 from kvnode.data.versions import software
 
@@ -106,7 +106,7 @@ class Parts:
                 self._view.index.put(message)
                 self.broker.deliver(message)
             self.server.flush()
-            await anyio.sleep(STATISTICS_EVERY_S)
+            await anyio.sleep(until_next(STATISTICS_EVERY_S))
 
     def _problem(self, client: str, code: str, message: str) -> None:
         self.report.problem(client, code, message)

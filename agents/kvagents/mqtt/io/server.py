@@ -14,6 +14,7 @@ from anyio.abc import TaskGroup
 
 from kvagents.mqtt.codec import Connect, Reason
 from kvagents.mqtt.session import Broker, ClientProtocol, Connection
+from kvnode.data.clock import until_next
 from kvnode.transport.base import Connection as Wire
 from kvnode.transport.base import ConnectionClosed, Listener
 
@@ -181,7 +182,7 @@ class Server:
     async def _tick(self) -> None:
         while True:
             now = self.broker.now
-            await anyio.sleep(min(TICK_S, self.next_due(now) - now))
+            await anyio.sleep(min(until_next(TICK_S), self.next_due(now) - now))
             self.broker.tick(self._clock())
             self.flush()
 

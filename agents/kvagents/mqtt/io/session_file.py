@@ -19,6 +19,7 @@ from anyio import to_thread
 
 from kvagents.mqtt.session import Broker, Message, Session
 from kvagents.mqtt.session.session import Granted, Outgoing
+from kvnode.data.clock import until_next
 
 log: Final = logging.getLogger(__name__)
 
@@ -188,7 +189,7 @@ class SessionKeeper:
         """Save changes until cancelled, then save once more."""
         try:
             while True:
-                await anyio.sleep(EVERY_S)
+                await anyio.sleep(until_next(EVERY_S))
                 await self.save()
         finally:
             with anyio.CancelScope(shield=True):

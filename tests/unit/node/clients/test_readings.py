@@ -10,8 +10,10 @@ from kvnode.codec.follow_messages import Changes, Follow
 from kvnode.codec.trust_messages import TrustGet
 from kvnode.codec.values import pack
 from kvnode.core.path import Path
+from kvnode.node.clients import session
 from kvnode.node.clients.open_streams import BATCH_ROWS, MAX_BATCH_MS
 from kvnode.node.upkeep.scrubber import suspects
+from kvnode.testing.inprocess import eventually
 from tests.unit.node.clients.test_server import Raw, raw_client
 
 pytestmark = pytest.mark.anyio
@@ -49,7 +51,7 @@ async def test_the_history_includes_lazy_writes() -> None:
         assert len(rows.rows) == 3
 
 
-async def test_quiet_requests_are_answered_only_if_they_fail() -> None:
+async def test_a_quiet_event_is_answered_only_if_it_fails() -> None:
     async with raw_client() as (node, _, client):
         client.send(
             lazy(1, 1, quiet=True),
@@ -58,9 +60,24 @@ async def test_quiet_requests_are_answered_only_if_they_fail() -> None:
             p.SendEvent(4, ("@", "nodes", "x"), pack(1), quiet=True),
             lazy(5, 2),
         )
-        answers = [await client.next() for _ in range(3)]
-        assert [(type(a), a.id) for a in answers] == [(p.Fail, 3), (p.Fail, 4), (p.Wrote, 5)]
+        answers = [await client.next() for _ in range(4)]
+        assert [(type(a), a.id) for a in answers] == [(p.Fail, 3), (p.Fail, 4), (p.Wrote, 1), (p.Wrote, 5)]
         assert node.driver.counters["events"] == 1
+
+
+async def test_the_answer_to_a_quiet_write_waits_for_other_output_or_its_time(monkeypatch) -> None:
+    monkeypatch.setattr(session, "LATER_S", 3_600)
+    async with raw_client() as (node, _, client):
+        client.send(lazy(1, 1, quiet=True))
+        await eventually(lambda: node.replica.tree.get(X.key))
+        with anyio.move_on_after(0.05) as silence:
+            await client.next()
+        assert silence.cancelled_caught
+        assert isinstance(await client.ask(p.Ping(2)), p.Wrote)
+    monkeypatch.setattr(session, "LATER_S", 0.01)
+    async with raw_client() as (_, _, client):
+        for id in (1, 2):
+            assert (await client.ask(lazy(id, id, quiet=True))).id == id
 
 
 async def test_a_batched_stream_holds_changes_until_a_barrier_or_a_full_batch() -> None:
@@ -72,15 +89,16 @@ async def test_a_batched_stream_holds_changes_until_a_barrier_or_a_full_batch() 
         assert isinstance(await client.ask(p.Ping(4)), p.Pong)
         client.send(Follow(1, 2, ("home.#",), 0))
         assert await until_marker(client, 2) == 2
-        client.send(lazy(5, *range(BATCH_ROWS), quiet=True))
-        assert isinstance(await client.next(), p.Rows)
+        client.send(lazy(5, *range(BATCH_ROWS)))
+        assert {type(await client.next()) for _ in range(2)} == {p.Wrote, p.Rows}
 
 
 async def test_a_batch_is_sent_when_its_time_is_up() -> None:
     async with raw_client() as (_, _, client):
         client.send(p.Watch(1, ("home",), None, None, False, 100, batch_ms=10))
         await until_marker(client)
-        assert len((await client.ask(lazy(2, 1, 2, quiet=True))).rows) == 2
+        assert isinstance(await client.ask(lazy(2, 1, 2)), p.Wrote)
+        assert len((await client.next()).rows) == 2
 
 
 async def test_a_watch_does_not_wait_for_readings_that_nobody_can_bring() -> None:

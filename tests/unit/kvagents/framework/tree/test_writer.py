@@ -102,3 +102,39 @@ async def test_a_value_that_has_waited_too_long_is_dropped(away_s: float, found:
         kv.away = False
         await anyio.sleep(5)
         assert (kv.at("press"), kv.at("level"), writer.waiting) == (found, 1, 0)
+
+
+async def test_a_reading_does_not_wait_for_the_answer_to_the_one_before():
+    kv, stored = VirtualNode(), []
+    async with running(kv) as writer:
+        await anyio.sleep(1)
+        for value in range(3):
+            writer.tell(Path(("a",)), value, stored=lambda: stored.append(True), lazy=True)
+            await anyio.sleep(0.1)
+            assert (kv.at("a"), writer.waiting, stored) == (value, 1, [])
+        await anyio.sleep(1)
+        assert (writer.waiting, len(stored), kv.batches) == (0, 3, 3)
+
+
+async def test_a_refused_reading_is_told_and_those_posted_with_it_are_written():
+    kv, refused = VirtualNode(), []
+    kv.refuses.add(Path(("bad",)))
+    async with running(kv) as writer:
+        for name in ("a", "bad", "b"):
+            writer.tell(Path((name,)), 1, refused.append, lazy=True)
+        await anyio.sleep(0.1)
+        assert (kv.at("a"), kv.at("b"), len(refused), writer.waiting) == (1, 1, 1, 0)
+
+
+async def test_the_newest_reading_outlasts_an_outage_that_begins_while_it_is_unanswered():
+    kv = VirtualNode()
+    async with running(kv) as writer:
+        writer.tell(Path(("a",)), 1, lazy=True)
+        await anyio.sleep(0.1)
+        kv.away = True
+        writer.tell(Path(("a",)), 2, lazy=True)
+        writer.tell(Path(("b",)), 3, lazy=True)
+        await anyio.sleep(60)
+        kv.away = False
+        await anyio.sleep(10)
+        assert (kv.at("a"), kv.at("b"), writer.waiting) == (2, 3, 0)
