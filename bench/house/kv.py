@@ -82,7 +82,8 @@ class Kv(System):
 
     async def recorded(self) -> int:
         """Load the page, and count the points of a series."""
-        urllib.request.urlopen(f"http://127.0.0.1:{self._ports[self.hosts[0]]['web']}/").close()  # noqa: ASYNC210
+        page = f"http://127.0.0.1:{self._ports[self.hosts[0]]['web']}/"
+        urllib.request.urlopen(page).close()  # noqa: ASYNC210  # after all timing
         return len(self._kv("series", "query", "home.device0.temperature", "--format", "jsonl").splitlines())
 
     async def _first_start(self, host: str, *options: str) -> None:

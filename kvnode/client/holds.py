@@ -8,7 +8,7 @@ import math
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from kvnode.core.path import Path
 from kvnode.data.holds import HOLDS, MANUAL, MAX_HOLD_S, Decision, Intent, Mark, SafetyHold
@@ -18,12 +18,10 @@ from kvnode.data.sources import ACTION, SOURCES
 from kvnode.data.times import rfc3339
 from kvnode.data.value_text import to_data
 
+from .entries import Entries
 from .errors import Refused, refused
 from .items import Del
 from .points import command_path, load_points, load_subtree, outcomes, visible
-
-if TYPE_CHECKING:
-    from .api import Client
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,7 +43,7 @@ class Hold:
         return row | {"until": self.until and rfc3339(self.until)}
 
 
-async def hold(client: Client, path: Path, value: Any, seconds: float, wait_s: float, author: str) -> Result:
+async def hold(client: Entries, path: Path, value: Any, seconds: float, wait_s: float, author: str) -> Result:
     """See :meth:`Client.hold`."""
     if not 0 < seconds <= MAX_HOLD_S:
         raise refused("bad_request", f"a hold lasts from 1 s to {MAX_HOLD_S // 86_400} days")
@@ -55,7 +53,7 @@ async def hold(client: Client, path: Path, value: Any, seconds: float, wait_s: f
     return (await outcomes(client, points, {path: written.dot}, wait_s))[path]
 
 
-async def release(client: Client, path: Path, wait_s: float, author: str) -> Result:
+async def release(client: Entries, path: Path, wait_s: float, author: str) -> Result:
     """See :meth:`Client.release`."""
     if modes := [mode for mode, output in _manual_modes(await _entries(client, COMMANDS)) if path in (mode, output)]:
         present = [Del(mode) for mode in modes if await visible(client, mode) is not None]
@@ -72,7 +70,7 @@ async def release(client: Client, path: Path, wait_s: float, author: str) -> Res
     return (await outcomes(client, points, {path: written.dot}, wait_s))[path]
 
 
-async def lift(client: Client, path: Path) -> Result:
+async def lift(client: Entries, path: Path) -> Result:
     """Delete the safety holds of a point, or of a command path."""
     source = (await load_points(client, [path])).sources.get(path)
     src = path if source is None or source.set is None else source.set
@@ -81,7 +79,7 @@ async def lift(client: Client, path: Path) -> Result:
     return Result(Outcome.DONE, "" if found else "it has no safety hold")
 
 
-async def holds(client: Client, top: Path) -> list[Hold]:
+async def holds(client: Entries, top: Path) -> list[Hold]:
     """See :meth:`Client.holds`."""
     records, points = await _entries(client, COMMANDS), Points()
     await load_subtree(client, points, SOURCES)
@@ -124,12 +122,12 @@ def _manual_modes(records: dict[Path, Any]) -> list[tuple[Path, Path]]:
     return [(_subject(place), output) for place, output in modes.items() if isinstance(output, Path)]
 
 
-async def _safety_holds(client: Client, top: Path) -> list[SafetyHold]:
+async def _safety_holds(client: Entries, top: Path) -> list[SafetyHold]:
     found = (SafetyHold.from_entry(path, value) for path, value in (await _entries(client, top)).items())
     return [hold for hold in found if hold is not None]
 
 
-async def _entries(client: Client, top: Path) -> dict[Path, Any]:
+async def _entries(client: Entries, top: Path) -> dict[Path, Any]:
     with suppress(Refused):
         async with client.tree(top) as rows:
             return {row.path: row.value async for row in rows}

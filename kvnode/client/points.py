@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import anyio
 
@@ -20,11 +20,9 @@ from kvnode.data.points import TYPES, Point, Points
 from kvnode.data.quality import Verdict
 from kvnode.data.sources import SOURCES, STATUS, Source
 
+from .entries import Entries
 from .errors import NotFound, Refused, refused
 from .items import Change, Reading, Uptodate
-
-if TYPE_CHECKING:
-    from .api import Client
 
 GRACE_S: Final = 2.0
 """The wait for an agent to contradict a likely outcome: a lost device may be back, and a lease's renewal may fail."""
@@ -52,7 +50,7 @@ class _Sent:
     lease: None = None
 
 
-async def visible(client: Client, path: Path) -> Reading | None:
+async def visible(client: Entries, path: Path) -> Reading | None:
     """Read an entry. Return None if it is missing, or outside the user's rights or the node's view."""
     try:
         return await client.get(path)
@@ -60,7 +58,7 @@ async def visible(client: Client, path: Path) -> Reading | None:
         return None
 
 
-async def load_subtree(client: Client, points: Points, top: Path, depth: int | None = None) -> None:
+async def load_subtree(client: Entries, points: Points, top: Path, depth: int | None = None) -> None:
     """Add the visible entries at and below `top` to the index."""
     with suppress(Refused):
         async with client.tree(top, depth=depth) as rows:
@@ -68,7 +66,7 @@ async def load_subtree(client: Client, points: Points, top: Path, depth: int | N
                 points.take(row.path, row.value)
 
 
-async def load_points(client: Client, paths: Iterable[Path]) -> Points:
+async def load_points(client: Entries, paths: Iterable[Path]) -> Points:
     """Return an index that can judge the values at these paths."""
     points, loaded = Points(), set[Path]()
     for path in paths:
@@ -85,7 +83,7 @@ async def load_points(client: Client, paths: Iterable[Path]) -> Points:
     return points
 
 
-async def load_points_below(client: Client, top: Path, depth: int | None = None) -> Points:
+async def load_points_below(client: Entries, top: Path, depth: int | None = None) -> Points:
     """Return an index that can judge all values at and below `top`."""
     points = Points()
     if top[:1] != ("@",):
@@ -97,7 +95,7 @@ async def load_points_below(client: Client, top: Path, depth: int | None = None)
     return points
 
 
-async def read_point(client: Client, path: Path) -> PointState:
+async def read_point(client: Entries, path: Path) -> PointState:
     """See :meth:`Client.point`."""
     try:
         reading = await client.get(path)
@@ -130,7 +128,7 @@ def command_path(path: Path, source: Source | None) -> Path:
     return source.set
 
 
-async def outcomes(client: Client, points: Points, dots: Mapping[Path, Dot], wait_s: float) -> dict[Path, Result]:
+async def outcomes(client: Entries, points: Points, dots: Mapping[Path, Dot], wait_s: float) -> dict[Path, Result]:
     """Wait up to `wait_s` for the results of commands, given by the path of their point. Updates `points`."""
     waiting = _Waiting(points, dots)
     with anyio.move_on_after(wait_s) as limit:

@@ -117,7 +117,7 @@ class Batch(Message, frozen=True, array_like=True, tag=67):
     """Apply these writes atomically. `ack` is an ack level in its text form. Answer: Wrote.
 
     `lazy` turns the level ``memory`` into ``lazy``, in a way that older nodes ignore. With `quiet`, the answer to a
-    success waits up to a second for other output, which saves waking the client.
+    success waits up to a second to be sent with others, which saves waking the client.
     """
 
     id: int

@@ -139,9 +139,10 @@ class StepDetector:
 
 
 class _Lookout:
-    """Cancels `scopes` whenever `read` returns something new. One timer of asyncio's loop serves all of them."""
+    """Cancels `scopes` whenever `read` returns something new. One timer, every `look_s`, serves all of them."""
 
-    def __init__(self, read: Callable[[], object]) -> None:
+    def __init__(self, read: Callable[[], object], look_s: float) -> None:
+        self._look_s: Final = look_s
         self._read: Final = read
         self._seen: object = None
         self._is_running = False
@@ -150,7 +151,7 @@ class _Lookout:
     def start(self) -> None:
         if not self._is_running:
             self._is_running, self._seen = True, self._read()
-            asyncio.get_running_loop().call_later(until_next(LOOK_S), self._look)
+            asyncio.get_running_loop().call_later(until_next(self._look_s), self._look)
 
     def _look(self) -> None:
         seen, self._seen = self._seen, self._read()
@@ -159,7 +160,7 @@ class _Lookout:
                 scope.cancel()
         self._is_running = bool(self.scopes)
         if self._is_running:
-            asyncio.get_running_loop().call_later(until_next(LOOK_S), self._look)
+            asyncio.get_running_loop().call_later(until_next(self._look_s), self._look)
 
 
 @dataclass(frozen=True, slots=True)
@@ -175,7 +176,7 @@ class Clock:
     suspended: Callable[[], float] = lambda: 0.0
     uptime: Callable[[], float] | None = None
     _steps: list[StepDetector] = field(default_factory=list, init=False, repr=False, compare=False)
-    _lookouts: WeakKeyDictionary[object, _Lookout] = field(
+    _lookouts: WeakKeyDictionary[object, dict[float, _Lookout]] = field(
         default_factory=WeakKeyDictionary, init=False, repr=False, compare=False
     )
 
@@ -191,7 +192,7 @@ class Clock:
         """Wait on the steady clock. A wait that runs out during a suspension ends within :data:`LOOK_S` of waking."""
         end = self.steady() + seconds
         while (left := end - self.steady()) > LOOK_S:
-            with self._interrupted(left - LOOK_S / 2):
+            with self._interrupted(left - LOOK_S / 2, LOOK_S):
                 await anyio.sleep_forever()
         await anyio.sleep(max(left, 0))
 
@@ -202,18 +203,17 @@ class Clock:
         """
         end, stepped = self.steady() + seconds, self.stepped()
         while True:
-            left = end - self.steady()
-            with self._interrupted(left) if prompt else anyio.move_on_after(min(left, until_next(SLOW_LOOK_S))):
+            with self._interrupted(end - self.steady(), LOOK_S if prompt else SLOW_LOOK_S):
                 await event.wait()
             if event.is_set() or self.steady() >= end or self.stepped() != stepped:
                 return
 
     @contextmanager
-    def _interrupted(self, seconds: float) -> Iterator[None]:
-        """End the block after `seconds` at the latest, and within :data:`LOOK_S` of a step or a suspension."""
-        lookout = self._lookout()
+    def _interrupted(self, seconds: float, look_s: float) -> Iterator[None]:
+        """End the block after `seconds` at the latest, and within `look_s` of a step or a suspension."""
+        lookout = self._lookout(look_s)
         if lookout is None:
-            with anyio.move_on_after(min(seconds, LOOK_S)):
+            with anyio.move_on_after(min(seconds, look_s)):
                 yield
             return
         with anyio.CancelScope(deadline=loop_time() + seconds) as scope:
@@ -224,15 +224,16 @@ class Clock:
             finally:
                 del lookout.scopes[scope]
 
-    def _lookout(self) -> _Lookout | None:
+    def _lookout(self, look_s: float) -> _Lookout | None:
         """Return the lookout of the running event loop, or None unless that is asyncio's."""
         try:
             loop = asyncio.get_running_loop()
         except RuntimeError:
             return None
-        if loop not in self._lookouts:
-            self._lookouts[loop] = _Lookout(lambda: (self.stepped(), self.suspended()))
-        return self._lookouts[loop]
+        lookouts = self._lookouts.setdefault(loop, {})
+        if look_s not in lookouts:
+            lookouts[look_s] = _Lookout(lambda: (self.stepped(), self.suspended()), look_s)
+        return lookouts[look_s]
 
     def stepped(self) -> float:
         """Return the sum of the wall clock's steps. The difference of two results is how far it was set in between."""
@@ -273,8 +274,8 @@ class _Current(Clock):
     def _look(self) -> tuple[float, StepDetector]:
         return _current.get()._look()
 
-    def _lookout(self) -> _Lookout | None:
-        return _current.get()._lookout()
+    def _lookout(self, look_s: float) -> _Lookout | None:
+        return _current.get()._lookout(look_s)
 
 
 _HARDWARE: Final = (

@@ -8,9 +8,8 @@ anyio's.
 from __future__ import annotations
 
 import asyncio
-import math
 from collections.abc import Awaitable, Callable, Generator
-from typing import Any, Final, Protocol
+from typing import Any, Protocol
 
 import anyio
 import anyio.lowlevel
@@ -94,50 +93,3 @@ def endings() -> Callable[[], Ending]:
 def clock() -> Callable[[], float]:
     """Return the clock of the running event loop, as :func:`anyio.current_time`, in seconds."""
     return asyncio.get_running_loop().time if on_asyncio() else anyio.current_time
-
-
-class Wakeup:
-    """An event that can be cleared, for a loop that sleeps until it has work."""
-
-    __slots__ = ("_is_set", "_loop", "_waiting")
-
-    def __init__(self) -> None:
-        self._is_set = False
-        self._loop: asyncio.AbstractEventLoop | None = None
-        self._waiting: Final[list[Ending]] = []
-
-    def set(self) -> None:
-        """Wake the waiting tasks. Until :meth:`clear`, no task waits."""
-        self._is_set = True
-        for ending in self._waiting:
-            _end(ending)
-
-    def clear(self) -> None:
-        """Forget earlier calls of :meth:`set`."""
-        self._is_set = False
-
-    async def wait(self, seconds: float = math.inf) -> None:
-        """Wait until it is set, or for `seconds` at most."""
-        if self._is_set or seconds <= 0:
-            await anyio.lowlevel.checkpoint()
-            return
-        if self._loop is None and on_asyncio():
-            self._loop = asyncio.get_running_loop()
-        ending: Ending = _EventEnding() if self._loop is None else self._loop.create_future()
-        self._waiting.append(ending)
-        timer = None if self._loop is None or seconds == math.inf else self._loop.call_later(seconds, _end, ending)
-        try:
-            if self._loop is None:
-                with anyio.move_on_after(seconds):
-                    await ending
-            else:
-                await ending
-        finally:
-            self._waiting.remove(ending)
-            if timer is not None:
-                timer.cancel()
-
-
-def _end(ending: Ending) -> None:
-    if not ending.done():
-        ending.set_result(None)

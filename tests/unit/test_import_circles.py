@@ -7,16 +7,10 @@ from graphlib import CycleError, TopologicalSorter
 import grimp
 import pytest
 
-KNOWN = {
-    "kvnode.client.holds": {"kvnode.client.api"},
-    "kvnode.client.points": {"kvnode.client.api"},
-}
-"""Imports that close a circle, by the importing module. Add none."""
-
 
 def test_imports_form_no_circle() -> None:
     graph = grimp.build_graph("kvnode", "kvhouse", "kvagents", cache_dir=None)
-    imports = {name: graph.find_modules_directly_imported_by(name) - KNOWN.get(name, set()) for name in graph.modules}
+    imports = {name: graph.find_modules_directly_imported_by(name) for name in graph.modules}
     assert len(imports) > 1000
     try:
         TopologicalSorter(imports).prepare()

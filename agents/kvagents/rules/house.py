@@ -12,6 +12,7 @@ from functools import partial
 from typing import Any, Final
 
 import anyio
+import anyio.lowlevel
 from anyio.abc import TaskGroup
 
 from kvagents.framework.errors import Failed
@@ -33,7 +34,7 @@ from kvnode.data.clock import SYSTEM, loop_time, until_next
 from kvnode.data.holds import HOLDS
 from kvnode.data.outcomes import COMMANDS
 from kvnode.data.sources import Quality
-from kvnode.transport.wakeups import Wakeup
+from kvnode.data.wakeup import Wakeup
 
 log = logging.getLogger(__name__)
 
@@ -326,6 +327,8 @@ class House:
             while True:
                 self._wake.clear()
                 wait_s = self._step()
+                if wait_s == 0:
+                    await anyio.lowlevel.checkpoint()  # this step's writes leave before the next one
                 await self._wake.wait(math.inf if wait_s is None or wait_s > CHECK_S else wait_s)
 
     def _step(self) -> float | None:

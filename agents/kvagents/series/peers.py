@@ -31,6 +31,7 @@ from kvagents.series.tables import chained
 from kvagents.series.union import digest, union
 from kvnode.client import KvError
 from kvnode.core.path import Path
+from kvnode.data.clock import until_next
 
 log = logging.getLogger(__name__)
 
@@ -94,7 +95,7 @@ class Peers:
         due: dict[str, float] = {}
         late, backoff_s = recorder.late, pause_s
         while True:
-            await anyio.sleep(pause_s)
+            await anyio.sleep(until_next(pause_s))
             statuses, wall = recorder.recording.catalogue.statuses, self._file.wall()
             others = [name for name in statuses if name.rpartition("/")[0] == agent and name != own]
             names = [name for name in others if is_answering(statuses[name], wall)]

@@ -18,8 +18,9 @@ from kvagents.series.sampling import TimedValue
 from kvnode.client import Change, Client, Gap, KvError, Uptodate
 from kvnode.client.follow import FollowStream
 from kvnode.core.path import Path, Pattern
-from kvnode.data.clock import SYSTEM
+from kvnode.data.clock import SYSTEM, until_next
 from kvnode.data.sources import SOURCES
+from kvnode.data.wakeup import Wakeup
 
 log = logging.getLogger(__name__)
 
@@ -65,7 +66,7 @@ class Recorder:
         self._configured: Final = anyio.Event()
         self._stream: FollowStream | None = None
         self._storing: Final = anyio.Lock()
-        self._news = anyio.Event()
+        self._news: Final = Wakeup()
         self._marked = anyio.Event()
         self._problem: str | None = None
         self._problem_changed = anyio.Event()
@@ -165,9 +166,9 @@ class Recorder:
         online = SYSTEM.steady()
         while True:
             until_due_s = (self.recording.due - micros(self._wall())) / SECOND
-            with anyio.move_on_after(min(until_due_s, IDLE_FLUSHES * self._flush_s)):
-                await self._news.wait()
-            self._news, now = anyio.Event(), self._wall()
+            await self._news.wait(min(until_due_s, until_next(IDLE_FLUSHES * self._flush_s)))
+            self._news.clear()
+            now = self._wall()
             if self._kv.is_connected:
                 online = SYSTEM.steady()
             away = timedelta(seconds=SYSTEM.steady() - online)

@@ -23,7 +23,6 @@ from kvnode.node.membership import Caller
 from kvnode.security.rights import Rights
 from kvnode.transport.base import Connection, ConnectionClosed
 from kvnode.transport.frame_reader import Frames
-from kvnode.transport.wakeups import Wakeup
 
 from .calls import ClientCalls
 from .gate import Gate
@@ -35,10 +34,6 @@ from .validation import RequestError, checked_path
 from .writes import ClientWrites
 
 SOFTWARE: Final = "kvnode"
-LATER_S: Final = 1.0
-"""The longest time for which the answer to a quiet write waits for other output."""
-MOST_LATER: Final = 16
-"""With this many of them waiting, they are sent."""
 
 
 class ClientSession:
@@ -73,10 +68,7 @@ class ClientSession:
             principal=caller.user,
             types=shared.types,
             may_read=lambda path: self._gate.rights.reads(path),
-            send_later=self._send_later,
         )
-        self._later: Final[list[bytes]] = []
-        self._has_later: Final = Wakeup()
         self._read_at = 0
         self._rest: list[bytes] = []
         """Requests that have been received but not yet handled."""
@@ -123,7 +115,7 @@ class ClientSession:
         )
         self._streams.start()
         self._tasks.start_soon(self._close_when_idle)
-        self._tasks.start_soon(self._send_overdue)
+        self._tasks.start_soon(self._writes.run)
         try:
             await self._read()
         except ConnectionClosed:
@@ -204,21 +196,6 @@ class ClientSession:
             await anyio.sleep(self._limits.idle_s)
         self._connection.close(f"nothing was heard for {self._limits.idle_s:g} s")
 
-    async def _send_overdue(self) -> None:
-        while True:
-            await self._has_later.wait()
-            await anyio.sleep(LATER_S)
-            self._has_later.clear()
-            if self._later:
-                self._queue(b"")
-
-    def _send_later(self, message: p.Message) -> None:
-        """Keep a reply, to be sent ahead of the next output."""
-        self._later.append(framed(message))
-        self._has_later.set()
-        if len(self._later) >= MOST_LATER:
-            self._queue(b"")
-
     def _send(self, message: p.Message) -> int:
         """Queue a message and return its payload size."""
         return self._send_encoded(getattr(message, "id", 0), encode_part(message))
@@ -230,15 +207,9 @@ class ClientSession:
         except FrameError as err:
             payload = encode_part(p.Fail(id, "too_large", str(err)))
             data = frame(payload)
-        self._queue(data)
-        return len(payload)
-
-    def _queue(self, data: bytes) -> None:
-        if self._later:
-            data = b"".join([*self._later, data])
-            self._later.clear()
         if not self._connection.queue(data):
             self._connection.close("it reads too slowly")
+        return len(payload)
 
     # -- requests --------------------------------------------------------------------------------------------
 

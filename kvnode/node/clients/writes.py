@@ -5,11 +5,15 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
+import anyio
+
 from kvnode.codec import client_messages as p
 from kvnode.core.effects import Change
 from kvnode.core.path import Path
 from kvnode.data.budget import Budget
+from kvnode.data.clock import until_next
 from kvnode.data.value_types import MAX_STEPS
+from kvnode.data.wakeup import Wakeup
 from kvnode.node.acks import LAZY, MEMORY, parse_ack
 from kvnode.node.driver import Driver
 from kvnode.node.errors import RefusedError
@@ -20,13 +24,17 @@ from .validation import RequestError, checked_changes, failure
 
 PAUSE_STEPS: Final = 10_000
 """After this much type checking, other clients and peers get a turn."""
+HOLD_S: Final = 1.0
+"""The longest time for which the answer to a quiet write is held back."""
+MOST_HELD: Final = 24
+"""With this many of them waiting, they are sent."""
 
 
 class ClientWrites:
     """Passes writes to the driver, and their replies to `send`.
 
     At most `most` writes are pending at once: the request reader pauses while :attr:`is_full`. Every write is answered
-    within `timeout_ms`. `author` is the default author. `send_later` takes the replies that need not go at once.
+    within `timeout_ms`. `author` is the default author.
     """
 
     def __init__(
@@ -40,7 +48,6 @@ class ClientWrites:
         principal: str | None = None,
         types: TypeGuard | None = None,
         may_read: Callable[[Path], bool] = lambda path: True,
-        send_later: Callable[[p.Message], object] | None = None,
     ) -> None:
         self._types: Final = types
         self._may_read: Final = may_read
@@ -48,11 +55,12 @@ class ClientWrites:
         self._principal: Final = principal
         self._driver: Final = driver
         self._send: Final = send
-        self._send_later: Final = send_later or send
         self._author: Final = author
         self._most: Final = most
         self._timeout_ms: Final = timeout_ms
         self._waiting: Final[dict[int, PendingWrite]] = {}
+        self._held: list[PendingWrite] = []
+        self._holds: Final = Wakeup()
 
     @property
     def is_full(self) -> bool:
@@ -64,6 +72,14 @@ class ClientWrites:
         self._steps = 0
         while self.is_full:
             await self._driver.room()
+
+    async def run(self) -> None:
+        """Send the answers that have been held back for long enough, until cancelled."""
+        while True:
+            await self._holds.wait()
+            await anyio.sleep(until_next(HOLD_S))
+            self._holds.clear()
+            self._release()
 
     def take(self, request: p.Batch, mono: int) -> None:
         """Accept a write that arrived at `mono`, in milliseconds of `Now.mono`. Raises RequestError."""
@@ -110,15 +126,28 @@ class ClientWrites:
                 self.cancel(id)
 
     def _answer_quietly(self, write: PendingWrite) -> None:
-        (self._send_later if write.error is None else self._send)(self._reply(write))
+        del self._waiting[write.id]
+        self._held.append(write)
+        if write.error is not None or len(self._held) >= MOST_HELD:
+            self._release()
+        elif len(self._held) == 1:
+            self._holds.set()
 
     def _answer(self, write: PendingWrite) -> None:
-        self._send(self._reply(write))
-
-    def _reply(self, write: PendingWrite) -> p.Message:
         del self._waiting[write.id]
-        if write.error is not None:
-            return failure(write.id, write.error)
-        wrote = tuple([(*w.dot, w.stamp) for w in write.wrote])
-        unchanged = tuple([at for at, w in enumerate(write.wrote) if w.unchanged])
-        return p.Wrote(write.id, wrote, unchanged)
+        if self._held:
+            self._release()
+        self._send(_reply(write))
+
+    def _release(self) -> None:
+        held, self._held = self._held, []
+        for write in held:
+            self._send(_reply(write))
+
+
+def _reply(write: PendingWrite) -> p.Message:
+    if write.error is not None:
+        return failure(write.id, write.error)
+    wrote = tuple([(*w.dot, w.stamp) for w in write.wrote])
+    unchanged = tuple([at for at, w in enumerate(write.wrote) if w.unchanged])
+    return p.Wrote(write.id, wrote, unchanged)

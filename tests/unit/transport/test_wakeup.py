@@ -3,7 +3,7 @@
 import anyio
 import pytest
 
-from kvnode.transport.wakeups import Wakeup
+from kvnode.data.wakeup import Wakeup
 
 
 @pytest.mark.parametrize("backend", ["asyncio", "trio"])

@@ -35,7 +35,7 @@ from kvnode.data.clock import loop_time
 from kvnode.data.errors import Severity
 from kvnode.data.holds import HOLDS, SafetyHold
 from kvnode.data.outcomes import Last, Outcome, Result, holder_of
-from kvnode.transport.wakeups import Wakeup
+from kvnode.data.wakeup import Wakeup
 
 log = logging.getLogger(__name__)
 

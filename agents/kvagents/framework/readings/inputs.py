@@ -19,7 +19,7 @@ from kvnode.data.points import Point
 from kvnode.data.quality import LONGEST_VERDICT
 from kvnode.data.sources import Quality, Source
 from kvnode.data.units import conversion
-from kvnode.transport.wakeups import Wakeup
+from kvnode.data.wakeup import Wakeup
 
 
 @dataclass(frozen=True, slots=True)

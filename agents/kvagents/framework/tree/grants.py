@@ -17,6 +17,7 @@ from kvagents.framework.tree.follower import Follower
 from kvagents.framework.tree.reporter import Reporter
 from kvnode.client import KvError
 from kvnode.core.path import Path, Pattern
+from kvnode.data.clock import until_next
 
 if TYPE_CHECKING:
     from kvnode.security.rights import Rights
@@ -36,6 +37,7 @@ class Grants:
         self._declared: Final[list[Collection[Pattern]]] = []
         self._rights: Rights | None = None
         self._hash = b""
+        self._checked: object = None
         self._callbacks: Final[set[Callable[[], None]]] = set()
 
     def on_change(self, tell: Callable[[], None]) -> Callable[[], None]:
@@ -78,20 +80,23 @@ class Grants:
                 await self.load(wait=True)
 
     async def _check_often(self) -> None:
-        checked = None
+        await anyio.sleep(CHECK_S)
         while True:
-            await anyio.sleep(CHECK_S)
-            if self._rights is None or self._rights.operator:
-                self._reporter.works(self._reporter.grants)
-                continue
-            state = self._rights, self._follower.revision, list(self._declared), self._reporter.points.revision
-            if state == checked:
-                continue
-            checked, reads = state, self._follower.patterns().union(*self._declared)
-            if commands := missing_grants(self._reporter.grantee, self._rights, reads, self._reporter.fed_paths()):
-                self._reporter.failed(self._reporter.grants, "denied", f"grants are missing: {'; '.join(commands)}")
-            else:
-                self._reporter.works(self._reporter.grants)
+            self._check()
+            await anyio.sleep(until_next(CHECK_S))
+
+    def _check(self) -> None:
+        if self._rights is None or self._rights.operator:
+            self._reporter.works(self._reporter.grants)
+            return
+        state = self._rights, self._follower.revision, list(self._declared), self._reporter.points.revision
+        if state == self._checked:
+            return
+        self._checked, reads = state, self._follower.patterns().union(*self._declared)
+        if commands := missing_grants(self._reporter.grantee, self._rights, reads, self._reporter.fed_paths()):
+            self._reporter.failed(self._reporter.grants, "denied", f"grants are missing: {'; '.join(commands)}")
+        else:
+            self._reporter.works(self._reporter.grants)
 
 
 def missing_grants(grantee: str, rights: Rights, reads: Iterable[Pattern], writes: Iterable[Path]) -> list[str]:

@@ -5,7 +5,7 @@ of each path is kept until it is written: :meth:`Writer.tell` never waits and ne
 at a time; values that arrive meanwhile join the next one, so a burst of a thousand takes only a few batches.
 
 Readings are *lazy*: the node puts them on its disk later, together. If it crashes before that, they are written again.
-They are also *posted*: the next write does not wait for their answer, and that answer comes with other traffic.
+They are also *posted*: the next write does not wait for their answer, and the node sends those answers together.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ from kvnode.client import ABSENT, AckTimeout, Closed, Del, KvError, NotFound, Pr
 from kvnode.client.posted import PostedBatch
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM
-from kvnode.transport.wakeups import Wakeup
+from kvnode.data.wakeup import Wakeup
 
 log = logging.getLogger(__name__)
 
@@ -34,7 +34,7 @@ WRITE_TIMEOUT_S: Final = 5.0
 RETRY_S: Final = 0.5
 MAX_BATCH: Final = 500
 """Values in one write."""
-MOST_POSTED: Final = 32
+MOST_POSTED: Final = 64
 """Writes of readings that may be unanswered."""
 AWAY: Final = (Unavailable, Closed, ProtocolError)
 """Errors after which the same write may succeed."""
@@ -141,8 +141,8 @@ class Writer:
             self._pending = {path: batch[path] for path in newest} | self._pending
             return
         for path in newest:
-            self.unsynced.note(path, batch[path].value, written[path])
-        for pending in batch.values():
+            pending = batch[path]
+            self.unsynced.note(path, pending.value, written[path])
             if pending.stored is not None:
                 pending.stored()
 

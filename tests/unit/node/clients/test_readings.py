@@ -10,7 +10,7 @@ from kvnode.codec.follow_messages import Changes, Follow
 from kvnode.codec.trust_messages import TrustGet
 from kvnode.codec.values import pack
 from kvnode.core.path import Path
-from kvnode.node.clients import session
+from kvnode.node.clients import writes
 from kvnode.node.clients.open_streams import BATCH_ROWS, MAX_BATCH_MS
 from kvnode.node.upkeep.scrubber import suspects
 from kvnode.testing.inprocess import eventually
@@ -61,20 +61,18 @@ async def test_a_quiet_event_is_answered_only_if_it_fails() -> None:
             lazy(5, 2),
         )
         answers = [await client.next() for _ in range(4)]
-        assert [(type(a), a.id) for a in answers] == [(p.Fail, 3), (p.Fail, 4), (p.Wrote, 1), (p.Wrote, 5)]
+        assert {a.id: type(a) for a in answers} == {1: p.Wrote, 3: p.Fail, 4: p.Fail, 5: p.Wrote}
         assert node.driver.counters["events"] == 1
 
 
-async def test_the_answer_to_a_quiet_write_waits_for_other_output_or_its_time(monkeypatch) -> None:
-    monkeypatch.setattr(session, "LATER_S", 3_600)
+async def test_the_answer_to_a_quiet_write_waits_for_another_answer_or_its_time(monkeypatch) -> None:
+    monkeypatch.setattr(writes, "HOLD_S", 3_600)
     async with raw_client() as (node, _, client):
         client.send(lazy(1, 1, quiet=True))
         await eventually(lambda: node.replica.tree.get(X.key))
-        with anyio.move_on_after(0.05) as silence:
-            await client.next()
-        assert silence.cancelled_caught
-        assert isinstance(await client.ask(p.Ping(2)), p.Wrote)
-    monkeypatch.setattr(session, "LATER_S", 0.01)
+        assert isinstance(await client.ask(p.Ping(2)), p.Pong)
+        assert (await client.ask(lazy(3, 3))).id == 1
+    monkeypatch.setattr(writes, "HOLD_S", 0.01)
     async with raw_client() as (_, _, client):
         for id in (1, 2):
             assert (await client.ask(lazy(id, id, quiet=True))).id == id

@@ -12,6 +12,7 @@ import pytest
 from kvagents.framework.tree.writer import Writer, write_all
 from kvnode.client import ABSENT, Client, KvError
 from kvnode.core.path import Path
+from kvnode.data.clock import until_next
 from tests.support.virtual_node import VirtualNode, on_trio
 
 __all__ = ["on_trio"]
@@ -107,13 +108,13 @@ async def test_a_value_that_has_waited_too_long_is_dropped(away_s: float, found:
 async def test_a_reading_does_not_wait_for_the_answer_to_the_one_before():
     kv, stored = VirtualNode(), []
     async with running(kv) as writer:
-        await anyio.sleep(1)
+        await anyio.sleep(1 + until_next(1))
         for value in range(3):
             writer.tell(Path(("a",)), value, stored=lambda: stored.append(True), lazy=True)
             await anyio.sleep(0.1)
             assert (kv.at("a"), writer.waiting, stored) == (value, 1, [])
         await anyio.sleep(1)
-        assert (writer.waiting, len(stored), kv.batches) == (0, 3, 3)
+        assert (writer.waiting, len(stored), kv.batches) == (0, 1, 3)
 
 
 async def test_a_refused_reading_is_told_and_those_posted_with_it_are_written():

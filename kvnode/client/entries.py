@@ -1,0 +1,32 @@
+"""The calls on entries that points and holds are built from."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Any, Protocol
+
+from kvnode.core.path import Path
+
+from .arguments import Patterns
+from .follow import FollowStream
+from .items import Del, Put, Reading, Written
+from .streams import TreeStream
+
+
+class Entries(Protocol):
+    """A part of :class:`~kvnode.client.Client`."""
+
+    async def get(self, path: Path) -> Reading:
+        """Read an entry."""
+
+    def tree(self, path: Path, *, depth: int | None = None) -> TreeStream:
+        """Read a subtree."""
+
+    def follow(self, patterns: Patterns, *, events: bool = True) -> FollowStream:
+        """Follow the entries that match."""
+
+    async def set(self, path: Path, value: Any, *, author: str | None = None) -> Written:
+        """Write a value."""
+
+    async def batch(self, writes: Iterable[Put | Del], *, author: str | None = None) -> list[Written]:
+        """Apply writes atomically."""
