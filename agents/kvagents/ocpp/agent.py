@@ -25,12 +25,14 @@ from kvagents.ocpp.bus import CentralSystem, serve
 from kvagents.ocpp.config import LIVE, MAX_CURRENT, MIN_CURRENT, PORT, Charger, listen_address, read_charger
 from kvnode.client import Address
 from kvnode.core.path import Path, Pattern
+from kvnode.data.clock import CLOCK, SYSTEM
 from kvnode.data.errors import Severity
 
 HINT: Final = f'{{"listen": "0.0.0.0:{PORT}"}}, and below it {{"id": "garage", "dest": "home.car"}}'
 BOOT_S: Final = 2.0
 """The wait for a BootNotification. A box that has only lost its connection sends none."""
 IDLE_EVERY_S: Final = 5.0
+NO_DATE: Final = "the clock has not been set, so a wallbox that knows the date offers only the safe current"
 
 
 class Ocpp(AgentKind[Charger]):
@@ -133,8 +135,10 @@ class _Attendant:
             tasks.start_soon(partial(drive, self._link, self._charger.output, self._apply, resume=True))
             await anyio.sleep(BOOT_S)
             while True:
+                self._box.needs_profile = anyio.Event()
                 await self._renew()
-                await anyio.sleep(self._charger.timeout_s / 3)
+                self._condition(CLOCK, "" if SYSTEM.is_set() else NO_DATE, Severity.WARNING, CLOCK)
+                await SYSTEM.wait(self._box.needs_profile, self._charger.timeout_s / 3)
 
     async def _apply(self, value: Any) -> float:
         current = finite(value)
@@ -167,8 +171,8 @@ class _Attendant:
         warning = f"{self._box.id} takes no timed profile, so it keeps its last limit if the agent is gone"
         self._condition("safe_current", "" if self._box.has_time_out else warning, Severity.WARNING)
 
-    def _condition(self, name: str, message: str, severity: Severity) -> None:
+    def _condition(self, name: str, message: str, severity: Severity, code: str = "wallbox") -> None:
         if message:
-            self._link.failed(self._charger.path / name, "wallbox", message, severity)
+            self._link.failed(self._charger.path / name, code, message, severity)
         else:
             self._link.works(self._charger.path / name)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+from datetime import datetime, timedelta
 from typing import Any, Final
 
 import anyio
@@ -31,6 +32,8 @@ library_log.setLevel(logging.CRITICAL)  # it quotes whole messages, with the num
 
 ANSWER_S: Final = 20
 HEARTBEAT_S: Final = 60
+TRIGGERED_S: Final = 5
+"""The wait for a message that the box has agreed to send."""
 SAMPLE_S: Final = 10
 VOLTAGE: Final = 230
 OWN_TAG: Final = "kvnode"
@@ -74,6 +77,11 @@ class Box(ChargePoint):  # type: ignore[misc]  # the library ships no types
         """False if it says that it cannot. Many boxes that can do not say so."""
         self._unit = "A"
         self._calls = 0
+        self._stepped = SYSTEM.stepped()
+        """The sum of the clock's steps when the box was last told the time."""
+        self._told_time = anyio.Event()
+        self.needs_profile = anyio.Event()
+        """Set when the box's clock was stepped, and its profile has the wrong dates."""
 
     async def route_message(self, raw_msg: str) -> None:
         """Handle a message. The library would keep answers that nothing waits for, so they are dropped."""
@@ -103,12 +111,31 @@ class Box(ChargePoint):  # type: ignore[misc]  # the library ships no types
         charger, unit = self.charger, self._unit
         factor = VOLTAGE * (phases or charger.phases) if unit == "W" else 1
         limit, safe = current * factor, charger.safe_current * factor
-        timed = timed_profile(limit, safe, unit, SYSTEM.now(), charger.timeout_s, phases=phases)
+        timed = timed_profile(limit, safe, unit, await self._earliest_time(), charger.timeout_s, phases=phases)
         for profile in (timed, lasting_profile(limit, unit, phases=phases)):
             if await self._accepts(call.SetChargingProfile(charger.connector, profile)):
                 self.has_time_out = profile is timed
                 return
         raise Failed("rejected", f"{self.id} refuses the charging profile; turn on smart charging in the wallbox")
+
+    async def _earliest_time(self) -> datetime:
+        """The earliest time that its clock may show. A profile that starts later would not limit it at all.
+
+        A box takes its time from our answers to its heartbeats, so it is asked for one after a step of our clock.
+        """
+        if SYSTEM.stepped() != self._stepped and await self._accepts(call.TriggerMessage("Heartbeat")):
+            with anyio.move_on_after(TRIGGERED_S):
+                while SYSTEM.stepped() != self._stepped:
+                    await self._told_time.wait()
+        return SYSTEM.now() - timedelta(seconds=max(SYSTEM.stepped() - self._stepped, 0))
+
+    def _tell_time(self) -> str:
+        before, self._stepped = self._stepped, SYSTEM.stepped()
+        if before != self._stepped:
+            self.needs_profile.set()
+        self._told_time.set()
+        self._told_time = anyio.Event()
+        return time_text(SYSTEM.now())
 
     async def start_charging(self) -> None:
         """Start a transaction, for a box that waits for a card."""
@@ -151,11 +178,11 @@ class Box(ChargePoint):  # type: ignore[misc]  # the library ships no types
     @on("BootNotification", skip_schema_validation=True)  # type: ignore[untyped-decorator]  # ocpp has no types
     def _on_boot(self, **_: Any) -> Any:
         self.booted.set()
-        return call_result.BootNotification(time_text(SYSTEM.now()), HEARTBEAT_S, "Accepted")
+        return call_result.BootNotification(self._tell_time(), HEARTBEAT_S, "Accepted")
 
     @on("Heartbeat")  # type: ignore[untyped-decorator]  # ocpp has no types
     def _on_heartbeat(self) -> Any:
-        return call_result.Heartbeat(time_text(SYSTEM.now()))
+        return call_result.Heartbeat(self._tell_time())
 
     @on("StatusNotification", skip_schema_validation=True)  # type: ignore[untyped-decorator]  # ocpp has no types
     def _on_status(self, connector_id: object = 0, status: str = "", error_code: object = "", **_: Any) -> Any:

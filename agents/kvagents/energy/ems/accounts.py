@@ -15,6 +15,7 @@ from kvagents.energy.ems.situation import Situation
 from kvagents.energy.site import Site, Storage
 from kvagents.energy.times import HOUR_S, moment
 from kvagents.framework.control import clamp, finite
+from kvnode.data.clock import SET_SINCE_S
 
 COLUMNS: Final = ("energy", "cost", "solar", "unpriced")
 SESSION_GAP_S: Final = 4 * HOUR_S
@@ -75,6 +76,8 @@ class Accounts:
         self._stored = Mix(*(finite(stored.get(name)) or 0.0 for name in Mix._fields)) if stored else SUN
         self._has_exported = False
         self._drawn_at: Final[dict[str, float]] = {}
+        self._undated: Final[dict[str, dict[str, Any]]] = {}
+        """The amounts that wait for a clock that is set, by account."""
         self.amounts: Final[dict[Key, dict[str, dict[str, Any]]]] = defaultdict(dict)
         """The amounts to add to each period's entry, by account. The writer removes them."""
         self.records: Final[dict[Key, dict[str, Any]]] = {}
@@ -109,13 +112,19 @@ class Accounts:
         for name, (power, is_connected) in cars.items():
             flows[f"car.{name}"] = power, mix
             self._log_session(now, name, mix.amounts(power * kwh), is_connected)
-        date = moment(now.wall).astimezone(self._site.zone).date().isoformat()
+        for name, (power, kind) in flows.items():
+            if power:
+                self._undated[name] = added(self._undated.get(name), kind.amounts(power * kwh))
+        if now.wall >= SET_SINCE_S:
+            self._book(moment(now.wall).astimezone(self._site.zone).date().isoformat())
+        self._log_dimming(now)
+
+    def _book(self, date: str) -> None:
         for key in (("accounts", "day", date), ("accounts", "month", date[:7])):
             period = self.amounts[key]
-            for name, (power, kind) in flows.items():
-                if power:
-                    period[name] = added(period.get(name), kind.amounts(power * kwh))
-        self._log_dimming(now)
+            for name, amounts in self._undated.items():
+                period[name] = added(period.get(name), amounts)
+        self._undated.clear()
 
     def _balance(self, now: Situation, grid: float, cars_w: float) -> dict[str, tuple[float, Mix]]:
         """The power and mix of each account. The sun goes to the consumers first, then to the battery."""

@@ -22,7 +22,7 @@ from kvagents.framework.link import Link
 from kvagents.framework.planning.config import Config, Plan, Problem
 from kvnode.client import ABSENT
 from kvnode.core.path import Path, Pattern
-from kvnode.data.clock import SYSTEM
+from kvnode.data.clock import CLOCK, SYSTEM
 from kvnode.data.sources import Source, source_of
 
 QUARTER_STALE_S: Final = QUARTER_S + 120
@@ -106,6 +106,7 @@ class _Outputs:
             need = decision.needs.get(part.name)
             if (need and need.value()) != image.last(part.key("need")):
                 self._link.tell(site.dest / ("need", part.name), need.value() if need else ABSENT)
+        self._conditions.report(CLOCK, "" if SYSTEM.is_set() else "the clock has not been set, so the accounts wait")
         for name, total in decision.quarter.items():
             self._link.tell(site.dest / ("quarter", name), ABSENT if total is None else total)
         await self._why.set({site.dest / "why": decision.why})

@@ -55,7 +55,9 @@ class LoadControl:
     def follow_jump(self, now: Situation) -> None:
         """After a jump of the clock, a run keeps its length, and a deadline is not taken to have passed."""
         if self.need is not None:
-            started = None if self.need.started is None else self.need.started + now.jump_s
+            started = self.need.started
+            if started is not None and started <= now.wall - now.jump_s:  # a later one is from before a wrong boot
+                started += now.jump_s
             self.need = Need(next_time(self.part.by, now.wall, self._zone), started=started)
 
     def running_s(self, now: Situation) -> float | None:

@@ -195,6 +195,25 @@ def test_a_jump_of_the_clock_neither_starts_a_load_nor_changes_its_run(jump_s):
     assert [state(elapsed_s, jump_s) for elapsed_s in (0, 1700, 1900)] == ["running", "running", "idle"]
 
 
+def test_a_run_from_before_a_boot_with_an_old_clock_ends_on_time():
+    rig = Rig(washer=WASHER)
+    rig.run({"washer/request": True, "plan": plan(rig.now, loads={"washer": 2000})}, 10)
+    controller = SiteController(rig.site, rig.image(), rig.now - 86_400)
+    steps = [(0, -86_400), (1, 0), (1900, 0)]
+    states = [controller.step(rig.image(), at, rig.now + at + error_s).orders[1].state for at, error_s in steps]
+    assert states == ["running", "running", "idle"]
+
+
+def test_energy_is_booked_once_the_clock_is_set():
+    rig = Rig()
+    rig.run({"grid/power": 3600})
+    rig.controller.accounts.amounts.clear()
+    for elapsed_s, wall in ((0, 0), (5, 5), (10, NOW)):
+        rig.controller.step(rig.image(), rig.now + elapsed_s, wall)
+    day, month = rig.controller.accounts.amounts.values()
+    assert day["import"]["energy"] == month["import"]["energy"] == pytest.approx(0.015)
+
+
 def test_quarter_hours_keep_flexible_consumers_apart():
     rig = Rig(car=CAR)
     rig.run({"grid/power": 3000, "car/power": 2000, "plan": plan()}, 905)
