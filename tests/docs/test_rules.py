@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import re
+from functools import cache
+from pathlib import Path
 
 from kvnode.testing.sim.mutants.catalogue import MUTANTS
 from tests.docs.sources import PAGES, ROOT, SOURCES, read
@@ -13,16 +15,17 @@ LAWS = set(re.findall(r"^(\d+)\. \*\*", PAGE, re.MULTILINE))
 SCENARIOS = {file.name[:2] for file in (ROOT / "tests/sim/scenarios").glob("*.txt")}
 NOT_AGENTS = [file for file in [*PAGES, *SOURCES] if not {"kvagents", "how-to"} & set(file.parts)]
 """Refrigerants of heat pumps have such names, too."""
-TEXTS = [
-    text
-    for file in NOT_AGENTS
-    for text in ([file.read_text(encoding="utf-8")] if file.suffix == ".md" else [text for _, text in read(file).texts])
-]
+
+
+@cache
+def texts_of(file: Path) -> list[str]:
+    """A page, or the comments and docstrings of a source."""
+    return [file.read_text(encoding="utf-8")] if file.suffix == ".md" else [text for _, text in read(file).texts]
 
 
 def cited(pattern: str) -> set[str]:
     """What all texts together cite."""
-    return {name for text in TEXTS for name in re.findall(pattern, text)}
+    return {name for file in NOT_AGENTS for text in texts_of(file) for name in re.findall(pattern, text)}
 
 
 def test_every_rule_that_is_cited_is_defined() -> None:
