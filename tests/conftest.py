@@ -109,6 +109,15 @@ _UNCACHED = importlib.metadata.entry_points
 importlib.metadata.entry_points = _entry_points
 
 
+@pytest.hookimpl(wrapper=True, optionalhook=True)
+def pytest_xdist_auto_num_workers(config: pytest.Config) -> Generator[None, int, int]:
+    """Three workers for two cores, because tests often wait for their processes. Proofs load the machine themselves."""
+    cores = yield
+    if "PYTEST_XDIST_AUTO_NUM_WORKERS" in os.environ or config.option.markexpr != "not proof":
+        return cores
+    return cores + cores // 2
+
+
 @pytest.hookimpl(wrapper=True)
 def pytest_collection() -> Generator[None, object, object]:
     """Spare the garbage collector all modules and collected tests: each full pass over them stalls a test."""
