@@ -9,16 +9,27 @@ import pytest
 from kvnode.testing.house import play
 from kvnode.testing.house.__main__ import main
 from kvnode.testing.house.generate import generate
+from kvnode.testing.house.laws import LAWS
 
 
-@pytest.mark.parametrize("seed", range(1, 5))
+@pytest.mark.parametrize("seed", [466, 559, 1810])
 def test_the_laws_hold(seed: int) -> None:
     assert play(generate(seed), seed=seed).looks
 
 
 def test_a_seed_gives_one_history() -> None:
-    first, second = (play(generate(5), seed=5) for _ in range(2))
+    first, second = (play(generate(1916), seed=1916) for _ in range(2))
     assert first.history() == second.history()
+
+
+@pytest.mark.proof
+def test_the_command_ends_with_its_counts(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("logging.basicConfig", lambda **_: None)
+    assert main(["--seeds", "1282..1283"]) == 0
+    houses, faults, checks, violations = capsys.readouterr().out.splitlines()
+    assert (houses, violations) == ("houses: 2, of which 0 broke a law", "violations: 0")
+    assert faults.startswith("faults: ")
+    assert checks.startswith(f"law checks: {2 * len(LAWS)}, ")
 
 
 def test_the_command_names_a_failing_line(

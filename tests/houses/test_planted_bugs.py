@@ -1,10 +1,12 @@
-"""Each bug breaks a law in a scenario that ``test_scenarios`` plays without it."""
+"""Each bug breaks a law in a random house, one of those that ``make houses SEEDS=1..2000`` plays without it.
+
+A change of the generator needs new seeds: plant the bug, and try seeds until its law breaks.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import replace
-from pathlib import Path
 from pkgutil import resolve_name
 from typing import Any, NamedTuple
 
@@ -13,15 +15,18 @@ import pytest
 from kvagents.framework.driving.output_control import Control
 from kvagents.framework.driving.output_policy import Apply
 from kvnode.data.quality import FRESH
+from kvnode.testing.house.generate import generate
+from kvnode.testing.house.laws import LAWS
 from kvnode.testing.house.search import breaches, shrink
 
 Replace = Callable[[Callable[..., Any]], Callable[..., Any]]
 COUNTER = "kvagents.framework.readings.counter"
 DRIVING = "kvagents.framework.driving"
+SHORT = 16
 
 
 class Bug(NamedTuple):
-    scenario: str
+    seed: int
     law: str
     replacements: dict[str, Replace]
 
@@ -51,30 +56,24 @@ def inverts(original: Callable[..., Any]) -> Callable[..., Any]:
 
 BUGS = {
     "a wish expires like a command": Bug(
-        "wish-after-an-outage",
+        1469,
         "outputs_settle",
         {f"{DRIVING}.decider.Decider._mark": lambda original: lambda self, order: type(original(self, order))()},
     ),
     "retries go on after a wall switch": Bug(
-        "wall-switch-beats-retry", "choices_stand", {f"{DRIVING}.output_control.Control.give_up": returns(None)}
+        183, "choices_stand", {f"{DRIVING}.output_control.Control.give_up": returns(None)}
     ),
-    "a hand hold stops no rule": Bug(
-        "hold-and-interlock", "holds_hold", {f"{DRIVING}.arbiter.Arbiter.objection": returns(None)}
-    ),
+    "a hand hold stops no rule": Bug(215, "holds_hold", {f"{DRIVING}.arbiter.Arbiter.objection": returns(None)}),
     "the device's agent ignores safety holds": Bug(
-        "hold-and-interlock", "interlocks_hold", {f"{DRIVING}.decider.Decider.impose": returns(None)}
+        466, "interlocks_hold", {f"{DRIVING}.decider.Decider.impose": returns(None)}
     ),
-    "the rules place no safety hold": Bug(
-        "hold-and-interlock", "interlocks_hold", {"kvagents.rules.safety.Safety.writes": returns({})}
-    ),
-    "a write is repeated for ever": Bug(
-        "hold-and-interlock", "retries_end", {f"{DRIVING}.output_control.Control.stands": repeats}
-    ),
+    "the rules place no safety hold": Bug(466, "interlocks_hold", {"kvagents.rules.safety.Safety.writes": returns({})}),
+    "a write is repeated for ever": Bug(404, "retries_end", {f"{DRIVING}.output_control.Control.stands": repeats}),
     "a restart forgets which commands were done": Bug(
-        "door-opens-once", "actions_run_once", {f"{DRIVING}.outputs.Outputs.load": yields(None)}
+        1356, "actions_run_once", {f"{DRIVING}.outputs.Outputs.load": yields(None)}
     ),
     "the age of a command is not checked": Bug(
-        "door-opens-once",
+        2000,
         "actions_run_once",
         {
             f"{DRIVING}.output_control.Control.hear": lambda original: (
@@ -82,57 +81,59 @@ BUGS = {
             )
         },
     ),
-    "outcomes are not recorded": Bug(
-        "hold-and-interlock", "commands_work", {f"{DRIVING}.outputs.Outputs.answer": returns(None)}
-    ),
-    "every value counts as fresh": Bug(
-        "dead-sensor", "fresh_is_true", {"kvnode.data.quality._of_source": returns(FRESH)}
-    ),
+    "outcomes are not recorded": Bug(1916, "commands_work", {f"{DRIVING}.outputs.Outputs.answer": returns(None)}),
+    "every value counts as fresh": Bug(1983, "fresh_is_true", {"kvnode.data.quality._of_source": returns(FRESH)}),
     "a reading has the wrong sign": Bug(
-        "dead-sensor", "fresh_is_true", {"kvagents.framework.planning.convert.Converter.to_tree": inverts}
+        1282, "fresh_is_true", {"kvagents.framework.planning.convert.Converter.to_tree": inverts}
     ),
     "failures are not reported": Bug(
-        "dead-sensor", "errors_tell", {"kvagents.framework.tree.reporter.Reporter.failed": returns(None)}
+        1983, "errors_tell", {"kvagents.framework.tree.reporter.Reporter.failed": returns(None)}
     ),
-    "errors are never resolved": Bug(
-        "dead-sensor", "errors_tell", {"kvnode.data.errors.ErrorBook.works": returns(False)}
-    ),
+    "errors are never resolved": Bug(1983, "errors_tell", {"kvnode.data.errors.ErrorBook.works": returns(False)}),
     "a counter starts again at 0": Bug(
-        "counter-and-lease",
+        1810,
         "counters_grow",
         {f"{COUNTER}.stored_count": yields(0), f"{COUNTER}.Counter._catch_up": returns(None)},
     ),
-    "there is no fail-safe value": Bug(
-        "counter-and-lease", "leases_end", {f"{DRIVING}.output_policy.Commands.lost": returns(None)}
-    ),
+    "there is no fail-safe value": Bug(559, "leases_end", {f"{DRIVING}.output_policy.Commands.lost": returns(None)}),
     "steps of the clock go unnoticed": Bug(
-        "delay-across-a-clock-step", "delays_last", {"kvnode.data.clock.StepDetector.observe": returns(0.0)}
+        372, "delays_last", {"kvnode.data.clock.StepDetector.observe": returns(0.0)}
     ),
-    "every controller is obeyed": Bug(
-        "two-controllers", "one_controller", {f"{DRIVING}.turns.Turns.obeys": returns(True)}
+    "every controller is obeyed": Bug(1916, "one_controller", {f"{DRIVING}.turns.Turns.obeys": returns(True)}),
+    "the range of a setpoint is not checked": Bug(
+        277, "limits_hold", {"kvagents.modbus.writes._check_range": returns(None)}
     ),
 }
 
 
-def plant(bug: Bug, monkeypatch: pytest.MonkeyPatch) -> str:
-    """Plant the bug, and return its scenario without the expectations, so that only the laws judge."""
+def plant(bug: Bug, monkeypatch: pytest.MonkeyPatch) -> None:
     for target, make in bug.replacements.items():
         monkeypatch.setattr(target, make(resolve_name(target)))
-    lines = (Path(__file__).parent / "scenarios" / f"{bug.scenario}.txt").read_text().splitlines()
-    return "\n".join(line for line in lines if not line.startswith(("#", "expect", "within")))
+
+
+def test_each_law_has_a_bug() -> None:
+    assert {bug.law for bug in BUGS.values()} == {law.__name__ for law in LAWS}
 
 
 @pytest.mark.parametrize("bug", BUGS.values(), ids=BUGS)
 def test_a_law_catches_the_bug(bug: Bug, monkeypatch: pytest.MonkeyPatch) -> None:
-    assert bug.law in [broken.law for broken in breaches(plant(bug, monkeypatch))]
+    plant(bug, monkeypatch)
+    assert bug.law in [broken.law for broken in breaches(generate(bug.seed), bug.seed)]
 
 
 def test_shrinking_leaves_what_the_bug_needs(monkeypatch: pytest.MonkeyPatch) -> None:
     bug = BUGS["a reading has the wrong sign"]
-    assert shrink(plant(bug, monkeypatch), bug.law).splitlines() == [
-        "hosts pi",
-        "device meter modbus on pi",
-        "sensor home.temp on meter",
-        "turn home.temp 20",
-        "check laws",
-    ]
+    plant(bug, monkeypatch)
+    needed = ["hosts pi", "device meter modbus on pi", "sensor home.temp on meter", "turn home.temp 20"]
+    text = "\n".join([*needed, "power off meter", "run 5 s", "check laws"])
+    assert shrink(text, bug.law).splitlines() == [*needed, "check laws"]
+
+
+@pytest.mark.proof
+@pytest.mark.parametrize("bug", BUGS.values(), ids=BUGS)
+def test_the_house_shrinks_to_a_short_scenario_that_passes_without_the_bug(bug: Bug) -> None:
+    with pytest.MonkeyPatch.context() as monkeypatch:
+        plant(bug, monkeypatch)
+        text = shrink(generate(bug.seed), bug.law, bug.seed)
+    assert len(text.splitlines()) <= SHORT, text
+    assert bug.law not in [broken.law for broken in breaches(text, bug.seed)]

@@ -14,6 +14,7 @@ import gc
 import logging
 import os
 import sys
+import warnings
 from collections import Counter
 from concurrent.futures import ProcessPoolExecutor
 from pathlib import Path as FilePath
@@ -93,28 +94,32 @@ def _judge(seed: int) -> Trial:
     try:
         return judge(generate(seed), seed)
     except ScenarioError as error:  # one house must not end a long run
-        return Trial([Broken("steps_work", str(error))], [])
+        return Trial([Broken("steps_work", str(error))], [], {})
 
 
 def _set_up_worker() -> None:
     _set_up_logging(False)
+    warnings.filterwarnings("ignore", "coroutine 'XKNX.stop' was never awaited")  # from a killed agent's finalizer
     gc.freeze()
     gc.set_threshold(_GC_EVERY)
 
 
 def _many(seeds: range, jobs: int) -> int:
-    laws, faults, failed = Counter[str](), Counter[str](), 0
+    laws, faults, judged, failed = Counter[str](), Counter[str](), Counter[str](), 0
     with ProcessPoolExecutor(jobs, initializer=_set_up_worker) as pool:
         for done, (seed, trial) in enumerate(zip(seeds, pool.map(_judge, seeds), strict=True), 1):
             failed += bool(trial.broken)
             laws.update(one.law for one in trial.broken)
             faults.update(fault.kind for fault in trial.faults)
+            judged.update(trial.judged)
             for one in trial.broken:
                 say(f"--seed {seed}: {one}")
             if done % 50 == 0:
                 say(f"{done} of {len(seeds)} houses, {failed} broke a law")
     say(f"houses: {len(seeds)}, of which {failed} broke a law")
     say(_tally("faults", faults))
+    checks = judged.pop("laws", 0)
+    say(f"law checks: {checks}, over " + ", ".join(f"{count} {what}" for what, count in judged.items()))
     say(_tally("violations", laws))
     return int(bool(failed))
 

@@ -197,7 +197,9 @@ class Knx(Device):
 
     async def main(self) -> None:
         """Serve the gateway. Sensors send their values at intervals."""
-        from kvagents.knx.simulated import Gateway, Installation
+        from kvagents.knx.simulated import Installation
+
+        from .knx_gateway import StrictGateway
 
         device = self
 
@@ -213,7 +215,7 @@ class Knx(Device):
                     reports[address] = device._STATES + number
 
         reports: dict[int, int] = {}
-        self._gateway = gateway = Gateway(Installation({}, reports, Actuators()))
+        self._gateway = gateway = StrictGateway(Installation({}, reports, Actuators()))
         for channel in self.channels:
             self._show(channel)
         async with anyio.create_task_group() as tasks:

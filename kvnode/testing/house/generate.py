@@ -32,20 +32,27 @@ class _Author:
         """The steps that people take. ``?`` stands for true or false, and ``@`` for a host."""
         self._mishaps: Final[list[list[str]]] = []
         """Faults that strike in the middle of something, which chance alone would rarely arrange."""
+        self._openings: Final[list[list[str]]] = []
+        """Deeds that compete with each other, for the start. After a fault, the laws cannot be sure of their order."""
         self._agents: Final[dict[str, str]] = {}
         """The agent of each device."""
+        self._wired: Final[dict[str, str]] = {}
+        """The device of each point."""
 
     def lines(self) -> Iterator[str]:
         rng = self._rng
         yield from self._build()
         yield "run 16 s"
-        for _ in range(2):
-            yield from self._live(rng.randint(2, 4), (1, 4, 9, 9))
+        for period in range(2):
+            if not period and self._openings and rng.random() < 0.3:
+                yield from map(self._fill_in, rng.choice(self._openings))
+            else:
+                yield from self._live(rng.randint(2, 4), (1, 4, 9, 9))
             for _ in range(rng.choice((1, 1, 2, 3))):
                 yield from self._fault()
                 yield from self._live(rng.randint(1, 3), (1, 1, 4, 9, 20))
             if self._mishaps and rng.random() < 0.4:
-                yield from (self._fill_in(line) for line in rng.choice(self._mishaps))
+                yield from map(self._fill_in, rng.choice(self._mishaps))
             yield f"run {rng.choice((1, 5, 5, 35, 80))} s"
             yield rng.choice(("mend", "recover"))
         yield CHECK
@@ -72,7 +79,8 @@ class _Author:
         yield f"agent rules house on {' '.join(hosts)}"
 
     def _wire(self, role: str, path: str, attributes: str = "", device: str | None = None) -> str:
-        return f"{role} {path} on {device or self._rng.choice(list(self._devices))} {attributes}".strip()
+        self._wired[path] = device or self._rng.choice(list(self._devices))
+        return f"{role} {path} on {self._wired[path]} {attributes}".strip()
 
     def _contact(self, path: str) -> str:
         self._levels[path] = False
@@ -86,6 +94,8 @@ class _Author:
             self._deeds.append(f"turn {path} ?")
             refused = [f"turn {path} false", "run 9 s", f"{device} refuses", f"try set {path} true on @"]
             self._mishaps.append([*refused, f"turn {path} true", "run 4 s", f"turn {path} false", "run 4 s", "mend"])
+            in_vain = [f"{device} refuses", f"try set {path} false on @", "run 9 s"]
+            self._openings.append([*in_vain, f"turn {path} true", "run 4 s", "mend", "run 9 s"])
         return self._wire("relay", path, attributes, device)
 
     def _lamp(self) -> Iterator[str]:
@@ -96,7 +106,10 @@ class _Author:
         else:
             yield self._relay("home.lamp")
             self._deeds.append(self._rng.choice(("try hold home.lamp ? for 60 s on @", "try release home.lamp on @")))
+            self._openings.append(["try hold home.lamp false for 60 s on @", "run 9 s", "turn home.motion", "run 4 s"])
         yield "rule home.lamp follows home.motion"
+        outage = [f"stop {self._agents[self._wired['home.lamp']]}", "turn home.motion", "run 65 s"]
+        self._mishaps.append(["recover", "run 9 s", "turn home.motion", "run 9 s", *outage])
 
     def _heater(self) -> Iterator[str]:
         yield self._contact("home.cold")
@@ -104,6 +117,8 @@ class _Author:
         yield self._relay("home.heater")
         yield "rule home.heater follows home.cold"
         yield "rule home.heater is locked while home.window"
+        wish = self._rng.choice(("turn home.cold", "try set home.heater true on @"))
+        self._openings.append(["turn home.window", "run 9 s", wish, "run 4 s"])
 
     def _door(self) -> Iterator[str]:
         yield self._wire("contact", "home.bell")
@@ -142,6 +157,7 @@ class _Author:
     def _meters(self) -> Iterator[str]:
         yield self._wire("sensor", "home.temp", device="bus")
         self._deeds.append("turn home.temp #")
+        self._mishaps.append(["recover", "power off bus", "turn home.temp #", "run 30 s"])
         if self._devices["box"] == "gpio":
             yield self._wire("counter", "home.water", device="box")
             self._deeds.append("pulse home.water # times")
@@ -149,15 +165,14 @@ class _Author:
     def _live(self, count: int, pauses_s: tuple[int, ...]) -> Iterator[str]:
         rng = self._rng
         for _ in range(count):
-            deed = rng.choice(self._deeds)
-            if (path := deed.removeprefix("turn ")) in self._levels:
-                self._levels[path] = not self._levels[path]
-                deed += f" {str(self._levels[path]).lower()}"
-            yield self._fill_in(deed)
+            yield self._fill_in(rng.choice(self._deeds))
             yield f"run {rng.choice(pauses_s)} s"
 
     def _fill_in(self, line: str) -> str:
         rng = self._rng
+        if (path := line.removeprefix("turn ")) in self._levels:
+            self._levels[path] = not self._levels[path]
+            return f"{line} {str(self._levels[path]).lower()}"
         line = line.replace("?", rng.choice(("true", "false"))).replace(" @", f" {rng.choice(self._hosts)}")
         return line.replace("#", str(rng.randint(1, 20)))
 

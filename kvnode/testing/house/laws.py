@@ -371,7 +371,8 @@ def _has_newer_reason(journal: Journal, output: Channel, chosen: Move, undoing: 
             asked += [edge.time + delay_s for edge in edges for delay_s in (0, rule.seconds)]
             if rule.form == "locked" and source.at(chosen.time):
                 return True
-    is_only_away = all(output.device in fault.places for fault in troubles) and not journal.rules
+    is_ruled = any(rule.output in paths for rule in journal.rules)
+    is_only_away = all(output.device in fault.places for fault in troubles) and not is_ruled
     return any(
         time <= undoing.time and (time + REACTION_S if is_only_away else _may_act_until(journal, time)) >= chosen.time
         for time in asked

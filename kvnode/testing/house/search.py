@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-from .journal import Fault
-from .laws import Broken
+from .journal import Fault, Journal
+from .laws import LAWS, Broken
 from .scenario import LawsBroken, ScenarioError, play
 
 NO_CRASH: Final = "nothing_crashes"
@@ -14,22 +14,35 @@ _KEPT: Final = ("hosts ", "agent ", "check ", "run 16 s")
 
 
 class Trial(NamedTuple):
-    """The laws that a run has broken, and its faults. After a crash, these are not known."""
+    """The laws that a run has broken, its faults, and the counts of what was judged. A crash leaves only the first."""
 
     broken: list[Broken]
     faults: list[Fault]
+    judged: dict[str, int]
+
+    @classmethod
+    def of(cls, journal: Journal, broken: list[Broken]) -> Trial:
+        """Sum up a run."""
+        judged = {
+            "laws": len(LAWS),
+            "commands": len(journal.commands),
+            "writes to devices": sum(len(channel.writes) for channel in journal.channels.values()),
+            "looks at the tree": len(journal.looks),
+            "seconds": round(journal.end),
+        }
+        return cls(broken, journal.faults, judged)
 
 
 def judge(text: str, seed: int = 0) -> Trial:
     """Play a scenario. Raises ScenarioError if one of its steps fails."""
     try:
-        return Trial([], play(text, seed=seed).faults)
+        return Trial.of(play(text, seed=seed), [])
     except LawsBroken as error:
-        return Trial(error.broken, error.journal.faults)
+        return Trial.of(error.journal, error.broken)
     except ScenarioError:
         raise
     except Exception as error:  # from a node, an agent or a device
-        return Trial([Broken(NO_CRASH, repr(error))], [])
+        return Trial([Broken(NO_CRASH, repr(error))], [], {})
 
 
 def breaches(text: str, seed: int = 0) -> list[Broken]:
