@@ -1,38 +1,65 @@
-"""Each rule of docs/how-to/automate.md has a scenario in ``recipes``, where the line RECIPE starts it."""
+"""Each rule that the docs show has a scenario in ``recipes``, where the line RECIPE starts it.
+
+Those of docs/how-to/automate.md have the name of their rule. Those of other pages are in ``recipes/elsewhere``, where
+pages share one: LINGER stands for the rule's ``linger``.
+"""
 
 from __future__ import annotations
 
 import json
 import re
+from collections.abc import Iterator
 from pathlib import Path
+from typing import Any
 
 import pytest
 
 from kvnode.data.yaml_text import documents
 from kvnode.testing.house import play
 
-HERE = Path(__file__).parent
-PAGE = (HERE.parents[1] / "docs/how-to/automate.md").read_text()
-RULES = {
-    name: rule
-    for block in re.findall(r"```yaml\n(.*?)```", PAGE, re.DOTALL)
-    for name, rule in next(documents(block)).items()
+RECIPES = Path(__file__).parent / "recipes"
+ROOT = Path(__file__).parents[2]
+COOKBOOK = ROOT / "docs/how-to/automate.md"
+CAUSES = {"while", "when", "at", "during"}
+
+
+def rules_in(value: Any) -> Iterator[tuple[str, dict[str, Any]]]:
+    for name, one in value.items() if isinstance(value, dict) else ():
+        if isinstance(one, dict) and ("compute" in one or (one.keys() & CAUSES and one.keys() & {"do", "else"})):
+            yield name, one
+        else:
+            yield from rules_in(one)
+
+
+def rules_of(page: Path) -> Iterator[tuple[str, dict[str, Any]]]:
+    for block in re.findall(r"^```yaml[^\n]*\n(.*?)^```", page.read_text(), re.DOTALL | re.MULTILINE):
+        if re.search(r"\b(do|else|compute):", block):
+            for document in documents(block):
+                yield from rules_in(document)
+
+
+RULES = dict(rules_of(COOKBOOK))
+SHOWN = {
+    (f"{name}.txt" if page == COOKBOOK else f"elsewhere/{name}.txt", json.dumps(rule))
+    for page in (ROOT / "README.md", *ROOT.glob("docs/**/*.md"))
+    for name, rule in rules_of(page)
 }
 
 
-def test_each_scenario_has_a_recipe() -> None:
-    assert {file.stem for file in (HERE / "recipes").iterdir()} == RULES.keys()
+def test_scenarios_and_recipes_match() -> None:
+    assert {str(file.relative_to(RECIPES)) for file in RECIPES.rglob("*.txt")} == {file for file, _ in SHOWN}
 
 
-@pytest.mark.parametrize("name", RULES)
-def test_recipe(name: str) -> None:
+@pytest.mark.parametrize(("file", "rule"), sorted(SHOWN), ids=[file for file, _ in sorted(SHOWN)])
+def test_recipe(file: str, rule: str) -> None:
     start = f"""
         entry agent.rules.house {{zone: Europe/Berlin, place: [52.5, 13.4]}}
-        entry agent.rules.house.{name} {json.dumps(RULES[name])}
+        entry agent.rules.house.{Path(file).stem} {rule}
         agent rules house on pi
         run 2 s
     """
-    play((HERE / "recipes" / f"{name}.txt").read_text().replace("RECIPE", start))
+    text = (RECIPES / file).read_text()
+    play(text.replace("RECIPE", start).replace("LINGER", json.loads(rule).get("linger", "0 s")))
 
 
 def test_the_valves_of_the_zones_close_when_the_host_of_the_rules_dies() -> None:
