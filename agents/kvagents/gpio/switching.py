@@ -14,6 +14,7 @@ from kvagents.framework.link import Link
 from kvagents.gpio.chip import GpioLine, translating_errors
 from kvagents.gpio.config import Pin
 from kvagents.gpio.pattern import OFF, Pattern, share
+from kvnode.data.clock import SYSTEM
 
 LAST_ACT_S: Final = 1.0
 """The time limit for switching off on exit."""
@@ -64,7 +65,7 @@ class Timed:
                 tasks.start_soon(self._keep)
                 await drive(self._link, self._output, self._apply, read=self._off, resume=self._output.rules.restore)
         finally:
-            if self._output.rules.fail_safe is NOTHING or not self._pattern.stays_on(anyio.current_time()):
+            if self._output.rules.fail_safe is NOTHING or not self._pattern.stays_on(SYSTEM.steady()):
                 with anyio.move_on_after(LAST_ACT_S, shield=True):
                     await self._line.set(False)
 
@@ -74,7 +75,7 @@ class Timed:
 
     async def _apply(self, value: Any) -> Any:
         """Apply a command, replacing the previous one."""
-        now = anyio.current_time()
+        now = SYSTEM.steady()
         self._pattern = self._wanted(value, now)
         with translating_errors(f"line {self._pin.line} of {self._pin.chip}"):
             await self._set_level(now)
@@ -105,10 +106,10 @@ class Timed:
         """Change the level when it is time."""
         while True:
             self._news = anyio.Event()
-            with anyio.CancelScope(deadline=self._pattern.next_change(self._set_at)) as waiting:
-                await self._news.wait()
-            if waiting.cancelled_caught:
-                now = anyio.current_time()
+            due = self._pattern.next_change(self._set_at)
+            await (self._news.wait() if due == math.inf else SYSTEM.wait(self._news, due - SYSTEM.steady()))
+            now = SYSTEM.steady()
+            if now >= due and not self._news.is_set():
                 await self._set_level(now)
                 if now >= self._pattern.end:
                     self._pattern = OFF

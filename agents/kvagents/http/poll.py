@@ -23,6 +23,7 @@ from kvagents.http.forecast import Forecast
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
 from kvnode.data.backoff import backoff_s
+from kvnode.data.clock import CLOCK, SYSTEM
 from kvnode.data.errors import Severity
 from kvnode.data.private_files import rewrite
 
@@ -35,7 +36,7 @@ RATE_LIMIT_PAUSE_S: Final = 3600.0
 """The longest pause after a 429 without Retry-After."""
 RAN_OUT_RETRY_S: Final = 10.0
 TICK_S: Final = 60.0
-"""The wall clock is checked this often, in case it is stepped."""
+"""The wall clock is checked this often, in case it drifts."""
 
 
 async def fetch(http: HttpClient, request: Request, now: datetime) -> tuple[Any, bytes]:
@@ -85,11 +86,13 @@ class Poller:
     async def run(self) -> None:
         """Poll until cancelled."""
         self._link.begin(value.input.path for value in self._values)
+        if any(value.selector.time is not None for value in self._values):
+            await self._wait_for_date()
         wait_s, failures = await self._restore(), 0
         async with anyio.create_task_group() as tasks:
             tasks.start_soon(self._follow_clock)
             while True:
-                await anyio.sleep(wait_s)
+                await (SYSTEM.sleep(wait_s) if failures else self._pause(wait_s))
                 try:
                     document, body = await fetch(self._http, self._request, self._link.wall())
                 except Failed as error:
@@ -100,6 +103,19 @@ class Poller:
                     if self._accept(document):
                         await self._save(body)
                     wait_s, failures = self._next_request_s(), 0
+
+    async def _wait_for_date(self) -> None:
+        place = self._link.path / (CLOCK,)
+        while not SYSTEM.is_set():
+            self._link.failed(place, CLOCK, f"{SYSTEM.doubt()}, so the forecast waits", Severity.WARNING)
+            await SYSTEM.wait(anyio.Event(), TICK_S)
+        self._link.works(place)
+
+    async def _pause(self, seconds: float) -> None:
+        """Wait between two requests. A step of the clock shortens this: the last reply was read by another date."""
+        began = SYSTEM.steady()
+        await SYSTEM.wait(anyio.Event(), seconds)
+        await SYSTEM.sleep(began + min(seconds, self._request.min_interval_s) - SYSTEM.steady())
 
     def _next_request_s(self, age_s: float = 0.0) -> float:
         """The interval, shortened if a forecast runs out before. After that, the pauses grow with the time since."""
@@ -159,8 +175,7 @@ class Poller:
                     self._ran_out[value.input.path] = forecast
                     self._link.failed(value.input.path, "no_data", f"the forecast at {value.input.dest} has run out")
                 wait_s = min(wait_s, TICK_S, forecast.step - (now - forecast.start) % forecast.step)
-            with anyio.move_on_after(wait_s):
-                await self._updated.wait()
+            await (SYSTEM.wait(self._updated, wait_s) if self._forecasts else self._updated.wait())
 
     async def _restore(self) -> float:
         """Use the cached reply, if there is one. Returns the time until the next request."""
