@@ -23,15 +23,17 @@ def pytest_configure(config: pytest.Config) -> None:
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     if os.environ.get("CI") == "true":
         return
-    kept = []
+    kept, left_out = [], []
     for item in items:
         needed = [name for mark in item.iter_markers("needs") for name in mark.args]
         missing = [name for name in needed if shutil.which(name) is None]
         config.stash[LEFT_OUT].update(missing[:1])
-        if not missing:
+        if missing:
+            left_out.append(item)
+        else:
             kept.append(item)
-    if len(kept) < len(items):
-        config.hook.pytest_deselected(items=[item for item in items if item not in set(kept)])
+    if left_out:
+        config.hook.pytest_deselected(items=left_out)
         items[:] = kept
 
 
