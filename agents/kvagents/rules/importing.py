@@ -234,6 +234,8 @@ async def _import(ctx: click.Context, file: str, name: str, dry_run: bool, print
     document, paths = _read_input(file), _entity_map(options["map"])
     automations = automations_in(document)
     definitions = _definitions(document, file, options["config"]) if automations else Definitions()
+    if options["turned_off"]:
+        definitions.turned_off.clear()
     try:
         new = entries_of(document, name, file) if automations is None else {}
     except Failed as error:
@@ -299,6 +301,7 @@ import_: Final = command(
             help="Home Assistant's configuration.yaml, for scripts, scenes, groups and helpers (default: the one "
             "beside FILE, or in the folder above).",
         ),
+        click.Option(["--turned-off"], is_flag=True, help="Also import automations that are off in Home Assistant."),
         click.Option(["--zone"], metavar="ZONE", help="Set the agent's time zone, such as Europe/Berlin."),
         click.Option(["--place"], metavar="LAT,LON", help="Set the agent's latitude and longitude."),
         INTO,

@@ -152,13 +152,13 @@ async def following(api: FakeApi, node: NodeProcess, name: str, folder: FilePath
 
 async def eventually(holds: Callable[[], Any]) -> None:
     with anyio.fail_after(30):
-        while not holds():  # noqa: ASYNC110
+        while not holds():  # noqa: ASYNC110  # no event tells
             await anyio.sleep(0.02)
 
 
 async def has_quality(kv: Client, path: str, quality: Quality) -> None:
     with anyio.fail_after(30):
-        while (await kv.point(path)).verdict.quality != quality:  # noqa: ASYNC110
+        while (await kv.point(path)).verdict.quality != quality:  # noqa: ASYNC110  # no event tells
             await anyio.sleep(0.05)
 
 
@@ -183,6 +183,9 @@ async def test_readings_commands_and_renames(node: NodeProcess, tmp_path: FilePa
             tasks.start_soon(obey)
             assert (await kv.command("first.den.setpoint", 25)).outcome is Outcome.DONE
         assert api.calls == [("climate.set_temperature", {"temperature": 77, "entity_id": "climate.study"})]
+        await kv.send("home.hass.call.notify.about", {"entity_id": ["climate.den", "climate.other"]})
+        await eventually(lambda: len(api.calls) > 1)
+        assert api.calls[1][1] == {"entity_id": ["climate.study", "climate.other"]}
         await api.change("sensor.mains", "700", unit_of_measurement="W")
         await until(kv, P("first.mains"), lambda value: value == 700)
         await api.change("sensor.mains", "unavailable")
@@ -225,6 +228,8 @@ async def test_a_wrong_token_is_sent_once_and_only_allowed_services_are_called(n
                 await kv.send("home.hass.call.notify.phone", {"message": "hello"})
                 await anyio.sleep(0.05)
         assert {service for service, _ in api.calls} == {"notify.phone"}
+        await kv.send("home.hass.call.lock.unlock", {"entity_id": "lock.door"})
+        await until(kv, P("@.errors.hass.third.adopted.services") / ("lock.unlock",), lambda one: one is not None)
         with anyio.fail_after(30):
             async with kv.follow([Pattern("home.hass.event.knock")]) as items:
                 await anext(items)

@@ -105,6 +105,7 @@ def test_what_was_set_up_in_the_user_interface_is_read(kv: Kv, fake: FakeClient,
     assert [fake.entries[Path.parse(f"home.input_number.{name}")].value for name in ("goal", "least")] == [21.5, 2]
     assert "it is turned off in Home Assistant" in done.out
     assert "counter is left out" in done.err
+    assert kv("rules", "import", str(tmp_path / "automations.yaml"), "--turned-off").code == 0
 
 
 @pytest.mark.parametrize(("written", "delay"), [("1:30", "90 s"), ("'1:30'", "90 min"), ("01:30", "90 min")])

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
-from contextlib import ExitStack, suppress
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import ExitStack, contextmanager, suppress
 from functools import partial
 from typing import Any, Final
 
@@ -113,8 +113,7 @@ class ServiceBridge:
                     tasks.start_soon(self._call, f"{item.path[-2]}.{item.path[-1]}", item.value)
 
             with ExitStack() as stack:
-                if self._allowed:
-                    stack.callback(self._link.subscribe(CALLS, hear, below=True))
+                stack.callback(self._link.subscribe(CALLS, hear, below=True))
                 for event_type in self._spec.events:
                     await self._states.forward(event_type, partial(self._enqueue, queue, EVENTS / (event_type,)))
                 for name, trigger in self._spec.triggers.items():
@@ -126,9 +125,14 @@ class ServiceBridge:
 
     async def _forward_trigger(self, name: str, trigger: Mapping[str, Any], hear: Callable[[Any], None]) -> None:
         """A device that has been removed costs only its own triggers."""
-        place = self._link.path / ("triggers", name)
-        try:
+        with self._reported_at(self._link.path / ("triggers", name)):
             await self._states.forward_trigger(trigger, hear)
+
+    @contextmanager
+    def _reported_at(self, place: Path) -> Iterator[None]:
+        """Open or close an error, depending on how the block ends. A lost connection is the connection's error."""
+        try:
+            yield
         except Lost:
             raise
         except Failed as error:
@@ -137,8 +141,7 @@ class ServiceBridge:
             self._link.works(place)
 
     async def _call(self, service: str, data: Any) -> None:
-        place = self._link.path / (service,)
-        try:
+        with self._reported_at(self._link.path / (service,)):
             if not is_allowed(service, self._allowed):
                 raise Failed("not_allowed", f"{service} is not allowed; run the agent with --allow {service}")
             if not isinstance(data, dict):
@@ -146,13 +149,13 @@ class ServiceBridge:
             if not self._calls.available_tokens:
                 raise Failed("too_many", f"{service} is not called: {MAX_WAITING} calls are in progress")
             async with self._calls:
-                await self._states.api.call(service, to_data(data))
-        except Lost:
-            raise
-        except Failed as error:
-            self._link.failed(place, error.code, error.message)
-        else:
-            self._link.works(place)
+                await self._states.api.call(service, to_data(self._with_present_names(data)))
+
+    def _with_present_names(self, data: dict[str, Any]) -> dict[str, Any]:
+        named = data.get("entity_id")
+        if isinstance(named, list):
+            return data | {"entity_id": [self._states.present_name(str(one)) for one in named]}
+        return data | {"entity_id": self._states.present_name(named)} if isinstance(named, str) else data
 
     def _enqueue(self, queue: MemoryObjectSendStream[tuple[Path, Any]], path: Path, data: Any) -> None:
         try:

@@ -127,6 +127,13 @@ class States:
         """Return the state of a watched entity, if it is certain which entity that is."""
         return None if watch.entity is None or watch.entity in self._unsettled else self.all.get(watch.entity)
 
+    def present_name(self, name: str) -> str:
+        """Return the entity id of an adopted entity that has been renamed. Any other name stays."""
+        if name in self.all:
+            return name
+        renamed = (entity for entity, watches in self._watches.items() for one in watches if one.name == name)
+        return next(renamed, None) or name
+
     def _entity_of(self, watch: Watch) -> str | None:
         entity = self._names.get(watch.id or "", watch.name)  # a replaced device has a new id, under the old name
         return entity if entity in self.all and entity not in self._exported else None
@@ -203,7 +210,7 @@ def _changed(state: State, change: Mapping[str, Any]) -> State:
 async def following(login: Login) -> AsyncIterator[States]:
     """Connect, and wait until Home Assistant has started: before that, its states are provisional. Raises Failed."""
     async with connected(login) as api:
-        while (config := await api.ask("get_config"))["state"] != "RUNNING":  # noqa: ASYNC110
+        while (config := await api.ask("get_config"))["state"] != "RUNNING":  # noqa: ASYNC110  # only asking reveals it
             await anyio.sleep(STARTING_S)
         states = States(api, config["unit_system"]["temperature"])
         await states.load()

@@ -105,7 +105,7 @@ def translate(automations: Sequence[Any], entities: Entities) -> list[Translatio
         try:
             require_readable(given)
             if str(block.get("id")) in entities.definitions.turned_off:
-                raise Unsupported("it is turned off in Home Assistant")
+                raise Unsupported("it is turned off in Home Assistant; --turned-off imports it anyway")
             own = _Automation(block, name, scope, held).rules()
             rules = {_unique(name, names) if n else name: one for n, one in enumerate(own)} | _shared_rules(scope)
         except (Unsupported, PathError) as error:

@@ -217,7 +217,9 @@ class Entities:
                 raise Unsupported(f"the unit of {path} is not known until its agent has run")
             return None, None
         here = describe(path, source, About()).unit
-        if here is not None and (registered := self.definitions.units.get(entity)):
+        # The registry learns of a new unit system only at a restart, whereas the hass agent has seen the state.
+        is_followed = source.agent.startswith("hass/") and path in self._units
+        if here is not None and not is_followed and (registered := self.definitions.units.get(entity)):
             if registered != here and conversion(registered, here) is None:
                 raise Unsupported(f"{entity} is in {registered}, which cannot be converted to the {here} of {path}")
             return registered, here

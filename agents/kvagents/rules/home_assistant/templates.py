@@ -429,7 +429,7 @@ def _item(container: Any, key: Any) -> Any:
     if not isinstance(container, list | dict | str) or not isinstance(key, int | str):
         raise _TooComplex
     try:
-        return container[key]  # type: ignore[index]
+        return container[key]  # type: ignore[index]  # a key of the wrong type is caught
     except (LookupError, TypeError):
         return _UNDEFINED
 

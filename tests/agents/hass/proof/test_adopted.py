@@ -137,7 +137,7 @@ def announce(demo: Demo, mqtt: Client) -> tuple[str, str]:
     demo.hass.add_mqtt("127.0.0.1", 1883)
 
     def found(registry: str, key: str, value: str) -> str:
-        rows = lambda: demo.hass.command(f"config/{registry}_registry/list")  # noqa: E731
+        rows = lambda: demo.hass.command(f"config/{registry}_registry/list")  # noqa: E731  # used once
         return demo.hass.until(lambda: next((one["id"] for one in rows() if one[key] == value), None))
 
     return found("device", "name", "Remote"), found("entity", "unique_id", "l")

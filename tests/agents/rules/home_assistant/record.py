@@ -45,7 +45,7 @@ class VirtualLoop(asyncio.SelectorEventLoop):
     async def advance(self, until, set_clock):
         while True:
             await asyncio.sleep(0)
-            while self._ready:  # noqa: ASYNC110
+            while self._ready:  # noqa: ASYNC110  # until the loop is idle
                 await asyncio.sleep(0)
             if self.now >= until:
                 return
