@@ -428,6 +428,9 @@ class House:
                 return
             except KvError as error:
                 self._refused(member, error.code, f"the node refuses the event at {path}: {error}")
+            else:  # a node does not return an event to its sender
+                self._engine.hear_event(path, value, self._now(member.link), member.rule.author)
+                self._wake.set()
 
     async def _write_batch(self, member: _Member, batch: dict[Path, Any], author: str) -> bool:
         """Return False if no node is reachable."""

@@ -13,6 +13,7 @@ from kvagents.framework.cli.named_entries import open_errors
 from kvagents.framework.link import Link
 from kvagents.rules import house
 from kvagents.rules.agent import Rules
+from kvagents.rules.home_assistant import Entities, translate
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
 from kvnode.data.sources import Source
@@ -97,6 +98,37 @@ async def test_a_refused_event_is_reported_and_not_retried():
         tree.refuses.clear()
         await change(tree, "home.go", 2, 10)
         assert (tree.sent, tree.error("rules.house.one")) == ([("home.notify", 2)], None)
+
+
+async def test_a_rule_hears_another_rules_event_once_and_after_its_writes():
+    start = {"when": "home.go", "do": {"home.level": {"expr": "value"}, "event": {"home.scene": True}}}
+    scene = {"when": "home.scene", "do": {"home.sum": {"expr": "home.sum + home.level"}}}
+    tree = VirtualNode({RULE: start, "agent.rules.house.scene": scene, "home.go": 0, "home.sum": 0, "home.level": 0})
+    async with running(Rules(), tree):
+        await change(tree, "home.go", 1)
+        await change(tree, "home.go", 10)
+        assert tree.at("home.sum") == 11
+
+
+async def test_the_rules_of_an_imported_automation_work_together():
+    motion = {"trigger": "state", "entity_id": "binary_sensor.motion"}
+    lamp = {word: {"action": f"light.turn_{word}", "entity_id": "light.lamp"} for word in ("on", "off")}
+    automation = {
+        "mode": "restart",
+        "triggers": [motion | {"to": "on", "id": "moves"}, motion | {"to": "off", "for": 10}],
+        "actions": {
+            "if": {"condition": "trigger", "id": "moves"},
+            "then": lamp["on"],
+            "else": [{"delay": 60}, lamp["off"]],
+        },
+    }
+    (found,) = translate([automation], Entities({}))
+    rules = {f"agent.rules.house.{name}": rule for name, rule in found.rules.items()}
+    tree = VirtualNode({**rules, **found.values, "home.binary_sensor.motion": False})
+    async with running(Rules(), tree):
+        for moves, wait_s, is_lit in ((True, 5, True), (False, 40, True), (True, 90, True), (False, 75, False)):
+            await change(tree, "home.binary_sensor.motion", moves, wait_s)
+            assert tree.at("home.light.lamp") is is_lit
 
 
 async def test_an_event_at_a_buttons_path_counts_once():
