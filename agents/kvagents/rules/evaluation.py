@@ -6,12 +6,13 @@ from collections.abc import Callable, Mapping
 from datetime import datetime, timedelta
 from typing import Any, Final
 
-from kvagents.rules.facts import Facts, Undecided, Unknown
+from kvagents.rules.facts import NOT_SET, Facts, Undecided, Unknown
 from kvagents.rules.language import Send, Write
 from kvagents.rules.outputs import Outputs
 from kvagents.rules.running import Running, Trigger
 from kvagents.rules.steps import Steps
 from kvnode.client import ABSENT
+from kvnode.data.clock import CLOCK
 
 UNKNOWN_FOR: Final = timedelta(minutes=1)
 """The minimum time for which a rule stays active after its inputs become unknown."""
@@ -24,6 +25,7 @@ SUSPENSION: Final = timedelta(minutes=10)
 MINUTE: Final = timedelta(minutes=1)
 ON_TIME_S: Final = 5.0
 """A timer that fires within this time is not late."""
+WAITS_FOR_CLOCK: Final = (CLOCK, f"{NOT_SET}, so the rule waits")
 
 
 class Evaluator:
@@ -49,6 +51,8 @@ class Evaluator:
         running.schedule_at = None
         if state.stopped is not None:
             state.stopped = running.trouble = None
+        if running.trouble == WAITS_FOR_CLOCK:
+            running.trouble = None
         if rule.is_state:
             self._evaluate_state(running, now)
         elif rule.at:
@@ -59,6 +63,8 @@ class Evaluator:
             if not running.suspended_until(now):  # an earlier trigger may have hit a loop limit
                 self._evaluate_change(running, trigger, now)
         self._steps.advance(running, now)
+        if running.trouble == ("input", NOT_SET):
+            running.trouble = WAITS_FOR_CLOCK
         running.chain = ()
         running.is_first_evaluation = False
 
@@ -130,6 +136,8 @@ class Evaluator:
         rule, state = running.rule, running.state
         running.clock_at = None
         if rule.during is not None:
+            if now < self._facts.first_date:
+                raise Unknown(NOT_SET)
             is_inside, running.schedule_at = rule.during.look(now, rule.place)
             if not is_inside:
                 running.reason, running.cause = f"it is not {rule.during_text}", f"during {rule.during_text}"
@@ -213,6 +221,11 @@ class Evaluator:
 
     def _evaluate_time(self, running: Running, now: datetime) -> None:
         rule, state = running.rule, running.state
+        if now < self._facts.first_date:
+            running.trouble, running.reason = WAITS_FOR_CLOCK, NOT_SET
+            return
+        if state.done is not None and state.done < self._facts.first_date:
+            state.done = now  # nothing is known to have been missed
         times = [(time, text) for text, moment in rule.at if (time := moment.last(now, rule.place)) is not None]
         time, text = max(times, default=(None, ""))
         if time is not None and state.done is not None and time > state.done:

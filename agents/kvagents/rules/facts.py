@@ -4,14 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import UTC, datetime
 from typing import Any, Final
 
 from kvagents.framework.planning.expression import Expression, ExpressionError, NoValue
 from kvagents.framework.planning.moments import DAYS
 from kvagents.rules.language import CONSTANTS, FIELD, Aggregate, Rule
 from kvnode.core.path import Path
+from kvnode.data.clock import SET_SINCE_S
 from kvnode.data.sources import Quality
+
+TIME_NAMES: Final = frozenset({"hour", "day_of_week", "sun"})
+NOT_SET: Final = "the clock has not been set"
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,6 +54,8 @@ class Facts:
     def __init__(self) -> None:
         self._held: dict[Path, Fact] = {}
         self._members: dict[Aggregate, dict[Path, None]] = {}
+        self.first_date = datetime.fromtimestamp(SET_SINCE_S, UTC)
+        """A clock that shows an earlier time was never set, so the time of day is unknown."""
 
     def take(self, path: Path, fact: Fact) -> None:
         """Record the current value of a path."""
@@ -95,6 +101,8 @@ class Facts:
             if expression.is_tolerant and any(fact.trouble == Quality.UNKNOWN for fact in facts.values()):
                 raise Undecided(str(doubt))  # an agent that is starting has not lost its devices
             facts = {name: fact for name, fact in facts.items() if not fact.trouble}
+        if now < self.first_date and TIME_NAMES.intersection(expression.used) - rule.inputs.keys():
+            raise Unknown(NOT_SET)
         values: dict[str, Any] = {**CONSTANTS, **given}
         if "hour" in expression.used:
             values["hour"] = rule.place.hour(now)

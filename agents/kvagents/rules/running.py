@@ -8,7 +8,7 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from typing import Any, Final, NamedTuple
 
-from kvagents.rules.facts import Facts
+from kvagents.rules.facts import TIME_NAMES, Facts
 from kvagents.rules.language import Rule, Step
 from kvagents.rules.state import Run, State, input_of
 from kvnode.core.path import Path
@@ -69,6 +69,8 @@ class Running:
     """The outcome of that evaluation, as text."""
     skipped: Run | None = None
     """The last time it was triggered and did not run."""
+    done_ahead: datetime | None = None
+    """The mark `done` from before the clock went back. It counts again if the clock is stepped past it."""
 
     def mark_dirty(self, chain: tuple[str, ...]) -> None:
         """Note that an input has changed. `chain` names the rules that caused the change."""
@@ -107,6 +109,7 @@ class Running:
         state = self.state
         if state.done is not None and state.done > now:
             ran = [run.time for run in state.runs if now < run.time <= now + REPEATS_AFTER]
+            self.done_ahead = self.done_ahead or state.done
             state.done = max(ran, default=now)
             if self.trouble is not None and self.trouble[0] == "missed":
                 self.trouble = None
@@ -121,6 +124,8 @@ class Running:
         state.progress = state.progress and replace(state.progress, due=state.progress.due + step)
         state.wants = {path: replace(want, time=want.time + step) for path, want in state.wants.items()}
         self.recent.clear()
+        if state.done is not None and self.done_ahead is not None and self.done_ahead <= now:
+            state.done, self.done_ahead = max(state.done, self.done_ahead), None
         self.forget_future(now)
         self.is_dirty = True
 
@@ -141,7 +146,7 @@ class Running:
         rule = self.rule
         conditions = rule.expressions if rule.computes else (rule.condition, rule.until, rule.only_if)
         used = {name for one in conditions if one is not None for name in one.used}
-        if used & {"hour", "day_of_week", "sun"} - self.rule.inputs.keys():
+        if used & TIME_NAMES - self.rule.inputs.keys():
             self.clock_at = now.replace(second=0, microsecond=0) + timedelta(minutes=1)
 
     def condition_changed_at(self, facts: Facts, now: datetime) -> datetime:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import UTC, datetime
 from typing import Any, Final
 
 from kvagents.rules.engine import Act, Engine
@@ -34,7 +34,7 @@ class VirtualHouse:
 
     def __init__(self, now: datetime, values: Mapping[Path, Any] | None = None) -> None:
         self.now = now
-        self.engine = Engine()
+        self.engine = _engine()
         self.done: Final[list[Done]] = []
         self._values: Final[dict[Path, Fact]] = {}
         self._rules: Final[dict[Path, Rule]] = {}
@@ -51,7 +51,7 @@ class VirtualHouse:
     def restart(self, off_until: datetime | None = None, changes: Mapping[Path, Fact] | None = None) -> None:
         """Simulate a restart, which only persistent state survives. `changes` happen while the agent is down."""
         states = {path: State.from_value(self.engine.state(path).value()) for path in self._rules}
-        self.engine = Engine()
+        self.engine = _engine()
         self.now = off_until or self.now
         self._values.update(changes or {})
         for path, fact in self._values.items():
@@ -106,3 +106,10 @@ class VirtualHouse:
         for path, value in act.events:
             self.done.append(Done(self.now, act.rule.name, path, value, is_event=True))
             self.engine.hear_event(path, value, self.now)
+
+
+def _engine() -> Engine:
+    """Return an engine that believes any date, because records can be old."""
+    engine = Engine()
+    engine.facts.first_date = datetime.min.replace(tzinfo=UTC)
+    return engine
