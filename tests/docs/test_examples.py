@@ -15,11 +15,12 @@ from tests.docs.console import Session, steps_of
 KV = f"""\
 #!{sys.executable}
 import os, sys
-from kvnode.cli import address, main
+from kvnode import __main__ as main
+from kvnode.cli import address
 
 address.SERVICE_DIR = "/nonexistent"  # only nodes of the page are found, not those of this machine
 if {{"agent", "mqtt", "web"}} & set(sys.argv):  # these dial the default port, which the test has replaced
-    from kvagents.framework import run
+    from kvagents.framework.running import run
 
     run.DEFAULT_NODE = os.environ["KVNODE_LISTEN"]
 main.run()
