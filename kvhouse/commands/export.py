@@ -43,8 +43,12 @@ async def export(ctx: click.Context, folder: FilePath) -> None:
     unprovided = survey(lacking | house.entries).unprovided(house.values)
     plain = {use.target: None for use, _ in unprovided if use.entry in lacking and isinstance(use.target, Path)}
     hosts = f"hosts:\n  {flow_text(nodes[0][-1])}: {{}}\n" if is_new and len(nodes) == 1 else ""
+    out = Output(settings_of(ctx).format)
+    if not lacking and not is_new:
+        out.one({"file": None, "entries": 0}, lambda: "nothing to export")
+        return
     file = _create(folder, hosts + section_text("values", plain) + section_text("entries", lacking))
-    Output(settings_of(ctx).format).one({"file": str(file), "entries": len(lacking)}, lambda: printable(str(file)))
+    out.one({"file": str(file), "entries": len(lacking)}, lambda: printable(str(file)))
 
 
 def _create(folder: FilePath, text: str) -> FilePath:
