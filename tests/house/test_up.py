@@ -17,6 +17,7 @@ from pathlib import Path
 import pytest
 
 from kvnode.cli.ports import free_port
+from kvnode.client import KvError, sync
 from tests.support.nodes import wait_for
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(400)]
@@ -38,7 +39,16 @@ class Machine:
         return done.stdout.strip()
 
     def until(self, path: str, value: str) -> None:
-        wait_for(lambda: self.kv("get", path, code=None) == value, f"{path} = {value}")
+        """Poll in this process: a ``kv`` for each try would take the processor from the house."""
+
+        def has_it() -> bool:
+            try:
+                return client.get(path).value == json.loads(value)
+            except KvError:
+                return False
+
+        with sync.connect(self.env["KV_NODE"], patient=True) as client:
+            wait_for(has_it, f"{path} = {value}")
 
     @contextmanager
     def up(self, *words: object) -> Iterator[str]:
@@ -119,6 +129,7 @@ def test_a_simulated_house_is_changed_exported_and_renamed(root: Path) -> None:
         machine.until("home.hall.lamp", "true")
         machine.kv("export", root / "copy")
         assert machine.kv("plan", root / "copy") == "no changes"
+        assert machine.kv("export", root / "copy") == "nothing to export"
         machine.kv("rename", "home.hall.lamp", "home.porch.lamp", "--dir", house, "--yes")
         assert "web.board.home reads home.porch.lamp" in machine.kv("uses", "home.porch")
         file.write_text(file.read_text().replace("while: motion", "while: not motion").replace("  home.pump", "#"))
