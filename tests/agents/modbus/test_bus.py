@@ -68,7 +68,7 @@ async def test_an_answer_that_is_late_is_never_taken_for_the_next():
     with Line() as line, on_line(line.device_port, unit):
         settings = Settings(serial=line.port, framing="rtu", baud=115200, timeout_s=0.03)
         async with open_master(settings) as master:
-            for _ in range(60):
+            while right + late < 60 or min(right, late) < 10:  # on a busy machine, few answers are in time
                 unit.delay_s = chance.choice([0, 0, 0.04, 0.07])
                 address = chance.randrange(100)
                 try:
@@ -76,8 +76,6 @@ async def test_an_answer_that_is_late_is_never_taken_for_the_next():
                     right += 1
                 except NoAnswer:
                     late += 1
-    assert right >= 10
-    assert late >= 10
 
 
 async def test_a_noisy_line_gives_right_values_or_none():
