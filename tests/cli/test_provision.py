@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import anyio
@@ -52,6 +53,20 @@ def test_it_secures_nodes_and_later_adds_only_what_is_missing(kv_here, tmp_path:
         assert kv_here(*provision).json == {"added": []}
         with pytest.raises(KvError):
             write_as(keys, b, "home.meter.power")
+
+
+@pytest.mark.integration
+def test_it_waits_for_a_node_that_is_starting(kv_here, tmp_path: Path, monkeypatch) -> None:
+    monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path))
+    node = NodeProcess("a", tmp_path, socket=tmp_path / "a.sock")
+    assert kv_here("cluster", "provision", node.address, "--timeout", "0.1").code == 3
+    with ThreadPoolExecutor() as pool:
+        started = pool.submit(node.start)
+        try:
+            assert kv_here("cluster", "provision", node.address, "--timeout", "60").code == 0
+        finally:
+            started.result()
+            node.kill()
 
 
 @pytest.mark.parametrize(

@@ -9,6 +9,7 @@ from contextlib import AsyncExitStack
 from pathlib import Path
 from typing import Any, Final
 
+import anyio
 import asyncclick as click
 
 from kvnode.cli.admin import catch_up, load_admin, now_us
@@ -18,7 +19,7 @@ from kvnode.cli.errors import CliError, Exit, complain, usage
 from kvnode.cli.key_files import admin_folder
 from kvnode.cli.render import Output
 from kvnode.cli.session import CommandSession, open_session
-from kvnode.cli.settings import settings_of
+from kvnode.cli.settings import GlobalOptions, settings_of
 from kvnode.core.path import Pattern, typed
 from kvnode.core.ticks import check_name
 from kvnode.data.folder_lock import FolderLock
@@ -31,6 +32,7 @@ from kvnode.security.statements import GRANT, LOGIN, NODE, USER
 from kvnode.security.trustset import TrustSet
 
 OPERATOR: Final = "operator"
+RETRY_S: Final = 0.2
 
 
 @command(
@@ -77,7 +79,7 @@ async def provision(
         links = []
         for path in sockets:
             settings.node = f"unix:{path.removeprefix('unix:')}"
-            links.append(await stack.enter_async_context(open_session(settings)))
+            links.append(await _connect(stack, settings))
         admin_folder().mkdir(parents=True, exist_ok=True, mode=0o700)
         await stack.enter_async_context(FolderLock(admin_folder()))
         held: dict[CommandSession, TrustSet | None] = {}
@@ -98,6 +100,20 @@ async def provision(
                 elif refused := await link.client.trust.put(admin.trust):
                     raise CliError(f"{link.client.node} refused the change: {refused[0]}", Exit.REFUSED)
     Output(settings.format).one({"added": added}, lambda: f"added {', '.join(added) or 'nothing'}")
+
+
+async def _connect(stack: AsyncExitStack, settings: GlobalOptions) -> CommandSession:
+    """Wait for a node until the timeout: its container may have started only a moment before this one."""
+    from kvnode.client import Unavailable
+
+    deadline = anyio.current_time() + settings.timeout_s
+    while True:
+        try:
+            return await stack.enter_async_context(open_session(settings))
+        except Unavailable:
+            if anyio.current_time() >= deadline:
+                raise
+        await anyio.sleep(RETRY_S)
 
 
 def _rules(users: Sequence[tuple[str, str, Path]], grants: Sequence[tuple[str, str, str]]) -> dict[str, list[Any]]:
