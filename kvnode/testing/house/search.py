@@ -59,6 +59,8 @@ def shrink(text: str, law: str, seed: int = 0, budget: int = 60) -> str:
         while end > 0 and budget:
             begin = max(end - size, 0)
             fewer = [line for at, line in enumerate(lines) if not begin <= at < end or line.startswith(_KEPT)]
+            if not any(line.startswith(("rule ", "entry agent.rules")) for line in fewer):
+                fewer = [line for line in fewer if not line.startswith("agent rules ")]  # it would report being idle
             if fewer != lines:
                 budget -= 1
                 if _breaks("\n".join(fewer), law, seed):
