@@ -117,7 +117,7 @@ async def _messages(near: Client, far: Client) -> int:
         await anext(changes)
         for number in range(5 * DEVICES):
             readings = [Put(f"home.device{number % DEVICES}.{name}", number) for name in ("volts", "amps", "watts")]
-            await near.batch(readings, ack="lazy")
+            near.post_batch(readings, lambda: None)
             await changes.take()
             await anyio.sleep(PACE_S)
     return 5 * DEVICES

@@ -29,6 +29,8 @@ from weakref import WeakKeyDictionary
 
 import anyio
 
+from kvnode.data.wakeup import Wakeup
+
 SET_SINCE_S: Final = 1_735_689_600
 """2025-01-01. A wall clock that shows an earlier date was never set."""
 STEP_S: Final = 30.0
@@ -196,7 +198,7 @@ class Clock:
                 await anyio.sleep_forever()
         await anyio.sleep(max(left, 0))
 
-    async def wait(self, event: anyio.Event, seconds: float, *, prompt: bool = True) -> None:
+    async def wait(self, event: anyio.Event | Wakeup, seconds: float, *, prompt: bool = True) -> None:
         """Wait for `event`, for `seconds` of steady time, or for a step of the wall clock, whichever comes first.
 
         Unless `prompt`, a step or a suspension is noticed only within :data:`SLOW_LOOK_S`, which costs less.

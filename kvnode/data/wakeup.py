@@ -31,6 +31,10 @@ class Wakeup:
         for wake in self._wakers:
             wake()
 
+    def is_set(self) -> bool:
+        """Return whether it is set."""
+        return self._is_set
+
     def clear(self) -> None:
         """Forget earlier calls of :meth:`set`."""
         self._is_set = False

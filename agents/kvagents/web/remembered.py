@@ -16,7 +16,7 @@ import anyio
 import anyio.to_thread
 import msgspec
 
-from kvnode.data.clock import SYSTEM, Clock
+from kvnode.data.clock import SET_SINCE_S, SYSTEM, Clock
 from kvnode.data.private_files import write_private
 
 if TYPE_CHECKING:
@@ -65,7 +65,7 @@ class Remembered:
     def find(self, token: str) -> tuple[str, str] | None:
         """Return the user and the password for a cookie."""
         login = self._logins.get(_name(token))
-        if login is None or self._clock.wall() - login.used > KEPT_S:
+        if login is None or self._clock.trusted() - login.used > KEPT_S:
             return None
         from cryptography.exceptions import InvalidTag
 
@@ -75,10 +75,12 @@ class Remembered:
             return None
 
     async def touch(self, token: str) -> None:
-        """Note that a login is in use."""
-        login = self._logins.get(_name(token))
-        if login is not None and abs(self._clock.wall() - login.used) > _SAVE_EVERY_S:
-            login.used = self._clock.wall()
+        """Note that a login is in use. A clock that is in doubt replaces no possible date."""
+        login, clock = self._logins.get(_name(token)), self._clock
+        if login is None or not clock.is_set() or (clock.doubt() and login.used >= SET_SINCE_S):
+            return
+        if abs(clock.wall() - login.used) > _SAVE_EVERY_S:
+            login.used = clock.wall()
             await self._save()
 
     async def forget(self, token: str) -> None:

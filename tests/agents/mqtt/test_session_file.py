@@ -75,6 +75,22 @@ async def test_sessions_end_also_while_the_broker_is_down(tmp_path: Path) -> Non
     assert set(broker.sessions) == {"stays"}, "it was connected, so its time begins now"
 
 
+@pytest.mark.parametrize(("step_s", "restart_at"), [(0, 3e8), (50_000, 50_000)], ids=["a wrong year", "a step"])
+async def test_a_wrong_clock_ends_no_session(tmp_path: Path, step_s: float, restart_at: float) -> None:
+    (broker, _), wall = memory_broker(), 0.0
+    keeper, peer = SessionKeeper(SessionFile(tmp_path), broker, lambda: broker.now, lambda: wall), Peer(broker)
+    peer.connect("away", **STAYS)
+    peer.send(Disconnect())
+    await keeper.save()
+    wall += step_s
+    await keeper.save()
+    keeper, broker = keeper_of(tmp_path, restart_at)
+    await keeper.load()
+    assert set(broker.sessions) == {"away"}
+    broker.tick(1_001)
+    assert not broker.sessions
+
+
 async def test_a_damaged_file_is_put_aside(tmp_path: Path) -> None:
     (tmp_path / "sessions.db").write_bytes(b"no database" * 1000)
     keeper, broker = keeper_of(tmp_path)

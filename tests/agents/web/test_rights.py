@@ -17,6 +17,7 @@ from kvnode.security.statements import GRANT, LOGIN, USER
 from tests.agents.web.server import WebProcess
 from tests.agents.web.users import Admin, at_node
 from tests.agents.web.viewer import events, viewer
+from tests.support.clocks import START_S, YEAR_S, Machine
 
 pytestmark = pytest.mark.integration
 
@@ -245,3 +246,15 @@ async def test_a_saved_login_opens_until_it_is_unused_for_30_days():
     for days, login in ((29, ("eva", "zwölf Zeichen lang")), (31, None)):
         remembered = Remembered(folder, Clock(lambda days=days: 1.8e9 + days * 86_400))
         assert (remembered.find("cookie"), remembered.find("other")) == (login, None)
+
+
+@pytest.mark.anyio
+@pytest.mark.parametrize("step_s", [YEAR_S, -YEAR_S, -START_S])
+async def test_a_wrong_clock_ends_no_login(step_s):
+    machine = Machine()
+    remembered = Remembered(clock=machine.clock)
+    await remembered.add("cookie", "eva", "secret")
+    for step in (step_s, -step_s):
+        machine.step(step)
+        assert remembered.find("cookie") == ("eva", "secret")
+        await remembered.touch("cookie")

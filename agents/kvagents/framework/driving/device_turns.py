@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import math
 import secrets
 from collections.abc import Callable
 from types import TracebackType
@@ -16,6 +15,7 @@ from kvagents.framework.tree.kv import WatchItem
 from kvagents.framework.tree.writer import Writer
 from kvnode.client import Change
 from kvnode.core.path import Path
+from kvnode.data.clock import SYSTEM
 
 
 class DeviceTurns:
@@ -31,7 +31,7 @@ class DeviceTurns:
     def obeys(self, author: str) -> bool:
         """Whether to carry out a setpoint of this author, which has just arrived."""
         writer = self._turns.writer
-        found = self._turns.obeys(author, anyio.current_time())
+        found = self._turns.obeys(author, SYSTEM.steady())
         if self._turns.writer != writer:
             self._wake.set()
         return found
@@ -47,7 +47,7 @@ class DeviceTurns:
         obeyed: str | None = None
         turn = None
         while True:
-            now = anyio.current_time()
+            now = SYSTEM.steady()
             if now >= self._turns.ends():
                 for make_safe in list(self._outputs):
                     make_safe()
@@ -58,9 +58,8 @@ class DeviceTurns:
                 assert turn is not None
                 self._writer.tell(self._path, turn.value(obeyed))
             self._wake = anyio.Event()
-            wait_s = min(self._turns.next_at(), self._turns.ends()) - anyio.current_time()
-            with anyio.move_on_after(max(wait_s, 0.0) if math.isfinite(wait_s) else None):
-                await self._wake.wait()
+            wait_s = min(self._turns.next_at(), self._turns.ends()) - SYSTEM.steady()
+            await SYSTEM.wait(self._wake, wait_s)
 
 
 class FollowedTurns:

@@ -31,7 +31,7 @@ from kvagents.framework.running.connection import Lost
 from kvagents.framework.tree.kv import WatchItem
 from kvagents.framework.tree.reporter import COMMAND
 from kvnode.client import ABSENT, Change, Uptodate
-from kvnode.data.clock import loop_time
+from kvnode.data.clock import SYSTEM
 from kvnode.data.errors import Severity
 from kvnode.data.holds import HOLDS, SafetyHold
 from kvnode.data.outcomes import Last, Outcome, Result, holder_of
@@ -103,7 +103,7 @@ class _Driver:
         answer_s: float,
     ) -> None:
         control, traits = parts
-        now = loop_time()
+        now = SYSTEM.steady()
         self._link = link
         self._output = output
         self._apply = apply
@@ -150,7 +150,7 @@ class _Driver:
             found = NOTHING
         if found is not NOTHING:
             self._read_back = found
-            self._decider.reported(found, 0.0, loop_time())
+            self._decider.reported(found, 0.0, SYSTEM.steady())
             self._tell_read_back()
         elif state is not None and (is_new or read is not None):
             self._link.tell(state, ABSENT, config=self._output.path)
@@ -161,7 +161,7 @@ class _Driver:
     def reported(self, value: Any, delta: float) -> bool:
         """Handle a reading. It may be the first news of the state, the answer to a command, or a person's choice."""
         deadline = self._decider.deadline()
-        is_news = self._decider.reported(value, delta, loop_time())
+        is_news = self._decider.reported(value, delta, SYSTEM.steady())
         if is_news or deadline != self._decider.deadline():
             self._wake.set()
         if self._read_back is NOTHING:
@@ -179,7 +179,7 @@ class _Driver:
 
     def operated(self) -> None:
         """Handle the news that someone has operated the device."""
-        self._decider.operated(loop_time())
+        self._decider.operated(SYSTEM.steady())
         self._save()
         self._wake.set()
 
@@ -211,7 +211,7 @@ class _Driver:
         except anyio.get_cancelled_exc_class():
             if await link.is_at_its_end():
                 await self._fail_safe_on_exit()
-                if self._save(loop_time()):
+                if self._save(SYSTEM.steady()):
                     link.leave(*link.outputs.record(output.src))
             raise
         finally:
@@ -220,7 +220,7 @@ class _Driver:
 
     def _on_hold(self, hold: SafetyHold | None) -> None:
         """Commands are heard only once the safety holds are known."""
-        self._decider.impose(hold, loop_time())
+        self._decider.impose(hold, SYSTEM.steady())
         if not self._is_listening:
             self._is_listening = True
             self._ends.append(self._link.subscribe(self._output.src, self._hear, config=self._output.path))
@@ -244,21 +244,21 @@ class _Driver:
             self._link.tell(self._output.state, self._read_back, config=self._output.path)
 
     def _make_safe(self) -> None:
-        self._control.make_safe(loop_time())
+        self._control.make_safe(SYSTEM.steady())
         self._wake.set()
 
     def _hear(self, item: WatchItem) -> None:
         if self._turns is None:
             self._hear_command(item)
         elif isinstance(item, Uptodate):
-            self._decider.started(loop_time())
+            self._decider.started(SYSTEM.steady())
             self._wake.set()
         elif isinstance(item, Change) and item.path == self._output.src:
             if item.deleted:  # a release needs no turn: falling back is always allowed
                 self._make_safe()
             elif self._turns.obeys(item.author):
                 self._heard = item
-                self._control.obey(item.value, loop_time(), Command(item.value, item.time, dot=str(item.dot)))
+                self._control.obey(item.value, SYSTEM.steady(), Command(item.value, item.time, dot=str(item.dot)))
                 self._decider.defer()
                 self._wake.set()
             elif not answers_a_turn(item.author) and item.lease is None:
@@ -270,7 +270,7 @@ class _Driver:
 
         Deleting a command without a lease has no effect. A command that is superseded before it runs is skipped.
         """
-        now = loop_time()
+        now = SYSTEM.steady()
         if isinstance(item, Uptodate):
             self._decider.found_all(now)
         elif isinstance(item, Change) and item.path == self._output.src:
@@ -286,9 +286,9 @@ class _Driver:
     async def _next(self, cooldown_s: float) -> None:
         """Perform the next action, or wait for one."""
         self._wake.clear()
-        if self._awaited is not None and loop_time() >= self._awaited.until:
+        if self._awaited is not None and SYSTEM.steady() >= self._awaited.until:
             self._end_waiting()
-        now = loop_time()
+        now = SYSTEM.steady()
         self._decider.advance(now)
         insisting, must_insist = self._decider.insisting, self._decider.is_insisting(now)
         self._report_defiance(insisting)
@@ -305,7 +305,7 @@ class _Driver:
         else:
             self._save()
             deadline = min(self._decider.deadline(), math.inf if self._awaited is None else self._awaited.until)
-            await self._wake.wait(deadline - loop_time())
+            await (self._wake.wait() if deadline == math.inf else SYSTEM.wait(self._wake, deadline - SYSTEM.steady()))
 
     async def _insist(self, insisting: Insisting) -> None:
         self._save()
@@ -315,9 +315,9 @@ class _Driver:
             raise
         except Failed as error:
             log.warning("not set to the value of its safety hold: %s", error, extra={"path": str(self._output.path)})
-            insisting.wrote(loop_time(), has_worked=False)
+            insisting.wrote(SYSTEM.steady(), has_worked=False)
         else:
-            insisting.wrote(loop_time(), has_worked=True)
+            insisting.wrote(SYSTEM.steady(), has_worked=True)
 
     def _report_defiance(self, insisting: Insisting | None) -> None:
         was_defied, self._is_defied = self._is_defied, insisting is not None and insisting.is_defied
@@ -346,7 +346,7 @@ class _Driver:
             self._unfulfilled = None
             if self._output.rules.is_action:
                 self._record(command)  # first, because a device that restarts may take the binding with it
-                self._control.stands(what, loop_time())
+                self._control.stands(what, SYSTEM.steady())
         try:
             if command is not None and self._output.rules.is_action:
                 await self._store_record()
@@ -357,14 +357,14 @@ class _Driver:
             if isinstance(error, Lost):
                 raise  # reported as an error of the connection
             return
-        self._control.stands(what, loop_time())
+        self._control.stands(what, SYSTEM.steady())
         if command is None:
             if result.outcome is Outcome.FAILED or had_failed or not what.is_fail_safe:
                 self._conclude(None, result)
             return
         self._record(command)
         if self._awaited is not None and result is SENT and not self._output.rules.is_action:
-            self._awaited = self._awaited._replace(until=loop_time() + self._answer_s)
+            self._awaited = self._awaited._replace(until=SYSTEM.steady() + self._answer_s)
         elif not self._answer_s or self._awaited is not None:  # or else the feed has answered already
             self._awaited = None
             self._conclude(command, result)
@@ -374,7 +374,7 @@ class _Driver:
             raise Failed("unavailable", "the action was not sent, because no node could record it")
 
     def _failed(self, what: Apply, command: Command | None, error: Failed) -> None:
-        self._control.failed(what, loop_time())
+        self._control.failed(what, SYSTEM.steady())
         self._answer(command, Result(Outcome.FAILED, error.message))
         if not isinstance(error, Lost):
             self._link.failed(self._errors, error.code, error.message, error.severity)
@@ -383,7 +383,7 @@ class _Driver:
             self._give_up(command)
 
     def _give_up(self, command: Command) -> None:
-        self._control.give_up(loop_time())
+        self._control.give_up(SYSTEM.steady())
         self._record(command)
         self._wake.set()
 
@@ -427,11 +427,11 @@ class _Driver:
     async def _set(self, what: Apply, command: Command | None) -> Result:
         """Set the device. Raises :class:`Failed`, also if it does not take its fail-safe value."""
         raw = self._output.converter.to_device(what.value)
-        self._decider.writing(what, command, loop_time())
+        self._decider.writing(what, command, SYSTEM.steady())
         try:
             answer = await self._apply(raw)
         except Failed:
-            self._decider.failed(loop_time())
+            self._decider.failed(SYSTEM.steady())
             raise
         if what.is_fail_safe:
             log.warning("set to its fail-safe value", extra={"path": str(self._output.path)})
@@ -454,7 +454,7 @@ class _Driver:
             return
         with anyio.move_on_after(LAST_ACT_S, shield=True):
             try:
-                self._decider.writing(what, None, loop_time())
+                self._decider.writing(what, None, SYSTEM.steady())
                 await self._apply(self._output.converter.to_device(what.value))
                 self._decider.wrote(what, what.value)
                 if self._output.state is not None:

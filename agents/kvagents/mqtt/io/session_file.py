@@ -19,7 +19,7 @@ from anyio import to_thread
 
 from kvagents.mqtt.session import Broker, Message, Session
 from kvagents.mqtt.session.session import Granted, Outgoing
-from kvnode.data.clock import until_next
+from kvnode.data.clock import GAP_S, SETTLE_S, STEP_S, until_next
 
 log: Final = logging.getLogger(__name__)
 
@@ -150,14 +150,20 @@ class SessionKeeper:
         """Each stored session with its change count when saved, or None if it must be rewritten."""
         self._written: dict[str, dict[int, _Written]] = {}
         self._last = 0
+        self._offset = wall() - clock()
 
     async def load(self) -> None:
-        """Restore the sessions of a previous run."""
+        """Restore the sessions of a previous run.
+
+        A long pause looks like a start in a wrong year, so a session that ended long ago gets some more time.
+        """
         now = self._wall()
         for client, data, rows in await to_thread.run_sync(self._file.load):
             self._seen[client] = None
             try:
                 record = msgspec.msgpack.decode(data, type=_Record)
+                if record.ends is not None and record.ends < now - GAP_S:
+                    record = msgspec.structs.replace(record, ends=now + SETTLE_S)
                 if record.ends is None or record.ends > now:
                     self._restore(client, record, rows)
             except (msgspec.MsgspecError, ValueError) as error:
@@ -196,7 +202,11 @@ class SessionKeeper:
                 await self.save()
 
     async def save(self) -> None:
-        """Save the sessions that have changed."""
+        """Save the sessions that have changed, and all of them after a step of the wall clock."""
+        before, self._offset = self._offset, self._wall() - self._clock()
+        if abs(self._offset - before) >= STEP_S:
+            self._written.clear()
+            self._seen = dict.fromkeys(self._seen)
         changed = list(self._changes())
         if not changed:
             return
