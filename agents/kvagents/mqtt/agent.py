@@ -83,9 +83,11 @@ async def _serve(path: Path, spec: Reading, link: Link, shared: Shared) -> None:
     if spec.available is not None:
         ends.append(shared.events.subscribe(link, spec.available, listener.hear_available))
     try:
-        async with anyio.create_task_group() as tasks:
-            tasks.start_soon(listener.render, shared)
-            if spec.output is not None and spec.command is not None:
+        if spec.output is None or spec.command is None:
+            await listener.render(shared)  # most values only listen, and a second task would double their memory
+        else:
+            async with anyio.create_task_group() as tasks:
+                tasks.start_soon(listener.render, shared)
                 answers = spec.input is not None and spec.input.kind != "cover"  # a blind reports when it has arrived
                 apply = partial(_command, link, shared, spec.command)
                 await drive(link, spec.output, apply, answer_s=ANSWER_S if answers else 0.0)

@@ -23,7 +23,7 @@ from kvagents.framework.planning.config import Config, Plan
 from kvagents.framework.running.agent import AgentKind, Option
 from kvagents.framework.running.connection import Connection
 from kvagents.framework.running.machine import Machine
-from kvagents.framework.toolbox.http_client import ALLOW, HttpClient
+from kvagents.framework.toolbox.origins import ALLOW
 from kvagents.series.admin import Admin
 from kvagents.series.answers import Answers, Archive
 from kvagents.series.config import EMBEDDED, SCHEMA, Target, read_plan
@@ -167,6 +167,8 @@ class Series(AgentKind[Target]):
             await SYSTEM.wait(anyio.Event(), TIDY_S, prompt=False)
 
     async def _forward(self, spec: Target, outbox: Outbox, recorder: Recorder, link: Link) -> None:
+        from kvagents.framework.toolbox.http_client import HttpClient  # most houses never need its memory
+
         assert spec.server is not None
 
         def note(text: str) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import io
 import os
 import platform
+from importlib import import_module
 from pathlib import Path as FilePath
 from typing import Any, Final
 
@@ -21,6 +22,7 @@ from kvagents.framework.cli.systemd import (
     remove_service,
     words_of,
 )
+from kvagents.framework.running.process import HOST
 from kvagents.framework.running.run import DEFAULT_NODE, NODE_VARIABLE
 from kvnode.data.after_loop import AfterLoop
 from kvnode.service.install import Places
@@ -77,6 +79,7 @@ def _prepared(ctx: click.Context, log_level: str, **given: Any) -> AfterLoop:
             "a certificate"
         )
     try:
+        _import_aiohttp()
         from kvagents.web.serve import Options, prepared
     except ModuleNotFoundError as error:
         raise click.UsageError(f"{error}; install it with pip install 'kvnode[web]'") from None
@@ -85,6 +88,20 @@ def _prepared(ctx: click.Context, log_level: str, **given: Any) -> AfterLoop:
     names = () if listen.is_loopback else (here, f"{here}.local")
     options = Options(listen, nodes, given["host"], certfile, keyfile, data, given["develop"], names, admin_key)
     return prepared(options, log_level)
+
+
+def _import_aiohttp() -> None:
+    """Import aiohttp's server. Its client would load all root certificates twice, which takes 2 MB."""
+    if HOST.get() is not None:  # another program in this process may need the client
+        return
+    before = os.environ.get("SSL_CERT_FILE")
+    os.environ["SSL_CERT_FILE"] = os.devnull
+    try:
+        import_module("aiohttp")
+    finally:
+        del os.environ["SSL_CERT_FILE"]
+        if before is not None:
+            os.environ["SSL_CERT_FILE"] = before
 
 
 async def _install(ctx: click.Context, user: bool | None, start: bool, dry_run: bool, **given: Any) -> None:

@@ -9,7 +9,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from importlib.metadata import EntryPoint
-from typing import Any, ClassVar, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, ClassVar, Final, NamedTuple
 
 import anyio
 
@@ -17,8 +17,11 @@ from kvagents.framework.errors import Failed, shown
 from kvagents.framework.past.track import Track
 from kvagents.framework.planning.convert import AttributeProblem
 from kvagents.framework.running.machine import Machine
-from kvagents.framework.toolbox.http_client import ALLOW, HttpClient, Origin, is_allowed
+from kvagents.framework.toolbox.origins import ALLOW, Origin, is_allowed
 from kvnode.data.entry_points import complaint, installed
+
+if TYPE_CHECKING:
+    from kvagents.framework.toolbox.http_client import HttpClient
 
 GROUP: Final = "kvnode_series_stores"
 TIMEOUT_S: Final = 30.0
