@@ -7,14 +7,14 @@ failing.
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from datetime import UTC, datetime
 from typing import Any, Final
 
 import anyio
 
 from kvnode.codec.values import ValueCodecError, pack, unpack
-from kvnode.core.effects import Change, Now, Report
+from kvnode.core.effects import Change, Notify, Now, Report
 from kvnode.core.path import Path, key_range_end
 from kvnode.core.policy import read
 from kvnode.core.replica import Replica
@@ -52,6 +52,7 @@ class Troubles:
         self._wake = anyio.Event()
         self._adopt(driver.replica)
         driver.reports.listen(self._take)
+        driver.on_system_notify(self._notice)
 
     def is_open(self, kind: str) -> bool:
         """Return whether there is an unresolved record of this kind. At the start, it is an earlier process's."""
@@ -61,22 +62,31 @@ class Troubles:
         """Write changed records until the node stops."""
         try:
             await self._driver.call(lambda replica, now: None)  # after one turn, all startup reports are in
-            self._close_old(self._driver.replica)
             while True:
                 self._wake = anyio.Event()
+                self._adopt(self._driver.replica)
+                self._close_old(self._driver.replica)
                 if await self._write():
                     await self._wake.wait()
                 await anyio.sleep(WRITE_EVERY_S)
         except Stopping:
             return
 
+    def _notice(self, notices: Sequence[Notify]) -> None:
+        """Look again when a record changes. A peer can bring back one that an earlier process could not store."""
+        top = self.book.top.key
+        if any(notice.key.startswith(top) for notice in notices):
+            self._wake.set()
+
     def _adopt(self, replica: Replica) -> None:
-        low = self.book.top.key
+        low, stored = self.book.top.key, {}
         for key, siblings in replica.tree.scan_range(low, key_range_end(low)):
             place = Path.from_key(key)
             reading = read(siblings, replica.policy_of(place), 0, _value)
             if reading is not None:
                 self.book.adopt(place, reading.value)
+                stored[place] = reading.value
+        self.book.compare(stored)
 
     def _close_old(self, replica: Replica) -> None:
         """Resolve an earlier process's errors that this process does not have."""
@@ -101,6 +111,8 @@ class Troubles:
     async def _write(self) -> bool:
         """Write the new records, and return whether that succeeded."""
         changed = self.book.take_changed()
+        if not changed:
+            return True
         changes = [
             Change(self.book.place(path), None if value is None else pack(value), author="node")
             for path, value in changed.items()
