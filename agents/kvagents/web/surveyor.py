@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pickle
+import signal
 import sys
 from contextlib import redirect_stdout
 
@@ -13,6 +14,7 @@ from kvnode.core.path import Path
 
 def main() -> None:
     """Plan all agents. The plans themselves stay here, since loading them would import the agents."""
+    signal.signal(signal.SIGPIPE, signal.SIG_DFL)  # end silently if the server has stopped
     given = pickle.load(sys.stdin.buffer)  # noqa: S301  # written by our parent
     with redirect_stdout(sys.stderr):  # a third-party agent may print
         found = survey({Path.parse(path): unpack(data) for path, data in given.items()})

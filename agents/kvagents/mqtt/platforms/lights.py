@@ -165,11 +165,14 @@ def _json(settings: EntitySettings, send: Sender) -> _Schema:
         message: dict[str, Any] = {"state": "ON"}
         if "colour" in features and mode is not None:
             message["color"] = dict(zip(MODES[mode], to_mode(mode, features["colour"]), strict=True))
+        if "transition" in features:
+            message["transition"] = features["transition"]
         if "brightness" in features:
             message["brightness"] = max(1, round(features["brightness"] * scale / FULL))
         if "colour_temp" in features:
             message["color_temp"] = features["colour_temp"]
-        message |= {name: features[name] for name in ("effect", "transition") if name in features}
+        if "effect" in features:
+            message["effect"] = features["effect"]
         return send(compact(message), context)
 
     def colour(text: str) -> Any:
