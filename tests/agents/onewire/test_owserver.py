@@ -108,7 +108,7 @@ async def test_an_owserver_that_lets_nothing_be_set(node: NodeProcess, stack: Ex
         record = await until(house.kv, Path.parse("@.errors.onewire.read.attic.settings"), bool)
         assert record["message"] == f"{ATTIC}: temphigh cannot be set: owserver was started with --readonly"
         await house.kv.set("house.read.pump", True)
-        record = await until(house.kv, Path.parse("@.errors.onewire.read.pump.src"), bool)
+        record = await until(house.kv, Path.parse("@.errors.onewire.read.pump.command"), bool)
         assert "owserver was started with --readonly" in record["message"]
 
 
