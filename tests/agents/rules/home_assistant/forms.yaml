@@ -252,5 +252,5 @@ automation:
     conditions: "{{ states('switch.a') == states('binary_sensor.hatch') }}"
     actions: *mark
   - alias: numeric_state with a template
-    triggers: {trigger: numeric_state, entity_id: sensor.depth, value_template: "{{ state.state | float / 10 }}", above: 2}
+    triggers: {trigger: numeric_state, entity_id: sensor.depth, value_template: "{{ state.state | float + 1 }}", above: 10}
     actions: {action: notify.desk, data: {message: Deep, target: [ada, bo]}}
