@@ -31,6 +31,8 @@ STILL_S: Final = 15.0
 RETRIES: Final = 20
 """The writes that one command or fault may cause."""
 DIALS_PER_S: Final = 1.0
+REDIALS: Final = 60
+"""The quick attempts at the start of one outage, before the pauses have grown."""
 
 
 class Broken(NamedTuple):
@@ -237,7 +239,10 @@ def retries_end(journal: Journal) -> Iterator[str]:
         elif output.writes and output.writes[-1].time > journal.end - STILL_S:
             yield f"{output.path} is still being written at {output.writes[-1].time:.1f} s"
     for program, count in journal.dials.items():
-        if "@" in program and count > RETRIES + DIALS_PER_S * journal.end:
+        outages = sum(
+            fault.kind == "loud cut" and program.partition("@")[2] in fault.places for fault in journal.faults
+        )
+        if "@" in program and count > RETRIES + REDIALS * outages + DIALS_PER_S * journal.end:
             yield f"{program} has dialled {count} times in {journal.end:.0f} s"
 
 
