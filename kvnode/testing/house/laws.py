@@ -88,7 +88,7 @@ def holds_hold(journal: Journal) -> Iterator[str]:
     """No rule moves an output that a person holds, unless it is a safety rule."""
     for hold in (command for command in journal.commands if command.form == "hold"):
         output = journal.channels.get(hold.path)
-        if output is None or not _is_calm_around(journal, hold.time):
+        if output is None or not _is_calm_around(journal, hold.time) or not _is_allowed(output, hold.value):
             continue
         later = [one.time for one in journal.commands if one.path == hold.path and one is not hold]
         later += [move.time for move in output.moves if move.cause != "agent"]
