@@ -409,7 +409,10 @@ class _Driver:
         if command is not None:
             has_failed = result.outcome is Outcome.FAILED and not self._output.rules.is_action
             self._unfulfilled = command if has_failed else None
-            holder = None if self._heard is None else holder_of(self._heard)
+            heard, last = self._heard, self._link.outputs.last(self._output.src)
+            if command.dot and heard is not None and last is not None and command.dot != last.dot == str(heard.dot):
+                return  # a newer command has its outcome already, and would be pending for ever without it
+            holder = None if heard is None else holder_of(heard)
             self._link.outputs.answer(self._output.src, Last(command.dot, result, holder))
 
     def _record(self, command: Command) -> None:
