@@ -109,7 +109,7 @@ def test_keys_and_rights_stay_valid(restored: FilePath) -> None:
 
 
 def test_a_browser_stays_logged_in(recorded: FilePath, restored: FilePath) -> None:
-    before_it_expires = Clock(lambda: 0.0)
+    before_it_expires = Clock(lambda: 0.0, uptime=lambda: 0.0)
     user, token = Remembered(restored / "agents/web", before_it_expires).find((recorded / "cookie").read_text())
     assert (restored / "config/admin/login-link").read_text().strip().endswith(f"#login={user}:{token}")
 

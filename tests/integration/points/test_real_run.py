@@ -119,7 +119,7 @@ class House:
             "rule": (complaint.removeprefix(f"{lamp.path} is ").partition(" ")[0],),
             "page": (
                 next((quality for words, quality in PAGE_WORDS.items() if words in hero), hero),
-                hero.partition("Last command: ")[2].partition(":")[0].strip() or None,
+                hero.partition("Last command: ")[2].partition("\n")[0].partition(":")[0].strip() or None,
             ),
             "hass": ("lost",)
             if state["state"] == "unavailable"
