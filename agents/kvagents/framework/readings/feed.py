@@ -84,9 +84,9 @@ class Feed:
 
     def _is_wanted(self, value: Any) -> bool:
         """After a step of the clock, the value in the tree has a wrong age, so its heartbeat is due."""
+        before, self._stepped = self._stepped, SYSTEM.stepped()  # at each reading: two steps can cancel out
         if self._filter.wants(value, loop_time(), self._written):
             return True
-        before, self._stepped = self._stepped, SYSTEM.stepped()
         if before != self._stepped and self._filter.heartbeat_s < math.inf:
             self._written = None
         return self._written is None
