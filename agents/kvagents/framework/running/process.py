@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import importlib.util
 import logging
 import signal
@@ -15,6 +16,8 @@ from anyio.abc import TaskGroup
 
 log: Final = logging.getLogger(__name__)
 
+START_S: Final = 10.0
+"""What a program has built after this long is taken to stay."""
 HOST: Final[ContextVar[Callable[[str, Callable[[], Awaitable[None]]], None] | None]] = ContextVar("host", default=None)
 """Set in a process that runs several programs. A program passes it its log level and main function instead of running
 them, and leaves signals to it."""
@@ -34,7 +37,14 @@ async def until_signal() -> AsyncIterator[TaskGroup]:
             await anyio.sleep_forever()
     with anyio.open_signal_receiver(signal.SIGINT, signal.SIGTERM) as signals:
         async with anyio.create_task_group() as tasks:
+            tasks.start_soon(_freeze_start)
             yield tasks
             number = await anext(signals)
             log.info("ending", extra={"signal": signal.Signals(number).name})
             tasks.cancel_scope.cancel()
+
+
+async def _freeze_start() -> None:
+    """Exempt the objects of the start from garbage collection. With 3 000 bindings, a pass over them takes 0.2 s."""
+    await anyio.sleep(START_S)
+    gc.freeze()
