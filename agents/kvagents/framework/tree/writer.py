@@ -94,9 +94,9 @@ class Writer:
         self._wake.set()
 
     def take(self) -> dict[Path, Any]:
-        """Remove and return all pending values, so that :meth:`run` does not write them."""
+        """Remove and return all pending values, so that :meth:`run` does not write them. Posted ones have left."""
         self._drop_old()
-        pending, self._pending, self._unanswered = self._unanswered | self._pending, {}, {}
+        pending, self._pending = self._pending, {}
         return {path: write.value for path, write in pending.items()}
 
     async def run(self) -> None:
