@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from kvagents.framework.link import Link
 from kvagents.framework.tree.kv import WatchItem
-from kvnode.client import EventItem
+from kvnode.client import Change, EventItem, Gap, Uptodate
 from kvnode.core.path import Path
 
 Hear = Callable[[WatchItem], None]
@@ -32,7 +32,7 @@ class OwnEvents:
 
     def subscribe(self, link: Link, path: Path, hear: Hear, *, below: bool = False) -> Callable[[], None]:
         """Subscribe, and return a function to unsubscribe."""
-        unsubscribe = link.subscribe(path, hear, below=below)
+        unsubscribe = link.subscribe(path, hear if below else _without_reverts(hear), below=below)
         subscribers = self._subscribers.setdefault(path, [])
         subscribers.append((link, hear, below))
 
@@ -54,3 +54,20 @@ class OwnEvents:
             for other, hear, below in subscribers.get(path[:size], ()):
                 if other is not link and other.kv is link.kv and (below or size == len(path)):
                     hear(EventItem(path, value, author or "", "", 0))
+
+
+def _without_reverts(hear: Hear) -> Hear:
+    """Leave out a retained message that is back because the node has lost a newer one in a crash."""
+    stamp, is_after_gap = 0, False
+
+    def filtered(item: WatchItem) -> None:
+        nonlocal stamp, is_after_gap
+        if isinstance(item, Change):
+            before, stamp = stamp, item.stamp
+            if is_after_gap and stamp < before and not item.deleted:
+                return
+        elif isinstance(item, (Gap, Uptodate)):
+            is_after_gap = isinstance(item, Gap)
+        hear(item)
+
+    return filtered

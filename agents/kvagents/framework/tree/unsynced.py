@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import math
+import sys
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Any, Final, NamedTuple
@@ -30,6 +32,10 @@ class Unsynced:
     def note(self, path: Path, value: Any, written: Written) -> None:
         """Remember a lazy write."""
         self._readings[path] = _Reading(value, written.stamp, SYSTEM.steady())
+
+    def note_unstored(self, path: Path, value: Any) -> None:
+        """Remember a reading that the node has applied but could not store. It stays at risk."""
+        self._readings[path] = _Reading(value, sys.maxsize, math.inf)
 
     def forget(self, path: Path) -> None:
         """Note that a newer value is on its way."""

@@ -173,6 +173,8 @@ class Writer:
                 del self._pending[path]
                 if is_lazy and isinstance(outcome, Written):
                     self.unsynced.note(path, pending.value, outcome)
+                elif pending.is_lazy and outcome is None:
+                    self.unsynced.note_unstored(path, pending.value)
             if isinstance(outcome, KvError):
                 self._failing.add(path)
                 if pending.refused is not None:
