@@ -22,7 +22,7 @@ from kvnode.core.path import Path
 
 @dataclass(frozen=True, slots=True)
 class Group:
-    """What the passive bindings of one task have in common."""
+    """The connection and the bus that the passive bindings of one task share."""
 
     connection: Connection
     bus: Path | None

@@ -17,7 +17,7 @@ from anyio.abc import TaskGroup
 log: Final = logging.getLogger(__name__)
 
 START_S: Final = 10.0
-"""What a program has built after this long is taken to stay."""
+"""Objects that exist this long after the start are treated as permanent."""
 HOST: Final[ContextVar[Callable[[str, Callable[[], Awaitable[None]]], None] | None]] = ContextVar("host", default=None)
 """Set in a process that runs several programs. A program passes it its log level and main function instead of running
 them, and leaves signals to it."""
