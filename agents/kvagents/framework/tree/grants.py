@@ -82,21 +82,34 @@ class Grants:
     async def _check_often(self) -> None:
         await anyio.sleep(CHECK_S)
         while True:
-            self._check()
+            await self._check()
             await anyio.sleep(until_next(CHECK_S))
 
-    def _check(self) -> None:
+    async def _check(self) -> None:
         if self._rights is None or self._rights.operator:
             self._reporter.works(self._reporter.grants)
             return
-        state = self._rights, self._follower.revision, list(self._declared), self._reporter.points.revision
-        if state == self._checked:
+        if self._state() == self._checked:
             return
-        self._checked, reads = state, self._follower.patterns().union(*self._declared)
-        if commands := missing_grants(self._reporter.grantee, self._rights, reads, self._reporter.fed_paths()):
+        if commands := self._missing():
+            # Entries and rights that change together reach the agent one after the other.
+            await anyio.sleep(CHECK_S / 5)
+            await self.load()
+            commands = self._missing()
+        self._checked = self._state()
+        if commands:
             self._reporter.failed(self._reporter.grants, "denied", f"grants are missing: {'; '.join(commands)}")
         else:
             self._reporter.works(self._reporter.grants)
+
+    def _state(self) -> object:
+        return self._rights, self._follower.revision, list(self._declared), self._reporter.points.revision
+
+    def _missing(self) -> list[str]:
+        if self._rights is None or self._rights.operator:
+            return []
+        reads = self._follower.patterns().union(*self._declared)
+        return missing_grants(self._reporter.grantee, self._rights, reads, self._reporter.fed_paths())
 
 
 def missing_grants(grantee: str, rights: Rights, reads: Iterable[Pattern], writes: Iterable[Path]) -> list[str]:

@@ -327,9 +327,13 @@ class Reporter(Watcher):
             self.points.not_written(changed)
             raise
         for path, error in refusals.items():
+            point = Path(path[len(SOURCES) :]) if path.is_below(SOURCES) else None
+            if point is not None and point not in self.points.sources:  # kv apply removes both the point and its grant
+                log.info("a removed point is no longer the agent's to withdraw", extra={"path": str(point)})
+                continue
             log.warning("the node refuses a report: %s", error, extra={"path": str(path)})
-            if path.is_below(SOURCES):
-                self.points.refused(Path(path[len(SOURCES) :]))
+            if point is not None:
+                self.points.refused(point)
 
     def _causes(self) -> dict[Path, Verdict]:
         causes = self._unavailable | down_of(self.book.open())
