@@ -20,6 +20,7 @@ compact     run those that touch no hardware in one process
 founding    give a host its keys and secrets
 running     prepare a host
 foreground  start its programs in order
+readiness   wait until its agents have declared their points
 units       run programs as systemd services instead
 standin     replace devices for a simulation
 renaming    rewrite a path in files and entries

@@ -62,6 +62,8 @@ class Startup(msgspec.Struct, frozen=True):
     servers: dict[str, list[str]]
     agents: dict[str, list[str]]
     """Their names are ``KIND/NAME``."""
+    points: dict[str, dict[str, str]]
+    """For each agent that has points, their paths and those of the entries that define them."""
     listeners: dict[str, tuple[str, int]]
     """Where each server can be reached from this machine."""
     hint: str
@@ -112,6 +114,21 @@ def share_modules() -> None:
             import_module(name)
 
 
+def wait_for_points(startup: Startup, pids: Mapping[str, int | None]) -> None:
+    """Wait until the agents have declared their points. `pids` has their processes, as far as they are known."""
+    import asyncio
+
+    from kvhouse import readiness
+
+    asyncio.run(readiness.wait_for_points(startup.socket, startup.points, pids))
+
+
+def _wait_for_agents(supervisor: Supervisor, startup: Startup, programs: Mapping[str, Program]) -> None:
+    if startup.points:
+        pids = {name: program.pid for name, program in programs.items()}
+        supervisor.run_once("waiting", partial(reporting, partial(wait_for_points, startup, pids)))
+
+
 def start_apart(
     supervisor: Supervisor, startup: Startup, apply: Callable[[], int], agents: Mapping[str, Callable[[], int]]
 ) -> int:
@@ -121,8 +138,8 @@ def start_apart(
     if code := apply():
         return code
     servers = [supervisor.start(Program(name, kv(words), SERVER_STAGE)) for name, words in startup.servers.items()]
-    for name, main in agents.items():
-        supervisor.start(Program(name, main, AGENT_STAGE))
+    started = {name: supervisor.start(Program(name, main, AGENT_STAGE)) for name, main in agents.items()}
+    _wait_for_agents(supervisor, startup, started)
     for server in servers:
         supervisor.wait_until(server, partial(listens, startup.listeners[server.name]))
     return Exit.OK
@@ -143,9 +160,11 @@ def _start_compact(supervisor: Supervisor, startup: Startup, apply: Callable[[],
     if code := apply():
         return code
     os.write(applied, b"\n")
-    for name, words in startup.agents.items():
-        if name not in together:
-            supervisor.start(Program(name, kv(words), AGENT_STAGE))
+    started = {
+        name: shared if name in together else supervisor.start(Program(name, kv(words), AGENT_STAGE))
+        for name, words in startup.agents.items()
+    }
+    _wait_for_agents(supervisor, startup, started)
     for name in startup.servers:
         supervisor.wait_until(shared, partial(listens, startup.listeners[name]))
     return Exit.OK

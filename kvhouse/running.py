@@ -6,14 +6,14 @@ import asyncio
 import os
 import sys
 import tempfile
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import replace
 from functools import partial
 from pathlib import Path as FilePath
-from typing import Final
+from typing import Any, Final
 
 from kvhouse import applying, founding, standin, units
-from kvhouse.checks import check
+from kvhouse.checks import Checked, check
 from kvhouse.compiling import Host, House
 from kvhouse.foreground import (
     Request,
@@ -24,6 +24,7 @@ from kvhouse.foreground import (
     reporting,
     share_modules,
     start_apart,
+    wait_for_points,
 )
 from kvhouse.hosts import LOOPBACK, WILDCARDS, Layout, Lineup, choose_host, lineup
 from kvhouse.supervisor import Supervisor
@@ -33,7 +34,8 @@ from kvnode.cli.key_files import admin_folder
 from kvnode.cli.ports import free_port
 from kvnode.cli.session import open_session
 from kvnode.cli.settings import GlobalOptions
-from kvnode.client import Address
+from kvnode.client import Address, Put, connect
+from kvnode.core.path import Path
 from kvnode.data.private_files import make_private_folder
 from kvnode.store.sqlite import FILE_NAME
 
@@ -41,17 +43,17 @@ PATIENCE_S: Final = 60.0
 MAX_SOCKET_BYTES: Final = 103
 
 
-def _prepare(request: Request, *, user: bool) -> tuple[House, Host, Layout, Lineup]:
+def _prepare(request: Request, *, user: bool) -> tuple[Checked, Host, Layout, Lineup]:
     house = applying.load(request.folder)
     host = choose_host(house, request.host)
     layout = Layout.of(host.name, os.environ, user=user)
-    check(house, is_complete=not host.has_peer and not (layout.data / FILE_NAME).exists())
+    checked = check(house, is_complete=not host.has_peer and not (layout.data / FILE_NAME).exists())
     founding.read_secrets(request.folder, house)
     programs = lineup(house, host, request.folder, layout, free_port=free_port if request.free_ports else None)
     for path in (layout.socket, *(layout.socket_of(service.user) for service in programs.services)):
         if len(os.fsencode(path)) > MAX_SOCKET_BYTES:
             raise usage(f"{path} is too long for a socket; set XDG_STATE_HOME or XDG_RUNTIME_DIR to a shorter folder")
-    return house, host, layout, programs
+    return checked, host, layout, programs
 
 
 def _provide(request: Request, house: House, host: Host, layout: Layout, programs: Lineup) -> None:
@@ -104,13 +106,26 @@ def _refuse_if_taken(layout: Layout, programs: Lineup) -> None:
             raise CliError(f"another program listens on {address}; {how}", Exit.REFUSED)
 
 
-def _startup(layout: Layout, programs: Lineup) -> Startup:
+def _points(checked: Checked, programs: Lineup) -> dict[str, dict[str, str]]:
+    """Return the planned points of a host's agents, for :class:`Startup`."""
+    found: dict[str, dict[str, str]] = {}
+    for path, source in checked.survey.points.items():
+        entry = source.config
+        if Path(entry[:3]) in programs.agents:
+            while len(entry) > 3 and entry not in checked.house.entries:
+                entry = entry.parent
+            found.setdefault(source.agent, {})[str(path)] = str(entry)
+    return found
+
+
+def _startup(checked: Checked, layout: Layout, programs: Lineup) -> Startup:
     is_hidden = layout.places.user and layout.runtime is None
     return Startup(
         programs.node,
         str(layout.socket),
         {name: one.words for name, one in programs.servers.items()},
         {f"{one.kind}/{one.name}": one.words for one in programs.agents.values()},
+        _points(checked, programs),
         {name: _local(address) for name, address in programs.listeners.items()},
         f"for other commands: export KV_NODE=unix:{layout.socket}" if is_hidden else "",
         programs.up_line(layout.name),
@@ -120,16 +135,23 @@ def _startup(layout: Layout, programs: Lineup) -> Startup:
 
 def set_up(request: Request) -> tuple[Startup, Callable[[], None]]:
     """Prepare a host for the foreground. Returns its programs, and what to call once its node is up."""
-    house, host, layout, programs = _prepare(request, user=True)
+    checked, host, layout, programs = _prepare(request, user=True)
+    house, startup = checked.house, _startup(checked, layout, programs)
     _refuse_if_taken(layout, programs)
     _provide(request, house, host, layout, programs)
-    return _startup(layout, programs), lambda: asyncio.run(_apply_first(house, host, request.folder, layout.socket))
+    return startup, lambda: asyncio.run(_apply_first(house, host, request.folder, layout.socket))
+
+
+async def _set_all(node: FilePath, values: Mapping[Path, Any]) -> None:
+    if values:
+        async with connect(f"unix:{node}") as client:
+            await client.batch([Put(path, value) for path, value in values.items()])
 
 
 def simulate(request: Request) -> int:
     """Run all agents of a house in a scratch folder, with stand-ins for their devices. Raises CliError."""
     house = applying.load(request.folder)
-    check(house)
+    checked = check(house)
     host = Host(choose_host(house, request.host).name if request.host else next(iter(house.hosts)))
     host.agents = dict.fromkeys(house.agents)
     usual = Layout.of(host.name, os.environ)
@@ -150,8 +172,9 @@ def simulate(request: Request) -> int:
 
         def apply() -> None:
             asyncio.run(_apply_first(house, host, request.folder, layout.socket))
+            asyncio.run(_set_all(layout.socket, standin.first_inputs(checked)))
 
-        startup = _startup(layout, programs)
+        startup = _startup(checked, layout, programs)
         if code := start_apart(
             supervisor, startup, partial(supervisor.run_once, "apply", partial(reporting, apply)), agents
         ):
@@ -164,7 +187,8 @@ def simulate(request: Request) -> int:
 
 def install(request: Request, *, user: bool, start: bool, dry_run: bool) -> int:
     """Install a host's programs as systemd services, and remove those that it no longer has. Raises CliError."""
-    house, host, layout, programs = _prepare(request, user=user)
+    checked, host, layout, programs = _prepare(request, user=user)
+    house = checked.house
     wanted = units.wanted_units(layout, programs)
     if dry_run:
         sys.stdout.write(units.describe(layout.places, wanted))
@@ -180,7 +204,8 @@ def install(request: Request, *, user: bool, start: bool, dry_run: bool) -> int:
     for line in units.install(layout.places, wanted, apply, start=start):
         sys.stdout.write(f"{line}\n")
     if start:
-        startup = _startup(layout, programs)
+        startup = _startup(checked, layout, programs)
         units.wait_for({name: partial(listens, address) for name, address in startup.listeners.items()}, PATIENCE_S)
+        wait_for_points(startup, {})
         announce(startup)
     return Exit.OK

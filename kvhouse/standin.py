@@ -21,6 +21,7 @@ from kvagents.framework.planning.convert import IDENTITY
 from kvagents.framework.planning.declare import sources_of
 from kvagents.framework.readings.feed import Feed
 from kvagents.framework.running import registry, run
+from kvhouse.checks import Checked
 from kvnode.core.path import Path
 from kvnode.data.kinds import kinds
 from kvnode.data.sources import ACTION, Source
@@ -45,6 +46,19 @@ def first_value(source: Source) -> Any:
     value = 50 if kind.unit == "%" and source.set is None else TYPICAL.get(kind.unit or "", 0)
     convert = conversion(kind.unit, source.unit)
     return value if convert is None else convert(value)
+
+
+def first_inputs(checked: Checked) -> dict[Path, Any]:
+    """Return a first value for each input that has a kind but no agent, since nobody else would set it. Pure."""
+    found = checked.survey
+    inputs = {use.target for use in found.uses if use.is_needed} - found.points.keys()
+    values = {}
+    for path, item in checked.house.values.items():
+        given = item.value or {}
+        if path in inputs and "kind" in given:
+            options = tuple(given.get("options", ()))
+            values[path] = first_value(Source("", path, kind=given["kind"], unit=given.get("unit"), options=options))
+    return {path: value for path, value in values.items() if value is not None}
 
 
 class StandIn(AgentKind[Any]):

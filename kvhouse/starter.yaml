@@ -21,7 +21,7 @@ agents:
   # modbus.house.meter: {host: meter.lan}
 
 values:
-  # These have no device yet. Try: kv set home.hall.motion true
+  # These have no device yet, so the rule reports motion as missing until you run: kv set home.hall.motion true
   home.hall.motion: {kind: motion, name: Motion, area: Hall}
   home.hall.lamp: {kind: light, name: Ceiling, area: Hall}
   # To connect a value to a device, add its agent. "set: true" lets it take commands.

@@ -141,6 +141,37 @@ def test_a_simulated_house_is_changed_exported_and_renamed(root: Path) -> None:
     assert not (machine.root / "kvagents").exists()
 
 
+DEAD_DEVICE = """
+agents:
+  knx: {{host: "127.0.0.1:{0}"}}
+values:
+  home.lamp: {{kind: light, set: true, knx: {{address: 1/0/1, state_address: 1/1/1}}}}
+  home.motion: {{kind: motion}}
+rules:
+  hall: {{in: home, while: motion, do: {{lamp: true}}}}
+"""
+SLOW_AGENTS = """
+from kvagents.framework.running import config_watch
+from kvnode.__main__ import run
+
+config_watch.QUIET_S = 2
+run()
+"""
+
+
+@pytest.mark.parametrize(
+    "how", ["--simulate", *(pytest.param(how, marks=pytest.mark.proof) for how in ("--free-ports", "--compact"))]
+)
+def test_points_are_declared_when_the_house_is_up(root: Path, how: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setitem(globals(), "KV", (sys.executable, "-c", SLOW_AGENTS))
+    machine = Machine(root / "a", "house")
+    (root / "house.yaml").write_text(DEAD_DEVICE.format(free_port()))
+    with machine.up(root, "--free-ports", how), sync.connect(machine.env["KV_NODE"]) as client:
+        assert client.get("@.sources.home.lamp").value["accepts"] == "level"
+        if how == "--simulate":
+            assert client.get("home.motion").value is False
+
+
 TWO_HOSTS = """
 hosts:
   attic:
