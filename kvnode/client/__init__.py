@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from kvnode.transport.address import DEFAULT_PORT, Address, AddressError, parse_address
 
     from . import errors
-    from .api import Client, connect
+    from .api import Client
     from .arguments import Expect
     from .changes import ChangesStream
     from .children import Child
@@ -63,6 +63,7 @@ if TYPE_CHECKING:
     from .mirror import LiveMirror, Unfit, Update
     from .options import Options
     from .points import PointState
+    from .reconnect import connect
     from .resume import Item
     from .streams import BackupStream, DumpRow, DumpStream, EventStream, TreeStream, WatchStream
 
@@ -131,7 +132,7 @@ _PUBLIC: Final = {
     "kvnode.data.quality": "Verdict",
     "kvnode.data.sources": "Quality",
     "kvnode.transport.address": "DEFAULT_PORT Address AddressError parse_address",
-    ".api": "Client connect",
+    ".api": "Client",
     ".arguments": "Expect",
     ".changes": "ChangesStream",
     ".children": "Child",
@@ -144,6 +145,7 @@ _PUBLIC: Final = {
     ".mirror": "LiveMirror Unfit Update",
     ".options": "Options",
     ".points": "PointState",
+    ".reconnect": "connect",
     ".resume": "Item",
     ".streams": "BackupStream DumpRow DumpStream EventStream TreeStream WatchStream",
 }

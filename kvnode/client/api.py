@@ -1,32 +1,24 @@
-"""The client: :func:`connect` and :class:`Client`."""
+"""The calls of a :class:`Client`. :func:`kvnode.client.connect` makes one."""
 
 from __future__ import annotations
 
-import random as _random
-from collections.abc import AsyncIterator, Awaitable, Callable, Generator, Iterable, Mapping, Sequence
-from contextlib import asynccontextmanager
+from collections.abc import Awaitable, Callable, Generator, Iterable, Mapping, Sequence
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 import anyio
 import anyio.lowlevel
-import msgspec
 
 from kvnode.codec import client_messages as p
 from kvnode.codec.client import AnyRequest, wire_level
 from kvnode.core.path import ROOT, Path, Pattern
 from kvnode.core.ticks import Dot
 from kvnode.data.outcomes import Result
-from kvnode.transport.address import Address
-from kvnode.transport.base import Transport
-from kvnode.transport.tasks import background_tasks
-from kvnode.transport.tcp import TcpTransport
 
 from . import holds as holding
 from .arguments import (
     Expect,
     Patterns,
-    address_of,
     expected,
     key_of,
     milliseconds,
@@ -39,24 +31,24 @@ from .arguments import (
 from .calls import done_value, unexpected
 from .changes import ChangesStream
 from .children import Child, children
-from .errors import KvError, NotFound, refused, unavailable
+from .errors import KvError, NotFound
 from .follow import FollowStream
 from .history import History
 from .holds import Hold
 from .inspection import Inspection
 from .items import ABSENT, Del, Put, Reading, Sibling, Written, reading_of, written_of
 from .mirror import LiveMirror
-from .options import Options
 from .points import PointState, command_path, load_points, outcomes, read_point
 from .posted import PostedBatch
-from .reconnect import Reconnect
 from .session import LinkChanges, Session
 from .streams import RESUME_WAIT_S, BackupStream, DumpStream, EventStream, TreeStream, WatchStream
 
 if TYPE_CHECKING:
-    from kvnode.security.identity import Identity
-
     from .trust import Trust
+else:
+    from kvnode.moved import names_of
+
+    __getattr__ = names_of("kvnode.client.reconnect")  # `connect` used to live here
 
 V = TypeVar("V")
 
@@ -67,57 +59,6 @@ COMPACT_TIMEOUT_S: Final = 3600.0
 """Rewriting a large store is slow. A dead node is detected sooner, by the connection's ping."""
 MOST_RECALLED: Final = 10_000
 """The maximum number of earlier versions that an undo searches."""
-SOFTWARE: Final = "kvnode-python"
-
-
-@asynccontextmanager
-async def connect(
-    address: str | Sequence[str],
-    *,
-    author: str = "",
-    patient: bool = False,
-    timeout: float = 10.0,  # noqa: ASYNC109  # applies to the first connection only
-    transport: Transport | None = None,
-    random: Callable[[], float] = _random.random,
-    options: Options | None = None,
-    login: tuple[str, str] | None = None,
-    identity: Identity | None = None,
-) -> AsyncIterator[Client]:
-    """Connect to a node, or to the first of several that answers. The client reconnects by itself.
-
-    An address is ``HOST:PORT``, ``[IPv6]:PORT`` or ``unix:PATH``. `author` is recorded with every write. Raises
-    Unavailable if no node answers within `timeout` seconds. With `patient`, it returns at once, and each call waits for
-    a node up to its own time limit.
-
-    Over the network, a secured cluster needs an `identity` (the key from ``kv user join``) or a `login` (a name, and a
-    password or token). A Unix socket needs neither. `transport` and `random` are for tests.
-    """
-    texts = [address] if isinstance(address, str) else list(address)
-    addresses = [address_of(text) for text in texts]
-    if not addresses:
-        raise refused("bad_request", "no address was given")
-    auth = None if login is None else p.Auth("password", msgspec.msgpack.encode(login))
-    hello = p.ClientHello(p.PROTOCOL_MIN, p.PROTOCOL_MAX, SOFTWARE, author, auth)
-    session = Session(options)
-    connecting = Reconnect(session, addresses, transport or TcpTransport(), hello, random, identity)
-    async with background_tasks() as tasks:
-        tasks.start_soon(connecting.run)
-        if identity is not None:
-            tasks.start_soon(Client(session).trust.keep, identity)
-        try:
-            if not patient:
-                await _first_connection(session, addresses, timeout)
-            yield Client(session, author)
-        finally:
-            session.close()
-
-
-async def _first_connection(session: Session, addresses: Sequence[Address], timeout_s: float) -> None:
-    with anyio.move_on_after(timeout_s) as scope:
-        await session.first_connection()
-    if scope.cancelled_caught:
-        names = ", ".join(map(str, addresses))
-        raise unavailable(f"{names}: no answer within {timeout_s:g} s")
 
 
 class _Turn:

@@ -1,23 +1,83 @@
-"""Keeps a client's session connected: dials, greets, and redials the same address or the next one."""
+"""Connects to a node and stays connected: dials, greets, and redials the same address or the next one."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+import random as _random
+from collections.abc import AsyncIterator, Callable, Sequence
+from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING, Final
 
 import anyio
+import msgspec
 
 from kvnode.codec import client_messages as p
 from kvnode.codec.client import WireError, decode_answer, framed
 from kvnode.codec.framing import FrameDecoder, FrameError
 from kvnode.transport.address import Address
 from kvnode.transport.base import Connection, ConnectionClosed, DialFailed, Transport
+from kvnode.transport.tasks import background_tasks
+from kvnode.transport.tcp import TcpTransport
 
-from .errors import KvError, ProtocolError, unavailable
+from .api import Client
+from .arguments import address_of
+from .errors import KvError, ProtocolError, refused, unavailable
+from .options import Options
 from .session import Session
 
 if TYPE_CHECKING:
     from kvnode.security.identity import Identity
+
+SOFTWARE: Final = "kvnode-python"
+
+
+@asynccontextmanager
+async def connect(
+    address: str | Sequence[str],
+    *,
+    author: str = "",
+    patient: bool = False,
+    timeout: float = 10.0,  # noqa: ASYNC109  # applies to the first connection only
+    transport: Transport | None = None,
+    random: Callable[[], float] = _random.random,
+    options: Options | None = None,
+    login: tuple[str, str] | None = None,
+    identity: Identity | None = None,
+) -> AsyncIterator[Client]:
+    """Connect to a node, or to the first of several that answers. The client reconnects by itself.
+
+    An address is ``HOST:PORT``, ``[IPv6]:PORT`` or ``unix:PATH``. `author` is recorded with every write. Raises
+    Unavailable if no node answers within `timeout` seconds. With `patient`, it returns at once, and each call waits for
+    a node up to its own time limit.
+
+    Over the network, a secured cluster needs an `identity` (the key from ``kv user join``) or a `login` (a name, and a
+    password or token). A Unix socket needs neither. `transport` and `random` are for tests.
+    """
+    texts = [address] if isinstance(address, str) else list(address)
+    addresses = [address_of(text) for text in texts]
+    if not addresses:
+        raise refused("bad_request", "no address was given")
+    auth = None if login is None else p.Auth("password", msgspec.msgpack.encode(login))
+    hello = p.ClientHello(p.PROTOCOL_MIN, p.PROTOCOL_MAX, SOFTWARE, author, auth)
+    session = Session(options)
+    connecting = Reconnect(session, addresses, transport or TcpTransport(), hello, random, identity)
+    async with background_tasks() as tasks:
+        tasks.start_soon(connecting.run)
+        if identity is not None:
+            tasks.start_soon(Client(session).trust.keep, identity)
+        try:
+            if not patient:
+                await _first_connection(session, addresses, timeout)
+            yield Client(session, author)
+        finally:
+            session.close()
+
+
+async def _first_connection(session: Session, addresses: Sequence[Address], timeout_s: float) -> None:
+    with anyio.move_on_after(timeout_s) as scope:
+        await session.first_connection()
+    if scope.cancelled_caught:
+        names = ", ".join(map(str, addresses))
+        raise unavailable(f"{names}: no answer within {timeout_s:g} s")
 
 
 class Reconnect:

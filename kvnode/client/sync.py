@@ -24,7 +24,7 @@ from kvnode.core.path import ROOT, Path, Pattern
 from kvnode.core.ticks import Dot
 from kvnode.data.outcomes import Result
 
-from . import api
+from . import api, reconnect
 from .arguments import Patterns
 from .children import Child
 from .errors import Closed
@@ -54,7 +54,7 @@ T = TypeVar("T")
 
 def connect(address: str | Sequence[str], **options: Unpack[ConnectOptions]) -> SyncClient:
     """Return a blocking client, which is also a context manager; see :func:`kvnode.client.connect` for the options."""
-    return SyncClient.on(ThreadBridge.start(partial(api.connect, address, **options)))
+    return SyncClient.on(ThreadBridge.start(partial(reconnect.connect, address, **options)))
 
 
 class SyncClient:
