@@ -276,6 +276,6 @@ class _OldModules:
 
 
 def install() -> None:
-    """Let old names be found, for whoever looks after all others."""
+    """Make the old names importable. Their finder is tried after all others."""
     if not any(isinstance(finder, _OldModules) for finder in sys.meta_path):
         sys.meta_path.append(_OldModules())

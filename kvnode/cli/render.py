@@ -91,12 +91,12 @@ class Output:
 
     @property
     def human(self) -> bool:
-        """Whether the format is human-readable."""
+        """True if the format is human-readable."""
         return self.format == "human"
 
     @property
     def tabular(self) -> bool:
-        """Whether all results must have the same fields, which leaves no place for markers."""
+        """True if all results must have the same fields, which leaves no room for markers."""
         return self.format in ("csv", "template")
 
     def line(self, text: str, *, flush: bool = False) -> None:

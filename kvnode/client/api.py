@@ -87,7 +87,7 @@ class Client:
 
     @property
     def is_connected(self) -> bool:
-        """Whether there is a connection now."""
+        """True while the client is connected to a node."""
         return self._session.node is not None
 
     @property
@@ -133,8 +133,8 @@ class Client:
         `pattern` must match the whole path, and `depth` limits the levels below `path`. With `keys`, every value is
         ``OMITTED``. `after` resumes a listing after that path.
         """
-        behind = None if after is None else key_of(after)
-        return TreeStream(self._session, scope_of(path, pattern, depth), keys=keys, after=behind)
+        after_key = None if after is None else key_of(after)
+        return TreeStream(self._session, scope_of(path, pattern, depth), keys=keys, after=after_key)
 
     async def children(self, path: Path | str = ROOT, *, limit: int = 1_000) -> list[Child]:
         """List up to `limit` direct children of `path`, in path order, without reading their subtrees."""
@@ -278,8 +278,8 @@ class Client:
         return await self._write(ops, ack, timeout, author, again=idempotent)
 
     def post_batch(self, writes: Iterable[Put], ended: Callable[[], None]) -> PostedBatch:
-        """Like an idempotent :meth:`batch` at the level ``lazy``, without waiting. The node applies it at once, but may
-        take a second to say so. `ended` is called then.
+        """Send an idempotent :meth:`batch` at the level ``lazy``, without waiting. The node applies it at once, but may
+        take a second to answer. `ended` is called when it has answered, or the write has failed.
         """
         ops, timeout_ms = tuple([op_of(write) for write in writes]), int(WRITE_TIMEOUT_S * 1000)
         request = p.Batch(self._session.next_id(), ops, "memory", timeout_ms, lazy=True, quiet=True)

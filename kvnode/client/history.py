@@ -63,7 +63,7 @@ class History(msgspec.Struct, frozen=True):
     keeps: tuple[int, int | None] | None
     """How many versions are kept, and their maximum age in milliseconds, if any. None without history."""
     more: bool
-    """Whether `limit` cut off older versions."""
+    """True if `limit` cut off older versions."""
 
     def former(self, to: Dot | None = None) -> Sibling:
         """The version `to`, or else the previous one. Raises Refused (``no_history``, ``ambiguous``)."""

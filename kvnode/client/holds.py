@@ -48,7 +48,7 @@ async def hold(client: Entries, path: Path, value: Any, seconds: float, wait_s: 
     if not 0 < seconds <= MAX_HOLD_S:
         raise refused("bad_request", f"a hold lasts from 1 s to {MAX_HOLD_S // 86_400} days")
     points = await load_points(client, [path])
-    src = _src(points, path)
+    src = _holdable_command_path(points, path)
     written = await client.set(src, value, author=Mark(Intent.HOLD, hold_s=math.ceil(seconds)).on(author))
     return (await outcomes(client, points, {path: written.dot}, wait_s))[path]
 
@@ -62,7 +62,7 @@ async def release(client: Entries, path: Path, wait_s: float, author: str) -> Re
     source = points.sources.get(path)
     if modes and (source is None or source.accepts is None):
         return Result(Outcome.DONE)
-    src = _src(points, path)
+    src = _holdable_command_path(points, path)
     present_value = await visible(client, path) or await visible(client, src)
     if present_value is None:  # it has never been commanded
         return Result(Outcome.DONE)
@@ -88,8 +88,8 @@ async def holds(client: Entries, top: Path) -> list[Hold]:
         Hold(point_of.get(one.src, one.src), "safety", one.value, one.holder)
         for one in await _safety_holds(client, HOLDS)
     ]
-    for place, record in records.items():
-        src, decision = _subject(place), Decision.from_record(record)
+    for where, record in records.items():
+        src, decision = _subject(where), Decision.from_record(record)
         if decision is not None and decision.hold is not None:
             found.append(Hold(point_of.get(src, src), "hand", decision.goal, decision.by or "", decision.until))
     for mode, _ in _manual_modes(records):
@@ -99,7 +99,7 @@ async def holds(client: Entries, top: Path) -> list[Hold]:
     return sorted((one for one in found if one.path.is_below(top)), key=lambda one: one.path.key)
 
 
-def _src(points: Points, path: Path) -> Path:
+def _holdable_command_path(points: Points, path: Path) -> Path:
     """Return the command path of a point that can be held. Raises Refused."""
     source = points.sources.get(path)
     if source is None:
@@ -113,13 +113,14 @@ def _src(points: Points, path: Path) -> Path:
 
 
 def _subject(record: Path) -> Path:
+    """Return the path that a record below ``@.commands.KIND.NAME`` is about."""
     return Path(record[len(COMMANDS) + 2 :])
 
 
 def _manual_modes(records: dict[Path, Any]) -> list[tuple[Path, Path]]:
     """Return the path of each manual mode, with the output that it concerns."""
-    modes = {place: record.get(MANUAL) for place, record in records.items() if isinstance(record, dict)}
-    return [(_subject(place), output) for place, output in modes.items() if isinstance(output, Path)]
+    modes = {where: record.get(MANUAL) for where, record in records.items() if isinstance(record, dict)}
+    return [(_subject(where), output) for where, output in modes.items() if isinstance(output, Path)]
 
 
 async def _safety_holds(client: Entries, top: Path) -> list[SafetyHold]:

@@ -99,7 +99,7 @@ class _Version(_Dated, frozen=True):
 
     @property
     def deleted(self) -> bool:
-        """Whether there is no value."""
+        """True if there is no value."""
         return self.value is ABSENT
 
 
@@ -111,17 +111,17 @@ class Reading(_Version, frozen=True):
     """An entry: the version that wins under the path's policy, and any concurrent ones."""
 
     conflict: bool = False
-    """Whether there are concurrent versions."""
+    """True if there are concurrent versions."""
     others: tuple[Sibling, ...] = ()
     """The versions other than the winner, values before deletes."""
     own: Sibling | None = None
     """The winning version alone, if the policy merges the values of all versions."""
     cut: bool = False
-    """Whether the values of `others` were left out because the entry is too large."""
+    """True if the values of `others` were left out because the entry is too large."""
     stale: bool = False
-    """Whether it may be out of date: it is `expired`, or the node is still recovering data from its peers."""
+    """True if the value may be out of date: it is `expired`, or the node is still recovering data from its peers."""
     expired: bool = False
-    """Whether its lease has run out, by the clock of the node that was asked, and its holder has not deleted it."""
+    """True if its lease has run out, by the clock of the node that was asked, and its holder has not deleted it."""
 
     @property
     def dots(self) -> frozenset[Dot]:

@@ -38,7 +38,7 @@ class PointState:
     command: Reading | None = None
     result: Result | None = None
     decision: Decision | None = None
-    """Who decides, according to the device's agent."""
+    """The hold or command in force, according to the device's agent."""
     safety: Reading | None = None
     """The entry of the safety hold that the agent enforces."""
 

@@ -34,6 +34,6 @@ class PostedBatch:
         return written_of(answer)
 
     def set_result(self, result: None, /) -> None:
-        """For the session: mark it as done."""
+        """Mark the batch as done. Only the session calls this."""
         self._is_done = True
         self._ended()

@@ -1,10 +1,10 @@
 """Tracks the changes delivered to a watcher, so that it can resume on the same node or another. Pure.
 
-The mirror holds the live dots it has delivered for each path. It also keeps the *context*: a set of dots whose effect
+A watch remembers the live dots it has delivered for each path. It also keeps the *context*: a set of dots whose effect
 every path is known to reflect (a marker's context, and the dots delivered since). On a new connection the node first
 waits until it knows the whole context, so no reading can go back; then it sends every entry with a dot outside the
 context. An entry whose delete was forgotten meanwhile leaves no such trace, so the node adds a fingerprint of all
-readings, and on a mismatch the mirror asks for everything and passes on the differences.
+readings, and on a mismatch the watch asks for everything and passes on the differences.
 
 Every row is compared with the delivered state, so a resent row never produces a duplicate.
 """
@@ -36,7 +36,7 @@ class Told(NamedTuple):
 
 
 _PLAIN = Told(0, None)
-_MARKS = CONFLICT | EXPIRED
+_READING_FLAGS = CONFLICT | EXPIRED
 
 
 def key_of_row(row: Row) -> bytes:
@@ -55,7 +55,7 @@ class WatchState:
         self._names: dict[str, str] = {}
         self._mirrored = False
         self._pass: int | None = None
-        self._todo: list[bytes] = []
+        self._unvisited: list[bytes] = []
         self._at = 0
         self._announce = True
 
@@ -96,7 +96,7 @@ class WatchState:
         self._pass = message.kind
         if message.kind == DELTA:
             return []
-        self._todo = sorted(self._dots)
+        self._unvisited = sorted(self._dots)
         if message.kind == RESET:
             self._context = Known()
             self._delivered.clear()
@@ -112,9 +112,9 @@ class WatchState:
         for row in rows:
             siblings = row.siblings
             key = key_of_row(row)
-            if self._todo:
+            if self._unvisited:
                 self._skip_to(key, items)
-            if len(siblings) == 1 and row.live and not row.flags & _MARKS and row.value is None:
+            if len(siblings) == 1 and row.live and not row.flags & _READING_FLAGS and row.value is None:
                 is_news = self._is_plain_news(key, siblings[0])
             else:
                 is_news = self._is_news(key, row, self._take(row))
@@ -127,7 +127,7 @@ class WatchState:
     def marker(self, message: Marker) -> tuple[list[Item], bool]:
         """Process the end of a pass or a refreshed context. The result also indicates whether a Resync is needed."""
         items: list[Item] = []
-        if self._todo:
+        if self._unvisited:
             self._skip_to(None, items)
         context = known_of(message.context)
         if message.whole:
@@ -152,19 +152,19 @@ class WatchState:
 
     def _end_pass(self) -> None:
         self._pass = None
-        self._todo = []
+        self._unvisited = []
         self._at = 0
 
     def _skip_to(self, key: bytes | None, items: list[Item]) -> None:
         """Advance the pass to `key` (None for the end), treating the entries it skipped as deleted."""
-        todo = self._todo
-        while self._at < len(todo) and (key is None or todo[self._at] < key):
-            left_out = todo[self._at]
+        unvisited = self._unvisited
+        while self._at < len(unvisited) and (key is None or unvisited[self._at] < key):
+            left_out = unvisited[self._at]
             self._at += 1
             if self._dots.pop(left_out, None) is not None:
                 self._extras.pop(left_out, None)
                 items.append(gone(Path.from_key(left_out)))
-        if self._at < len(todo) and todo[self._at] == key:
+        if self._at < len(unvisited) and unvisited[self._at] == key:
             self._at += 1
 
     def _take(self, row: Row) -> Dots:
@@ -193,16 +193,16 @@ class WatchState:
         if not dots:
             self._extras.pop(key, None)
             return self._dots.pop(key, None) is not None
-        told = _PLAIN
-        if row.flags & _MARKS or row.value is not None:
-            told = Told(row.flags & _MARKS, row.value)
-        if self._dots.get(key) == dots and self._extras.get(key, _PLAIN) == told:
+        extras = _PLAIN
+        if row.flags & _READING_FLAGS or row.value is not None:
+            extras = Told(row.flags & _READING_FLAGS, row.value)
+        if self._dots.get(key) == dots and self._extras.get(key, _PLAIN) == extras:
             return False
         self._dots[key] = dots
-        if told == _PLAIN:
+        if extras == _PLAIN:
             self._extras.pop(key, None)
         else:
-            self._extras[key] = told
+            self._extras[key] = extras
         return True
 
     def _fold(self) -> None:

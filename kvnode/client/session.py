@@ -104,12 +104,12 @@ class Session:
         for err in self._failures.values():
             if isinstance(err, ProtocolError):
                 return err
-        whys = "; ".join(str(err) for err in self._failures.values())
-        found = unavailable(f"no node could be reached: {whys or 'not connected yet'}", outcome)
+        reasons = "; ".join(str(err) for err in self._failures.values())
+        found = unavailable(f"no node could be reached: {reasons or 'not connected yet'}", outcome)
         found.fields["codes"] = sorted({err.code for err in self._failures.values()})
         return found
 
-    def _signal_link(self) -> None:
+    def _signal_link_change(self) -> None:
         self.link_changed.set()
         self.link_changed = anyio.Event()
 
@@ -117,7 +117,7 @@ class Session:
         """Close the session, failing all calls and streams."""
         self._closed = Closed("closed", "the client is closed")
         self.closing.set()
-        self._signal_link()
+        self._signal_link_change()
         self._calls.fail(self._closed)
         for stream in list(self._streams.values()):
             stream.fail(self._closed)
@@ -158,7 +158,7 @@ class Session:
             self._post(call)
         for id, stream in list(self._streams.items()):
             self._ask(id, stream)
-        self._signal_link()
+        self._signal_link_change()
 
     def failed(self, address: Address, err: KvError) -> None:
         """Record why connecting to an address failed."""
@@ -180,7 +180,7 @@ class Session:
         self._calls.broken(str(address), why)
         for stream in list(self._streams.values()):
             stream.broken()
-        self._signal_link()
+        self._signal_link_change()
 
     def take(self, payloads: Iterable[bytes]) -> None:
         """Note activity on the connection and dispatch the replies received. Raises WireError, KvError."""

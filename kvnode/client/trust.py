@@ -48,7 +48,7 @@ class Trust:
 
     @property
     def is_refused(self) -> bool:
-        """Whether the client is disconnected because a node wants a login, or rejects the one it was given."""
+        """True if the client is disconnected because a node wants a login, or rejects the one it was given."""
         return self._session.node is None and "login_required" in self._session.failure().fields.get("codes", ())
 
     async def keep(self, identity: Identity) -> None:

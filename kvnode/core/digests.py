@@ -36,7 +36,7 @@ class Digests:
         self._send: Final = send
         self._on_resolved: Final = on_resolved
 
-    # -- telling ---------------------------------------------------------------------------------------------
+    # -- sending ---------------------------------------------------------------------------------------------
 
     def greeted(self, link: PeerState, now: Now, *, equal: bool) -> None:
         """Start the digest exchange after the hellos, unless both sides know the same ticks.

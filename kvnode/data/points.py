@@ -1,6 +1,6 @@
 """Points: the one way to read what a value is, whether to trust it, and where its commands go. Pure.
 
-:class:`Points` is an index that is fed entries, by whatever means a program follows the tree::
+:class:`Points` is an index. A program follows the tree in any way it likes, and passes the entries to it::
 
     points = Points()
     for change in changes:                       # at and below the paths in SUBTREES
@@ -67,7 +67,7 @@ class Point:
 
     @property
     def options(self) -> tuple[str, ...]:
-        """The texts of a choice."""
+        """The allowed texts, if the value is a choice."""
         return self.about.options or (self.source.options if self.source else ())
 
     @property
@@ -80,7 +80,7 @@ class Point:
         return value is False and self.kind is not None and self.kind.type == "event"
 
     def repeats_a_write(self, author: str) -> bool:
-        """Return True if an event by `author` is the twin of a write. Some agents send both for each press."""
+        """Return True if an event by `author` duplicates a write. Some agents send both for each press."""
         return self.is_event and self.source is not None and author == self.source.agent
 
 
@@ -107,36 +107,37 @@ class Points:
         self._withdrawn: Final[dict[Path, Withdrawn]] = {}
         self._errors: Final[dict[str, dict[Path, ErrorRecord]]] = {}
         self._completed: Final[dict[str, AgentStatus]] = {}
+        """A cache of the statuses whose ``down`` was derived from error records; see :meth:`status`."""
         self._types: Final[dict[Path, tuple[Pattern, Limits]]] = {}
         self._last: Final[dict[Path, Last]] = {}
 
     def take(self, path: Path, value: Any) -> Path | None:
-        """Note an entry; anything but a map counts as deleted. Returns the point that it describes, if just one."""
+        """Index an entry; anything but a map counts as deleted. If it describes a single point, return that path."""
         top, rest = path[:2], Path(path[2:])
         if top == SOURCES:
-            _keep(self.sources, rest, Source.from_value(value))
-            _keep(self._withdrawn, rest, Withdrawn.from_value(value))
+            _set_or_drop(self.sources, rest, Source.from_value(value))
+            _set_or_drop(self._withdrawn, rest, Withdrawn.from_value(value))
             return rest
         if top == ABOUT:
-            _keep(self.abouts, rest, About.from_value(value) if isinstance(value, Mapping) else None)
+            _set_or_drop(self.abouts, rest, About.from_value(value) if isinstance(value, Mapping) else None)
             return rest
         if path.is_below(STATUS):
-            agent = _name(rest[1:])
-            _keep(self.statuses, agent, AgentStatus.from_value(value))
+            agent = _agent_name(rest[1:])
+            _set_or_drop(self.statuses, agent, AgentStatus.from_value(value))
             self._completed.pop(agent, None)
         elif top == ERRORS:
-            agent, record = _name(rest[:2]), ErrorRecord.from_value(value)
-            _keep(self._errors.setdefault(agent, {}), path, record if record and record.is_open else None)
+            agent, record = _agent_name(rest[:2]), ErrorRecord.from_value(value)
+            _set_or_drop(self._errors.setdefault(agent, {}), path, record if record and record.is_open else None)
             self._completed.pop(agent, None)
         elif top == TYPES:
-            _keep(self._types, path, _type(value))
+            _set_or_drop(self._types, path, _pattern_and_limits(value))
         elif top == COMMANDS:
-            _keep(self._last, path, Last.from_record(value))
+            _set_or_drop(self._last, path, Last.from_record(value))
         return None
 
     def is_renewal(self, path: Path, value: Any, now: datetime) -> bool:
-        """Return True if an entry, not yet taken, is the heartbeat of a running agent and changes no verdict."""
-        old = self.statuses.get(_name(path[len(STATUS) :])) if path.is_below(STATUS) else None
+        """Return True if an entry is only the heartbeat of a running agent. Call it before :meth:`take`."""
+        old = self.statuses.get(_agent_name(path[len(STATUS) :])) if path.is_below(STATUS) else None
         if old is None or not isinstance(value, dict) or {**old.entry, "seen": None} != {**value, "seen": None}:
             return False
         return state_of(old.entry, now) == state_of(value, now) == "running"
@@ -166,7 +167,7 @@ class Points:
         return next_change(source, written, None if source is None else self.statuses.get(source.agent), now)
 
     def result(self, path: Path, command: Command, now: datetime) -> Result | None:
-        """Return what has become of a command for the point at `path`, or None if it takes no commands."""
+        """Return the result of a command for the point at `path`, or None if it takes no commands."""
         source = self.sources.get(path)
         if source is None or (record := record_of(source)) is None:
             return None
@@ -195,7 +196,7 @@ class Points:
     def needs(self, path: Path) -> Iterator[tuple[Path, bool]]:
         """Yield the entries that the quality of `path` depends on, each with True if its subtree counts too.
 
-        For programs that follow single points. More may be needed once those have been taken.
+        This is for programs that follow single points. Indexing these entries may reveal further ones.
         """
         yield SOURCES / path, False
         if (source := self.sources.get(path)) is not None:
@@ -205,11 +206,11 @@ class Points:
                 yield ERRORS / agent, True
 
 
-def _name(elements: Iterable[object]) -> str:
+def _agent_name(elements: Iterable[object]) -> str:
     return "/".join(map(str, elements))
 
 
-def _type(value: Any) -> tuple[Pattern, Limits] | None:
+def _pattern_and_limits(value: Any) -> tuple[Pattern, Limits] | None:
     if not isinstance(value, dict) or not isinstance(value.get("pattern"), str):
         return None
     try:
@@ -218,7 +219,7 @@ def _type(value: Any) -> tuple[Pattern, Limits] | None:
         return None
 
 
-def _keep(known: dict[K, V], key: K, value: V | None) -> None:
+def _set_or_drop(known: dict[K, V], key: K, value: V | None) -> None:
     if value is None:
         known.pop(key, None)
     else:

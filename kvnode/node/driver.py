@@ -100,7 +100,7 @@ class Driver:
         self._expected: Now | None = None
         self._outputs: dict[Callback, None] = {}
         self.peer_news: Final[Listeners[None]] = Listeners()
-        """Told when a link is lost or a peer reports its state, which may change who is reachable."""
+        """Notified when a link is lost or a peer reports its state, which may change who is reachable."""
         self._inbox: deque[tuple[Callable[..., None], tuple[Any, ...]]] = deque()
         self._turns: Callback | None = None
         """Schedules turns; None until :meth:`run` is called."""

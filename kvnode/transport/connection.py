@@ -101,7 +101,7 @@ class Connection(ABC):
 
     @property
     def leads(self) -> bool:
-        """Whether this dialled connection takes the dialler's role. On a serial line both ends dial, and one leads."""
+        """True if this dialled connection takes the dialler's role. On a serial line both ends dial, and one leads."""
         return True
 
     # -- implemented by subclasses -----------------------------------------------------------------------------

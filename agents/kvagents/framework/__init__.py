@@ -3,7 +3,7 @@
 An agent connects something outside, a field bus or a service, to the tree. It is a subclass of :class:`AgentKind` with
 two methods: ``plan`` turns the entries of its configuration into specifications, one per binding, and is pure; ``run``
 does the work of one binding and may fail. The framework does the rest: it follows the configuration, declares the
-points, keeps each binding running, and reports. docs/how-to/write-an-agent.md shows it.
+points, keeps each binding running, and reports its status and errors. docs/how-to/write-an-agent.md has an example.
 
 Plug-ins import these names from here:
 
@@ -20,7 +20,7 @@ its work        ``Link``, ``Feed``, ``Failed``, ``Lost``
 Outputs use ``drive`` from ``driving.drive``. Commands and demos use ``cli.console`` and ``cli.demo``, and tests
 ``testing.contract``.
 
-The folders follow the way of the data:
+The folders follow the flow of data:
 
 =============== ================================================================
 folder          contents
@@ -35,7 +35,7 @@ tree            the traffic with the node: following, writing, reporting
 past            queries of time series
 toolbox         optional parts: alarms, outgoing HTTP, TLS, a durable queue
 cli             ``kv agent``, and the parts of agents' commands, demos and pages
-testing         the contract that every agent is held to
+testing         the contract that every agent must meet
 =============== ================================================================
 """
 

@@ -44,7 +44,7 @@ WRITE_TIMEOUT_S: Final = 5.0
 
 
 class Life:
-    """Detects agent shutdown: it is cancelled with the whole agent, but not when one binding fails."""
+    """Detects the agent's shutdown. Its task is cancelled with the whole agent, but not when one binding fails."""
 
     def __init__(self) -> None:
         self.is_over = False
@@ -94,7 +94,7 @@ class Link:
         self.kv: Final = services.kv
         self.path: Final = path
         self.agent: Final = services.reporter.agent
-        """The place of this instance below ``@.status.agent``."""
+        """The path of this instance below ``@.status.agent``."""
         self.wall: Final = services.wall
         self.random: Final = services.random
         self.policy: Final = services.policy
@@ -103,7 +103,7 @@ class Link:
         self.machine: Final = services.machine
         self.outputs: Final = services.outputs
         self.reporter: Final = services.reporter
-        """With `outputs`, this is for the framework's own ``Feed`` and ``drive``."""
+        """`outputs` and `reporter` are meant for the framework's ``Feed`` and ``drive``, not for agents."""
         self._services: Final = services
         self._run: Final = run
         self._drives: Final = drives
@@ -118,7 +118,7 @@ class Link:
 
     @property
     def is_needed(self) -> bool:
-        """True if the binding is still configured like this, and this instance still drives."""
+        """True if the binding's entry is unchanged, and this instance still holds the claim."""
         return self._run.is_wanted() and self._drives()
 
     async def is_at_its_end(self) -> bool:
@@ -127,7 +127,7 @@ class Link:
         Call it on cancellation to learn whether the binding will run again.
         """
         with anyio.CancelScope(shield=True):
-            for _ in range(3):  # all tasks are cancelled at once, but hear of it one after the other
+            for _ in range(3):  # all tasks are cancelled at once, but wake up one after the other
                 await anyio.lowlevel.checkpoint()
         return self._services.life.is_over and self.is_needed
 
@@ -219,16 +219,16 @@ class Link:
         return self._services.grants.on_change(tell)
 
     def answering(self, call: str, answer: Answer, *, public: bool = False) -> AbstractContextManager[None]:
-        """Answer questions to this agent, see :mod:`kvnode.data.questions`, as long as the block lasts."""
+        """Answer questions to this agent (see :mod:`kvnode.data.questions`) until the ``with`` block ends."""
         return self._services.questions.answering(call, answer, public=public)
 
     def explaining(self, explain: Explain) -> AbstractContextManager[None]:
-        """Give ``kv why`` the reasons for this binding's commands, as long as the block lasts."""
+        """Give ``kv why`` the reasons for this binding's commands, until the ``with`` block ends."""
         self.facts(explains=True)
         return self._services.questions.explaining(explain)
 
     async def listening(self) -> None:
-        """Within :meth:`answering`: wait until questions really arrive."""
+        """Wait until the agent can receive questions. Call it inside :meth:`answering`."""
         await self._services.questions.listening.wait()
 
     def turns(self, path: Path) -> FollowedTurns:
@@ -239,7 +239,7 @@ class Link:
         return FollowedTurns(self._services.follower, path, config=self.path)
 
     def inputs(self, paths: Mapping[str, Path]) -> Inputs:
-        """Values of the tree by name, with their ages and whether they are fresh, as of one moment."""
+        """Follow these paths by name. The result gives snapshots of their values, with age and freshness."""
         from kvagents.framework.readings.inputs import Inputs
 
         return Inputs(self._services.follower, paths, config=self.path, wall=self.wall)
@@ -256,19 +256,20 @@ class Link:
         unit: str | None = None,
         set: Path | None = None,
     ) -> None:
-        """Declare a point that only the running binding knows of, with its maximum age, meaning and command path.
+        """Declare a point that the binding discovers at run time, with its maximum age, meaning and command path.
 
-        Points that the plan knows come from :meth:`~kvagents.framework.kind.AgentKind.flows` instead.
+        Points that are known from the plan are declared by :meth:`~kvagents.framework.kind.AgentKind.flows` instead.
         """
         self.reporter.feeds(dest, config, stale_after_s, kind=kind, unit=unit, set=set)
 
     def tell(
         self, path: Path, value: Any, *, config: Path | None = None, good_s: float = math.inf, lazy: bool = False
     ) -> None:
-        """Queue a value to be written as soon as a node is reachable; ABSENT deletes. Only the newest value
-        for a path is written. A refusal by the node is reported as an error of `config`, which stays open until the
-        node accepts a value for that path. One that has waited for `good_s` seconds is dropped. Pass `lazy` for a
-        reading, which need not be on disk at once.
+        """Queue a value to be written as soon as a node is reachable; ABSENT deletes.
+
+        Only the newest value for a path is written, and a value that has waited for `good_s` seconds is dropped. Pass
+        `lazy` for a reading, which need not be on disk at once. A refusal by the node is reported as an error of
+        `config`, which stays open until the node accepts a value for that path.
         """
         entry = config or self.path
 
@@ -298,8 +299,8 @@ class Link:
         """Write these values atomically; ABSENT deletes. With `ttl`, in seconds, they are leases. The dots in
         the result let a follower recognise its own writes. Returns None if no node is reachable.
 
-        Setpoints of a device that has one writer answer its newest turn (see :meth:`turns`). Raises :class:`Failed`
-        when the node refuses.
+        For a device that accepts only one writer, pass its newest turn as `answers` (see :meth:`turns`). Raises
+        :class:`Failed` if the node refuses the write.
         """
         if answers is not None:
             author = answers.answered(author or self._services.author, self._services.session)
@@ -308,7 +309,7 @@ class Link:
         try:
             return await self.kv.batch(ops, timeout=WRITE_TIMEOUT_S, idempotent=True, author=author)
         except AckTimeout:
-            return []  # the writes stand
+            return []  # the writes were applied
         except AWAY:
             return None
         except KvError as error:
@@ -380,7 +381,7 @@ class Link:
             if lazy:
                 unsynced.note(path, value, written)
         except AckTimeout:
-            pass  # the write stands
+            pass  # the write was applied
         except AWAY as error:
             if not self._node_is_away:
                 log.warning("values are not written: %s", error)
@@ -396,11 +397,11 @@ class Link:
     # -- outputs -----------------------------------------------------------------------------------------------
 
     async def control(self, output: Output) -> Control:
-        """The controller of this output, as used by :func:`~kvagents.framework.driving.drive.drive`."""
+        """Return the controller of this output, as used by :func:`~kvagents.framework.driving.drive.drive`."""
         return await self._services.outputs.control(output)
 
     def turns_of_device(self, path: Path) -> DeviceTurns:
-        """The turns that this agent gives at `path`, as the agent that reaches the device."""
+        """Return the turns that this agent publishes at `path` for the writers of its device."""
         return self._services.outputs.turns(path)
 
     def carried_out(self, src: Path, written: datetime, dot: str = "") -> None:

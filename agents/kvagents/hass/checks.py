@@ -30,8 +30,8 @@ async def problems_of(client: Client, view: View, agent: str, now: datetime) -> 
     found = []
     state = state_of(await value_at(client, STATUS / ("hass", agent)), now)
     if state != "running":
-        told = "has never run" if state == "unknown" else f"is {state}"
-        found.append(Problem(f"hass/{agent}", f"the agent {told}: kv agent run hass {agent}"))
+        condition = "has never run" if state == "unknown" else f"is {state}"
+        found.append(Problem(f"hass/{agent}", f"the agent {condition}: kv agent run hass {agent}"))
     if not any(state_of(value, now) == "running" for value in (await values_below(client, BROKERS)).values()):
         found.append(Problem("broker", "no broker is running: kv mqtt serve"))
     elif not any(map(_is_home_assistant, (await values_below(client, CLIENTS)).values())):

@@ -256,7 +256,7 @@ def _named(group: Group) -> str:
 
 
 def _guesses(groups: list[Group]) -> dict[str, list[str]]:
-    """Return the lines that tell the user what was guessed, by address."""
+    """Return the lines that list the guesses for the user, by address."""
     from kvagents.knx.datapoints import address_text
 
     return {address_text(group.address): [f"{_named(group)}: {one}" for one in group.guesses] for group in groups}

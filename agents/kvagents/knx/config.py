@@ -98,7 +98,7 @@ class KnxPoint:
     read_s: float | None = DEFAULT_READ_S
     cooldown_s: float = 0.0
     confirm: bool = True
-    """Whether a command waits for the actuator to report it at `state_address`."""
+    """If True, a command waits for the actuator to report it at `state_address`."""
     siblings: tuple[Path, ...] = ()
     """The entries of the other parts of its device."""
 

@@ -117,7 +117,7 @@ class _Served:
 
     @property
     def _is_button(self) -> bool:
-        """Whether a repeated value means another press. The answer to a periodic read must not look like one."""
+        """True if a repeated value means another press. The answer to a periodic read must not look like one."""
         given = self._point.input
         return given is not None and given.filter.heartbeat_s == 0 and given.stale_after_s is None
 

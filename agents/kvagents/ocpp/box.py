@@ -78,7 +78,7 @@ class Box(ChargePoint):  # type: ignore[misc]  # the library ships no types
         self._unit = "A"
         self._calls = 0
         self._stepped = SYSTEM.stepped()
-        """The sum of the clock's steps when the box was last told the time."""
+        """The sum of the clock's steps when the time was last sent to the box."""
         self._told_time = anyio.Event()
         self.needs_profile = anyio.Event()
         """Set when the box's clock was stepped, and its profile has the wrong dates."""

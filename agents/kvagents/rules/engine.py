@@ -40,7 +40,8 @@ class Engine:
         self._rules: dict[Path, Running] = {}
         self._dependents: dict[Path | Aggregate, dict[Path, None]] = {}
         """The rules that a change of each input may start, continue or end."""
-        self._known: dict[Path, Any] = {}
+        self._last_values: dict[Path, Any] = {}
+        """The value of each path that the next one is compared with. It is kept while the path has a fault."""
         self._outputs: Final = Outputs(self._rules, self.facts)
         self._steps: Final = Steps(self.facts, self._outputs)
         self._evaluator: Final = Evaluator(self.facts, self._outputs, self._steps)
@@ -51,7 +52,7 @@ class Engine:
         self._evaluated: set[Path] = set()
         """The rules evaluated since the last call of :meth:`changed`."""
         self._contested: dict[Path, None] = {}
-        """The command paths at which a wish may have to be written again."""
+        """The command paths at which a rule's command may have to be written again."""
 
     # -- rules -------------------------------------------------------------------------------------------------
 
@@ -59,14 +60,14 @@ class Engine:
         """Add a rule, after its inputs have been passed to :meth:`hear`. `state` is None for a new rule."""
         running = Running(rule, State(done=now) if state is None else state, is_new=state is None)
         running.adopt_schedule(now)
-        for what in _waking(self._rules[rule.path].rule) if rule.path in self._rules else ():
-            self._dependents[what].pop(rule.path, None)
+        for source in _followed_inputs(self._rules[rule.path].rule) if rule.path in self._rules else ():
+            self._dependents[source].pop(rule.path, None)
         self._rules[rule.path] = running
-        for what in _waking(rule):
-            self._dependents.setdefault(what, {})[rule.path] = None
-        for what in rule.inputs.values():
-            if isinstance(what, Aggregate):
-                self.facts.track(what)
+        for source in _followed_inputs(rule):
+            self._dependents.setdefault(source, {})[rule.path] = None
+        for source in rule.inputs.values():
+            if isinstance(source, Aggregate):
+                self.facts.track(source)
         self._dirty[rule.path] = None
         self._outputs.begin(running, self.facts)
         if state is not None:
@@ -83,8 +84,8 @@ class Engine:
         self._steps.undo(running, now)
         acts = self._steps.take()
         del self._rules[path]
-        for what in _waking(running.rule):
-            self._dependents[what].pop(path, None)
+        for source in _followed_inputs(running.rule):
+            self._dependents[source].pop(path, None)
         self._dirty.pop(path, None)
         self._set_timer(path, None)
         return acts
@@ -126,7 +127,7 @@ class Engine:
 
     @property
     def is_contested(self) -> bool:
-        """True if the next step may have to write a wish again."""
+        """True if the next step may have to write a rule's command again."""
         return bool(self._contested)
 
     def is_dirty(self, path: Path) -> bool:
@@ -171,24 +172,24 @@ class Engine:
         before = self.facts[path]
         self.facts.take(path, fact)
         if not fact.trouble:
-            if not is_quiet and (is_event or self._known.get(path, fact.value) != fact.value):
+            if not is_quiet and (is_event or self._last_values.get(path, fact.value) != fact.value):
                 age_s = 0.0 if fact.time is None else (now - fact.time).total_seconds()
-                self._trigger(path, Trigger(fact.value, self._known.get(path), age_s), now, fact.author)
-            self._known[path] = fact.value
+                self._trigger(path, Trigger(fact.value, self._last_values.get(path), age_s), now, fact.author)
+            self._last_values[path] = fact.value
         elif fact.value is not None:
-            self._known.setdefault(path, fact.value)
+            self._last_values.setdefault(path, fact.value)
         self._outputs.heard(path, fact, before, self.facts, now)
         if before.dot != fact.dot and path in self._outputs.listeners:
             self._contested[path] = None
         if (before.value, before.trouble) != (fact.value, fact.trouble):
             chain = self._outputs.chain_to(path, now, fact.value)
-            places: list[Path | Aggregate] = [path, *self.facts.aggregates(path)]
-            for user in (user for place in places for user in self._dependents.get(place, ())):
-                running = self._rules[user]
+            sources: list[Path | Aggregate] = [path, *self.facts.aggregates(path)]
+            for dependent in (rule for source in sources for rule in self._dependents.get(source, ())):
+                running = self._rules[dependent]
                 is_following = running.rule.is_state or running.rule.computes
                 if is_following or running.steps:
                     running.mark_dirty(chain if is_following else ())
-                    self._dirty[user] = None
+                    self._dirty[dependent] = None
 
     def hear_event(self, path: Path, value: Any, now: datetime, author: str = "") -> None:
         """Trigger the rules that wait for events at `path`."""
@@ -205,12 +206,12 @@ class Engine:
     def _trigger(self, path: Path, trigger: Trigger, now: datetime, author: str) -> None:
         chain = self._outputs.chain_to(path, now, trigger.value)
         trigger = trigger._replace(is_foreign=not chain and author.startswith(AUTHOR))
-        for user in self._dependents.get(path, ()):
-            running = self._rules[user]
+        for dependent in self._dependents.get(path, ()):
+            running = self._rules[dependent]
             if running.rule.when == path and _has_fields(trigger.value, running.rule.match):
                 running.triggers.append(trigger)
                 running.mark_dirty(chain)
-                self._dirty[user] = None
+                self._dirty[dependent] = None
 
     # -- evaluation --------------------------------------------------------------------------------------------
 
@@ -264,7 +265,7 @@ class Engine:
         return found
 
 
-def _waking(rule: Rule) -> tuple[Path | Aggregate, ...]:
+def _followed_inputs(rule: Rule) -> tuple[Path | Aggregate, ...]:
     """Return the inputs that a rule must follow. One with ``when`` or ``at`` reads the others only as it runs."""
     if rule.is_state or rule.computes:
         return tuple(rule.inputs.values())

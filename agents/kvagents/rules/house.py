@@ -163,7 +163,7 @@ class House:
         return known
 
     def _now(self, link: Link) -> datetime:
-        """Return the time, after telling the engine of any step of the clock."""
+        """Return the time, after passing any step of the clock on to the engine."""
         step_s, now = SYSTEM.stepped() - self._stepped, link.wall()
         if step_s:
             self._stepped += step_s

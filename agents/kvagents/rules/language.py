@@ -114,13 +114,13 @@ class Rule:
     keeps_when_stale: bool = False
     alone: bool = False
     waits_for_change: bool = False
-    """Whether a new rule ignores a condition that holds already."""
+    """If True, a new rule ignores a condition that already holds."""
     restarts: bool = True
-    """Whether a trigger restarts steps that are in progress, or is ignored."""
+    """If True, a trigger restarts steps that are in progress; otherwise it is ignored."""
     paused_until: datetime | None = None
     place: Place = NOWHERE
     is_safety: bool = False
-    """Whether ``do`` places safety holds."""
+    """If True, ``do`` places safety holds."""
     match: Mapping[str, Any] = field(default_factory=dict)
     """The fields that an event must have to trigger the rule."""
     computes: bool = False

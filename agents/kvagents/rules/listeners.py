@@ -1,4 +1,4 @@
-"""What the agents of devices report about the commands that they were given: the records below ``@.commands``. Pure."""
+"""The records below ``@.commands``, in which devices' agents report on the commands they received. Pure."""
 
 from __future__ import annotations
 

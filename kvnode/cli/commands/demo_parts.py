@@ -80,7 +80,7 @@ class Child:
 
     @property
     def alive(self) -> bool:
-        """Whether the process is running."""
+        """True if the process is running."""
         return self.process is not None and self.process.returncode is None
 
     async def kill(self) -> None:

@@ -35,7 +35,7 @@ class Cause:
     agent: str | None = None
     reasons: Sequence[str] = ()
     decision: Mapping[str, Any] = field(default_factory=dict)
-    """Who decides, unless rules and controllers do."""
+    """The hold or the person's command in force. Empty while rules and controllers decide."""
 
     def row(self) -> dict[str, Any]:
         """Return the machine-readable form; empty if the cause is unknown."""

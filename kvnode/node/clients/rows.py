@@ -65,7 +65,7 @@ class Scope:
         self._pattern = pattern
         self._depth = depth
         self.is_whole: Final = pattern is None and depth is None and view is None
-        """Whether all keys from `low` to `high` are covered."""
+        """True if all keys from `low` to `high` are covered."""
         if pattern is not None and pattern.prefix.is_below(path):
             path = pattern.prefix
         self.low: Final = path_key(path)

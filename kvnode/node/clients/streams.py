@@ -45,7 +45,7 @@ class Stream(ABC):
         self.id: Final = id
         self.credits = min(credits, MAX_CREDITS)
         self.ended = False
-        """Whether its last message has been emitted."""
+        """True once its last message has been emitted."""
         self.wake: Callable[[], None] = _nothing
         """Call this when the stream may have become ready."""
         self.hold: Callable[[], None] | None = None

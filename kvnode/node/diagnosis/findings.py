@@ -231,8 +231,8 @@ def of_versions(own: str | None, peers: Mapping[str, str | None]) -> Iterator[Fi
     """Check for mixed versions in the cluster."""
     others = {name: version for name, version in sorted(peers.items()) if version != own}
     if others:
-        told = ", ".join(f"{name} runs {version or 'an older version'}" for name, version in others.items())
-        what = f"this node runs {own or 'an unknown version'}, but {told}"
+        theirs = ", ".join(f"{name} runs {version or 'an older version'}" for name, version in others.items())
+        what = f"this node runs {own or 'an unknown version'}, but {theirs}"
         yield Finding(
             "warning", "versions", what, "normal during an upgrade; otherwise bring all nodes to the same version"
         )

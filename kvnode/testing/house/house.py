@@ -221,7 +221,7 @@ class House:
                 self.network.cut(one, far, loudly=loudly)
 
     def suspend(self, host: str) -> None:
-        """Put a host to sleep, like a laptop. Its programs stand still, and the other places are not told."""
+        """Put a host to sleep, like a laptop. Its programs stand still, and the other places are not notified."""
         self._loop.suspend(self._node(host).place.name)
 
     def wake(self, host: str) -> None:
@@ -229,7 +229,7 @@ class House:
         self._loop.wake(self.place(host).name)
 
     def power_off(self, name: str) -> None:
-        """Cut the power of a place. A host takes its GPIO chips with it. The other places are not told."""
+        """Cut the power of a place. A host takes its GPIO chips with it. The other places are not notified."""
         for place in self._powered_by(name):
             self.wake(place.name)
             self.network.off.add(place.name)

@@ -114,7 +114,7 @@ class VirtualLoop(asyncio.SelectorEventLoop):
 
     @property
     def has_work(self) -> bool:
-        """Whether a callback is ready to run."""
+        """True if a callback is ready to run."""
         return bool(self._ready)  # type: ignore[attr-defined]  # not in the stubs
 
     def time(self) -> float:

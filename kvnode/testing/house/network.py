@@ -73,7 +73,7 @@ class Network:
         self.dials: Final = Counter[str]()
         """The connection attempts of each program."""
         self._cuts: Final[dict[frozenset[str], bool]] = {}
-        """Whether each cut is loud."""
+        """The cuts in force, each with True if it is loud."""
         self._places: Final[dict[int, str]] = {}
         self._reserved: Final[list[socket.socket]] = []
         self._by_fd: Final[dict[int, _End]] = {}

@@ -75,7 +75,7 @@ class Program:
 
     @property
     def was_killed(self) -> bool:
-        """Whether its last run was killed."""
+        """True if its last run was killed."""
         return self._owner is not None and self._owner.is_dead
 
     async def main(self) -> None:

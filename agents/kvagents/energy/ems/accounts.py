@@ -112,9 +112,9 @@ class Accounts:
         for name, (power, is_connected) in cars.items():
             flows[f"car.{name}"] = power, mix
             self._log_session(now, name, mix.amounts(power * kwh), is_connected)
-        for name, (power, kind) in flows.items():
+        for name, (power, flow_mix) in flows.items():
             if power:
-                self._undated[name] = added(self._undated.get(name), kind.amounts(power * kwh))
+                self._undated[name] = added(self._undated.get(name), flow_mix.amounts(power * kwh))
         if now.wall >= SET_SINCE_S:
             self._book(moment(now.wall).astimezone(self._site.zone).date().isoformat())
         self._log_dimming(now)

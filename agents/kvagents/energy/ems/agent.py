@@ -61,7 +61,7 @@ class Ems(AgentKind[Site]):
                     next_cycle = anyio.current_time() + spec.cycle_s
                     image = inputs.image(max_ages, units)
                     await outputs.write(controller.step(image, SYSTEM.steady(), link.wall().timestamp()), image)
-                    ledger.write_news()
+                    ledger.write_transitions()
                     await anyio.sleep_until(next_cycle)
 
 

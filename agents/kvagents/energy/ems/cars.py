@@ -109,7 +109,7 @@ class CarControl:
         if self.need is None or not self.need.energy:
             self.is_late = False
             return
-        # A car that has not charged yet may use only one phase. Starting it in time for that will tell.
+        # A car that has not charged yet may use only one phase. Start it early enough for that case.
         phases = 1 if self._has_meter and not self.vehicle.is_counted else self.vehicle.phases_on(self.part.phases)
         lowest, highest = self.part.power_range(phases)
         room = max(budget.most(self.part.voltage * phases)[0], lowest)

@@ -79,7 +79,7 @@ class CircuitControl:
         self._power, self._current = Rest(), Rest()
         self._heard_at: float | None = None
         self._has_phases = False
-        self._rest = (0.0, 0.0)
+        self._rest_w = self._rest_a = 0.0
 
     def room(self, now: Situation, max_power: float, cars_w: Span, cars_a: Span, rest_w: float | None = None) -> Room:
         """The room for cars and new loads. `rest_w` replaces this circuit's own estimate of all other power."""
@@ -102,10 +102,10 @@ class CircuitControl:
             self._heard_at, window_s = now.now - min(age_s, MAX_PERIOD_S), age_s + part.lag + now.slack_s
             if rest_w is None:
                 rest_w = 0.0 if power is None else self._power.update(power, cars_w, now.now, window_s)
-            # A meter without phases cannot tell how the load is spread, so all of it may be on one.
+            # A meter without phases does not show how the load is spread, so all of it may be on one.
             rest_a = rest_w / part.voltage if worst is None else self._current.update(worst, cars_a, now.now, window_s)
-            self._rest = rest_w, max(rest_a, 0)
-        return Room(self._name, max_power - self._rest[0], part.max_current - self._rest[1], blind)
+            self._rest_w, self._rest_a = rest_w, max(rest_a, 0)
+        return Room(self._name, max_power - self._rest_w, part.max_current - self._rest_a, blind)
 
     def _worst_phase(self, image: Image, total: float | None) -> float | None:
         """The highest current towards the house. Most meters give currents without a sign."""

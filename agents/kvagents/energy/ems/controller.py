@@ -32,6 +32,7 @@ CLIPPING_STEP: Final = 0.25
 """While PV is being clipped, the batteries try this share of their power on top."""
 CLIPPING_S: Final = 60.0
 CAUGHT_UP: Final = 0.1
+"""The tolerance within which a meter reading counts as up to date; see :class:`Rest`."""
 MAX_SLACK_S: Final = 5.0
 _ACTIONS: Final = {"hold": "holds", "charge": "charges from the grid", "feed": "feeds in", "sell": "sells"}
 
@@ -73,8 +74,9 @@ class SiteController:
         self._clocks: tuple[float, float] | None = None
         self._plan_value: Any = None
         self._plan: EnergyPlan | None = None
-        self._no_plan = "no plan"
-        self._meter = (math.nan, 0.0, 0.0)
+        self._why_no_plan = "no plan"
+        self._repeated_reading = (math.nan, 0.0, 0.0)
+        """The meter's last reading, when it first appeared, and the power of battery and PV at that time."""
         self._meter_should_move = False
         self._operator_limits: Final[dict[str, float]] = {}
 
@@ -212,16 +214,17 @@ class SiteController:
         if value is not self._plan_value and value != self._plan_value:
             self._plan_value, self._plan = value, EnergyPlan.from_value(value)
             if self._plan is not None:
-                self._no_plan = "the plan has expired"
+                self._why_no_plan = "the plan has expired"
             else:
-                self._no_plan = "no plan" if value is None else "invalid plan"
+                self._why_no_plan = "no plan" if value is None else "invalid plan"
         if has_jumped:
-            self._plan, self._no_plan = None, "the clock jumped"
+            self._plan, self._why_no_plan = None, "the clock jumped"
 
     def _is_stuck(self, grid: float, sources: float, now: float) -> bool:
-        reading, since, sources_then = self._meter
+        reading, since, sources_then = self._repeated_reading
         if grid != reading or abs(grid) < BALANCED_W:
-            self._meter, self._meter_should_move = (grid, now, sources), False
+            self._repeated_reading = (grid, now, sources)
+            self._meter_should_move = False
             return False
         self._meter_should_move |= abs(sources - sources_then) > STUCK_W
         return self._meter_should_move and now - since >= STUCK_S
@@ -243,7 +246,7 @@ class SiteController:
             manual = {"charge": Advice(mode, high=-most), "hold": Advice(mode, high=0), "sell": Advice(mode, low=most)}
             return manual.get(mode, Advice()), f"mode {mode}"
         if slot is None:
-            return Advice(), f"self-consumption ({self._no_plan})"
+            return Advice(), f"self-consumption ({self._why_no_plan})"
         advice = slot.advice(self._losses)
         if advice.action not in _ACTIONS:
             return advice, "self-consumption, as planned"

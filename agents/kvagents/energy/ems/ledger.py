@@ -26,11 +26,11 @@ class Ledger:
         self._written: dict[Key, Any] = {}
         self._open_records = accounts.open_records
 
-    def write_news(self) -> None:
+    def write_transitions(self) -> None:
         """Write at once if a session or an episode of dimming has begun or ended."""
         if self._accounts.open_records != self._open_records:
             self._open_records = self._accounts.open_records
-            self._tell(self._records())
+            self._write_changed(self._records())
 
     async def run(self) -> None:
         """Write at intervals, and once more when cancelled."""
@@ -46,7 +46,7 @@ class Ledger:
             self._write()
 
     def _write(self) -> None:
-        self._tell(self._records() | self._periods())
+        self._write_changed(self._records() | self._periods())
 
     def _records(self) -> dict[Key, Any]:
         entries: dict[Key, Any] = {**self._accounts.records, ("ongoing",): self._accounts.ongoing()}
@@ -65,7 +65,7 @@ class Ledger:
             entries["accounts", RUNNING[length]] = entries[key] | {"period": period}
         return entries
 
-    def _tell(self, entries: dict[Key, Any]) -> None:
+    def _write_changed(self, entries: dict[Key, Any]) -> None:
         for key, value in entries.items():
             if self._written.get(key) != value:
                 self._link.tell(self._site.dest / key, value)

@@ -97,8 +97,9 @@ async def report(console: Console, name: str, table: str, period: str, as_csv: b
         with session.limit():
             entries = await values_below(session.client, site.dest / below)
     named = {path[len(site.dest) + len(below) :]: value for path, value in entries.items() if isinstance(value, dict)}
-    rows = [row for row in rows_of(named, site.zone) if row[columns[0]].startswith(period[: len(row[columns[0]])])]
-    rows.sort(key=lambda row: row[columns[0]])
+    date = columns[0]
+    rows = [row for row in rows_of(named, site.zone) if row[date].startswith(period[: len(row[date])])]
+    rows.sort(key=lambda row: row[date])
     if as_csv:
         click.echo(csv_text(columns, rows), nl=False)
         return

@@ -201,7 +201,8 @@ class StorageControl:
 
     def _release(self, now: Situation, reason: str, *, problem: bool) -> Order:
         """Return control to the inverter. It may have no link to the BMS, so limits below its rating still apply."""
-        part, setpoints = self.part, {}
+        part = self.part
+        setpoints = {}
         allowed = limit(0, [self._bms(now.image), Limit("rating", -part.max_power, part.max_power)])
         charge, discharge = -allowed.low, allowed.high
         if part.control == "power" and self._has_started:
@@ -227,7 +228,7 @@ class StorageControl:
         return Order(self.part, state, reason, watts, details, problem)
 
     def _is_contested(self, now: Situation) -> bool:
-        """True while backing off because another controller has been overwriting the setpoints."""
+        """Return True while backing off because another controller has been overwriting the setpoints."""
         if now.now < self._retry_at:
             return True
         is_foreign = now.image.flag(self.part.key("set.contested")) or self._holds_foreign_setpoint(now.image)
@@ -237,7 +238,7 @@ class StorageControl:
         return now.now < self._retry_at
 
     def _holds_foreign_setpoint(self, image: Image) -> bool:
-        """True if a read-back matches none of the recent setpoints."""
+        """Return True if a read-back matches none of the recent setpoints."""
         if not self._sent:
             return False
         tolerance = READ_BACK_TOLERANCE * self.part.max_power

@@ -33,7 +33,7 @@ class Vehicle:
         self.phases = part.phases
         """The phases that the car uses if the wallbox offers all."""
         self.is_counted = False
-        """True once it has charged for long enough to tell its phases."""
+        """True once it has charged long enough for its phases to be known."""
         self.forced_phases: int | None = None
         """The phases in use, if they are more than the wallbox was meant to offer."""
         self.excess = 0.0
@@ -44,12 +44,12 @@ class Vehicle:
         self.span = Span.exactly(0)
         self.is_idle = self.is_holding_back = False
         self._commands: Final = Commands(REACTION_S)
-        self._counting: Final = Timer()
-        self._idle: Final = Timer()
-        self._holding_back: Final = Timer()
-        self._overdrawing: Final = Timer()
-        self._fewer_phases: Final = Timer()
-        self._more_phases: Final = Timer()
+        self._counting_timer: Final = Timer()
+        self._idle_timer: Final = Timer()
+        self._holding_back_timer: Final = Timer()
+        self._overdrawing_timer: Final = Timer()
+        self._fewer_phases_timer: Final = Timer()
+        self._more_phases_timer: Final = Timer()
         self._recent_a, self._recent_at = 0.0, -math.inf
         """The highest offer that the car may still be following."""
 
@@ -77,7 +77,7 @@ class Vehicle:
         if offered_a >= self._recent_a or now.now - self._recent_at > REACTION_S + MAX_PERIOD_S:
             self._recent_a, self._recent_at = offered_a, now.now
         can_count = self.is_charging and box_phases == part.phases
-        self.is_counted |= self._counting.held_s(can_count, now.now) >= 3 * REACTION_S
+        self.is_counted |= self._counting_timer.held_s(can_count, now.now) >= 3 * REACTION_S
         if can_count:
             self._count_phases(now, offered_a)
         self._notice_forced_phases(now, box_phases)
@@ -88,12 +88,12 @@ class Vehicle:
             self.is_holding_back, self.excess = False, 0.0
             return
         self.span = self._commands.span(power, age_s, 0 if self.is_idle else offered, now.now)
-        is_unused = self._idle.held_s(offered > 0 and not self.is_charging, now.now) >= REACTION_S + age_s
+        is_unused = self._idle_timer.held_s(offered > 0 and not self.is_charging, now.now) >= REACTION_S + age_s
         self.is_idle = (self.is_idle or is_unused) and not self.is_charging
         is_below = power < offered - SPARE_A * watts_per_amp
-        self.is_holding_back = self._holding_back.held_s(is_below, now.now) >= REACTION_S + age_s
+        self.is_holding_back = self._holding_back_timer.held_s(is_below, now.now) >= REACTION_S + age_s
         is_above = power > OVERDRAW_FACTOR * offered + OVERDRAW_W
-        is_overdrawing = self._overdrawing.held_s(is_above, now.now) >= REACTION_S + age_s
+        is_overdrawing = self._overdrawing_timer.held_s(is_above, now.now) >= REACTION_S + age_s
         self.excess = power - offered if is_overdrawing else 0.0
 
     def share(self, offered: float, watts_per_amp: float) -> float:
@@ -118,7 +118,7 @@ class Vehicle:
             count = min(math.ceil(multiple - 2 * PHASE_TOLERANCE), len(PHASES))
             wait_s = REACTION_S
         is_more = self.is_charging and count > (self.forced_phases or box_phases)
-        if self._more_phases.held_s(is_more, now.now) >= wait_s:
+        if self._more_phases_timer.held_s(is_more, now.now) >= wait_s:
             self.forced_phases = count
 
     def _count_phases(self, now: Situation, offered_a: float) -> None:
@@ -132,5 +132,5 @@ class Vehicle:
                 count = math.ceil(amps / self._recent_a - PHASE_TOLERANCE)
             elif 0 < (nearest := round(amps / offered_a)) < count and abs(amps / offered_a - nearest) < PHASE_TOLERANCE:
                 count = nearest
-        if self._fewer_phases.held_s(count < self.phases, now.now) >= wait_s or count > self.phases:
+        if self._fewer_phases_timer.held_s(count < self.phases, now.now) >= wait_s or count > self.phases:
             self.phases = min(count, part.phases)

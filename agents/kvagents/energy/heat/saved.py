@@ -39,7 +39,7 @@ def restore(controller: HeatController, saved: object) -> None:
     """Restore the result of :func:`save`. Missing or invalid values are ignored. Busy sources begin in ``down``."""
     now, local, saved = controller.now, controller.local, _map(saved)
     then = _number(saved, "local", 0)
-    # A clock that is behind, as before it is set, cannot tell how long the pause was. It counts as none.
+    # A clock that is behind, as before it is set, cannot measure the pause, which then counts as zero.
     behind_s = then - local if then - local > CLOCK_STEP_S else 0
     local += behind_s
     if abs(local - then) < DAY_S and finite(saved.get("mean")) is not None:

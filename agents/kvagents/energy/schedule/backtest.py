@@ -111,7 +111,7 @@ class Backtest:
         steps = self.steps[start : self.tested.stop + HORIZON].reshape(-1, len(COLUMNS))
         pv, load, buy, sell = steps[~np.isnan(steps).any(1)].T
         hours, hardware = np.full(len(pv), 0.25 / self.steps.shape[1]), Hardware.of(self.site)
-        # What the house really drew is no breach to be penalised.
+        # The power that the house really drew must not be penalised as a breach of the limit.
         hardware = hardware._replace(import_max=max(hardware.import_max, np.nanmax(self.steps[..., 1])))
         problem = Problem(
             hardware,

@@ -147,7 +147,7 @@ class Claimant:
         self._winner = winner
 
     def may_drive(self, now: float) -> bool:
-        """Whether this session drives the bus now."""
+        """Return True if this session drives the bus now."""
         if self._renewed_at is None or self.holder is None or self.holder.session != self._mine.session:
             return False
         return now < self.drives_until()

@@ -132,7 +132,7 @@ class Keeper:
 
     @property
     def drives(self) -> bool:
-        """Whether this session may drive now."""
+        """True if this session may drive now."""
         return self._drives and self._claimant.may_drive(SYSTEM.steady())
 
     @property

@@ -244,7 +244,7 @@ class Decider:
             self._control.keep_standing()
 
     def failed(self, now: float) -> None:
-        """Note that the write has failed, so it was no choice."""
+        """Note that the write has failed, so it does not count as a choice."""
         self._trail.failed()
         if self._before is not None:
             self._arbiter.restore(self._before)

@@ -29,7 +29,7 @@ class DeviceTurns:
         self._wake = anyio.Event()
 
     def obeys(self, author: str) -> bool:
-        """Whether to carry out a setpoint of this author, which has just arrived."""
+        """Return True if the setpoint that has just arrived from this author is to be carried out."""
         writer = self._turns.writer
         found = self._turns.obeys(author, SYSTEM.steady())
         if self._turns.writer != writer:

@@ -84,7 +84,7 @@ class Control:
 
     @property
     def has_failed(self) -> bool:
-        """Whether that action has already failed."""
+        """True if that action has already failed."""
         return self._failures > 0
 
     @property

@@ -83,7 +83,7 @@ class Turns:
         return self._given[self._newest] + EVERY_S if self._newest else -math.inf
 
     def obeys(self, author: str, now: float) -> bool:
-        """Whether to carry out a setpoint of this author, which has just arrived."""
+        """Return True if the setpoint that has just arrived from this author is to be carried out."""
         found = _ANSWER.fullmatch(author)
         if found is None or found["session"] != self._session:
             return False

@@ -134,7 +134,7 @@ class Config:
         return found
 
     def has_below(self, path: Path) -> bool:
-        """Whether there are entries below `path`."""
+        """Return True if there are entries below `path`."""
         return path in self._below
 
     def below(self, path: Path) -> Sequence[Path]:

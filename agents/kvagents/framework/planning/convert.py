@@ -82,7 +82,7 @@ class Converter:
 
     @property
     def is_linear(self) -> bool:
-        """Whether it scales or shifts."""
+        """True if the conversion scales or shifts the value."""
         return self.scale != 1.0 or self.offset != 0.0
 
 

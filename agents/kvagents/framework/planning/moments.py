@@ -114,7 +114,7 @@ class Moment:
 
     @property
     def needs_sun(self) -> bool:
-        """Whether latitude and longitude are required."""
+        """True if latitude and longitude are required."""
         return self.clock.sun is not None
 
     def last(self, now: datetime, place: Place) -> datetime | None:
@@ -152,7 +152,7 @@ class Span:
 
     @property
     def needs_sun(self) -> bool:
-        """Whether latitude and longitude are required."""
+        """True if latitude and longitude are required."""
         return self.begin.sun is not None or self.end.sun is not None
 
     def look(self, now: datetime, place: Place) -> tuple[bool, datetime | None]:

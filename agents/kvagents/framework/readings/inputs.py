@@ -37,7 +37,7 @@ class Known:
 
     @property
     def is_fresh(self) -> bool:
-        """Whether the value is fresh enough to act on."""
+        """True if the value is fresh enough to act on."""
         return self.freshness is Quality.FRESH
 
 

@@ -139,7 +139,7 @@ class Schedule(Generic[K]):
                 self._set_due(key, now)
 
     def works(self, key: K) -> bool:
-        """Whether the point counts as working: for 5 s no reading has failed, or it is read less often than that."""
+        """Return True if the point works: no reading has failed for 5 s, or it is read less often than that."""
         return key in self._points and self._points[key].health.working
 
     # -- helpers -----------------------------------------------------------------------------------------------

@@ -160,7 +160,7 @@ class Agent(Generic[Spec]):
 
     @property
     def drives(self) -> bool:
-        """Whether this instance holds the claim."""
+        """True if this instance holds the claim."""
         return self._keeper.drives
 
     async def _drive(self) -> None:

@@ -87,7 +87,7 @@ class Follower:
         self._stream: Any = None
         self._changed = anyio.Event()
         self._singly: bool = not hasattr(kv, "follow")
-        """Whether each path has a stream of its own."""
+        """True if each path has a stream of its own."""
         self._refused: set[Path] = set()
         self.revision = 0
         """Counts the changes of :meth:`patterns`."""
@@ -106,7 +106,7 @@ class Follower:
 
     @property
     def is_connected(self) -> bool:
-        """Whether a node is connected."""
+        """True while a node is connected."""
         return self._is_connected
 
     def on_connection(self, tell: Callable[[bool], None]) -> Callable[[], None]:
@@ -115,7 +115,7 @@ class Follower:
         return lambda: self._connection_callbacks.discard(tell)
 
     def on_lag(self, tell: Callable[[bool], None]) -> Callable[[], None]:
-        """Tell `tell`, now and on each change, whether changes missed during an outage are still to come."""
+        """Call `tell` now and on each change, with True while changes missed during an outage are still to come."""
         tell(self._lags)
         self._lag_callbacks.add(tell)
         return lambda: self._lag_callbacks.discard(tell)

@@ -21,7 +21,7 @@ class Kv(Protocol):
 
     @property
     def is_connected(self) -> bool:
-        """Whether a node is connected."""
+        """True while a node is connected."""
         ...
 
     # ASYNC109: the timeout is sent to the node as part of the request.
