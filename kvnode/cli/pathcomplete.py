@@ -68,5 +68,8 @@ async def _children(address: str, path: Path) -> list[str]:
     with anyio.move_on_after(LIMIT_S):
         async with open_client(address, LIMIT_S) as client:
             for child in await client.children(path, limit=MOST):
-                out += [str(child.path)] * child.is_entry + [f"{child.path}."] * child.has_more
+                if child.is_entry:
+                    out.append(str(child.path))
+                if child.has_more:
+                    out.append(f"{child.path}.")
     return out

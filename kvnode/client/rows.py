@@ -143,9 +143,12 @@ def decision_row(state: PointState) -> dict[str, Any]:
         return {}
     if decision.safety is not None:
         held = safety and SafetyHold.from_entry(safety.path, safety.value)
-        level, who, value, since, until = "safety", decision.safety, held and held.value, safety and safety.time, None
+        level = "safety"
+        who, value = decision.safety, held and held.value
+        since, until = safety and safety.time, None
     else:
         level = "choice" if decision.hold is None else "hand"
-        who, value, since, until = decision.by or "", decision.goal, decision.since, decision.until
+        who, value = decision.by or "", decision.goal
+        since, until = decision.since, decision.until
     times = {key: rfc3339(time) for key, time in (("since", since), ("until", until)) if time}
     return {"level": level, "who": who, "value": to_data(value), **times}

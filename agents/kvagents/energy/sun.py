@@ -20,7 +20,9 @@ PERFORMANCE_RATIO: Final = 0.85
 def direction(time: float, place: tuple[float, float]) -> tuple[float, float, float]:
     """The unit vector towards the sun: east, north, up."""
     days = (time - J2000) / DAY_S
-    anomaly, obliquity, latitude = radians(357.528 + 0.9856003 * days), radians(23.436), radians(place[0])
+    anomaly = radians(357.528 + 0.9856003 * days)
+    obliquity = radians(23.436)
+    latitude = radians(place[0])
     ecliptic = radians(280.460 + 0.9856474 * days + 1.915 * sin(anomaly) + 0.020 * sin(2 * anomaly))
     declination = asin(sin(obliquity) * sin(ecliptic))
     ascension = atan2(cos(obliquity) * sin(ecliptic), cos(ecliptic))

@@ -332,7 +332,8 @@ def _bridge(path: Path, attributes: dict[str, Any]) -> Bridge:
 def read_exchange(text: str) -> Exchange:
     """Parse ``PATTERN [in|out|both [QOS [LOCAL-PREFIX [REMOTE-PREFIX]]]]``. Raises AttributeProblem."""
     words = [quoted or word for quoted, word in re.findall(r'"([^"]+)"(?!\S)|(\S+)', text)]
-    pattern, direction, qos, here, there = [*words, *["", "out", "0", "", ""][len(words) :]][:5]
+    defaults = ["", "out", "0", "", ""]
+    pattern, direction, qos, here, there = words[:5] + defaults[len(words) :]
     here, there = ("" if prefix == _NOTHING else prefix for prefix in (here, there))
     if len(words) > 5 or direction not in ("in", "out", "both") or qos not in ("0", "1", "2"):
         raise AttributeProblem("topics", f"{text!r} is not PATTERN, then in, out or both, a QoS, and two prefixes")

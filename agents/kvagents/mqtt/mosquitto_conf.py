@@ -56,11 +56,12 @@ class Listener:
 
     def options(self) -> list[str]:
         """Return the equivalent ``kv mqtt serve`` options."""
-        way = f"--{'tls-' * bool(self.tls.get('certfile'))}{'websocket' if self.websocket else 'listen'}"
+        kind = "websocket" if self.websocket else "listen"
+        option = f"--tls-{kind}" if self.tls.get("certfile") else f"--{kind}"
         files = {key: value for key, value in self.tls.items() if key != "cafile" or self.requires_certificate}
         more = [word for key, value in files.items() for word in (f"--{key}", value)]
         address = self.address or "0.0.0.0"  # noqa: S104  # mosquitto's default
-        return [way, f"[{address}]:{self.port}" if ":" in address else f"{address}:{self.port}", *more]
+        return [option, f"[{address}]:{self.port}" if ":" in address else f"{address}:{self.port}", *more]
 
 
 @dataclass

@@ -58,7 +58,7 @@ class Deletion(msgspec.Struct, frozen=True):
 
 def unknown_hour(start: int) -> Span:
     """Return the statistics of an hour without data."""
-    return Span(start, start + HOUR, None, None, None, None, 0.0, 0)
+    return Span(start, start + HOUR, low=None, mean=None, high=None, last=None, gain=0.0, covered=0)
 
 
 def insert(store: Store, path: Path, unit: str | None, track: Track, hours: Sequence[Span] = ()) -> tuple[int, int]:

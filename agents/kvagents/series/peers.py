@@ -93,14 +93,14 @@ class Peers:
         """Pull from the other instances: when one appears, after a sign of a cut, and once an hour."""
         agent = own.rpartition("/")[0]
         due: dict[str, float] = {}
-        late, backoff_s = recorder.late, pause_s
+        late, retry_s = recorder.late, pause_s
         while True:
             await anyio.sleep(until_next(pause_s))
             statuses, wall = recorder.recording.catalogue.statuses, self._file.wall()
             others = [name for name in statuses if name.rpartition("/")[0] == agent and name != own]
             names = [name for name in others if is_answering(statuses[name], wall)]
             now = anyio.current_time()
-            latest = now + (backoff_s if late != recorder.late else LONGEST_PAUSE_S)
+            latest = now + (retry_s if late != recorder.late else LONGEST_PAUSE_S)
             due, late = {name: min(due.get(name, now + pause_s), latest) for name in names}, recorder.late
             ready, fetched = [name for name in names if due[name] <= now], 0
             for name in ready:
@@ -109,9 +109,9 @@ class Peers:
                     due[name] = now + LONGEST_PAUSE_S
                 except (Failed, KvError) as error:
                     log.info("cannot catch up with %s: %s", name, error)
-                    due[name] = now + backoff_s
+                    due[name] = now + retry_s
             if ready:  # a writer with a slow clock looks like a cut all the time
-                backoff_s = pause_s if fetched else min(backoff_s * 2, LONGEST_PAUSE_S / 4)
+                retry_s = pause_s if fetched else min(retry_s * 2, LONGEST_PAUSE_S / 4)
 
     async def pull(self, call: Call, until: int) -> int:
         """Fetch what a peer recorded before `until`; returns how many days changed here."""

@@ -154,7 +154,8 @@ def _panel(lines: Sequence[Curve], start: float, end: float, colours: dict[str, 
     rows = []
     for at, (mask, owner) in enumerate(zip(masks, owners, strict=True)):
         label = marks.get(at, "")
-        edge = ("+" if label else "|") if look.ascii else "┤" if label else "│"
+        tick, axis = ("+", "|") if look.ascii else ("┤", "│")
+        edge = tick if label else axis
         empty = "┈" if label and not look.ascii else " "
         cells = [
             (_sign(bits, look), colour) if bits else (empty, _DIM) for bits, colour in zip(mask, owner, strict=True)

@@ -131,9 +131,10 @@ async def _trim(driver: Driver, oldest: tuple[bytes, int]) -> int:
         high = rows[-1][0]
         surplus = []
         for key, record in rows:
-            size, of = len(key) + len(record), _age_of(key)
-            if of < age or (of == age and left > 0):
-                left -= size * (of == age)
+            size, row_age = len(key) + len(record), _age_of(key)
+            if row_age < age or (row_age == age and left > 0):
+                if row_age == age:
+                    left -= size
                 surplus.append(key)
                 use.found(use.versions - 1, use.size - size)
         await _forget(driver, surplus)

@@ -180,7 +180,8 @@ class Forecaster:
         if not self._peak:
             return np.zeros(HORIZON)
         start = now - PV_DAYS * DAY
-        past, was_clear, clear = self.past("pv", start, now), self.clear(start, now), self.clear(now, now + HORIZON)
+        past = self.past("pv", start, now)
+        was_clear, clear = self.clear(start, now), self.clear(now, now + HORIZON)
         local, peak = self.local(now, now + HORIZON), self._peak
         midnight, days_ahead = len(past) - local[0] % DAY, local // DAY - local[0] // DAY
         usual = _clearness(past, was_clear, DEFAULT_CLEARNESS, peak)

@@ -170,9 +170,8 @@ class Scenario:
         for day, noon in enumerate(self._noons):
             wind, summer = 0.7 * wind + random.gauss(0, 0.025), _summer(noon)
             sun = min(0.02 + 0.14 * summer, 0.11) * clamp(random.gauss(0.3 + self._clearness[day] / 2, 0.1), 0, 1.2)
+            weekend = 0.02 if noon.weekday() >= 5 else 0
             for clock in self._clocks[day * STEPS_A_DAY : (day + 1) * STEPS_A_DAY]:
                 hour = clock.hour + 0.5
                 demand = 0.085 + 0.045 * _bump(hour, 8, 1.6) + 0.075 * _bump(hour, 19.3, 2) - 0.02 * _bump(hour, 3, 2.5)
-                yield (
-                    (1.15 - 0.35 * summer) * demand - sun * _bump(hour, 13.3, 2.6) - wind - 0.02 * (noon.weekday() >= 5)
-                )
+                yield (1.15 - 0.35 * summer) * demand - sun * _bump(hour, 13.3, 2.6) - wind - weekend

@@ -155,7 +155,8 @@ def joined(spans: Sequence[Span], start: int, end: int) -> Span:
     """Combine spans into one, such as hours into a day."""
     known = [span for span in spans if span.mean is not None]
     if not known:
-        return Span(start, end, None, None, None, None, sum((span.gain for span in spans), 0.0), 0)
+        gain = sum((span.gain for span in spans), 0.0)
+        return Span(start, end, low=None, mean=None, high=None, last=None, gain=gain, covered=0)
     covered = sum(span.covered for span in known)
     weighted = sum((span.mean or 0.0) * span.covered for span in known)
     return Span(

@@ -74,7 +74,9 @@ class Configuration:
 
 async def override(kv: Kv, root: Path, attributes: Mapping[str, Any]) -> None:
     """Apply the startup overrides to the agent's own entry. Raises KvError."""
-    for _ in range(CAS_ATTEMPTS if attributes else 0):
+    if not attributes:
+        return
+    for _ in range(CAS_ATTEMPTS):
         reading = await reading_at(kv, root)
         old = None if reading is None else reading.value
         new = {**(old if isinstance(old, dict) else {}), **attributes}

@@ -41,7 +41,8 @@ async def _serve(ctx: click.Context, node: tuple[str, ...], **given: Any) -> Aft
     if given["allow_anonymous"] and not given["users"]:
         raise click.UsageError("--allow-anonymous needs --users; to admit anyone, pass --insecure")
     plain, encrypted = listen["listen"] + listen["websocket"], listen["tls_listen"] + listen["tls_websocket"]
-    open_ones = [address for address in plain + encrypted * (not given["cafile"]) if not address.is_loopback]
+    without_client_certificates = plain if given["cafile"] else plain + encrypted
+    open_ones = [address for address in without_client_certificates if not address.is_loopback]
     if open_ones and not (given["users"] or given["insecure"] or given["cluster_users"]):
         raise click.UsageError(
             f"other machines can reach {open_ones[0]}: require a login with --cluster-users or --users FILE, or pass "

@@ -100,8 +100,12 @@ class Pins:
         if kind == "latch":
             self.reset_latches()
         elif kind == "PIO":
-            bit = self.all if channel == "BYTE" else 1 << self.channels.index(channel)
-            on = number & bit if channel == "BYTE" else bit * (number != 0)
+            if channel == "BYTE":
+                bit = self.all
+                on = number & bit
+            else:
+                bit = 1 << self.channels.index(channel)
+                on = bit if number else 0
             self.set_outputs((self.outputs | bit) & ~on)
         return kind != "sensed"
 

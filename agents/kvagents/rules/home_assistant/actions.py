@@ -164,7 +164,8 @@ def _wait_for_trigger(block: Mapping[str, Any], scope: Scope) -> list[Item]:
         raise Unsupported("wait_for_trigger is supported only for one state trigger with to")
     entity, *others = entity_ids(trigger.get("entity_id"))
     has_two_states = {str(trigger.get("from")), trigger["to"]} == set(words_of(entity).values())
-    only(trigger, "wait_for_trigger", "trigger", "platform", "entity_id", "to", "for", *["from"] * has_two_states)
+    keys = ("to", "for", "from") if has_two_states else ("to", "for")
+    only(trigger, "wait_for_trigger", "trigger", "platform", "entity_id", *keys)
     if others:
         raise Unsupported("wait_for_trigger is supported only for one entity")
     reached = {"condition": "state", "entity_id": entity, "state": trigger["to"], "for": trigger.get("for", 0)}

@@ -297,7 +297,8 @@ async def delete(
         hours = f" and {counted(result['hours'], 'hour')} of statistics" if result["hours"] else ""
         lines.append(f"{name}: {'deleted' if yes else 'would delete'} {counted(result['points'], 'point')}{hours}")
         lines += [f"  {local(time)}  {shown(value)}" for time, value in result["samples"]]
-        lines += ["  ..."] * (result["points"] > len(result["samples"]))
+        if result["points"] > len(result["samples"]):
+            lines.append("  ...")
     if not (yes and found):
         lines.append(
             "Nothing was deleted. Add --yes to delete; this cannot be undone." if found else "no point matches"

@@ -14,6 +14,7 @@ STEP_H: Final = STEP_S / HOUR_S
 WATER: Final = 1.163
 """kWh per m³ and kelvin."""
 CELLAR: Final = 15
+IGNITION_S: Final = 480
 BOILER_EFFICIENCY: Final = 0.9
 _VOLUMES: Final = (0.3, 0.2, 0.25, 0.25)
 
@@ -74,8 +75,10 @@ class Heater(ABC):
         self.flow = 0 if self.is_blocked else self.full_flow * setpoints["pump"] / 100
         self.on_s = self.on_s + STEP_S if setpoints["on"] and not self.is_broken else 0
         if self.on_s:
-            self.starts += self.on_s == STEP_S
-            self.dry_s += STEP_S * (self.flow < 0.3)
+            if self.on_s == STEP_S:
+                self.starts += 1
+            if self.flow < 0.3:
+                self.dry_s += STEP_S
         if self.out > self.hottest:
             self.hottest = self.out
         return self._heat(clamp(setpoints.get("load", 100) / 100, 0.3, 1), back, air)
@@ -120,13 +123,16 @@ class Boiler(Heater):
     def _heat(self, load: float, back: float, air: float) -> tuple[float, float]:
         flow, mass = self.flow, 0.05
         if self._has_pellets:
-            self.power += (15 * load * (self.on_s >= 480) - self.power) * STEP_S / (300 if self.on_s else 360)
-            self.electricity += STEP_H * 0.4 * (0 < self.on_s < 480)
+            fire = 15 * load if self.on_s >= IGNITION_S else 0
+            self.power += (fire - self.power) * STEP_S / (300 if self.on_s else 360)
+            if 0 < self.on_s < IGNITION_S:
+                self.electricity += STEP_H * 0.4
             flow, mass = flow * clamp((self.out - 57) / 8, 0, 1), 0.17
         else:
             self.power = 15 * load if self.on_s else 0
         self.inlet, out = back, self.out
         self.out += STEP_H * (self.power - flow * WATER * (out - back) - 0.003 * (out - CELLAR)) / mass
         self.fuel += STEP_H * self.power / BOILER_EFFICIENCY
-        self.electricity += STEP_H * 0.04 * (self.flow > 0)
+        if self.flow > 0:
+            self.electricity += STEP_H * 0.04
         return out, flow

@@ -138,7 +138,8 @@ class House:
         power = litres * 0.06 * WATER * clamp(top - 14, 0, 35)
         self.tank.flush(inlet=3, outlet=0, temp=22, flow=power / WATER / max(10, top - 22))
         self.water_kwh += power * STEP_H
-        self.cold_water_s += STEP_S * (top - 4 < 45)
+        if top - 4 < 45:
+            self.cold_water_s += STEP_S
         if self.time >= end:
             self._draws.popleft()
 

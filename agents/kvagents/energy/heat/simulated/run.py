@@ -48,8 +48,9 @@ class Simulation:
             readings = house.step(self.setpoints)
             inputs.outside, inputs.forecast = house.air, house.forecast
             self.setpoints = self.control(readings)
-            if house.time % 60 == 0 and house.time > self._began + DAY_S:
-                self._cold_s += 60 * (house.room < self._target(house.time) - 0.5)
+            is_sampled = house.time % 60 == 0 and house.time > self._began + DAY_S
+            if is_sampled and house.room < self._target(house.time) - 0.5:
+                self._cold_s += 60
 
     def control(self, readings: dict[str, dict[str, Any]]) -> dict[str, Setpoints]:
         """One step of the controller. Override it to inject faults."""
