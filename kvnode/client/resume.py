@@ -28,14 +28,17 @@ _FOLD_ABOVE = 4_096
 """Delivered dots are merged into the context once there are more than this."""
 
 
-class Told(NamedTuple):
+class ReadingExtras(NamedTuple):
     """The state that identifies a reading besides its live dots: flags, or a value joined from several."""
 
     flags: int
     joined: bytes | None
 
 
-_PLAIN = Told(0, None)
+Told = ReadingExtras  # its former name
+
+
+_PLAIN = ReadingExtras(0, None)
 _READING_FLAGS = CONFLICT | EXPIRED
 
 
@@ -49,7 +52,7 @@ class WatchState:
 
     def __init__(self) -> None:
         self._dots: dict[bytes, Dots] = {}
-        self._extras: dict[bytes, Told] = {}
+        self._extras: dict[bytes, ReadingExtras] = {}
         self._context = Known()
         self._delivered: list[tuple[str, int]] = []
         self._names: dict[str, str] = {}
@@ -195,7 +198,7 @@ class WatchState:
             return self._dots.pop(key, None) is not None
         extras = _PLAIN
         if row.flags & _READING_FLAGS or row.value is not None:
-            extras = Told(row.flags & _READING_FLAGS, row.value)
+            extras = ReadingExtras(row.flags & _READING_FLAGS, row.value)
         if self._dots.get(key) == dots and self._extras.get(key, _PLAIN) == extras:
             return False
         self._dots[key] = dots

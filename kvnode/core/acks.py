@@ -13,7 +13,7 @@ from . import coverage, leaves
 from .digests import SendTo, read_ranges
 from .effects import Now
 from .messages import MORE_LINKS, Ack, AckAsk, AckState, MoreLinks, Process
-from .peer_state import PeerState, Telling, Told
+from .peer_state import PeerState, ReportedState, Telling
 from .processes import Held, Processes
 from .state import State
 from .ticks import (
@@ -191,7 +191,7 @@ class Acks:
     def _state_of(
         self, link: PeerState, process: Process, held: Held, changed: set[Incarnation] | None, now: Now
     ) -> AckState:
-        told = link.told.setdefault(process, Told())
+        told = link.told.setdefault(process, ReportedState())
         told.at, known = now.mono, held.known
         if held.partial:
             known = Known()
@@ -207,7 +207,7 @@ class Acks:
         return AckState(*process, held.beat, ranges, new_marks, links, as_digest, age, born)
 
     def _links_to_tell(
-        self, link: PeerState, process: Process, held: Held, told: Told, now: Now
+        self, link: PeerState, process: Process, held: Held, told: ReportedState, now: Now
     ) -> tuple[Process, ...] | None:
         """Return a process's links if they have changed since the last report.
 
@@ -230,7 +230,7 @@ class Acks:
         return None
 
     def _ranges(
-        self, link: PeerState, told: Told, of: Known, changed: set[Incarnation] | None
+        self, link: PeerState, told: ReportedState, of: Known, changed: set[Incarnation] | None
     ) -> tuple[dict[Incarnation, tuple[int, ...]], bool]:
         """Return the ticks not yet reported.
 

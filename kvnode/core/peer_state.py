@@ -67,7 +67,7 @@ class Awaited:
 
 
 @dataclass(slots=True)
-class Told:
+class ReportedState:
     """The state of one process as last reported to the peer."""
 
     known: dict[Incarnation, Ticks] = field(default_factory=dict)
@@ -75,6 +75,9 @@ class Told:
     links: tuple[Process, ...] | None = None
     links_at: int = 0
     at: int = 0
+
+
+Told = ReportedState  # its former name
 
 
 @dataclass(slots=True)
@@ -181,7 +184,7 @@ class PeerState:
     introduced: bool = False
     """True once the estimate has first been resolved. Acknowledgements are sent from then on."""
     tell: dict[Process, Telling] = field(default_factory=dict)
-    told: dict[Process, Told] = field(default_factory=dict)
+    told: dict[Process, ReportedState] = field(default_factory=dict)
     """The state last reported for each process, so that acknowledgements need only carry changes."""
     early_acks: list[AckState] = field(default_factory=list)
     """Acknowledgements that came before the digest they refer to was resolved."""

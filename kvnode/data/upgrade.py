@@ -13,7 +13,7 @@ from kvnode.core.path import Path
 CLAIM: Final = Path(("@", "claims")) / ("node", "upgrade")
 
 
-class State(StrEnum):
+class UpgradeState(StrEnum):
     """A node's answer."""
 
     RESTARTING = "restarting"
@@ -22,3 +22,6 @@ class State(StrEnum):
     """It already runs the installed version."""
     FAILED = "failed"
     """It did not restart, and keeps running."""
+
+
+State = UpgradeState  # its former name

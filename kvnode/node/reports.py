@@ -16,7 +16,7 @@ Listener = Callable[[Report, bool], None]
 
 
 @dataclass(slots=True)
-class Row:
+class ActiveReport:
     """An active report. `first` and `last` are wall-clock times in milliseconds since 1970 UTC."""
 
     kind: str
@@ -27,23 +27,26 @@ class Row:
     last: int
 
 
+Row = ActiveReport  # its former name
+
+
 class Reports:
     """Reports by kind and subject. `dropped` counts evictions."""
 
     def __init__(self, limit: int = MAX_REPORTS) -> None:
         self._limit: Final = limit
-        self._rows: dict[tuple[str, str], Row] = {}
+        self._rows: dict[tuple[str, str], ActiveReport] = {}
         self._listeners: list[Listener] = []
         self.dropped = 0
 
     def __len__(self) -> int:
         return len(self._rows)
 
-    def __iter__(self) -> Iterator[Row]:
+    def __iter__(self) -> Iterator[ActiveReport]:
         """Iterate over the active reports, most recently seen last."""
         return iter(list(self._rows.values()))
 
-    def get(self, kind: str, subject: str) -> Row | None:
+    def get(self, kind: str, subject: str) -> ActiveReport | None:
         """Return the report if it is active."""
         return self._rows.get((kind, subject))
 
@@ -61,7 +64,7 @@ class Reports:
             return
         news = row is None
         if row is None:
-            row = Row(report.kind, report.subject, report.text, 0, now.wall, now.wall)
+            row = ActiveReport(report.kind, report.subject, report.text, 0, now.wall, now.wall)
         row.text, row.count, row.last = report.text, row.count + 1, now.wall
         self._rows[key] = row
         if len(self._rows) > self._limit:

@@ -24,7 +24,7 @@ from kvagents.mqtt.shared_topics import SharedTopics
 from kvagents.mqtt.tree.large import LargeMessages, is_head
 from kvagents.notify.agent import Notify
 from kvagents.notify.outbox import Outbox
-from kvagents.rules.state import Progress, State, Want
+from kvagents.rules.state import PendingSteps, State, Want
 from kvnode.client import Reading, connect
 from kvnode.core.path import Path
 from kvnode.core.ticks import Dot
@@ -123,7 +123,7 @@ async def test_a_node_loads_the_dump_and_lists_its_holds(tmp_path):
 
 def test_the_states_of_rules():
     state = {path[-1]: State.from_value(value) for path, value in below(P("@.rules.house")).items()}
-    assert state["alarm"].progress == Progress("do", (600,), at("12:30:32"))
+    assert state["alarm"].progress == PendingSteps("do", (600,), at("12:30:32"))
     assert [name for name in state if state[name].lapsed] == ["bath"]
     assert [name for name in state if state[name].active] == ["alarm", "storm"]
     assert state["shade"].wants == {P("home.blind"): Want(10, at("12:00:19"), is_wish=True, after=("cc42c99d",))}

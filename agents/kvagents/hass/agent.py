@@ -43,7 +43,7 @@ RESUME_S: Final = 1.0
 """How long a reconnected node may take to recover changes that it had already reported."""
 
 
-Binding = Spec | adopted.Adopted | adopted.Services
+Binding = Spec | adopted.Adopted | adopted.ServiceCalls
 
 
 def _patterns(text: str) -> tuple[str, ...]:
@@ -106,7 +106,7 @@ class Hass(AgentKind[Binding]):
         """Run one binding."""
         if isinstance(spec, adopted.Adopted):
             await AdoptedPoint(spec, link).run()
-        elif isinstance(spec, adopted.Services):
+        elif isinstance(spec, adopted.ServiceCalls):
             await ServiceBridge(spec, link).run()
         else:
             await self._export(spec, link)

@@ -28,7 +28,7 @@ TOTAL_STALE_S: Final = 600.0
 
 
 @dataclass(frozen=True, slots=True)
-class Spec:
+class MeterSpec:
     """One meter."""
 
     path: Path
@@ -44,7 +44,7 @@ class Spec:
         return Input(self.path / below, self.dest / below, IDENTITY, filter, stale_s, kind, unit, details=details)
 
 
-class Meter(AgentKind[Spec]):
+class Meter(AgentKind[MeterSpec]):
     """Each entry with a ``port`` is a meter."""
 
     kind: ClassVar[str] = "meter"
@@ -58,22 +58,22 @@ class Meter(AgentKind[Spec]):
         Option("dest", "PATH", "write values below this path", path_text),
     )
 
-    def plan(self, config: Config) -> Plan[Spec]:
+    def plan(self, config: Config) -> Plan[MeterSpec]:
         """One binding for each meter."""
         plan = plan_bindings(config, checker_for(self.schema), _read_meter, HINT)
         volatile = (f"{Pattern.exact(spec.dest / kind).text}.#" for spec in plan.bindings.values() for kind in LIVE)
         return Plan(plan.bindings, plan.problems, tuple(volatile))
 
-    def flows(self, spec: Spec) -> tuple[Input]:
+    def flows(self, spec: MeterSpec) -> tuple[Input]:
         """Its power. The other readings are declared when the meter sends them."""
         return (spec.input("power"),)
 
-    def bus(self, spec: Spec) -> Path:
+    def bus(self, spec: MeterSpec) -> Path:
         """The line, which only one agent can read."""
         address = spec.line.address
         return local_bus(spec.line.device) if address is None else network_bus(address.host, address.port)
 
-    async def run(self, path: Path, spec: Spec, link: Link) -> None:
+    async def run(self, path: Path, spec: MeterSpec, link: Link) -> None:
         """Read the meter until cancelled."""
         feeds: dict[str, Feed] = {}
         refusal = ""
@@ -95,7 +95,7 @@ class Meter(AgentKind[Spec]):
         await listen(spec.line, take)
 
 
-def _read_meter(config: Config, path: Path) -> Spec | None:
+def _read_meter(config: Config, path: Path) -> MeterSpec | None:
     if "port" not in config.own(path):
         if config.has_below(path):
             return None
@@ -107,4 +107,4 @@ def _read_meter(config: Config, path: Path) -> Spec | None:
         line = MeterLine.parse(given["port"], given.get("baud"), given.get("timeout", TIMEOUT_S))
     except ValueError as error:
         raise AttributeProblem("port", str(error)) from None
-    return Spec(path, line, dest, given.get("grid", True))
+    return MeterSpec(path, line, dest, given.get("grid", True))

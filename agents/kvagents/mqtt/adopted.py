@@ -22,7 +22,7 @@ from kvagents.mqtt.fields import NOTHING, message_of
 from kvagents.mqtt.own_events import OwnEvents
 from kvagents.mqtt.platforms import Context
 from kvagents.mqtt.platforms.availability import Availability
-from kvagents.mqtt.platforms.parts import Reader
+from kvagents.mqtt.platforms.parts import TopicReader
 from kvagents.mqtt.session.topics import fits
 from kvagents.mqtt.templates.renderer import NeedsWorker, Renderer, TemplateFailed, render_at_once
 from kvagents.mqtt.tree.large import is_head
@@ -68,7 +68,7 @@ class Shared:
 
 
 class _Heard(NamedTuple):
-    reader: Reader
+    reader: TopicReader
     payload: str
     time: float
     is_live: bool
@@ -126,7 +126,7 @@ class _Point:
         self._off_at = math.inf
         link.reporter.routed(link.path, spec.bridge)
 
-    def subscribe(self, reader: Reader) -> Callable[[], None]:
+    def subscribe(self, reader: TopicReader) -> Callable[[], None]:
         levels = tuple(reader.filter.split("/"))
         fixed = levels[: next((at for at, level in enumerate(levels) if level in ("+", "#")), len(levels))]
         is_live, last_write = False, None

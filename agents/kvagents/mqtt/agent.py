@@ -27,8 +27,8 @@ from kvagents.mqtt.config import (
     Bridge,
     Command,
     Discovery,
-    Reading,
     Spec,
+    TopicValue,
     read_spec,
     through_bridges,
     with_discovery,
@@ -70,12 +70,12 @@ class Mqtt(AgentKind[Spec]):
             await discover(spec, link, self._events)
         elif isinstance(spec, Adopted):
             await serve_adopted(spec, link, self._shared)
-        elif isinstance(spec, Reading):
+        elif isinstance(spec, TopicValue):
             with self._shared.renderer.in_use():
                 await _serve(path, spec, link, self._shared)
 
 
-async def _serve(path: Path, spec: Reading, link: Link, shared: Shared) -> None:
+async def _serve(path: Path, spec: TopicValue, link: Link, shared: Shared) -> None:
     link.up()
     listener, ends = _Listener(path, spec, link), []
     if spec.input is not None and spec.path is not None:
@@ -99,7 +99,7 @@ async def _serve(path: Path, spec: Reading, link: Link, shared: Shared) -> None:
 class _Listener:
     """Reads one value and its device's availability from their messages."""
 
-    def __init__(self, path: Path, spec: Reading, link: Link) -> None:
+    def __init__(self, path: Path, spec: TopicValue, link: Link) -> None:
         self._path: Final = path
         self._spec: Final = spec
         self._link: Final = link

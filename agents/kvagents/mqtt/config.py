@@ -10,9 +10,9 @@ from typing import Any, Final, Literal
 from kvagents.framework.planning.attributes import Input, Output, attribute_path, read_input, read_output, read_path
 from kvagents.framework.planning.config import Config
 from kvagents.framework.planning.convert import AttributeProblem
-from kvagents.mqtt.platforms import DEVICE_TYPES, STATE, NotUnderstood, Part, parts_of
+from kvagents.mqtt.platforms import DEVICE_TYPES, STATE, AnnouncedPart, NotUnderstood, parts_of
 from kvagents.mqtt.platforms.availability import availability_readers
-from kvagents.mqtt.platforms.parts import EntitySettings, Reader
+from kvagents.mqtt.platforms.parts import EntitySettings, TopicReader
 from kvagents.mqtt.ports import PORT, TLS_PORT
 from kvagents.mqtt.session.topics import FilterError, fits, parse_filter
 from kvagents.mqtt.tree.paths import EXACT, TYPED, TopicError, path_of, topic_of
@@ -38,7 +38,7 @@ class Command:
 
 
 @dataclass(frozen=True, slots=True)
-class Reading:
+class TopicValue:
     """A value in the messages of a topic."""
 
     path: Path | None
@@ -54,6 +54,9 @@ class Reading:
     template: str | None = None
 
 
+Reading = TopicValue  # its former name
+
+
 @dataclass(frozen=True, slots=True)
 class Adopted:
     """One part of an entity that a device has announced. The fields that are not compared follow from `entity`."""
@@ -62,8 +65,8 @@ class Adopted:
     part_name: str
     input: Input | None
     output: Output | None
-    part: Part = field(compare=False)
-    availability: tuple[Reader, ...] = field(compare=False)
+    part: AnnouncedPart = field(compare=False)
+    availability: tuple[TopicReader, ...] = field(compare=False)
     availability_mode: str
     refresh: tuple[tuple[str, str], ...]
     """The messages that make the device report its state."""
@@ -140,7 +143,7 @@ class Bridge:
     """The key of the user and password in the secrets file."""
 
 
-Spec = Reading | Bridge | Adopted | AdoptionRequest | Discovery
+Spec = TopicValue | Bridge | Adopted | AdoptionRequest | Discovery
 _OWN: Final = frozenset({"topic", "field", "command_topic", "bridge"})
 """An entry with none of these attributes only provides defaults for the entries below it."""
 
@@ -157,7 +160,7 @@ def read_spec(config: Config, path: Path) -> Spec | None:
     return _bridge(path, attributes) if "bridge" in own else _reading(config, path, attributes)
 
 
-def _reading(config: Config, path: Path, attributes: dict[str, Any]) -> Reading | None:
+def _reading(config: Config, path: Path, attributes: dict[str, Any]) -> TopicValue | None:
     input, output = read_input(config, path, speaks=True), read_output(config, path)
     if input is None and output is None:
         return None
@@ -178,7 +181,7 @@ def _reading(config: Config, path: Path, attributes: dict[str, Any]) -> Reading 
     topic = _path(attributes, "topic") if "topic" in attributes and input is not None else None
     available = _path(attributes, "available") if "available" in attributes else None
     selected, template = _field(attributes.get("field")), attributes.get("template")
-    return Reading(topic, selected, type_, available, input, output, command, template=template)
+    return TopicValue(topic, selected, type_, available, input, output, command, template=template)
 
 
 def _adopted(config: Config, path: Path, own: Mapping[str, Any]) -> Adopted:
@@ -224,7 +227,9 @@ def _pattern(topic: str) -> Pattern:
     return exact if fixed == levels else Pattern(f"{exact.text}.#")
 
 
-def _flows(config: Config, path: Path, part: Part, device: PartOf | None) -> tuple[Input | None, Output | None]:
+def _flows(
+    config: Config, path: Path, part: AnnouncedPart, device: PartOf | None
+) -> tuple[Input | None, Output | None]:
     """Return a part's input and output. One that the device does not report shows its last command."""
     input, output = read_input(config, path, speaks=True), read_output(config, path, is_action=part.is_action)
     if input is None:
@@ -288,13 +293,13 @@ def through_bridges(bindings: Mapping[Path, Spec]) -> dict[Path, Spec]:
     bridges = {path: spec for path, spec in bindings.items() if isinstance(spec, Bridge)}
     found = dict(bindings)
     for path, spec in bindings.items() if bridges else ():
-        if isinstance(spec, (Reading, Adopted)) and (topic := _topic_read(spec)):
+        if isinstance(spec, (TopicValue, Adopted)) and (topic := _topic_read(spec)):
             bringing = (at for at, bridge in bridges.items() if any(one.imports(topic) for one in bridge.exchanges))
             found[path] = replace(spec, bridge=next(bringing, None))
     return found
 
 
-def _topic_read(spec: Reading | Adopted) -> str | None:
+def _topic_read(spec: TopicValue | Adopted) -> str | None:
     if isinstance(spec, Adopted):
         return next((reader.filter for reader in spec.part.readers), None)
     return None if spec.path is None else topic_of(spec.path)
@@ -346,4 +351,4 @@ def read_exchange(text: str) -> Exchange:
     if parsed.group or any(char in here + there for char in "+#"):
         raise AttributeProblem("topics", f"{text!r}: shared subscriptions and wildcards in prefixes are not allowed")
     levels = () if pattern == _NOTHING else parsed.levels
-    return Exchange(levels, direction, int(qos), here, there)  # type: ignore[arg-type]  # as checked above
+    return Exchange(levels, direction, int(qos), here, there)

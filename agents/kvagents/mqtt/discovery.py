@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from kvagents.framework.driving.fade import FADE
-from kvagents.mqtt.platforms import STATE, Part, parts_of
+from kvagents.mqtt.platforms import STATE, AnnouncedPart, parts_of
 from kvagents.mqtt.platforms import NotUnderstood as NotUnderstood
 from kvagents.mqtt.platforms.availability import availability_readers
 from kvagents.mqtt.platforms.parts import EntitySettings
@@ -185,7 +185,7 @@ def kept_settings(entity: Entity) -> dict[str, Any]:
     return {**kept, "platform": entity.component}
 
 
-def parts_in(entity: Entity) -> dict[str, Part]:
+def parts_in(entity: Entity) -> dict[str, AnnouncedPart]:
     """Return an entity's parts by name. Raises NotUnderstood."""
     availability_readers(entity.settings)
     return parts_of(kept_settings(entity))
@@ -197,7 +197,7 @@ def binding_of(entity: Entity, dest: Path, src: Path) -> dict[str, Any]:
     return part_binding(entity, parts.get(STATE) or next(iter(parts.values())), dest, src)
 
 
-def part_binding(entity: Entity, part: Part, dest: Path, src: Path) -> dict[str, Any]:
+def part_binding(entity: Entity, part: AnnouncedPart, dest: Path, src: Path) -> dict[str, Any]:
     """Like :func:`binding_of`, for one part."""
     settings = EntitySettings(entity.settings)
     binding = {
@@ -214,7 +214,7 @@ def part_binding(entity: Entity, part: Part, dest: Path, src: Path) -> dict[str,
     return {key: value for key, value in binding.items() if value is not None}
 
 
-def _category(entity: Entity, part: Part) -> str | None:
+def _category(entity: Entity, part: AnnouncedPart) -> str | None:
     settings = entity.settings
     if part.name == FADE:
         return "setting"  # it takes a map, so it has no place on the board

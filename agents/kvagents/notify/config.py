@@ -60,7 +60,7 @@ class Mail:
 
 
 @dataclass(frozen=True, slots=True)
-class Service:
+class PushService:
     """Telegram, Pushover or Gotify: its name, its server, and the chat or user if it has any."""
 
     name: str
@@ -68,7 +68,7 @@ class Service:
     receiver: str = ""
 
 
-Target = Ntfy | Webhook | Mail | Service
+Target = Ntfy | Webhook | Mail | PushService
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,7 +89,11 @@ class Channel:
     @property
     def max_text_bytes(self) -> int:
         """The longest text that the target takes."""
-        return PUSHOVER_BYTES if isinstance(self.target, Service) and self.target.name == "pushover" else MAX_TEXT_BYTES
+        return (
+            PUSHOVER_BYTES
+            if isinstance(self.target, PushService) and self.target.name == "pushover"
+            else MAX_TEXT_BYTES
+        )
 
 
 def read_channel(config: Config, path: Path) -> Channel | None:
@@ -137,7 +141,7 @@ def _texts(given: Any) -> list[str]:
     return [str(one) for one in (given if isinstance(given, list) else [given])]
 
 
-def _web(key: str, attributes: Mapping[str, Any]) -> Ntfy | Webhook | Service:
+def _web(key: str, attributes: Mapping[str, Any]) -> Ntfy | Webhook | PushService:
     url = (attributes.get("server", _SERVERS[key]) if key in _SERVERS else attributes[key]).strip()
     try:
         Origin.of(url)
@@ -149,12 +153,12 @@ def _web(key: str, attributes: Mapping[str, Any]) -> Ntfy | Webhook | Service:
     if key == "gotify":
         if "?" in url:
             raise AttributeProblem(key, "give only the server's URL; the token belongs in the secrets file")
-        return Service(key, url.removesuffix("/message"))
+        return PushService(key, url.removesuffix("/message"))
     if key in _RECEIVERS:
         (form, expected), receiver = _RECEIVERS[key], str(attributes[key]).strip()
         if not re.fullmatch(form, receiver, re.ASCII):
             raise AttributeProblem(key, f"expected {expected}")
-        return Service(key, url, receiver)
+        return PushService(key, url, receiver)
     if not _TOPIC.fullmatch(urlsplit(url).path.rpartition("/")[2]):
         raise AttributeProblem(key, "the URL must end with a topic: up to 64 letters, digits, - and _")
     return Ntfy(url)

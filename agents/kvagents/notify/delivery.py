@@ -10,7 +10,7 @@ from kvagents.framework.errors import Failed
 from kvagents.framework.running.machine import Machine
 from kvagents.framework.toolbox.http_client import ALLOW, HttpClient, HttpError, Origin, is_allowed
 from kvagents.notify import services
-from kvagents.notify.config import Mail, Ntfy, Service, Target, Webhook
+from kvagents.notify.config import Mail, Ntfy, PushService, Target, Webhook
 from kvagents.notify.mail import send_mail
 from kvagents.notify.message import Notification, Rejected
 from kvnode.data.times import rfc3339
@@ -32,7 +32,7 @@ async def deliver(target: Target, message: Notification, machine: Machine, http:
         if isinstance(target, Mail):
             secret = machine.secret(str(target.server)) or machine.secret(target.server.host)
             await anyio.to_thread.run_sync(send_mail, target, message, secret, abandon_on_cancel=True)
-        elif isinstance(target, Service):
+        elif isinstance(target, PushService):
             await services.send(target, message, http)
         elif isinstance(target, Ntfy):
             title = message.title.replace("{secret:", "{secret: ")  # in a URL it would be replaced by the secret

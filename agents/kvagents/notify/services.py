@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from kvagents.framework.errors import Failed
 from kvagents.framework.toolbox.http_client import MAX_RETRY_AFTER_S, HttpClient, HttpError, Origin
-from kvagents.notify.config import PUSHOVER_BYTES, Service
+from kvagents.notify.config import PUSHOVER_BYTES, PushService
 from kvagents.notify.message import Notification, Paused
 
 PUSHOVER_PAUSE_S: Final = 5.0
@@ -22,7 +22,7 @@ _WRONG_SETUP: Final = re.compile(rb'chat not found|upgraded to a supergroup|"(us
 _RETRY_AFTER: Final = re.compile(rb'"retry_after": ?(\d{1,9})')
 
 
-async def send(service: Service, message: Notification, http: HttpClient) -> None:
+async def send(service: PushService, message: Notification, http: HttpClient) -> None:
     """Try once. Raises :class:`Failed`."""
     origin = Origin.of(service.url)
     token = str(http.secret(origin).get("token", "")).strip()
@@ -49,7 +49,7 @@ async def send(service: Service, message: Notification, http: HttpClient) -> Non
         raise
 
 
-def _telegram(service: Service, message: Notification) -> dict[str, Any]:
+def _telegram(service: PushService, message: Notification) -> dict[str, Any]:
     return {
         "chat_id": service.receiver if service.receiver.startswith("@") else int(service.receiver),
         "text": f"{message.title}\n{message.text}".strip(),
@@ -57,7 +57,7 @@ def _telegram(service: Service, message: Notification) -> dict[str, Any]:
     }
 
 
-def _pushover(service: Service, message: Notification, token: str) -> dict[str, Any]:
+def _pushover(service: PushService, message: Notification, token: str) -> dict[str, Any]:
     body: dict[str, Any] = {"token": token, "user": service.receiver, "message": message.text[:PUSHOVER_BYTES]}
     body["priority"] = _PUSHOVER_PRIORITIES.get(message.priority, 0)
     if message.title:

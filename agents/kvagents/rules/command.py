@@ -17,7 +17,7 @@ from kvagents.framework.tree.reads import reading_at
 from kvagents.rules.importing import import_
 from kvagents.rules.overview import RuleView, find, read_rules
 from kvagents.rules.replay_command import test
-from kvagents.rules.state import Run
+from kvagents.rules.state import TracedRun
 from kvnode.client import Client
 from kvnode.data.times import age
 from kvnode.data.value_text import to_data
@@ -102,10 +102,10 @@ def _status_lines(view: Mapping[str, Any] | None) -> Iterator[str]:
         yield f"  next check at {_clock(view['next'])}"
     if view.get("skipped"):
         yield ""
-        yield from _run_lines(Run.from_value(view["skipped"]))
+        yield from _run_lines(TracedRun.from_value(view["skipped"]))
 
 
-def _run_lines(run: Run) -> Iterator[str]:
+def _run_lines(run: TracedRun) -> Iterator[str]:
     yield f"{_clock(run.time)}  {run.did}, {run.why}"
     yield from _input_lines(run.inputs)
     for path, value in run.wrote.items():

@@ -22,7 +22,7 @@ from kvagents.rules.checks import IGNORED, read_plan
 from kvagents.rules.files import MAX_BYTES, entries_of, merged, read_document
 from kvagents.rules.home_assistant import Entities, Translation, automations_in, has_automations, translate
 from kvagents.rules.home_assistant.definitions import Definitions
-from kvagents.rules.home_assistant.entities import Tree
+from kvagents.rules.home_assistant.entities import TreeFacts
 from kvagents.rules.home_assistant.loading import load_data, load_file
 from kvagents.rules.home_assistant.needs import Needs, Usage, needs_of
 from kvagents.rules.home_assistant.storage import add_stored
@@ -89,10 +89,10 @@ def _definitions(document: Any, file: str, config: str | None) -> Definitions:
     return definitions
 
 
-async def _tree(client: Client, sources: Mapping[Path, Any], degrees: str | None) -> tuple[Tree, dict[Path, Any]]:
+async def _tree(client: Client, sources: Mapping[Path, Any], degrees: str | None) -> tuple[TreeFacts, dict[Path, Any]]:
     """Return the facts about adopted entities, and the entries of the agents that imported rules work with."""
     parsed = {Path(path[len(SOURCES) :]): Source.from_value(value) for path, value in sources.items()}
-    tree = Tree({path: source for path, source in parsed.items() if source is not None})
+    tree = TreeFacts({path: source for path, source in parsed.items() if source is not None})
     entries: dict[Path, Any] = {}
     for top in (*(RULES.parent / (kind,) for kind in ("mqtt", "hass", "notify")), STATUS / ("hass",)):
         with suppress(Refused):
@@ -245,7 +245,9 @@ async def _import(ctx: click.Context, file: str, name: str, dry_run: bool, print
     async with console.session() as session:
         with session.limit():
             old, sources = await config_in_tree(session.client, name)
-            tree, agents = await _tree(session.client, sources, definitions.degrees) if automations else (Tree(), {})
+            tree, agents = (
+                await _tree(session.client, sources, definitions.degrees) if automations else (TreeFacts(), {})
+            )
         tree.registry = definitions.registry | tree.registry
         before = Config(root, old, sources)
         entities = Entities(paths, tree.sources, tree, definitions)

@@ -10,7 +10,7 @@ from typing import Any, Final, NamedTuple
 
 from kvagents.rules.facts import TIME_NAMES, Facts
 from kvagents.rules.language import Rule, Step
-from kvagents.rules.state import Run, State, input_of
+from kvagents.rules.state import State, TracedRun, input_of
 from kvnode.core.path import Path
 
 REPEATS_AFTER: Final = timedelta(hours=2)
@@ -67,7 +67,7 @@ class Running:
     """The clause that was evaluated last."""
     reason: str = ""
     """The outcome of that evaluation, as text."""
-    skipped: Run | None = None
+    skipped: TracedRun | None = None
     """The last time it was triggered and did not run."""
     done_ahead: datetime | None = None
     """The mark `done` from before the clock went back. It counts again if the clock is stepped past it."""
@@ -133,13 +133,13 @@ class Running:
         """Return the names that the rule's expressions use."""
         return sorted({name for one in self.rule.expressions for name in one.used})
 
-    def record(self, did: str, why: str, facts: Facts, now: datetime, given: Mapping[str, Any]) -> Run:
+    def record(self, did: str, why: str, facts: Facts, now: datetime, given: Mapping[str, Any]) -> TracedRun:
         """A line of the trace, with the current inputs."""
         rule = self.rule
         inputs = {name: input_of(rule.inputs[name], fact) for name, fact in facts.of_names(rule, self.names()).items()}
         if given:
             inputs["value"] = {"of": str(rule.when), "value": given["value"], "time": now}
-        return Run(now, did, why, inputs)
+        return TracedRun(now, did, why, inputs)
 
     def watch_clock(self, now: datetime) -> None:
         """Schedule an evaluation at the next minute if a condition uses the clock or the sun."""

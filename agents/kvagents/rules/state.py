@@ -52,7 +52,7 @@ class Want:
 
 
 @dataclass(frozen=True, slots=True)
-class Progress:
+class PendingSteps:
     """The steps that a run has yet to take: the delay before each, and when the first is due."""
 
     did: str
@@ -71,7 +71,7 @@ class Progress:
 
 
 @dataclass
-class Run:
+class TracedRun:
     """One run in the trace: its cause, inputs and actions. `did` is ``do``, ``else`` or ``skipped``."""
 
     time: datetime
@@ -100,6 +100,9 @@ class Run:
         return cls(value["time"], str(value["did"]), str(value["why"]), dict(value["inputs"]), wrote, sent)
 
 
+Run = TracedRun  # its former name
+
+
 def input_of(what: object, fact: Fact) -> dict[str, Any]:
     """Describe an input for the trace."""
     found = {"of": str(what), "value": fact.value, "time": fact.time, "author": fact.author, "trouble": fact.trouble}
@@ -124,9 +127,9 @@ class State:
     wants: dict[Path, Want] = field(default_factory=dict)
     finish: dict[Path, Any] = field(default_factory=dict)
     """The values that undo what the run in progress has begun, by command path."""
-    runs: list[Run] = field(default_factory=list)
+    runs: list[TracedRun] = field(default_factory=list)
     """The newest first."""
-    progress: Progress | None = None
+    progress: PendingSteps | None = None
     lapsed: bool = False
     """True if the rule has ended only because its inputs were lost."""
 
@@ -158,8 +161,8 @@ class State:
                 stopped=times["stopped"],
                 wants=wants,
                 finish=_paths(value.get("finish")),
-                runs=[Run.from_value(run) for run in value.get("runs", ())][:MAX_RUNS],
-                progress=Progress.from_entry(value["progress"]) if "progress" in value else None,
+                runs=[TracedRun.from_value(run) for run in value.get("runs", ())][:MAX_RUNS],
+                progress=PendingSteps.from_entry(value["progress"]) if "progress" in value else None,
                 lapsed=bool(value.get("lapsed")),
             )
         except (KeyError, TypeError, ValueError, AttributeError, PathError):

@@ -17,7 +17,7 @@ from kvagents.rules.facts import Facts, Unknown
 from kvagents.rules.language import Rule, Send, Write
 from kvagents.rules.outputs import Outputs
 from kvagents.rules.running import Running
-from kvagents.rules.state import MAX_RUNS, Progress
+from kvagents.rules.state import MAX_RUNS, PendingSteps
 from kvagents.rules.values import filled
 from kvnode.core.path import Path
 
@@ -166,7 +166,9 @@ class Steps:
         if running.step_at is None:
             return
         if did is not None:
-            state.progress = Progress(did, tuple(step.wait_s for step in running.steps), running.step_at, running.given)
+            state.progress = PendingSteps(
+                did, tuple(step.wait_s for step in running.steps), running.step_at, running.given
+            )
         for act in (act for step in running.steps for act in step.acts):
             if isinstance(act, Write) and not act.is_action and act.path in running.before:
                 with suppress(Unknown):

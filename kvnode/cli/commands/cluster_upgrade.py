@@ -19,7 +19,7 @@ from kvnode.cli.session import CommandSession, session
 from kvnode.cli.settings import settings_of
 from kvnode.cli.table import print_rows
 from kvnode.client import ABSENT, AckTimeout, CasFailed, Del, KvError, NotFound, Unavailable
-from kvnode.data.upgrade import CLAIM, State
+from kvnode.data.upgrade import CLAIM, UpgradeState
 
 LEASE_S: Final = 60.0
 RENEW_S: Final = 5.0
@@ -145,9 +145,9 @@ class Rollout:
         with anyio.move_on_after(self._wait_s):
             while True:
                 answer = await self._answer(name)
-                if answer.get("state") in (State.CURRENT, State.RESTARTED):
+                if answer.get("state") in (UpgradeState.CURRENT, UpgradeState.RESTARTED):
                     return answer
-                if answer.get("state") == State.FAILED:
+                if answer.get("state") == UpgradeState.FAILED:
                     raise CliError(f"{name} was not restarted: {answer.get('error')}", Exit.REFUSED)
                 if answer:
                     hint_at = None

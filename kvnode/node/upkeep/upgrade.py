@@ -15,7 +15,7 @@ from kvnode.core.effects import Change, Notify
 from kvnode.core.path import Path
 from kvnode.core.policy import read
 from kvnode.core.ticks import is_volatile
-from kvnode.data.upgrade import CLAIM, State
+from kvnode.data.upgrade import CLAIM, UpgradeState
 from kvnode.data.versions import installed_version
 from kvnode.node import acks
 from kvnode.node.driver import Driver
@@ -68,19 +68,19 @@ class Upgrader:
         earlier = self._read(self._own)
         if earlier.get("session") == claim.get("session"):
             if earlier.get("run") != self._run:
-                await self._answer(claim, State.RESTARTED)
+                await self._answer(claim, UpgradeState.RESTARTED)
                 return
-            if earlier.get("state") != State.RESTARTING:
+            if earlier.get("state") != UpgradeState.RESTARTING:
                 return
         try:
             if await _version_on_disk() == installed_version() and not claim.get("force"):
-                await self._answer(claim, State.CURRENT)
+                await self._answer(claim, UpgradeState.CURRENT)
                 return
             await self._check_restart()
         except CannotRestart as error:
-            await self._answer(claim, State.FAILED, error=str(error))
+            await self._answer(claim, UpgradeState.FAILED, error=str(error))
             return
-        if await self._answer(claim, State.RESTARTING):
+        if await self._answer(claim, UpgradeState.RESTARTING):
             _log.info("restarting for kv cluster upgrade", extra={"holder": claim.get("holder")})
             self._restart()
 
@@ -107,7 +107,7 @@ class Upgrader:
         wanted = [(inc, ticks) for peer in held for inc, ticks in peer.known.map.items() if not is_volatile(inc)]
         await _until(lambda: not any(len(ticks - replica.known[inc]) for inc, ticks in wanted))
 
-    async def _answer(self, claim: dict[str, Any], state: State, **more: str) -> bool:
+    async def _answer(self, claim: dict[str, Any], state: UpgradeState, **more: str) -> bool:
         """Write the answer to all members. Return False if the claim was withdrawn in the meantime."""
         if self._read(CLAIM) != claim:
             return False

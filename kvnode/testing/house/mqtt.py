@@ -36,7 +36,9 @@ class BrokerProgram(Program):
         """Run the broker."""
         from kvagents.mqtt.io import listeners, serve
 
-        await serve.serve(serve.Options([listeners.Place(self.address)], [self.place.address], name=self._broker_name))
+        await serve.serve(
+            serve.Options([listeners.ListenAddress(self.address)], [self.place.address], name=self._broker_name)
+        )
 
 
 class Mqtt(Device):

@@ -18,10 +18,10 @@ from kvagents.framework.running.machine import Machine
 from kvagents.framework.testing.contract import QUICK, until
 from kvagents.hass.adopted.config import read_plan
 from kvagents.hass.adopted.entries import Adoption, Entity, choose, entities_of
-from kvagents.hass.adopted.parts import PARTS, State
+from kvagents.hass.adopted.parts import PARTS, EntityState
 from kvagents.hass.agent import Hass
 from kvagents.hass.values import read_values
-from kvagents.rules.home_assistant.entities import Tree
+from kvagents.rules.home_assistant.entities import TreeFacts
 from kvnode.client import Client, Outcome, Put, Quality, connect
 from kvnode.core.path import Path, Pattern
 from kvnode.data.holds import SafetyHold
@@ -47,7 +47,7 @@ def adopted(*entities: Entity, old: dict[Path, Any] | None = None) -> Adoption:
 
 
 def plug(name: str, title: str, **attributes: Any) -> Entity:
-    return Entity(name, State("1", {"friendly_name": title, **attributes}), {"id": title}, PLUG, KITCHEN)
+    return Entity(name, EntityState("1", {"friendly_name": title, **attributes}), {"id": title}, PLUG, KITCHEN)
 
 
 def test_paths_follow_rooms_and_devices_and_units_are_those_of_the_kind():
@@ -64,7 +64,7 @@ def test_paths_follow_rooms_and_devices_and_units_are_those_of_the_kind():
 
 def test_adopting_a_renamed_entity_again_keeps_its_path():
     first = adopted(plug("switch.old", "Kitchen plug"))
-    again = adopted(Entity("switch.new", State("on"), {"id": "Kitchen plug"}), old=first.entries)
+    again = adopted(Entity("switch.new", EntityState("on"), {"id": "Kitchen plug"}), old=first.entries)
     assert again.paths == {"switch.new": P("home.kitchen.plug")}
     assert [entry["entity"] for entry in again.entries.values()] == ["switch.new"]
 
@@ -81,19 +81,19 @@ def test_adopting_again_adds_the_parts_that_an_entity_has_gained():
 @pytest.mark.parametrize("value", [2, {}, {"seconds": -1}, {"seconds": 1, "speed": 2}, {"seconds": 1, "colour": "red"}])
 def test_a_fade_is_checked(value: Any):
     call = PARTS["light"]["fade"].call
-    assert call({"seconds": 1, "brightness": 0}, State("on")) == ("turn_off", {"transition": 1})
+    assert call({"seconds": 1, "brightness": 0}, EntityState("on")) == ("turn_off", {"transition": 1})
     with pytest.raises(Failed, match=r"expected|must be"):
-        call(value, State("on"))
+        call(value, EntityState("on"))
 
 
 def test_nothing_goes_round_in_a_circle():
-    exported = Entity("light.x", State("on"), {"id": "1", "platform": "mqtt", "unique_id": "kv_home.x"})
+    exported = Entity("light.x", EntityState("on"), {"id": "1", "platform": "mqtt", "unique_id": "kv_home.x"})
     assert adopted(exported).skipped == {"light.x": "it comes from kvnode"}
     assert read_values({P("home.y"): Source("hass/house", ROOT, kind="light")}, {}, [Pattern("#")]) == ({}, [])
 
 
 def test_a_name_that_matches_nothing_is_refused():
-    entities = [plug("switch.s", "Kitchen plug"), Entity("sensor.other", State("1"))]
+    entities = [plug("switch.s", "Kitchen plug"), Entity("sensor.other", EntityState("1"))]
     assert choose(entities, ["kitchen"], [], []) == choose(entities, [], ["KITCHEN PLUG"], []) == entities[:1]
     with pytest.raises(Failed, match="the area Attic"):
         choose(entities, ["Attic"], [], [])
@@ -112,7 +112,7 @@ def test_turning_the_export_off_leaves_adopted_entities():
 def test_stored_entries_keep_their_meaning():
     lines = (FilePath(__file__).parents[2] / "fixtures/house-entries/hass-adopted.jsonl").read_text().splitlines()
     config = Config(ROOT, {P(row["path"]): row["versions"][0]["value"] for row in map(json.loads, lines)})
-    plan, tree = read_plan(config), Tree()
+    plan, tree = read_plan(config), TreeFacts()
     tree.adopt(config)
     assert not plan.problems
     assert plan.bindings[ROOT / ("light", "den_lamp", "fade")].output.src == P("home.den.lamp.fade.set")
@@ -132,7 +132,7 @@ async def following(api: FakeApi, node: NodeProcess, name: str, folder: FilePath
     if not node.is_running:
         node.start()
     root = P(f"agent.hass.{name}.adopted")
-    states = {entity: State(one["s"], one["a"]) for entity, one in api.states.items()}
+    states = {entity: EntityState(one["s"], one["a"]) for entity, one in api.states.items()}
     adoption = Adoption(root, P(name), "°F", {}, ())
     adoption.add_all(entities_of(states, list(api.registry.values()), [], []), ())
     async with (

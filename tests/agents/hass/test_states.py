@@ -9,7 +9,7 @@ from typing import Any
 import anyio
 import pytest
 
-from kvagents.hass.adopted.states import GATHER_S, States, Watch
+from kvagents.hass.adopted.states import GATHER_S, EntityWatch, States
 from tests.support.virtual_node import anyio_backend
 
 __all__ = ["anyio_backend"]
@@ -36,7 +36,7 @@ async def test_sensors_wait_for_each_other_but_nothing_else_waits_or_overtakes_t
     async with anyio.create_task_group() as tasks:
         with ExitStack() as stack:
             for entity in ENTITIES:
-                stack.enter_context(states.watching(Watch(entity, None, lambda _, new: heard.append(new.text))))
+                stack.enter_context(states.watching(EntityWatch(entity, None, lambda _, new: heard.append(new.text))))
             heard.clear()
             tasks.start_soon(states.pass_on_sensors)
             for entity, state, expected in (

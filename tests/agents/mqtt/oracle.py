@@ -25,7 +25,7 @@ from paho.mqtt.client import CallbackAPIVersion, Client
 from kvagents.framework.errors import Failed
 from kvagents.mqtt.discovery import Entity, NotUnderstood, entities, entity_id_of, parts_in
 from kvagents.mqtt.fields import NOTHING
-from kvagents.mqtt.platforms import Context, Part
+from kvagents.mqtt.platforms import AnnouncedPart, Context
 from kvagents.mqtt.platforms.meanings import meaning_of
 from kvagents.mqtt.session.topics import fits
 from kvagents.mqtt.templates.renderer import Renderer
@@ -82,7 +82,7 @@ UNWANTED = (
 """Settings that would keep Home Assistant from showing a state."""
 
 
-def shown(entity: Entity, part: Part, state: dict[str, Any]) -> Any:
+def shown(entity: Entity, part: AnnouncedPart, state: dict[str, Any]) -> Any:
     """Return Home Assistant's value for a part, in kvnode's terms; None if it shows none."""
     attributes = state["attributes"]
     name = ATTRIBUTES.get(f"{entity.component}.{part.name}", ATTRIBUTES.get(part.name))
@@ -99,7 +99,7 @@ def shown(entity: Entity, part: Part, state: dict[str, Any]) -> Any:
     return value
 
 
-def agrees(ours: Any, theirs: Any, part: Part) -> bool:
+def agrees(ours: Any, theirs: Any, part: AnnouncedPart) -> bool:
     if isinstance(ours, bool):
         return ours == (theirs in (True, "on", "locked", "open"))
     if isinstance(ours, dict):
@@ -111,7 +111,7 @@ def agrees(ours: Any, theirs: Any, part: Part) -> bool:
     return ours == theirs or (ours, theirs) in (("stopped", "open"), ("stopped", "closed"))
 
 
-def commands(entity: Entity, part: Part) -> list[tuple[Any, str, dict[str, Any]]]:
+def commands(entity: Entity, part: AnnouncedPart) -> list[tuple[Any, str, dict[str, Any]]]:
     """Return commands for a part, each with the action that means the same."""
     key = f"{entity.component}.{part.name}"
     if key == "light.fade":
@@ -202,7 +202,7 @@ class Comparison:
             self.hass.until(has_arrived, 120)
 
     def compare(
-        self, entity: Entity, part: Part, state: dict[str, Any], states: list[tuple[str, str]]
+        self, entity: Entity, part: AnnouncedPart, state: dict[str, Any], states: list[tuple[str, str]]
     ) -> list[tuple[str, str]]:
         context, ours, results = Context(self.renderer.render), None, []
         for reader in (*part.notes, *part.readers):

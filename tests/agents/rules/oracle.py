@@ -15,7 +15,7 @@ from typing import Any, NamedTuple
 from kvagents.rules.engine import Act
 from kvagents.rules.home_assistant import Entities, automations_in, translate
 from kvagents.rules.home_assistant.definitions import Definitions
-from kvagents.rules.home_assistant.entities import Adopted, Tree
+from kvagents.rules.home_assistant.entities import EntityPoint, TreeFacts
 from kvagents.rules.home_assistant.syntax import is_number, listed
 from kvagents.rules.virtual import VirtualHouse
 from kvnode.core.path import Path
@@ -281,13 +281,13 @@ def in_rules(day: Day, titles: Mapping[str, str] = {}) -> list[Command]:
     definitions = Definitions(titles=dict(titles))
     definitions.add(day.config)
     lights = re.findall(r"\blight\.\w+", json.dumps(day.config))
-    tree = Tree({Path.parse(f"home.{light}.fade"): Source("hass/house", ROOT) for light in lights})
+    tree = TreeFacts({Path.parse(f"home.{light}.fade"): Source("hass/house", ROOT) for light in lights})
     for cover in re.findall(r"\bcover\.\w+", json.dumps(day.config)):
         parts = {"state": "", "status": ".status", "stop": ".stop", "tilt": ".current_tilt_position"}
-        tree.adopted[cover] = {part: Adopted(Path.parse(f"home.{cover}{ending}")) for part, ending in parts.items()}
+        tree.adopted[cover] = {part: EntityPoint(Path.parse(f"home.{cover}{ending}")) for part, ending in parts.items()}
     for person in re.findall(r"\b(?:person|device_tracker)\.\w+", json.dumps(day.config)):
         path = Path.parse(f"home.{person}")
-        tree.adopted[person] = {"state": Adopted(path), "zone": Adopted(path / "zone")}
+        tree.adopted[person] = {"state": EntityPoint(path), "zone": EntityPoint(path / "zone")}
     translations = translate(automations_in(day.config) or [], Entities({}, (), tree, definitions))
     problems = [one.problem for one in translations if one.problem]
     assert not problems, problems

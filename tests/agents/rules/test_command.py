@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from kvagents.rules.state import Run, State
+from kvagents.rules.state import State, TracedRun
 from kvnode.core.path import Path
 from kvnode.data.sources import Source
 from tests.cli.fake import FakeClient, reading
@@ -25,7 +25,7 @@ TIME = datetime(2026, 1, 1, 12, tzinfo=UTC)
 def house(fake: FakeClient) -> FakeClient:
     """One rule, which is on."""
     motion = {"of": "home.hall.motion", "value": True, "time": TIME, "author": "onewire/house"}
-    run = Run(TIME, "do", "while motion", {"motion": motion}, {Path.parse("home.hall.lamp"): True})
+    run = TracedRun(TIME, "do", "while motion", {"motion": motion}, {Path.parse("home.hall.lamp"): True})
     fake.put(reading("agent.rules.house", {"zone": "Europe/Berlin"}), reading("agent.rules.house.hall", HALL))
     return fake.put(reading("@.rules.house.hall", State(active=True, since=TIME, runs=[run]).value()))
 

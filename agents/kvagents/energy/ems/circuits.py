@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from kvagents.energy.ems.estimate import MAX_METER_PERIOD_S, MAX_PERIOD_S, Rest, Span, reading_age_s
+from kvagents.energy.ems.estimate import MAX_METER_PERIOD_S, MAX_PERIOD_S, DrawSpan, Rest, reading_age_s
 from kvagents.energy.ems.situation import Situation, fault_of
 from kvagents.energy.site import PHASES, VOLTAGE, Grid, Meter
 from kvagents.framework.control import Image
@@ -81,7 +81,9 @@ class CircuitControl:
         self._has_phases = False
         self._rest_w = self._rest_a = 0.0
 
-    def room(self, now: Situation, max_power: float, cars_w: Span, cars_a: Span, rest_w: float | None = None) -> Room:
+    def room(
+        self, now: Situation, max_power: float, cars_w: DrawSpan, cars_a: DrawSpan, rest_w: float | None = None
+    ) -> Room:
         """The room for cars and new loads. `rest_w` replaces this circuit's own estimate of all other power."""
         part, image = self.part, now.image
         if not part.is_metered:

@@ -9,7 +9,7 @@ from typing import Any, Final, NamedTuple
 from kvagents.energy.ems.accounts import Accounts
 from kvagents.energy.ems.cars import CarControl
 from kvagents.energy.ems.circuits import IMPORT_LIMIT, Budget, CircuitControl, Room
-from kvagents.energy.ems.estimate import MAX_METER_PERIOD_S, Rest, Span, reading_age_s
+from kvagents.energy.ems.estimate import MAX_METER_PERIOD_S, DrawSpan, Rest, reading_age_s
 from kvagents.energy.ems.loads import UNSEEN_S, LoadControl, Need
 from kvagents.energy.ems.quarters import Quarters
 from kvagents.energy.ems.situation import Order, Situation, fault_of
@@ -66,7 +66,7 @@ class SiteController:
         self._demand: Final = Rest(CAUGHT_UP)
         self._house: Final = Rest(CAUGHT_UP)
         self._without_cars: Final = Rest()
-        self._supply = Span.exactly(0)
+        self._supply = DrawSpan.exactly(0)
         self._is_dimmed = False
         self._clipped_at = -math.inf
         self.accounts: Final = Accounts(site, image.last("ongoing"))
@@ -117,7 +117,7 @@ class SiteController:
         has_jumped = abs(jump_s) > CLOCK_JUMP_S
         self._read_plan(image, has_jumped=has_jumped)
         pv = sum(self._pv(array, image) or 0 for array in self._arrays)
-        self._supply = Span.total(one.span(image, now) for one in self._batteries)
+        self._supply = DrawSpan.total(one.span(image, now) for one in self._batteries)
         battery = self._supply.measured
         grid, blind = self._read_grid(image, sources=pv + battery, now=now)
         mode = mode_of(image.value("mode"))
@@ -292,7 +292,7 @@ class SiteController:
         cars_w, cars_a = _draw(self._cars)
         rest, surplus = None, -math.inf
         if now.grid is not None and now.demand is not None:
-            devices = Span.total((cars_w, self._supply.times(-1)))
+            devices = DrawSpan.total((cars_w, self._supply.times(-1)))
             rest = self._without_cars.update(now.grid, devices, now.now, self._window_s(now.image, now.slack_s))
             first = (one for one in self._batteries if _soc(one.part, now.image) < one.part.priority_soc)
             surplus = -rest - sum(max(one.headroom(now.image, -1), -(one.power(now.image) or 0)) for one in first)
@@ -318,7 +318,7 @@ class SiteController:
         if now.demand is None or now.grid is None or None in powers:
             powers, spare = [0] * len(powers), feed  # safe whatever the house draws
         else:
-            battery, sources = now.battery, Span.total((self._supply, Span.exactly(now.pv)))
+            battery, sources = now.battery, DrawSpan.total((self._supply, DrawSpan.exactly(now.pv)))
             house = self._house.update(now.grid, sources.times(-1), now.now, self._window_s(now.image, now.slack_s))
             room = sum(one.headroom(now.image, -1) for one in self._batteries) + battery
             is_full = (self._site.soc(now.image) or 0) >= 99
@@ -357,7 +357,7 @@ def _soc(battery: Storage, image: Image) -> float:
     return image.number(battery.key("soc"), 0, 100) or 0.0
 
 
-def _draw(cars: Sequence[CarControl]) -> tuple[Span, Span]:
+def _draw(cars: Sequence[CarControl]) -> tuple[DrawSpan, DrawSpan]:
     """The total draw of these cars, in W and in A per phase."""
     amps = (car.vehicle.span.times(1 / car.watts_per_amp) for car in cars)
-    return Span.total(car.vehicle.span for car in cars), Span.total(amps)
+    return DrawSpan.total(car.vehicle.span for car in cars), DrawSpan.total(amps)

@@ -22,7 +22,7 @@ MAX_PERIOD_S: Final = 15.0
 MAX_METER_PERIOD_S: Final = 60.0
 
 
-class Span(NamedTuple):
+class DrawSpan(NamedTuple):
     """A device's reading, and the bounds of its present draw."""
 
     measured: float
@@ -30,22 +30,22 @@ class Span(NamedTuple):
     high: float
 
     @classmethod
-    def exactly(cls, value: float) -> Span:
+    def exactly(cls, value: float) -> DrawSpan:
         """A span without uncertainty."""
         return cls(value, value, value)
 
     @classmethod
-    def total(cls, spans: Iterable[Span]) -> Span:
+    def total(cls, spans: Iterable[DrawSpan]) -> DrawSpan:
         """The sum of several spans."""
         measured = low = high = 0.0
         for span in spans:
             measured, low, high = measured + span.measured, low + span.low, high + span.high
         return cls(measured, low, high)
 
-    def times(self, factor: float) -> Span:
+    def times(self, factor: float) -> DrawSpan:
         """The span in another unit, or with the other sign."""
         low, high = sorted((self.low * factor, self.high * factor))
-        return Span(self.measured * factor, low, high)
+        return DrawSpan(self.measured * factor, low, high)
 
 
 def reading_age_s(image: Image, key: str, most_s: float = MAX_PERIOD_S) -> float:
@@ -60,7 +60,7 @@ class Commands:
         self._reaction_s: Final = reaction_s
         self._recent: Final[deque[tuple[float, float]]] = deque()
 
-    def span(self, measured: float, age_s: float, commanded: float, now: float) -> Span:
+    def span(self, measured: float, age_s: float, commanded: float, now: float) -> DrawSpan:
         """Note the setpoint in force, and widen the reading by the changes that it may not show yet."""
         self._recent.append((now, commanded))
         while self._recent[0][0] < now - self._reaction_s - MAX_PERIOD_S:
@@ -68,7 +68,7 @@ class Commands:
         unseen = [value for time, value in self._recent if time >= now - self._reaction_s - age_s]
         low = max(measured - (max(unseen) - commanded), min(commanded, measured))
         high = min(measured + (commanded - min(unseen)), max(commanded, measured))
-        return Span(measured, low, high)
+        return DrawSpan(measured, low, high)
 
 
 class Rest:
@@ -80,10 +80,10 @@ class Rest:
 
     def __init__(self, tolerance: float = 0.0) -> None:
         self._tolerance: Final = tolerance
-        self._history: Final[deque[tuple[float, Span]]] = deque()
+        self._history: Final[deque[tuple[float, DrawSpan]]] = deque()
         self._value: float | None = None
 
-    def update(self, reading: float, devices: Span, now: float, window_s: float) -> float:
+    def update(self, reading: float, devices: DrawSpan, now: float, window_s: float) -> float:
         """Return the estimate. The meter was read at some time in the last `window_s` seconds."""
         self._history.append((now, devices))
         while self._history[0][0] < now - window_s:

@@ -7,7 +7,7 @@ from collections import deque
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
-from kvagents.energy.ems.estimate import Commands, Span, reading_age_s
+from kvagents.energy.ems.estimate import Commands, DrawSpan, reading_age_s
 from kvagents.energy.ems.situation import Order, Situation, fault_of
 from kvagents.energy.plan import Advice
 from kvagents.energy.site import PHASES, Grid, Storage
@@ -60,7 +60,7 @@ class StorageControl:
         """The measured power."""
         return image.number(self.part.key("power"), -10 * self.part.max_power, 10 * self.part.max_power)
 
-    def span(self, image: Image, now: float) -> Span:
+    def span(self, image: Image, now: float) -> DrawSpan:
         """The power, with the changes that its reading may not show yet. Call it once in each cycle."""
         power, age_s = self.power(image) or 0.0, reading_age_s(image, self.part.key("power"))
         return self._commands.span(power, age_s, power if self._last is None else self._last, now)

@@ -17,7 +17,7 @@ Entries = Mapping[tuple[Any, ...], Mapping[str, Any]]
 AMOUNTS: Final = ("kwh", "solar_percent", "cost", "currency", "unpriced_kwh")
 
 
-class Table(NamedTuple):
+class AccountTable(NamedTuple):
     """Where a table's entries are, its columns, and how they become rows. The first column is a date."""
 
     below: Key
@@ -63,10 +63,10 @@ def _episodes(entries: Entries, zone: tzinfo | None) -> Iterator[Row]:
 
 
 TABLES: Final = {
-    "months": Table(("accounts", "month"), ("period", "account", *AMOUNTS), _periods),
-    "days": Table(("accounts", "day"), ("period", "account", *AMOUNTS), _periods),
-    "sessions": Table(("sessions",), ("start", "end", "car", *AMOUNTS), _sessions),
-    "dimming": Table(("dimming",), ("start", "end", "limit_w", "peak_w"), _episodes),
+    "months": AccountTable(("accounts", "month"), ("period", "account", *AMOUNTS), _periods),
+    "days": AccountTable(("accounts", "day"), ("period", "account", *AMOUNTS), _periods),
+    "sessions": AccountTable(("sessions",), ("start", "end", "car", *AMOUNTS), _sessions),
+    "dimming": AccountTable(("dimming",), ("start", "end", "limit_w", "peak_w"), _episodes),
 }
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from typing import Final
 
-from kvagents.energy.ems.estimate import MAX_PERIOD_S, Commands, Span, reading_age_s
+from kvagents.energy.ems.estimate import MAX_PERIOD_S, Commands, DrawSpan, reading_age_s
 from kvagents.energy.ems.situation import Situation, Timer
 from kvagents.energy.site import PHASES, Car
 
@@ -41,7 +41,7 @@ class Vehicle:
         self.power: float | None = None
         self.soc: float | None = None
         """The last known charge level."""
-        self.span = Span.exactly(0)
+        self.span = DrawSpan.exactly(0)
         self.is_idle = self.is_holding_back = False
         self._commands: Final = Commands(REACTION_S)
         self._counting_timer: Final = Timer()
@@ -84,7 +84,7 @@ class Vehicle:
         watts_per_amp = part.voltage * self.phases_on(box_phases)
         offered, age_s = offered_a * watts_per_amp, reading_age_s(image, part.key("power"))
         if power is None:
-            self.span = Span(measured=0, low=0, high=self._recent_a * watts_per_amp)
+            self.span = DrawSpan(measured=0, low=0, high=self._recent_a * watts_per_amp)
             self.is_holding_back, self.excess = False, 0.0
             return
         self.span = self._commands.span(power, age_s, 0 if self.is_idle else offered, now.now)

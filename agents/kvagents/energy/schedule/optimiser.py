@@ -8,7 +8,7 @@ from typing import Final
 import numpy as np
 
 from kvagents.energy.schedule.milp import Array, Model, Numbers, Solver, earlier
-from kvagents.energy.schedule.problem import Charge, Heating, Problem, Run, Solution
+from kvagents.energy.schedule.problem import Charge, DeferrableLoad, Heating, Problem, Solution
 
 EXACT_HOURS: Final = 12
 """On/off decisions further ahead are relaxed to fractions: they will be planned again many times."""
@@ -67,7 +67,7 @@ class _Program:
             match consumer:
                 case Charge():
                     self.add_car(consumer)
-                case Run():
+                case DeferrableLoad():
                     self.add_run(consumer)
                 case Heating():
                     self.add_heating(consumer)
@@ -156,7 +156,7 @@ class _Program:
         if not car.from_battery:
             model.rows([(power, 1), (self.buy[slots], -1), (self.pv[slots], -1)], high=0)
 
-    def add_run(self, run: Run) -> None:
+    def add_run(self, run: DeferrableLoad) -> None:
         model, times = self.model, np.arange(len(run.profile) + 1) / 4
         used = np.concatenate([[0], np.cumsum(run.profile) / 4])
         fits = self.starts + times[-1] <= min(run.within, self.ends[-1])

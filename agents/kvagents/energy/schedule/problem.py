@@ -60,13 +60,16 @@ class Charge(NamedTuple):
     within: float
 
 
-class Run(NamedTuple):
+class DeferrableLoad(NamedTuple):
     """A deferrable load. Once it has begun, `profile` is what remains."""
 
     name: str
     profile: Sequence[float]
     within: float
     has_begun: bool = False
+
+
+Run = DeferrableLoad  # its former name
 
 
 class Heating(NamedTuple):
@@ -98,7 +101,7 @@ class Problem:
     """The standard deviation of `load` in a quarter hour."""
     eagerness: float = 0.0001
     """A reward per stored kWh and hour. Without it plans put off charging until the last forecast sunshine."""
-    consumers: Sequence[Charge | Run | Heating] = ()
+    consumers: Sequence[Charge | DeferrableLoad | Heating] = ()
     full_within: float | None = None
     demand_charge: float = 0.0
     peak: float = 0.0

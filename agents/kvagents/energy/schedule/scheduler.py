@@ -17,7 +17,7 @@ from kvagents.energy.schedule.curves import by_quarter
 from kvagents.energy.schedule.forecast import HORIZON, RECORDED
 from kvagents.energy.schedule.milp import Array
 from kvagents.energy.schedule.planner import OFFSETS, QUARTERS, Outlook, Planner, by_slot
-from kvagents.energy.schedule.problem import Charge, Heating, Problem, Run, Solution
+from kvagents.energy.schedule.problem import Charge, DeferrableLoad, Heating, Problem, Solution
 from kvagents.energy.site import Car, HeatPump, Load, Storage
 from kvagents.energy.times import HOUR_S, QUARTER_S, QUARTERS_A_DAY, moment, next_time
 from kvagents.framework.control import Image, finite
@@ -80,7 +80,7 @@ class Scheduler:
                 raise Failed("bad_curve", f"{inputs.get(key, key)}: {error}") from None
         return total
 
-    def _consumers(self, image: Image, now: int) -> Iterator[Charge | Run | Heating]:
+    def _consumers(self, image: Image, now: int) -> Iterator[Charge | DeferrableLoad | Heating]:
         start = now * QUARTER_S
         for part in self._site.parts:
             need = Need.from_value(image.value(part.key("need")), start)
@@ -89,7 +89,7 @@ class Scheduler:
             elif isinstance(part, Load) and need:
                 done = 0 if need.started is None else max(round((start - need.started) / QUARTER_S), 0)
                 if rest := [power / 1000 for power in part.profile[done:]]:
-                    yield Run(part.name, rest, (need.by - start) / HOUR_S, need.started is not None)
+                    yield DeferrableLoad(part.name, rest, (need.by - start) / HOUR_S, need.started is not None)
             elif isinstance(part, HeatPump):
                 outside, level = self._series("temperature", image, now), image.number(part.key("level"), 0, 100)
                 usual = DEFAULTS["temperature"] if np.isnan(outside).all() else np.nanmean(outside)

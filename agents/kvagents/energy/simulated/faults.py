@@ -43,7 +43,7 @@ class Fault(NamedTuple):
         )
 
 
-class Timing(NamedTuple):
+class ReadTiming(NamedTuple):
     """A device is read every `period_s`, and each reading arrives `late_s` later."""
 
     period_s: float
@@ -53,7 +53,7 @@ class Timing(NamedTuple):
 class Sensors:
     """Applies faults and delays to the plant's readings. `timings` names devices, such as ``grid``."""
 
-    def __init__(self, faults: Iterable[Fault] = (), timings: Mapping[str, Timing] | None = None) -> None:
+    def __init__(self, faults: Iterable[Fault] = (), timings: Mapping[str, ReadTiming] | None = None) -> None:
         self._timings: Final = timings or {}
         self._read_at: Final = dict.fromkeys(self._timings, -math.inf)
         self._under_way: Final = {device: deque[tuple[float, dict[str, Any]]]() for device in self._timings}

@@ -38,7 +38,7 @@ from kvnode.data.outcomes import Last
 AGAIN_S: Final = 1.0
 
 
-class Listener(Protocol):
+class DeviceListener(Protocol):
     """A running output, as far as it takes an interest in its device."""
 
     def reported(self, value: Any, delta: float) -> bool:
@@ -88,7 +88,7 @@ class Outputs:
         self._manual: set[Path] = set()
         self.holds: Final = FollowedHolds()
         self._readings: dict[Path, Any] = {}
-        self._listeners: dict[Path, Listener] = {}
+        self._listeners: dict[Path, DeviceListener] = {}
         self._controls: dict[Path, tuple[Output, Control]] = {}
         self._turns: dict[Path, DeviceTurns] = {}
 
@@ -228,7 +228,7 @@ class Outputs:
         return True
 
     @contextmanager
-    def listening(self, entry: Path, listener: Listener) -> Iterator[None]:
+    def listening(self, entry: Path, listener: DeviceListener) -> Iterator[None]:
         """Pass on what happens at the device of the output configured at `entry`, until the block ends."""
         self._listeners[entry] = listener
         try:

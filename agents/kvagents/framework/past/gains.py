@@ -33,7 +33,7 @@ BRIEF: Final = 900_000_000
 """Up to three low readings within this many microseconds are a dip, however they return."""
 
 
-class Reading(NamedTuple):
+class TrackChange(NamedTuple):
     """A value that differs from the one before it, with its time and its position in the track."""
 
     value: float
@@ -52,7 +52,7 @@ def gained(old: float, new: float, wraps: float | None = None) -> tuple[float, f
     return (max(new, 0.0) if new < NOISE * old else 0.0), new
 
 
-def increases(readings: Sequence[Reading], wraps: float | None) -> list[tuple[int, float]]:
+def increases(readings: Sequence[TrackChange], wraps: float | None) -> list[tuple[int, float]]:
     """Return the position and the increase of each reading that counts."""
     counted = list(readings[:1])
     steps = [0.0] * len(counted)
@@ -87,7 +87,7 @@ def _has_wrapped(old: float, new: float, wraps: float) -> bool:
     return old <= wraps and new + wraps - old < wraps / 2
 
 
-def _dip(counted: Sequence[Reading], low: Reading, ahead: Sequence[Reading]) -> int | None:
+def _dip(counted: Sequence[TrackChange], low: TrackChange, ahead: Sequence[TrackChange]) -> int | None:
     """Return how many of the readings `ahead` belong to the dip that begins with `low`, or None if it is not a dip."""
     level = counted[-1].value
     drop = level - low.value
@@ -106,7 +106,7 @@ def _dip(counted: Sequence[Reading], low: Reading, ahead: Sequence[Reading]) -> 
     return length if low.value >= NOISE * level or (drop > 2 * usual and not has_restarted) else None
 
 
-def _spike(counted: Sequence[Reading], new: Reading) -> int:
+def _spike(counted: Sequence[TrackChange], new: TrackChange) -> int:
     """Return how many of the last counted readings `new` shows to be a spike."""
     for length in range(1, min(len(counted), REACH + 1)):
         level = counted[-length - 1].value
@@ -117,13 +117,13 @@ def _spike(counted: Sequence[Reading], new: Reading) -> int:
     return 0
 
 
-def _counts_on(old: Reading, new: Reading, ahead: Sequence[Reading]) -> bool:
+def _counts_on(old: TrackChange, new: TrackChange, ahead: Sequence[TrackChange]) -> bool:
     """Return whether the meter rises steadily from `new` without reaching `old`."""
     values = [one.value for one in ahead]
     return bool(values) and new.value < values[-1] and max(values) < old.value and len(set(values)) > len(values) / 2
 
 
-def _is_leap(counted: Sequence[Reading], new: Reading, ahead: Sequence[Reading]) -> bool:
+def _is_leap(counted: Sequence[TrackChange], new: TrackChange, ahead: Sequence[TrackChange]) -> bool:
     """Return whether the meter goes on from a far higher reading at its usual pace."""
     rise = new.value - counted[-1].value
     if not ahead or not 0 < (ahead[0].value - new.value) * LEAP_PACE < rise:
@@ -131,7 +131,9 @@ def _is_leap(counted: Sequence[Reading], new: Reading, ahead: Sequence[Reading])
     return _is_too_fast(rise, counted, new, ahead, LEAP_PACE)
 
 
-def _is_too_fast(rise: float, counted: Sequence[Reading], new: Reading, ahead: Sequence[Reading], factor: int) -> bool:
+def _is_too_fast(
+    rise: float, counted: Sequence[TrackChange], new: TrackChange, ahead: Sequence[TrackChange], factor: int
+) -> bool:
     """Return whether `rise`, up to `new`, is more than `factor` times what any step nearby suggests."""
     elapsed = new.time - counted[-1].time
     expected = [

@@ -16,7 +16,7 @@ from operator import mul, sub
 from typing import Any, Final, Literal, NamedTuple
 
 from kvagents.framework.past.gains import NOISE as NOISE
-from kvagents.framework.past.gains import Reading, increases
+from kvagents.framework.past.gains import TrackChange, increases
 from kvagents.framework.past.gains import gained as gained
 
 SECOND: Final = 1_000_000
@@ -134,7 +134,7 @@ def summarized(
 
 def _gains(times: Sequence[int], values: Sequence[Any], wraps: float | None, restarts: Container[int]) -> list[float]:
     """Return each reading's contribution to a counter's total."""
-    sections: list[list[Reading]] = [[]]
+    sections: list[list[TrackChange]] = [[]]
     last = None
     for at, (time, value) in enumerate(zip(times, values, strict=True)):
         if value is None:
@@ -142,7 +142,7 @@ def _gains(times: Sequence[int], values: Sequence[Any], wraps: float | None, res
                 sections.append([])
                 last = None
         elif value != last:
-            sections[-1].append(Reading(value, time, at))
+            sections[-1].append(TrackChange(value, time, at))
             last = value
     gains = [0.0] * len(times)
     for readings in sections:

@@ -21,7 +21,7 @@ from kvagents.framework.link import Link, Services
 from kvagents.framework.planning.config import Config, Plan, Problem
 from kvagents.framework.planning.declare import sources_of
 from kvagents.framework.running.connection import Connections, OpenConnection
-from kvagents.framework.running.passive import Group, PassiveBindings
+from kvagents.framework.running.passive import PassiveBindings, PassiveGroup
 from kvagents.framework.running.supervise import Run, Supervisor, describe
 from kvagents.framework.tree.volatile import Volatile
 from kvnode.core.path import Path
@@ -141,7 +141,7 @@ class Bindings(Generic[Spec]):
             if not has_ended:
                 self._services.reporter.points.deactivate(path)
 
-    async def _run_group(self, path: Path, group: Group, run: Run) -> None:
+    async def _run_group(self, path: Path, group: PassiveGroup, run: Run) -> None:
         """Run the passive bindings of the connection at `path`, whenever this agent drives its bus."""
         keeper = self._keeper if group.bus is None else self._buses[group.bus]
 

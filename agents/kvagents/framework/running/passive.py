@@ -21,7 +21,7 @@ from kvnode.core.path import Path
 
 
 @dataclass(frozen=True, slots=True)
-class Group:
+class PassiveGroup:
     """The connection and the bus that the passive bindings of one task share."""
 
     connection: Connection
@@ -34,27 +34,27 @@ class PassiveBindings(Generic[Spec]):
     def __init__(self, kind: AgentKind[Spec], reporter: Reporter) -> None:
         self._kind: Final = kind
         self._reporter: Final = reporter
-        self._members: Final[dict[Group, dict[Path, Spec]]] = {}
-        self._driven: Final[set[Group]] = set()
-        self._linkers: Final[dict[Group, Callable[[Path], Link]]] = {}
+        self._members: Final[dict[PassiveGroup, dict[Path, Spec]]] = {}
+        self._driven: Final[set[PassiveGroup]] = set()
+        self._linkers: Final[dict[PassiveGroup, Callable[[Path], Link]]] = {}
         """For each group whose connection is open, the maker of its bindings' links."""
         self._ends: Final[dict[Path, Callable[[], None]]] = {}
 
-    def split(self, bindings: Mapping[Path, Spec]) -> tuple[dict[Path, Spec], dict[Group, dict[Path, Spec]]]:
+    def split(self, bindings: Mapping[Path, Spec]) -> tuple[dict[Path, Spec], dict[PassiveGroup, dict[Path, Spec]]]:
         """Separate the bindings that need a task from the passive ones, and group the latter."""
         active: dict[Path, Spec] = {}
-        groups: dict[Group, dict[Path, Spec]] = {}
-        by_path: dict[Path, Group] = {}
+        groups: dict[PassiveGroup, dict[Path, Spec]] = {}
+        by_path: dict[Path, PassiveGroup] = {}
         for path, spec in bindings.items():
             connection = self._kind.connection(spec) if self._kind.is_passive(spec) else None
-            group = None if connection is None else Group(connection, self._kind.bus(spec))
+            group = None if connection is None else PassiveGroup(connection, self._kind.bus(spec))
             if group is not None and by_path.setdefault(group.connection.path, group) == group:
                 groups.setdefault(group, {})[path] = spec
             else:
                 active[path] = spec
         return active, groups
 
-    def keep_only(self, wanted: Mapping[Group, Mapping[Path, Spec]]) -> None:
+    def keep_only(self, wanted: Mapping[PassiveGroup, Mapping[Path, Spec]]) -> None:
         """Stop the bindings that are gone or have changed."""
         for group, members in list(self._members.items()):
             kept = wanted.get(group, {})
@@ -64,7 +64,7 @@ class PassiveBindings(Generic[Spec]):
             if not members:
                 del self._members[group]
 
-    def add(self, wanted: Mapping[Group, Mapping[Path, Spec]]) -> None:
+    def add(self, wanted: Mapping[PassiveGroup, Mapping[Path, Spec]]) -> None:
         """Start the new bindings, as far as their groups are running."""
         for group, specs in wanted.items():
             members = self._members.setdefault(group, {})
@@ -77,7 +77,7 @@ class PassiveBindings(Generic[Spec]):
                     self._begin(group, path)
 
     @contextmanager
-    def driving(self, group: Group) -> Iterator[None]:
+    def driving(self, group: PassiveGroup) -> Iterator[None]:
         """Declare the points of a group's bindings, including those that are added during the block."""
         self._driven.add(group)
         try:
@@ -86,12 +86,12 @@ class PassiveBindings(Generic[Spec]):
         finally:
             self._driven.discard(group)
 
-    def give_up(self, group: Group) -> None:
+    def give_up(self, group: PassiveGroup) -> None:
         """Leave the points of a group to the agent that has taken over its bus."""
         for path in self._members.get(group, ()):
             self._reporter.points.deactivate(path)
 
-    async def listen(self, group: Group, link_for: Callable[[Path], Link]) -> None:
+    async def listen(self, group: PassiveGroup, link_for: Callable[[Path], Link]) -> None:
         """Run a group's bindings on its open connection, until cancelled."""
         self._linkers[group] = link_for
         try:
@@ -110,7 +110,7 @@ class PassiveBindings(Generic[Spec]):
         if self._reporter.points.has_changed:
             self._reporter.status_changed()
 
-    def _begin(self, group: Group, path: Path) -> None:
+    def _begin(self, group: PassiveGroup, path: Path) -> None:
         try:
             self._ends[path] = self._kind.listen(path, self._members[group][path], self._linkers[group](path))
         except Exception as error:  # it must not take the others with it

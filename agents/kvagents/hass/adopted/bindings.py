@@ -16,9 +16,9 @@ from kvagents.framework.link import Link
 from kvagents.framework.readings.feed import Feed
 from kvagents.framework.running.connection import Lost
 from kvagents.framework.tree.kv import WatchItem
-from kvagents.hass.adopted.config import CALLS, EVENTS, TRIGGERS, Adopted, Services, is_allowed
-from kvagents.hass.adopted.parts import UNAVAILABLE, UNCHANGED, UNKNOWN, State, has_occurred, to_unit, unit_of
-from kvagents.hass.adopted.states import States, Watch
+from kvagents.hass.adopted.config import CALLS, EVENTS, TRIGGERS, Adopted, ServiceCalls, is_allowed
+from kvagents.hass.adopted.parts import UNAVAILABLE, UNCHANGED, UNKNOWN, EntityState, has_occurred, to_unit, unit_of
+from kvagents.hass.adopted.states import EntityWatch, States
 from kvnode.client import EventItem, KvError
 from kvnode.core.path import Path
 from kvnode.data.value_text import to_data
@@ -36,7 +36,7 @@ class AdoptedPoint:
         self._link: Final = link
         self._states: Final[States] = link.shared
         self._feed: Final = None if spec.input is None else Feed(link, spec.input)
-        self._watch: Final = Watch(spec.entity, spec.id, self._hear)
+        self._watch: Final = EntityWatch(spec.entity, spec.id, self._hear)
         flow = spec.input or spec.output
         self._unit: Final = None if flow is None else flow.unit
 
@@ -49,22 +49,22 @@ class AdoptedPoint:
                 answer_s = 0.0 if self._feed is None or self._part.is_action else self._part.answer_s
                 await drive(self._link, self._spec.output, self._apply, answer_s=answer_s)
 
-    def _reachable(self, state: State | None) -> State:
+    def _reachable(self, state: EntityState | None) -> EntityState:
         if state is None:
             raise Failed("no_entity", f"Home Assistant has no entity {self._spec.entity} of its own")
         if state.text == UNAVAILABLE:
             raise Failed("unavailable", f"{self._watch.entity} is unavailable in Home Assistant")
         return state
 
-    def _unit_there(self, state: State) -> str | None:
+    def _unit_there(self, state: EntityState) -> str | None:
         return unit_of(self._spec.domain, self._spec.part_name, state, self._states.degrees)
 
-    def _read(self, state: State) -> Any:
+    def _read(self, state: EntityState) -> Any:
         if self._part.read is None or state.text == UNKNOWN:
             return None
         return to_unit(self._part.read(state), self._unit_there(state), self._unit)
 
-    def _hear(self, before: State | None, after: State | None) -> None:
+    def _hear(self, before: EntityState | None, after: EntityState | None) -> None:
         try:
             state = self._reachable(after)
             value = UNCHANGED if self._part.is_event and not has_occurred(before, state) else self._read(state)
@@ -95,7 +95,7 @@ class AdoptedPoint:
 class ServiceBridge:
     """Calls the services that events in the tree ask for, and forwards Home Assistant's events."""
 
-    def __init__(self, spec: Services, link: Link) -> None:
+    def __init__(self, spec: ServiceCalls, link: Link) -> None:
         self._spec: Final = spec
         self._link: Final = link
         self._states: Final[States] = link.shared

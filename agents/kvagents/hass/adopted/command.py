@@ -18,7 +18,7 @@ from kvagents.framework.tree.reads import values_below
 from kvagents.hass.adopted.api import Login, connected, login_for
 from kvagents.hass.adopted.config import ADOPTED, TRIGGERS, read_plan
 from kvagents.hass.adopted.entries import Adoption, Entity, choose, entities_of, is_named, trigger_entries
-from kvagents.hass.adopted.parts import State
+from kvagents.hass.adopted.parts import EntityState
 from kvnode.client import Put
 from kvnode.core.path import Path
 from kvnode.data.about import ABOUT
@@ -43,7 +43,7 @@ async def _ask(login: Login, devices: Sequence[str]) -> _Found:
         config = await api.ask("get_config")
         if config["state"] != "RUNNING":
             raise Failed("starting", "Home Assistant is still starting; try again in a minute")
-        states = {one["entity_id"]: State(one["state"], one["attributes"]) for one in await api.ask("get_states")}
+        states = {one["entity_id"]: EntityState(one["state"], one["attributes"]) for one in await api.ask("get_states")}
         registries = [await api.ask(f"config/{what}_registry/list") for what in ("entity", "device", "area")]
         triggers = [
             (device.get("name_by_user") or device.get("name") or "", trigger)

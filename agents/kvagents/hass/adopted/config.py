@@ -27,7 +27,7 @@ from kvagents.framework.planning.config import Config, Plan
 from kvagents.framework.planning.convert import AttributeProblem
 from kvagents.framework.planning.schema_check import checker_for
 from kvagents.framework.running.connection import Connection
-from kvagents.hass.adopted.parts import PARTS, Part
+from kvagents.hass.adopted.parts import PARTS, AdoptedPart
 from kvnode.core.path import Path, Pattern
 from kvnode.data.sources import PartOf
 
@@ -61,13 +61,13 @@ class Adopted:
         return self.entity.partition(".")[0]
 
     @property
-    def part(self) -> Part:
+    def part(self) -> AdoptedPart:
         """The way in which it is read and set."""
         return PARTS[self.domain][self.part_name]
 
 
 @dataclass(frozen=True, slots=True)
-class Services:
+class ServiceCalls:
     """Service calls to Home Assistant, and the types of `events` that are forwarded from it."""
 
     server: Connection
@@ -84,14 +84,14 @@ def is_allowed(service: str, allowed: Iterable[str]) -> bool:
     return any(fnmatchcase(service, pattern) for pattern in allowed)
 
 
-def read_plan(config: Config) -> Plan[Adopted | Services]:
+def read_plan(config: Config) -> Plan[Adopted | ServiceCalls]:
     """Plan a binding for each part, and one for services. The root of `config` is the entry ``adopted``."""
     plan = read_bindings(config, _read, checker_for(SCHEMA).problems(config))
     bindings = {(path / SERVICES if path == config.root else path): spec for path, spec in plan.bindings.items()}
     return Plan(bindings, plan.problems)
 
 
-def _read(config: Config, path: Path) -> Adopted | Services | None:
+def _read(config: Config, path: Path) -> Adopted | ServiceCalls | None:
     attributes = config.inherited(path)
     if path != config.root and "part" not in config.own(path):
         return None
@@ -99,7 +99,7 @@ def _read(config: Config, path: Path) -> Adopted | Services | None:
         raise AttributeProblem("url", f"give {config.root} the address of Home Assistant")
     server = Connection(config.root, config.own(config.root)["url"].rstrip("/"))
     if path == config.root:
-        return Services(server, tuple(attributes.get("events", ())), triggers=attributes.get("triggers", {}))
+        return ServiceCalls(server, tuple(attributes.get("events", ())), triggers=attributes.get("triggers", {}))
     entity, name = attributes.get("entity", ""), attributes["part"]
     parts = PARTS.get(entity.partition(".")[0])
     if parts is None:

@@ -13,7 +13,7 @@ from typing import Any, Final
 from kvagents.framework.driving.fade import FADE
 from kvagents.framework.errors import Failed
 from kvagents.framework.planning.attributes import as_path
-from kvagents.hass.adopted.parts import PARTS, STATE, Part, State, is_numeric, to_unit, unit_of
+from kvagents.hass.adopted.parts import PARTS, STATE, AdoptedPart, EntityState, is_numeric, to_unit, unit_of
 from kvagents.hass.adopted.states import is_exported
 from kvnode.core.path import Path
 from kvnode.data.about import ABOUT
@@ -43,7 +43,7 @@ class Entity:
     """An entity, with its entries in the registries. They are empty where it has none."""
 
     name: str
-    state: State
+    state: EntityState
     registered: Mapping[str, Any] = field(default_factory=dict)
     device: Mapping[str, Any] = field(default_factory=dict)
     area: Mapping[str, Any] = field(default_factory=dict)
@@ -64,7 +64,7 @@ class Entity:
         return str(self.device.get("name_by_user") or self.device.get("name") or "")
 
 
-def entities_of(states: Mapping[str, State], *registries: Sequence[Mapping[str, Any]]) -> list[Entity]:
+def entities_of(states: Mapping[str, EntityState], *registries: Sequence[Mapping[str, Any]]) -> list[Entity]:
     """Join the states with the registries of entities, devices and areas."""
     registered, devices, areas = (
         {one[key]: one for one in registry}
@@ -170,7 +170,7 @@ class Adoption:
         for name, part in new.items():
             self.entries[entry / name] = self._point(entity, name, part, _free(base / name, self._taken))
 
-    def _point(self, entity: Entity, name: str, part: Part, dest: Path) -> dict[str, Any]:
+    def _point(self, entity: Entity, name: str, part: AdoptedPart, dest: Path) -> dict[str, Any]:
         self._taken.add(dest)
         point = {"part": name, "dest" if part.read else "state": str(dest), **self._meaning(entity, name, part)}
         if part.call is not None:
@@ -229,7 +229,7 @@ class Adoption:
         self._taken.add(path)
         return place, path
 
-    def _meaning(self, entity: Entity, name: str, part: Part) -> dict[str, Any]:
+    def _meaning(self, entity: Entity, name: str, part: AdoptedPart) -> dict[str, Any]:
         """Return the kind, the units here and there, and the limits."""
         there = unit_of(entity.domain, name, entity.state, self._degrees)
         kind_name = part.kind or (_kind_of(entity) if name == STATE else None)
@@ -255,7 +255,7 @@ def _identity(entity: Entity) -> dict[str, Any]:
     return {key: str(value) for key, value in found.items() if value}
 
 
-def _parts(entity: Entity) -> dict[str, Part]:
+def _parts(entity: Entity) -> dict[str, AdoptedPart]:
     return {name: part for name, part in PARTS[entity.domain].items() if _has(entity, name, part)}
 
 
@@ -280,7 +280,7 @@ def _free(path: Path, taken: Collection[Path]) -> Path:
     return path if path not in taken else next(one for one in numbered if one not in taken)
 
 
-def _has(entity: Entity, name: str, part: Part) -> bool:
+def _has(entity: Entity, name: str, part: AdoptedPart) -> bool:
     attributes = entity.state.attributes
     modes = set(attributes.get("supported_color_modes") or ())
     if entity.domain == "light" and name != STATE and not part.needs:

@@ -26,7 +26,7 @@ SET_POSITION: Final = 4
 
 
 @dataclass(frozen=True, slots=True)
-class State:
+class EntityState:
     """The state of an entity."""
 
     text: str
@@ -49,7 +49,7 @@ Call = tuple[str, dict[str, Any]]
 
 
 @dataclass(frozen=True, slots=True)
-class Part:
+class AdoptedPart:
     """One point of an entity. `read` returns None if the value is not known; both functions raise Failed.
 
     `kind` is None where it follows from the device class. `needs` are bits of ``supported_features``, and `attribute`
@@ -57,8 +57,8 @@ class Part:
     """
 
     kind: str | None
-    read: Callable[[State], Any] | None = None
-    call: Callable[[Any, State], Call] | None = None
+    read: Callable[[EntityState], Any] | None = None
+    call: Callable[[Any, EntityState], Call] | None = None
     needs: int = 0
     attribute: str | None = None
     answer_s: float = 5.0
@@ -76,7 +76,7 @@ def to_unit(value: Any, old: str | None, new: str | None) -> Any:
     return convert(value)
 
 
-def has_occurred(before: State | None, after: State) -> bool:
+def has_occurred(before: EntityState | None, after: EntityState) -> bool:
     """Return True if a button was pressed, an event has happened, or a script was started.
 
     The state is the time of the last occurrence, so one that is merely restored does not count.
@@ -89,8 +89,8 @@ def has_occurred(before: State | None, after: State) -> bool:
 # -- readings ------------------------------------------------------------------------------------------------------
 
 
-def _words(**values: Any) -> Callable[[State], Any]:
-    def read(state: State) -> Any:
+def _words(**values: Any) -> Callable[[EntityState], Any]:
+    def read(state: EntityState) -> Any:
         if state.text not in values:
             raise Failed("bad_reading", f"Home Assistant reports {shown(state.text)}")
         return values[state.text]
@@ -108,48 +108,48 @@ def _as_number(given: Any) -> float:
     return int(number) if number.is_integer() and abs(number) < 2**53 else number
 
 
-def is_numeric(state: State) -> bool:
+def is_numeric(state: EntityState) -> bool:
     """Return True if a sensor's state is a number."""
     return state.unit is not None or "state_class" in state.attributes
 
 
-def _sensor(state: State) -> Any:
+def _sensor(state: EntityState) -> Any:
     if state.attributes.get("device_class") == "timestamp":
         return aware_time(state.text)
     return _as_number(state.text) if is_numeric(state) else state.text
 
 
-def _text(state: State) -> str:
+def _text(state: EntityState) -> str:
     return state.text
 
 
-def _attribute(name: str, otherwise: Any = None) -> Callable[[State], Any]:
+def _attribute(name: str, otherwise: Any = None) -> Callable[[EntityState], Any]:
     return lambda state: otherwise if state.attributes.get(name) is None else _as_number(state.attributes[name])
 
 
-def _label(name: str) -> Callable[[State], Any]:
+def _label(name: str) -> Callable[[EntityState], Any]:
     """Read a text that is often absent, such as the title of a song."""
     return lambda state: str(state.attributes.get(name) or "")
 
 
-def _volume(state: State) -> Any:
+def _volume(state: EntityState) -> Any:
     level = state.attributes.get("volume_level")
     return UNCHANGED if level is None else round(_as_number(level) * 100)
 
 
-def _brightness(state: State) -> Any:
+def _brightness(state: EntityState) -> Any:
     level = state.attributes.get("brightness")
     if state.text == "off" or level == 0:
         return 0
     return None if level is None else max(round(_as_number(level) / 2.55), 1)
 
 
-def _colour(state: State) -> Any:
+def _colour(state: EntityState) -> Any:
     colour = state.attributes.get("rgb_color")
     return dict(zip(CHANNELS, colour, strict=False)) if isinstance(colour, list) else UNCHANGED
 
 
-def _position(state: State) -> Any:
+def _position(state: EntityState) -> Any:
     if state.attributes.get("current_position") is not None:
         return _as_number(state.attributes["current_position"])
     return _words(open=100, closed=0, opening=UNCHANGED, closing=UNCHANGED)(state)
@@ -165,8 +165,8 @@ def _number(value: Any) -> float:
     return number
 
 
-def _either(if_true: str, if_false: str) -> Callable[[Any, State], Call]:
-    def call(value: Any, state: State) -> Call:
+def _either(if_true: str, if_false: str) -> Callable[[Any, EntityState], Call]:
+    def call(value: Any, state: EntityState) -> Call:
         if value not in (True, False):
             raise Failed("bad_value", f"expected true or false, not {shown(value)}")
         return (if_true if value else if_false), {}
@@ -174,11 +174,11 @@ def _either(if_true: str, if_false: str) -> Callable[[Any, State], Call]:
     return call
 
 
-def _with(service: str, key: str, check: Callable[[Any], Any] = _number) -> Callable[[Any, State], Call]:
+def _with(service: str, key: str, check: Callable[[Any], Any] = _number) -> Callable[[Any, EntityState], Call]:
     return lambda value, state: (service, {key: check(value)})
 
 
-def _plain(service: str) -> Callable[[Any, State], Call]:
+def _plain(service: str) -> Callable[[Any, EntityState], Call]:
     return lambda value, state: (service, {})
 
 
@@ -192,7 +192,7 @@ def _rgb(value: Any) -> list[int]:
     return [_whole(value[channel]) for channel in CHANNELS]
 
 
-def _fade(value: Any, state: State) -> Call:
+def _fade(value: Any, state: EntityState) -> Call:
     fade = Fade.from_value(value)
     data: dict[str, Any] = {"transition": fade.seconds}
     for name, given in fade.features.items():
@@ -202,7 +202,7 @@ def _fade(value: Any, state: State) -> Call:
     return ("turn_on" if fade.is_on else "turn_off"), data
 
 
-def _move_cover(value: Any, state: State) -> Call:
+def _move_cover(value: Any, state: EntityState) -> Call:
     position = _whole(value)
     if state.supports(SET_POSITION):
         return "set_cover_position", {"position": position}
@@ -216,29 +216,32 @@ def _move_cover(value: Any, state: State) -> Call:
 _TRAVEL_S: Final = 120.0
 _ON: Final = _words(on=True, off=False)
 _TURN: Final = _either("turn_on", "turn_off")
-_SWITCH: Final = {STATE: Part("switch", _ON, _TURN)}
-_NUMBER: Final = {STATE: Part(None, lambda state: _as_number(state.text), _with("set_value", "value"))}
-_SELECT: Final = {STATE: Part("choice", _text, _with("select_option", "option", str))}
-_TEXT: Final = {STATE: Part("text", _text, _with("set_value", "value", str))}
-_STATUS: Final = {STATE: Part("text", _text)}
-_PERSON: Final = {STATE: Part("presence", lambda state: state.text == "home"), "zone": Part("text", _text)}
+_SWITCH: Final = {STATE: AdoptedPart("switch", _ON, _TURN)}
+_NUMBER: Final = {STATE: AdoptedPart(None, lambda state: _as_number(state.text), _with("set_value", "value"))}
+_SELECT: Final = {STATE: AdoptedPart("choice", _text, _with("select_option", "option", str))}
+_TEXT: Final = {STATE: AdoptedPart("text", _text, _with("set_value", "value", str))}
+_STATUS: Final = {STATE: AdoptedPart("text", _text)}
+_PERSON: Final = {
+    STATE: AdoptedPart("presence", lambda state: state.text == "home"),
+    "zone": AdoptedPart("text", _text),
+}
 
 
-def _button(service: str) -> dict[str, Part]:
-    return {STATE: Part("button", lambda state: True, _plain(service), is_action=True, is_event=True)}
+def _button(service: str) -> dict[str, AdoptedPart]:
+    return {STATE: AdoptedPart("button", lambda state: True, _plain(service), is_action=True, is_event=True)}
 
 
-def _action(service: str, needs: int) -> Part:
-    return Part("button", None, _plain(service), needs, is_action=True)
+def _action(service: str, needs: int) -> AdoptedPart:
+    return AdoptedPart("button", None, _plain(service), needs, is_action=True)
 
 
-def _option(service: str, attribute: str, needs: int) -> Part:
-    return Part("text", _label(attribute), _with(service, attribute, str), needs, attribute)
+def _option(service: str, attribute: str, needs: int) -> AdoptedPart:
+    return AdoptedPart("text", _label(attribute), _with(service, attribute, str), needs, attribute)
 
 
-PARTS: Final[Mapping[str, Mapping[str, Part]]] = {
-    "sensor": {STATE: Part(None, _sensor)},
-    **{domain: {STATE: Part(None, _ON)} for domain in ("binary_sensor", "calendar", "schedule", "update")},
+PARTS: Final[Mapping[str, Mapping[str, AdoptedPart]]] = {
+    "sensor": {STATE: AdoptedPart(None, _sensor)},
+    **{domain: {STATE: AdoptedPart(None, _ON)} for domain in ("binary_sensor", "calendar", "schedule", "update")},
     **dict.fromkeys(("switch", "input_boolean", "siren", "humidifier", "remote"), _SWITCH),
     **dict.fromkeys(("number", "input_number"), _NUMBER),
     **dict.fromkeys(("select", "input_select"), _SELECT),
@@ -249,18 +252,20 @@ PARTS: Final[Mapping[str, Mapping[str, Part]]] = {
     **dict.fromkeys(("alarm_control_panel", "lawn_mower", "water_heater", "weather"), _STATUS),
     "media_player": {
         **_STATUS,
-        "power": Part("switch", lambda state: state.text not in ("off", "standby"), _TURN, 128 | 256),
-        "volume": Part("percent", _volume, _with("volume_set", "volume_level", lambda value: _number(value) / 100), 4),
+        "power": AdoptedPart("switch", lambda state: state.text not in ("off", "standby"), _TURN, 128 | 256),
+        "volume": AdoptedPart(
+            "percent", _volume, _with("volume_set", "volume_level", lambda value: _number(value) / 100), 4
+        ),
         "source": _option("select_source", "source", 2048),
         "play": _action("media_play", 16384),
         "pause": _action("media_pause", 1),
         "stop": _action("media_stop", 4096),
-        "title": Part("text", _label("media_title")),
-        "artist": Part("text", _label("media_artist")),
-        "content_type": Part("text", _label("media_content_type")),
-        "app_id": Part("text", _label("app_id")),
-        "app_name": Part("text", _label("app_name")),
-        "album": Part("text", _label("media_album_name")),
+        "title": AdoptedPart("text", _label("media_title")),
+        "artist": AdoptedPart("text", _label("media_artist")),
+        "content_type": AdoptedPart("text", _label("media_content_type")),
+        "app_id": AdoptedPart("text", _label("app_id")),
+        "app_name": AdoptedPart("text", _label("app_name")),
+        "album": AdoptedPart("text", _label("media_album_name")),
     },
     "vacuum": {
         **_STATUS,
@@ -269,29 +274,31 @@ PARTS: Final[Mapping[str, Mapping[str, Part]]] = {
         "stop": _action("stop", 8),
         "dock": _action("return_to_base", 16),
     },
-    "event": {STATE: Part("button", lambda state: state.attributes.get("event_type"), is_event=True)},
+    "event": {STATE: AdoptedPart("button", lambda state: state.attributes.get("event_type"), is_event=True)},
     "light": {
-        STATE: Part("light", _ON, _TURN),
-        "brightness": Part("brightness", _brightness, _with("turn_on", "brightness_pct"), attribute="brightness"),
-        "colour_temp": Part(
+        STATE: AdoptedPart("light", _ON, _TURN),
+        "brightness": AdoptedPart(
+            "brightness", _brightness, _with("turn_on", "brightness_pct"), attribute="brightness"
+        ),
+        "colour_temp": AdoptedPart(
             "colour_temp",
             _attribute("color_temp_kelvin", UNCHANGED),
             _with("turn_on", "color_temp_kelvin", _whole),
             attribute="color_temp_kelvin",
         ),
-        "colour": Part(None, _colour, _with("turn_on", "rgb_color", _rgb), attribute="rgb_color"),
+        "colour": AdoptedPart(None, _colour, _with("turn_on", "rgb_color", _rgb), attribute="rgb_color"),
         "effect": _option("turn_on", "effect", 4),
-        FADE: Part(None, None, _fade, 32, is_action=True),
+        FADE: AdoptedPart(None, None, _fade, 32, is_action=True),
     },
     "fan": {
-        STATE: Part("fan", _ON, _TURN),
-        "speed": Part(
+        STATE: AdoptedPart("fan", _ON, _TURN),
+        "speed": AdoptedPart(
             "percent", _attribute("percentage", 0), _with("set_percentage", "percentage", _whole), 1, "percentage"
         ),
         "preset": _option("set_preset_mode", "preset_mode", 8),
     },
     "lock": {
-        STATE: Part(
+        STATE: AdoptedPart(
             "lock",
             _words(locked=True, unlocked=False, open=False, locking=UNCHANGED, unlocking=UNCHANGED, opening=UNCHANGED),
             _either("lock", "unlock"),
@@ -299,11 +306,11 @@ PARTS: Final[Mapping[str, Mapping[str, Part]]] = {
         )
     },
     "cover": {
-        STATE: Part("cover", _position, _move_cover, attribute="current_position", answer_s=_TRAVEL_S),
-        "status": Part("text", _text),
-        "move": Part("move", None, _either("close_cover", "open_cover"), 3, is_action=True),
+        STATE: AdoptedPart("cover", _position, _move_cover, attribute="current_position", answer_s=_TRAVEL_S),
+        "status": AdoptedPart("text", _text),
+        "move": AdoptedPart("move", None, _either("close_cover", "open_cover"), 3, is_action=True),
         "stop": _action("stop_cover", 8),
-        "tilt": Part(
+        "tilt": AdoptedPart(
             "percent",
             _attribute("current_tilt_position"),
             _with("set_cover_tilt_position", "tilt_position", _whole),
@@ -313,13 +320,13 @@ PARTS: Final[Mapping[str, Mapping[str, Part]]] = {
         ),
     },
     "valve": {
-        STATE: Part(
+        STATE: AdoptedPart(
             "switch",
             _words(open=True, closed=False, opening=UNCHANGED, closing=UNCHANGED),
             _either("open_valve", "close_valve"),
             answer_s=_TRAVEL_S,
         ),
-        "position": Part(
+        "position": AdoptedPart(
             "percent",
             _position,
             _with("set_valve_position", "position", _whole),
@@ -329,13 +336,13 @@ PARTS: Final[Mapping[str, Mapping[str, Part]]] = {
         ),
     },
     "climate": {
-        STATE: Part("climate", _text, _with("set_hvac_mode", "hvac_mode", str)),
-        "setpoint": Part(
+        STATE: AdoptedPart("climate", _text, _with("set_hvac_mode", "hvac_mode", str)),
+        "setpoint": AdoptedPart(
             "setpoint", _attribute("temperature"), _with("set_temperature", "temperature"), 1, "temperature"
         ),
-        "temperature": Part("temperature", _attribute("current_temperature"), attribute="current_temperature"),
-        "humidity": Part("humidity", _attribute("current_humidity"), attribute="current_humidity"),
-        "action": Part("text", _label("hvac_action"), attribute="hvac_action"),
+        "temperature": AdoptedPart("temperature", _attribute("current_temperature"), attribute="current_temperature"),
+        "humidity": AdoptedPart("humidity", _attribute("current_humidity"), attribute="current_humidity"),
+        "action": AdoptedPart("text", _label("hvac_action"), attribute="hvac_action"),
         "preset": _option("set_preset_mode", "preset_mode", 16),
         "fan_mode": _option("set_fan_mode", "fan_mode", 8),
     },
@@ -343,7 +350,7 @@ PARTS: Final[Mapping[str, Mapping[str, Part]]] = {
 """The parts of each domain, by name."""
 
 
-def unit_of(domain: str, part: str, state: State, degrees: str) -> str | None:
+def unit_of(domain: str, part: str, state: EntityState, degrees: str) -> str | None:
     """Return the unit in which Home Assistant gives a part. `degrees` is its unit of temperature."""
     if domain == "climate" and part in ("setpoint", "temperature"):
         return degrees

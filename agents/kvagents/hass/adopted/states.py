@@ -19,7 +19,7 @@ import anyio
 
 from kvagents.framework.errors import Failed
 from kvagents.hass.adopted.api import ANSWER_S, Api, Login, connected
-from kvagents.hass.adopted.parts import State
+from kvagents.hass.adopted.parts import EntityState
 
 SETTLE_S: Final = 0.5
 GATHER_S: Final = 0.05
@@ -27,7 +27,7 @@ GATHER_S: Final = 0.05
 STARTING_S: Final = 1.0
 """The interval between checks of a Home Assistant that is still starting."""
 
-Hear = Callable[[State | None, State | None], None]
+Hear = Callable[[EntityState | None, EntityState | None], None]
 """Gets the previous state if this is a change, and the present one if the entity exists."""
 
 
@@ -37,7 +37,7 @@ def is_exported(registered: Mapping[str, Any]) -> bool:
 
 
 @dataclass(eq=False, slots=True)
-class Watch:
+class EntityWatch:
     """A watcher of one entity. `id` is the registry's; `entity` is the present name, or None if there is none."""
 
     name: str
@@ -52,14 +52,14 @@ class States:
     def __init__(self, api: Api, degrees: str) -> None:
         self.api: Final = api
         self.degrees = degrees
-        self.all: Final[dict[str, State]] = {}
+        self.all: Final[dict[str, EntityState]] = {}
         self._names: dict[str, str] = {}
         self._exported: set[str] = set()
-        self._watches: Final[dict[str | None, set[Watch]]] = {}
+        self._watches: Final[dict[str | None, set[EntityWatch]]] = {}
         self._unsettled: Final[set[str]] = set()
         self._has_snapshot: Final = anyio.Event()
         self._moved = anyio.Event()
-        self._gathered: dict[str, tuple[State, State]] = {}
+        self._gathered: dict[str, tuple[EntityState, EntityState]] = {}
         self._has_gathered = anyio.Event()
         self._events: Final[dict[str, Callable[[Any], None]]] = {}
 
@@ -113,7 +113,7 @@ class States:
                 raise
 
     @contextmanager
-    def watching(self, watch: Watch) -> Iterator[None]:
+    def watching(self, watch: EntityWatch) -> Iterator[None]:
         """Report the entity's present state, and its changes until the block ends."""
         self._place(watch)
         try:
@@ -123,7 +123,7 @@ class States:
         finally:
             self._watches[watch.entity].discard(watch)
 
-    def state_of(self, watch: Watch) -> State | None:
+    def state_of(self, watch: EntityWatch) -> EntityState | None:
         """Return the state of a watched entity, if it is certain which entity that is."""
         return None if watch.entity is None or watch.entity in self._unsettled else self.all.get(watch.entity)
 
@@ -134,11 +134,11 @@ class States:
         renamed = (entity for entity, watches in self._watches.items() for one in watches if one.name == name)
         return next(renamed, None) or name
 
-    def _entity_of(self, watch: Watch) -> str | None:
+    def _entity_of(self, watch: EntityWatch) -> str | None:
         entity = self._names.get(watch.id or "", watch.name)  # a replaced device has a new id, under the old name
         return entity if entity in self.all and entity not in self._exported else None
 
-    def _place(self, watch: Watch) -> None:
+    def _place(self, watch: EntityWatch) -> None:
         watch.entity = self._entity_of(watch)
         self._watches.setdefault(watch.entity, set()).add(watch)
 
@@ -163,7 +163,7 @@ class States:
 
     def _take(self, event: Mapping[str, Any]) -> None:
         for entity, added in event.get("a", {}).items():
-            self.all[entity] = State(added["s"], added.get("a", {}))
+            self.all[entity] = EntityState(added["s"], added.get("a", {}))
             self._unsettle(entity)
         for entity in event.get("r", ()):
             self.all.pop(entity, None)
@@ -176,7 +176,7 @@ class States:
                     self._gather(entity, before)
         self._has_snapshot.set()
 
-    def _gather(self, entity: str, before: State) -> None:
+    def _gather(self, entity: str, before: EntityState) -> None:
         if entity in self._gathered:
             self._pass_on()
         self._gathered[entity] = before, self.all[entity]
@@ -198,12 +198,12 @@ class States:
             self._moved.set()
 
 
-def _changed(state: State, change: Mapping[str, Any]) -> State:
+def _changed(state: EntityState, change: Mapping[str, Any]) -> EntityState:
     added, removed = change.get("+", {}), change.get("-", {}).get("a", ())
     attributes = state.attributes
     if removed or "a" in added:
         attributes = {key: value for key, value in {**attributes, **added.get("a", {})}.items() if key not in removed}
-    return State(added.get("s", state.text), attributes)
+    return EntityState(added.get("s", state.text), attributes)
 
 
 @asynccontextmanager

@@ -13,7 +13,7 @@ from collections.abc import Container, Iterator, Mapping
 from typing import Any, Final, NamedTuple
 
 from kvagents.mqtt.discovery import Entity, NotUnderstood, element_of, is_control, map_in, part_binding, parts_in
-from kvagents.mqtt.platforms import STATE, Part, left_out
+from kvagents.mqtt.platforms import STATE, AnnouncedPart, left_out
 from kvnode.core.path import Path, PathError
 from kvnode.data.about import ABOUT
 
@@ -22,7 +22,7 @@ from .devices import AnnouncedDevice
 READ_ONLY: Final = "read-only: its commands are not understood"
 
 
-class Row(NamedTuple):
+class ProposedEntry(NamedTuple):
     """An entry to write, or None with the reason why there is none. A `note` beside an entry names what it lacks."""
 
     path: Path
@@ -101,15 +101,15 @@ class Adoption:
         """Return the path of a device: where it was adopted before, or else below `parent`."""
         return self._dests.get(device.id) or parent / (self.home(device)[-1],)
 
-    def rows(self, device: AnnouncedDevice, entities: list[Entity], dest: Path) -> Iterator[Row]:
+    def rows(self, device: AnnouncedDevice, entities: list[Entity], dest: Path) -> Iterator[ProposedEntry]:
         """Yield the new and the changed entries for these entities of a device at `dest`."""
         for entity in entities:
             try:
                 yield from list(self._of_entity(device, entity, dest))
             except NotUnderstood as error:
-                yield Row(self.home(device) / element_of(entity.name), None, str(error))
+                yield ProposedEntry(self.home(device) / element_of(entity.name), None, str(error))
 
-    def _of_entity(self, device: AnnouncedDevice, entity: Entity, dest: Path) -> Iterator[Row]:
+    def _of_entity(self, device: AnnouncedDevice, entity: Entity, dest: Path) -> Iterator[ProposedEntry]:
         parts, known = parts_in(entity), self._entries.setdefault(entity.id, {})
         name, base = self._place(device, entity, dest, parts)
         about = {"id": device.id, "path": str(dest), **{k: v for k, v in device.details.items() if k != "area"}}
@@ -126,11 +126,11 @@ class Adoption:
                 path = _free(self.home(device), name if part.name == STATE else f"{name}_{part.name}", self._taken)
                 self._taken.update((path, base))
                 known[part.name] = (path, entry)
-                yield Row(path, entry, "; ".join(notes))
+                yield ProposedEntry(path, entry, "; ".join(notes))
                 notes = []
 
     def _place(
-        self, device: AnnouncedDevice, entity: Entity, dest: Path, parts: Mapping[str, Part]
+        self, device: AnnouncedDevice, entity: Entity, dest: Path, parts: Mapping[str, AnnouncedPart]
     ) -> tuple[str, Path]:
         """Return the name of an entity's entries, and the path of its main value."""
         known = [entry for _, entry in self._entries[entity.id].values()]
@@ -143,7 +143,7 @@ class Adoption:
         base = _free(dest, element_of(entity.name), self._taken)
         return str(base[-1]), base
 
-    def _read_by(self, entity: Entity, part: Part) -> Mapping[str, Any] | None:
+    def _read_by(self, entity: Entity, part: AnnouncedPart) -> Mapping[str, Any] | None:
         """Return an entry with a ``topic`` and ``field`` of its own that already reads the same value."""
         settings = entity.settings
         keys = ("position_template",) if entity.component == "cover" else ("state_value_template", "value_template")
@@ -155,11 +155,11 @@ class Adoption:
                     return entry
         return None
 
-    def _renewed(self, path: Path, old: Mapping[str, Any], new: dict[str, Any]) -> Iterator[Row]:
+    def _renewed(self, path: Path, old: Mapping[str, Any], new: dict[str, Any]) -> Iterator[ProposedEntry]:
         before = map_in(old, "announced").get("checksum")
         if before == new["announced"]["checksum"]:
             return
         if _checksum(old.get("entity")) != before:
-            yield Row(path, None, "the device announces other settings, but yours are kept")
+            yield ProposedEntry(path, None, "the device announces other settings, but yours are kept")
         else:
-            yield Row(path, {**old, "entity": new["entity"], "announced": new["announced"]}, "renewed")
+            yield ProposedEntry(path, {**old, "entity": new["entity"], "announced": new["announced"]}, "renewed")

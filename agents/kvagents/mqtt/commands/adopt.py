@@ -15,7 +15,7 @@ from kvagents.framework.tree.reads import values_below
 from kvnode.core.path import Path
 
 if TYPE_CHECKING:
-    from kvagents.mqtt.adoption.entries import Row
+    from kvagents.mqtt.adoption.entries import ProposedEntry
     from kvnode.client import Client
 
 DISCOVERY: Final = "homeassistant"
@@ -77,10 +77,10 @@ def _planned(
     prefix: str,
     known: Mapping[Path, Any] | None = None,
     names: tuple[str, ...] = (),
-) -> list[Row]:
+) -> list[ProposedEntry]:
     """Return the entries to write, and what was not understood. `names` restricts this to some devices."""
     from kvagents.mqtt.adoption.devices import devices_in
-    from kvagents.mqtt.adoption.entries import Adoption, Row, area_of
+    from kvagents.mqtt.adoption.entries import Adoption, ProposedEntry, area_of
     from kvagents.mqtt.discovery import is_meant
     from kvagents.mqtt.tree.paths import EXACT
 
@@ -89,14 +89,14 @@ def _planned(
         if not any(name in (device.id, device.name) for device in devices):
             raise click.UsageError(f"no device is called {name}; see kv mqtt discovered")
     adoption = Adoption(root, known or {})
-    rows = [Row(Path((EXACT, *topic.split("/"))), None, why) for topic, why in problems.items() if not names]
+    rows = [ProposedEntry(Path((EXACT, *topic.split("/"))), None, why) for topic, why in problems.items() if not names]
     for device in devices:
         wanted = [entity for entity in device.entities if is_meant(entity, levels)]
         if wanted and (not names or device.id in names or device.name in names):
             place = adoption.dest(device, dest)
             rows += adoption.rows(device, wanted, place)
             if device.id not in adoption.adopted:
-                rows += [Row(path, value) for path, value in area_of(device, place).items()]
+                rows += [ProposedEntry(path, value) for path, value in area_of(device, place).items()]
     return rows
 
 
@@ -111,7 +111,7 @@ async def _adopt(
     auto: bool = False,
     into: FilePath | None = None,
 ) -> None:
-    from kvagents.mqtt.adoption.entries import Row
+    from kvagents.mqtt.adoption.entries import ProposedEntry
     from kvagents.mqtt.session.topics import FilterError, fits, parse_filter
     from kvnode.data.about import ABOUT
 
@@ -131,14 +131,16 @@ async def _adopt(
             row for row in _planned(announced, root, dest, levels, prefix, known, device) if row.path not in annotated
         ]
         why = "it does not answer: enable RPC over MQTT. Shellies of the first generation need entries of your own"
-        rows += [Row(Path(("mqtt", *one.split("/"))), None, why) for one in silent if fits(levels, f"{one}/online")]
+        rows += [
+            ProposedEntry(Path(("mqtt", *one.split("/"))), None, why) for one in silent if fits(levels, f"{one}/online")
+        ]
         if auto:
             request = {
                 "adopt": filter,
                 "dest": str(dest),
                 **({} if prefix == DISCOVERY else {"discovery_prefix": prefix}),
             }
-            rows.append(Row(root / ("adopt", filter), request, "new devices are adopted here"))
+            rows.append(ProposedEntry(root / ("adopt", filter), request, "new devices are adopted here"))
         if not dry_run and into is None:
             batches = (rows[at : at + AT_ONCE] for at in range(0, len(rows), AT_ONCE))
             rows = [row for batch in batches for row in await _stored(kv, batch, console.timeout_s)]
@@ -148,7 +150,7 @@ async def _adopt(
         write_into(console, into, f"mqtt-{agent}", entries)
 
 
-async def _stored(kv: Client, rows: list[Row], timeout_s: float) -> list[Row]:
+async def _stored(kv: Client, rows: list[ProposedEntry], timeout_s: float) -> list[ProposedEntry]:
     """Write the rows' entries. One that the node refuses does not keep the others from being adopted."""
     from kvnode.client import Put, Refused
 
@@ -164,7 +166,7 @@ async def _stored(kv: Client, rows: list[Row], timeout_s: float) -> list[Row]:
     return rows
 
 
-def _shown(row: Row) -> tuple[tuple[str, ...], dict[str, Any]]:
+def _shown(row: ProposedEntry) -> tuple[tuple[str, ...], dict[str, Any]]:
     text = f"{row.entry['dest']}  {row.note}".rstrip() if row.entry else f"not understood: {row.note}"
     return (str(row.path), text), {"path": str(row.path), "entry": row.entry, "problem": row.note or None}
 

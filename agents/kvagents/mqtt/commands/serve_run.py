@@ -11,7 +11,7 @@ from typing import Final
 
 from kvagents.framework.running.process import until_signal
 from kvagents.framework.running.server import run_server
-from kvagents.mqtt.io.listeners import Certificate, Place
+from kvagents.mqtt.io.listeners import Certificate, ListenAddress
 from kvagents.mqtt.io.serve import Options, serve
 from kvnode.client import Address
 from kvnode.data.after_loop import AfterLoop
@@ -37,7 +37,9 @@ def prepared(
     allow_anonymous: bool = False,
 ) -> AfterLoop:
     """Prepare the broker. `listen` maps each listener option to its addresses."""
-    places = [Place(a, "tls" in way, "websocket" in way) for way, addresses in listen.items() for a in addresses]
+    places = [
+        ListenAddress(a, "tls" in way, "websocket" in way) for way, addresses in listen.items() for a in addresses
+    ]
     certificate = Certificate(certfile, keyfile, cafile) if certfile else None
     user_file, folder, acl_file = (FilePath(text) if text else None for text in (users, data, acl))
     options = Options(

@@ -21,12 +21,15 @@ RENEWED_S: Final = 60.0
 
 
 @dataclass(frozen=True, slots=True)
-class Place:
+class ListenAddress:
     """An address to listen on."""
 
     address: Address
     tls: bool = False
     websocket: bool = False
+
+
+Place = ListenAddress  # its former name
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,7 +67,7 @@ class Certificate:
             raise CannotServe(f"{where}: {_plain(error)}") from None
 
 
-async def listen(places: Sequence[Place], context: ssl.SSLContext | None, *, any_page: bool) -> list[Listener]:
+async def listen(places: Sequence[ListenAddress], context: ssl.SSLContext | None, *, any_page: bool) -> list[Listener]:
     """Open a listener for each place. Raises CannotServe."""
     listeners: list[Listener] = []
     try:

@@ -30,7 +30,7 @@ from kvnode.data.versions import software
 from .acl_file import AclFile
 from .clock import steady
 from .cluster_users import ClusterUsers
-from .listeners import Certificate, Place, listen, renew
+from .listeners import Certificate, ListenAddress, listen, renew
 from .logins import AnonymousLogins, Logins, PasswordFile
 from .node_link import NodeLink
 from .own_certificate import own_certificate, publish
@@ -48,7 +48,7 @@ STATISTICS_EVERY_S: Final = 10.0
 class Options:
     """The command-line options."""
 
-    places: Sequence[Place]
+    places: Sequence[ListenAddress]
     nodes: Sequence[str]
     users: FilePath | None = None
     insecure: bool = False

@@ -10,11 +10,11 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import Any, Final
 
 from . import climate, covers, lights, simple
-from .parts import STATE, Context, EntitySettings, NotUnderstood, Part
+from .parts import STATE, AnnouncedPart, Context, EntitySettings, NotUnderstood
 
-__all__ = ["DEVICE_TYPES", "STATE", "Context", "NotUnderstood", "Part", "left_out", "parts_of"]
+__all__ = ["DEVICE_TYPES", "STATE", "AnnouncedPart", "Context", "NotUnderstood", "left_out", "parts_of"]
 
-_PLATFORMS: Final[dict[str, Callable[[EntitySettings], Iterator[Part]]]] = {
+_PLATFORMS: Final[dict[str, Callable[[EntitySettings], Iterator[AnnouncedPart]]]] = {
     "binary_sensor": simple.binary_sensor,
     "button": simple.button,
     "climate": climate.climate,
@@ -60,7 +60,7 @@ _CHOICES: Final = (
 )
 
 
-def parts_of(settings: Mapping[str, Any]) -> dict[str, Part]:
+def parts_of(settings: Mapping[str, Any]) -> dict[str, AnnouncedPart]:
     """Return an entity's parts by name. Its platform is one of the settings. Raises :class:`NotUnderstood`."""
     platform = str(settings.get("platform"))
     if platform not in _PLATFORMS:

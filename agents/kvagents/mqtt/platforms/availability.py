@@ -7,10 +7,10 @@ from typing import Any, Final
 
 from kvagents.mqtt.fields import NOTHING
 
-from .parts import EntitySettings, Parse, Reader, words
+from .parts import EntitySettings, Parse, TopicReader, words
 
 
-def availability_readers(values: Mapping[str, Any]) -> tuple[Reader, ...]:
+def availability_readers(values: Mapping[str, Any]) -> tuple[TopicReader, ...]:
     """Return a reader of true or false for each availability topic. Raises NotUnderstood."""
     settings, listed = EntitySettings(values), values.get("availability")
     found = settings.readers("availability_topic", "availability_template", _parser(settings))

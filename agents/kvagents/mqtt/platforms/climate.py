@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from .covers import span_of
 from .meanings import meaning_of
-from .parts import STATE, UNKNOWN, EntitySettings, Part, choice, either, numbers, within, words, writer
+from .parts import STATE, UNKNOWN, AnnouncedPart, EntitySettings, choice, either, numbers, within, words, writer
 
 _MODES: Final = ("auto", "off", "cool", "heat", "dry", "fan_only")
 _HEATER_MODES: Final = ("eco", "electric", "gas", "heat_pump", "high_demand", "performance", "off")
@@ -33,7 +33,7 @@ def _template(settings: EntitySettings, key: str) -> str:
     return settings.first(key, "value_template") if is_thermostat else key
 
 
-def climate(settings: EntitySettings) -> Iterator[Part]:
+def climate(settings: EntitySettings) -> Iterator[AnnouncedPart]:
     """A thermostat or a water heater."""
     is_heater = settings.text("platform") == "water_heater"
     modes = settings.texts("modes", _HEATER_MODES if is_heater else _MODES)
@@ -45,16 +45,18 @@ def climate(settings: EntitySettings) -> Iterator[Part]:
     if presets := settings.texts("preset_modes"):
         yield _preset(settings, ("none", *(name for name in presets if name != "none")))
     switch = either(settings.text("payload_on", "ON"), settings.text("payload_off", "OFF"))
-    yield Part("power", (), writer(settings.sender("power_command_topic", "power_command_template"), switch), "switch")
+    yield AnnouncedPart(
+        "power", (), writer(settings.sender("power_command_topic", "power_command_template"), switch), "switch"
+    )
 
 
-def _preset(settings: EntitySettings, presets: tuple[str, ...]) -> Part:
+def _preset(settings: EntitySettings, presets: tuple[str, ...]) -> AnnouncedPart:
     keys = _keys(settings, "preset_mode", "value")
     parse = words({UNKNOWN: "none", **{name: name for name in presets}})
     return replace(choice("preset", settings, keys, presets), readers=settings.readers(keys[0], keys[1], parse))
 
 
-def _temperatures(settings: EntitySettings, usual: tuple[float, float]) -> Iterator[Part]:
+def _temperatures(settings: EntitySettings, usual: tuple[float, float]) -> Iterator[AnnouncedPart]:
     meaning = meaning_of("temperature", "°F" if settings.text("temperature_unit").endswith("F") else "°C")
     parse = numbers(meaning.to_tree)
     low = meaning.to_tree(settings.number("min_temp", meaning.to_device(usual[0])))
@@ -62,37 +64,45 @@ def _temperatures(settings: EntitySettings, usual: tuple[float, float]) -> Itera
     for feature, name in _SETPOINTS.items():
         keys = _keys(settings, feature)
         write = writer(settings.sender(*keys[2:]), lambda value: float(meaning.to_device(within(value, low, high))))
-        yield Part(name, settings.readers(keys[0], keys[1], parse), write, "setpoint", min=low, max=high)
+        yield AnnouncedPart(name, settings.readers(keys[0], keys[1], parse), write, "setpoint", min=low, max=high)
     template = _template(settings, "current_temperature_template")
-    yield Part("temperature", settings.readers("current_temperature_topic", template, parse), kind="temperature")
+    yield AnnouncedPart(
+        "temperature", settings.readers("current_temperature_topic", template, parse), kind="temperature"
+    )
 
 
-def _humidities(settings: EntitySettings, least: float, most: float) -> Iterator[Part]:
+def _humidities(settings: EntitySettings, least: float, most: float) -> Iterator[AnnouncedPart]:
     """The humidity, its target, and the action that the device reports."""
     low, high = settings.number("min_humidity", least), settings.number("max_humidity", most)
     keys = _keys(settings, "target_humidity")
     write = writer(settings.sender(*keys[2:]), lambda value: int(within(value, low, high)))
-    yield Part("target_humidity", settings.readers(keys[0], keys[1], numbers()), write, "percent", min=low, max=high)
+    yield AnnouncedPart(
+        "target_humidity", settings.readers(keys[0], keys[1], numbers()), write, "percent", min=low, max=high
+    )
     template = _template(settings, "current_humidity_template")
-    yield Part("humidity", settings.readers("current_humidity_topic", template, numbers()), kind="humidity")
+    yield AnnouncedPart("humidity", settings.readers("current_humidity_topic", template, numbers()), kind="humidity")
     actions = words({name: name for name in _ACTIONS})
-    yield Part("action", settings.readers("action_topic", _template(settings, "action_template"), actions), kind="text")
+    yield AnnouncedPart(
+        "action", settings.readers("action_topic", _template(settings, "action_template"), actions), kind="text"
+    )
 
 
-def _switch(settings: EntitySettings, kind: str) -> Part:
+def _switch(settings: EntitySettings, kind: str) -> AnnouncedPart:
     on, off = settings.text("payload_on", "ON"), settings.text("payload_off", "OFF")
     readers = settings.readers("state_topic", "state_value_template", words({off: False, on: True}))
-    return Part(STATE, readers, writer(settings.sender("command_topic", "command_template"), either(on, off)), kind)
+    return AnnouncedPart(
+        STATE, readers, writer(settings.sender("command_topic", "command_template"), either(on, off)), kind
+    )
 
 
-def humidifier(settings: EntitySettings) -> Iterator[Part]:
+def humidifier(settings: EntitySettings) -> Iterator[AnnouncedPart]:
     """A humidifier or a dehumidifier."""
     yield _switch(settings, "switch")
     yield from _humidities(settings, 0, 100)
     yield choice("mode", settings, _keys(settings, "mode"), settings.texts("modes"))
 
 
-def fan(settings: EntitySettings) -> Iterator[Part]:
+def fan(settings: EntitySettings) -> Iterator[AnnouncedPart]:
     """A fan with its speed in percent, its preset, its oscillation and its direction."""
     yield _switch(settings, "fan")
     span = span_of(settings.number("speed_range_min", 1) - 1, settings.number("speed_range_max", 100))
@@ -103,10 +113,10 @@ def fan(settings: EntitySettings) -> Iterator[Part]:
         return math.ceil(span.value(int(within(value, 0, 100))))
 
     readers = settings.readers(keys[0], keys[1], lambda text: None if text == reset else parse(text))
-    yield Part("speed", readers, writer(settings.sender(*keys[2:]), speed), "percent")
+    yield AnnouncedPart("speed", readers, writer(settings.sender(*keys[2:]), speed), "percent")
     yield choice("preset", settings, _keys(settings, "preset_mode", "value"), settings.texts("preset_modes"))
     yield choice("direction", settings, _keys(settings, "direction", "value"), ("forward", "reverse"))
     on, off = (settings.text(f"payload_oscillation_{word}", f"oscillate_{word}") for word in ("on", "off"))
     keys = _keys(settings, "oscillation", "value")
     readers = settings.readers(keys[0], keys[1], words({off: False, on: True}))
-    yield Part("oscillation", readers, writer(settings.sender(*keys[2:]), either(on, off)), "switch")
+    yield AnnouncedPart("oscillation", readers, writer(settings.sender(*keys[2:]), either(on, off)), "switch")

@@ -9,12 +9,12 @@ from kvagents.mqtt.fields import NOTHING
 
 from .parts import (
     STATE,
+    AnnouncedPart,
     Context,
     EntitySettings,
     Messages,
     NotUnderstood,
     Parse,
-    Part,
     Sender,
     Write,
     either,
@@ -30,7 +30,7 @@ from .parts import (
 _STATES: Final = ("open", "opening", "closed", "closing", "stopped")
 
 
-class Span(NamedTuple):
+class PositionRange(NamedTuple):
     """The device's values for 0 and 100 percent."""
 
     low: float
@@ -45,11 +45,11 @@ class Span(NamedTuple):
         return (self.high - self.low) * percent / 100 + self.low
 
 
-def span_of(low: float, high: float) -> Span:
+def span_of(low: float, high: float) -> PositionRange:
     """Return a span. Raises :class:`NotUnderstood` if it is empty."""
     if low == high:
         raise NotUnderstood("its range is empty")
-    return Span(low, high)
+    return PositionRange(low, high)
 
 
 def _limits(settings: EntitySettings) -> dict[str, float]:
@@ -57,7 +57,7 @@ def _limits(settings: EntitySettings) -> dict[str, float]:
     return {key: settings.number(key, default) for key, default in defaults.items()}
 
 
-def _positioner(send: Sender | None, span: Span, variable: str, limits: dict[str, float]) -> Write | None:
+def _positioner(send: Sender | None, span: PositionRange, variable: str, limits: dict[str, float]) -> Write | None:
     if send is None:
         return None
 
@@ -78,14 +78,14 @@ def _payload(settings: EntitySettings, name: str) -> str | None:
     return None if given is None else str(given)
 
 
-def cover(settings: EntitySettings) -> Iterator[Part]:
+def cover(settings: EntitySettings) -> Iterator[AnnouncedPart]:
     """The position, the tilt, the commands to move and stop, and the reported status."""
     limits = _limits(settings)
     span = span_of(limits["position_closed"], limits["position_open"])
     position = ("position_topic", "position_template")
     readers = settings.readers(*position, in_field("position", numbers(span.percent)), **limits)
     write = _positioner(settings.sender("set_position_topic", "set_position_template"), span, "position", limits)
-    yield Part(STATE, readers, write, "cover", answers=False)
+    yield AnnouncedPart(STATE, readers, write, "cover", answers=False)
 
     if settings.has("tilt_status_topic") or settings.has("tilt_command_topic"):
         tilt = span_of(limits["tilt_min"], limits["tilt_max"])
@@ -97,20 +97,22 @@ def cover(settings: EntitySettings) -> Iterator[Part]:
         write = _positioner(
             settings.sender("tilt_command_topic", "tilt_command_template"), tilt, "tilt_position", limits
         )
-        yield Part("tilt", readers, write, "percent", answers=False)
+        yield AnnouncedPart("tilt", readers, write, "percent", answers=False)
 
     send = settings.sender("command_topic")
     up, down, stop = (_payload(settings, name) for name in ("open", "close", "stop"))
     if up is not None and down is not None:
-        yield Part("move", (), writer(send, either(down, up)), "move", is_action=True)
+        yield AnnouncedPart("move", (), writer(send, either(down, up)), "move", is_action=True)
     elif (only := up or down) is not None:
-        yield Part("open" if up else "close", (), presser(send, only), is_action=True)
+        yield AnnouncedPart("open" if up else "close", (), presser(send, only), is_action=True)
     if stop is not None:
-        yield Part("stop", (), presser(send, stop), "button", is_action=True)
-    yield Part("status", settings.readers("state_topic", "value_template", words(_status(settings))), kind="text")
+        yield AnnouncedPart("stop", (), presser(send, stop), "button", is_action=True)
+    yield AnnouncedPart(
+        "status", settings.readers("state_topic", "value_template", words(_status(settings))), kind="text"
+    )
 
 
-def valve(settings: EntitySettings) -> Iterator[Part]:
+def valve(settings: EntitySettings) -> Iterator[AnnouncedPart]:
     """Open or closed, and the position if the valve has one."""
     limits, send = _limits(settings), settings.sender("command_topic", "command_template")
     value = ("state_topic", "value_template")
@@ -123,16 +125,18 @@ def valve(settings: EntitySettings) -> Iterator[Part]:
 
         move = _positioner(send, span, "position", limits)
         fully = None if move is None else lambda value, context: move(100 if truth(value) else 0, context)
-        yield Part(STATE, settings.readers(*value, position(bool), **limits), fully, "switch", answers=False)
-        yield Part("position", settings.readers(*value, position(int), **limits), move, "percent", answers=False)
+        yield AnnouncedPart(STATE, settings.readers(*value, position(bool), **limits), fully, "switch", answers=False)
+        yield AnnouncedPart(
+            "position", settings.readers(*value, position(int), **limits), move, "percent", answers=False
+        )
     else:
         states = {settings.text("state_open", "open"): True, settings.text("state_closed", "closed"): False}
         opened, closed = _payload(settings, "open"), _payload(settings, "close")
         write = None if opened is None or closed is None else writer(send, either(opened, closed))
-        yield Part(
+        yield AnnouncedPart(
             STATE, settings.readers(*value, in_field("state", words(states)), **limits), write, "switch", answers=False
         )
         if write is None and (only := opened or closed) is not None:
-            yield Part("open" if opened else "close", (), presser(send, only), "button", is_action=True)
+            yield AnnouncedPart("open" if opened else "close", (), presser(send, only), "button", is_action=True)
     if settings.has("payload_stop"):
-        yield Part("stop", (), presser(send, settings.text("payload_stop")), "button", is_action=True)
+        yield AnnouncedPart("stop", (), presser(send, settings.text("payload_stop")), "button", is_action=True)

@@ -18,14 +18,14 @@ from .colours import MODES, NAMES, from_mode, rgb_of, scaled, to_mode
 from .parts import (
     STATE,
     UNKNOWN,
+    AnnouncedPart,
     Context,
     EntitySettings,
     Messages,
     NotUnderstood,
     Parse,
-    Part,
-    Reader,
     Sender,
+    TopicReader,
     as_map,
     as_number,
     compact,
@@ -55,14 +55,14 @@ class _Schema:
 
     on: Callable[..., Messages]
     off: Callable[..., Messages]
-    readers: dict[str, tuple[Reader, ...]] = field(default_factory=dict)
+    readers: dict[str, tuple[TopicReader, ...]] = field(default_factory=dict)
     """The parts that the light has."""
     needs_memory: bool = False
     fades: bool = False
     """True if `on` and `off` take a `transition`."""
 
 
-def light(settings: EntitySettings) -> Iterator[Part]:
+def light(settings: EntitySettings) -> Iterator[AnnouncedPart]:
     """The switch, and the brightness, colour temperature, colour and effect where the light has them."""
     schemas = {"basic": _basic, "default": _basic, "json": _json, "template": _template}
     name, send = settings.text("schema", "basic").lower(), settings.sender("command_topic")
@@ -70,7 +70,7 @@ def light(settings: EntitySettings) -> Iterator[Part]:
         raise NotUnderstood("it has no command topic" if send is None else f"the schema {name} is not supported")
     schema = schemas[name](settings, send)
     readers = schema.readers
-    notes: tuple[Reader, ...] = ()
+    notes: tuple[TopicReader, ...] = ()
     if schema.needs_memory:
         notes = remembered(readers.get("brightness", ()), "brightness") + remembered(
             readers.get("colour", ()), "colour"
@@ -89,18 +89,18 @@ def light(settings: EntitySettings) -> Iterator[Part]:
     def effect(value: Any, context: Context) -> Messages:
         return schema.on(context, effect=one_of(settings.texts("effect_list"))(value))
 
-    yield Part(STATE, readers[STATE], switch, "light", notes=notes)
+    yield AnnouncedPart(STATE, readers[STATE], switch, "light", notes=notes)
     if "brightness" in readers:
-        yield Part("brightness", readers["brightness"], dim, "brightness", notes=notes)
+        yield AnnouncedPart("brightness", readers["brightness"], dim, "brightness", notes=notes)
     if "colour_temp" in readers:
         yield replace(_colour_temp(settings, schema), notes=notes)
     if "colour" in readers:
-        yield Part("colour", readers["colour"], colour, answers=False, notes=notes)
+        yield AnnouncedPart("colour", readers["colour"], colour, answers=False, notes=notes)
     if "effect" in readers and settings.texts("effect_list"):
         effects = settings.texts("effect_list")
-        yield Part("effect", readers["effect"], effect, "choice", options=effects, answers=False, notes=notes)
+        yield AnnouncedPart("effect", readers["effect"], effect, "choice", options=effects, answers=False, notes=notes)
     if schema.fades and "brightness" in readers:
-        yield Part(FADE, write=partial(_fade, settings, schema), is_action=True)
+        yield AnnouncedPart(FADE, write=partial(_fade, settings, schema), is_action=True)
 
 
 def _fade(settings: EntitySettings, schema: _Schema, value: Any, context: Context) -> Messages:
@@ -141,7 +141,7 @@ def _kelvin(settings: EntitySettings) -> Parse:
     return lambda text: NOTHING if text == UNKNOWN else parse(text)
 
 
-def _colour_temp(settings: EntitySettings, schema: _Schema) -> Part:
+def _colour_temp(settings: EntitySettings, schema: _Schema) -> AnnouncedPart:
     most, least = settings.number("max_mireds", 0), settings.number("min_mireds", 0)
     low = _MIRED // most if most else settings.number("min_kelvin", 2_000)
     high = _MIRED // least if least else settings.number("max_kelvin", 6_535)
@@ -149,7 +149,7 @@ def _colour_temp(settings: EntitySettings, schema: _Schema) -> Part:
     def write(value: Any, context: Context) -> Messages:
         return schema.on(context, colour_temp=_in_its_unit(settings, int(within(value, low, high))))
 
-    return Part("colour_temp", schema.readers["colour_temp"], write, "colour_temp", min=low, max=high)
+    return AnnouncedPart("colour_temp", schema.readers["colour_temp"], write, "colour_temp", min=low, max=high)
 
 
 def _effect(settings: EntitySettings) -> Parse:
@@ -182,7 +182,7 @@ def _json(settings: EntitySettings, send: Sender) -> _Schema:
             return NOTHING
         return from_mode(given, [as_number(str(channels[letter])) for letter in MODES[given]])
 
-    def reading(name: str, parse: Parse) -> tuple[Reader, ...]:
+    def reading(name: str, parse: Parse) -> tuple[TopicReader, ...]:
         return settings.readers("state_topic", "", in_field(name, parse, or_whole=False))
 
     schema = _Schema(on, lambda context, **more: send(compact({"state": "OFF", **more}), context))
@@ -225,7 +225,7 @@ def _template(settings: EntitySettings, send: Sender) -> _Schema:
     if settings.has("color_temp_template"):
         schema.readers["colour_temp"] = settings.readers("state_topic", "color_temp_template", _kelvin(settings))
     if all(settings.has(f"{name}_template") for name in NAMES):
-        schema.readers["colour"] = tuple(Reader(topic, colour) for topic in settings.filters("state_topic"))
+        schema.readers["colour"] = tuple(TopicReader(topic, colour) for topic in settings.filters("state_topic"))
     if settings.has("brightness_template"):
         schema.readers["brightness"] = settings.readers("state_topic", "brightness_template", _percent(FULL))
     elif len(schema.readers) > 1:
@@ -240,7 +240,7 @@ def _basic(settings: EntitySettings, send: Sender) -> _Schema:
     commands = _BasicCommands(settings, send, on)
     mode, is_dimmed = commands.mode, settings.has("brightness_command_topic")
 
-    def reading(feature: str, parse: Parse) -> tuple[Reader, ...]:
+    def reading(feature: str, parse: Parse) -> tuple[TopicReader, ...]:
         return settings.readers(f"{feature}_state_topic", f"{feature}_value_template", parse)
 
     def channels(text: str) -> list[float]:

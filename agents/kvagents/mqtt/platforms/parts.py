@@ -38,7 +38,7 @@ Messages = list[tuple[str, str]]
 Write = Callable[[Any, Context], Messages]
 
 
-class Reader(NamedTuple):
+class TopicReader(NamedTuple):
     """Reads the messages that match a filter.
 
     `read` returns the value, None if the device has none, or ``NOTHING`` if the message is about something else.
@@ -49,11 +49,11 @@ class Reader(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class Part:
+class AnnouncedPart:
     """One point of an entity. `readers` and `write` raise :class:`Failed`."""
 
     name: str
-    readers: tuple[Reader, ...] = ()
+    readers: tuple[TopicReader, ...] = ()
     write: Write | None = None
     kind: str | None = None
     unit: str | None = None
@@ -64,7 +64,7 @@ class Part:
     is_action: bool = False
     answers: bool = True
     """False if the device's report cannot confirm a command, because it comes late or is inexact."""
-    notes: tuple[Reader, ...] = ()
+    notes: tuple[TopicReader, ...] = ()
     """Readers that only fill the memory, for commands that depend on another part."""
 
 
@@ -126,7 +126,7 @@ class EntitySettings:
                 raise NotUnderstood(f"its {key} is below {TYPED}, where the values of the tree are")
         return self.texts(key)
 
-    def readers(self, topic: str, template: str, parse: Parse, /, **variables: Any) -> tuple[Reader, ...]:
+    def readers(self, topic: str, template: str, parse: Parse, /, **variables: Any) -> tuple[TopicReader, ...]:
         """Return readers for the settings named `topic` and `template`. An empty result is not passed to `parse`."""
         source = self.text(template)
 
@@ -134,7 +134,7 @@ class EntitySettings:
             text = context.render(source, variables, payload) if source else payload
             return parse(text) if text.strip() else NOTHING
 
-        return tuple(Reader(one, read) for one in self.filters(topic))
+        return tuple(TopicReader(one, read) for one in self.filters(topic))
 
     def sender(self, topic: str, template: str = "") -> Sender | None:
         """Return a sender for the settings named `topic` and `template`, or None if there is no such topic."""
@@ -162,16 +162,16 @@ def presser(send: Sender | None, payload: str, **variables: Any) -> Write | None
     return lambda value, context: [] if value is False else send(payload, context, **variables)
 
 
-def remembered(readers: tuple[Reader, ...], key: str) -> tuple[Reader, ...]:
+def remembered(readers: tuple[TopicReader, ...], key: str) -> tuple[TopicReader, ...]:
     """Return readers that put their values into the memory."""
 
-    def noting(reader: Reader) -> Reader:
+    def noting(reader: TopicReader) -> TopicReader:
         def note(payload: str, context: Context) -> Any:
             if (value := reader.read(payload, context)) not in (None, NOTHING):
                 context.memory[key] = value
             return NOTHING
 
-        return Reader(reader.filter, note)
+        return TopicReader(reader.filter, note)
 
     return tuple(map(noting, readers))
 
@@ -267,12 +267,14 @@ def one_of(options: tuple[str, ...]) -> Callable[[Any], str]:
 
 def choice(
     name: str, settings: EntitySettings, keys: tuple[str, str, str, str], options: tuple[str, ...], kind: str = "choice"
-) -> Part:
+) -> AnnouncedPart:
     """Return a choice. `keys` name the settings for its state topic and template, and command topic and template."""
     if not options:
-        return Part(name)
+        return AnnouncedPart(name)
     readers = settings.readers(keys[0], keys[1], words({option: option for option in options}))
-    return Part(name, readers, writer(settings.sender(keys[2], keys[3]), one_of(options)), kind, options=options)
+    return AnnouncedPart(
+        name, readers, writer(settings.sender(keys[2], keys[3]), one_of(options)), kind, options=options
+    )
 
 
 def compact(value: Any) -> str:

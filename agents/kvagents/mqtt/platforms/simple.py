@@ -14,12 +14,12 @@ from .meanings import BINARY_KINDS, meaning_of
 from .parts import (
     STATE,
     UNKNOWN,
+    AnnouncedPart,
     Context,
     EntitySettings,
     Messages,
     NotUnderstood,
-    Part,
-    Reader,
+    TopicReader,
     as_number,
     choice,
     compact,
@@ -37,18 +37,20 @@ _VALUE = ("state_topic", "value_template")
 _COMMAND = ("command_topic", "command_template")
 
 
-def sensor(settings: EntitySettings) -> Iterator[Part]:
+def sensor(settings: EntitySettings) -> Iterator[AnnouncedPart]:
     """A number, a time or a text."""
     device_class, unit = settings.text("device_class"), settings.text("unit_of_measurement").strip()
     meaning = meaning_of(device_class, unit)
     if device_class == "timestamp":
-        yield Part(STATE, settings.readers(*_VALUE, _time), kind="time")
+        yield AnnouncedPart(STATE, settings.readers(*_VALUE, _time), kind="time")
     elif device_class in ("enum", "date"):
-        yield Part(STATE, settings.readers(*_VALUE, _text), kind="text")
+        yield AnnouncedPart(STATE, settings.readers(*_VALUE, _text), kind="text")
     elif meaning.kind or unit or settings.has("state_class"):
-        yield Part(STATE, settings.readers(*_VALUE, numbers(meaning.to_tree)), kind=meaning.kind, unit=meaning.unit)
+        yield AnnouncedPart(
+            STATE, settings.readers(*_VALUE, numbers(meaning.to_tree)), kind=meaning.kind, unit=meaning.unit
+        )
     else:
-        yield Part(STATE, settings.readers(*_VALUE, _number_or_text))
+        yield AnnouncedPart(STATE, settings.readers(*_VALUE, _number_or_text))
 
 
 def _text(text: str) -> str | None:
@@ -78,20 +80,22 @@ def _on_and_off(settings: EntitySettings) -> tuple[str, str, dict[str, bool]]:
     return on, off, {settings.text("state_off") or off: False, settings.text("state_on") or on: True}
 
 
-def binary_sensor(settings: EntitySettings) -> Iterator[Part]:
+def binary_sensor(settings: EntitySettings) -> Iterator[AnnouncedPart]:
     """True or false."""
     states = {settings.text("payload_off", "OFF"): False, settings.text("payload_on", "ON"): True}
-    yield Part(STATE, settings.readers(*_VALUE, words(states)), kind=BINARY_KINDS.get(settings.text("device_class")))
+    yield AnnouncedPart(
+        STATE, settings.readers(*_VALUE, words(states)), kind=BINARY_KINDS.get(settings.text("device_class"))
+    )
 
 
-def switch(settings: EntitySettings) -> Iterator[Part]:
+def switch(settings: EntitySettings) -> Iterator[AnnouncedPart]:
     """On or off."""
     on, off, states = _on_and_off(settings)
     write = writer(settings.sender(*_COMMAND), either(on, off))
-    yield Part(STATE, settings.readers(*_VALUE, words(states)), write, "switch")
+    yield AnnouncedPart(STATE, settings.readers(*_VALUE, words(states)), write, "switch")
 
 
-def siren(settings: EntitySettings) -> Iterator[Part]:
+def siren(settings: EntitySettings) -> Iterator[AnnouncedPart]:
     """On or off. Without a template, its commands are JSON."""
     on, off, states = _on_and_off(settings)
     start = settings.sender(*_COMMAND)
@@ -105,10 +109,10 @@ def siren(settings: EntitySettings) -> Iterator[Part]:
         return [message for message in send(word, context, state=word) if message[1] not in ("", UNKNOWN)]
 
     readers = settings.readers("state_topic", "state_value_template", in_field("state", words(states)))
-    yield Part(STATE, readers, write if start else None, "switch")
+    yield AnnouncedPart(STATE, readers, write if start else None, "switch")
 
 
-def lock(settings: EntitySettings) -> Iterator[Part]:
+def lock(settings: EntitySettings) -> Iterator[AnnouncedPart]:
     """Locked or not, with the latch as a button. A jammed lock has no valid state."""
     meanings = {"jammed": None, "open": False, "opening": False, "unlocking": False, "unlocked": False, "locked": True}
     states = {settings.text(f"state_{name}", name.upper()): value for name, value in meanings.items()}
@@ -117,19 +121,21 @@ def lock(settings: EntitySettings) -> Iterator[Part]:
         send, either(settings.text("payload_lock", "LOCK"), settings.text("payload_unlock", "UNLOCK")), code=None
     )
     readers = settings.readers(*_VALUE, words({settings.text("payload_reset", UNKNOWN): None, **states}))
-    yield Part(STATE, readers, write, "lock")
+    yield AnnouncedPart(STATE, readers, write, "lock")
     if settings.has("payload_open"):
-        yield Part("open", (), presser(send, settings.text("payload_open"), code=None), "button", is_action=True)
+        yield AnnouncedPart(
+            "open", (), presser(send, settings.text("payload_open"), code=None), "button", is_action=True
+        )
 
 
-def button(settings: EntitySettings) -> Iterator[Part]:
+def button(settings: EntitySettings) -> Iterator[AnnouncedPart]:
     """A button, or a scene to recall."""
     is_scene = settings.text("platform") == "scene"
     payload = settings.text("payload_on", "ON") if is_scene else settings.text("payload_press", "PRESS")
-    yield Part(STATE, (), presser(settings.sender(*_COMMAND), payload), "button", is_action=True)
+    yield AnnouncedPart(STATE, (), presser(settings.sender(*_COMMAND), payload), "button", is_action=True)
 
 
-def number(settings: EntitySettings) -> Iterator[Part]:
+def number(settings: EntitySettings) -> Iterator[AnnouncedPart]:
     """A number to set."""
     meaning = meaning_of(settings.text("device_class"), settings.text("unit_of_measurement"), is_setting=True)
     low, high = meaning.to_tree(settings.number("min", 0)), meaning.to_tree(settings.number("max", 100))
@@ -140,17 +146,19 @@ def number(settings: EntitySettings) -> Iterator[Part]:
         return int(raw) if raw.is_integer() else raw
 
     readers = settings.readers(*_VALUE, lambda text: None if text == reset else parse(text))
-    yield Part(STATE, readers, writer(settings.sender(*_COMMAND), convert), meaning.kind, meaning.unit, low, high)
+    yield AnnouncedPart(
+        STATE, readers, writer(settings.sender(*_COMMAND), convert), meaning.kind, meaning.unit, low, high
+    )
 
 
-def select(settings: EntitySettings) -> Iterator[Part]:
+def select(settings: EntitySettings) -> Iterator[AnnouncedPart]:
     """One of several texts."""
     if not settings.texts("options"):
         raise NotUnderstood("it has no options")
     yield choice(STATE, settings, (*_VALUE, *_COMMAND), settings.texts("options"))
 
 
-def text(settings: EntitySettings) -> Iterator[Part]:
+def text(settings: EntitySettings) -> Iterator[AnnouncedPart]:
     """A text to set, or a notification to send."""
     is_message = settings.text("platform") == "notify"
     shortest, longest = settings.number("min", 0), settings.number("max", 65_535 if is_message else 255)
@@ -162,33 +170,33 @@ def text(settings: EntitySettings) -> Iterator[Part]:
         return found
 
     write = writer(settings.sender(*_COMMAND), convert)
-    yield Part(STATE, settings.readers(*_VALUE, _text), write, "text", is_action=is_message)
+    yield AnnouncedPart(STATE, settings.readers(*_VALUE, _text), write, "text", is_action=is_message)
 
 
-def event(settings: EntitySettings) -> Iterator[Part]:
+def event(settings: EntitySettings) -> Iterator[AnnouncedPart]:
     """The type of each event, such as ``single`` or ``hold``."""
     types = settings.texts("event_types")
     parse = in_field("event_type", lambda name: name if name in types else NOTHING, or_whole=False)
-    yield Part(STATE, settings.readers(*_VALUE, parse), kind="text", options=types, is_event=True)
+    yield AnnouncedPart(STATE, settings.readers(*_VALUE, parse), kind="text", options=types, is_event=True)
 
 
-def trigger(settings: EntitySettings) -> Iterator[Part]:
+def trigger(settings: EntitySettings) -> Iterator[AnnouncedPart]:
     """A press for each message, or for each one with the given payload."""
     if settings.has("payload"):
         wanted = settings.text("payload")
         readers = settings.readers("topic", "value_template", lambda found: True if found == wanted else NOTHING)
     else:
-        readers = tuple(Reader(topic, lambda payload, context: True) for topic in settings.filters("topic"))
-    yield Part(STATE, readers, kind="button", is_event=True)
+        readers = tuple(TopicReader(topic, lambda payload, context: True) for topic in settings.filters("topic"))
+    yield AnnouncedPart(STATE, readers, kind="button", is_event=True)
 
 
-def update(settings: EntitySettings) -> Iterator[Part]:
+def update(settings: EntitySettings) -> Iterator[AnnouncedPart]:
     """The installed and the latest version, and a button that installs it."""
-    yield Part(STATE, settings.readers(*_VALUE, in_field("installed_version", _text)), kind="text")
+    yield AnnouncedPart(STATE, settings.readers(*_VALUE, in_field("installed_version", _text)), kind="text")
     latest = settings.readers(*_VALUE, in_field("latest_version", _text, or_whole=False))
-    yield Part(
+    yield AnnouncedPart(
         "latest", latest + settings.readers("latest_version_topic", "latest_version_template", _text), kind="text"
     )
     if settings.has("payload_install"):
         install = presser(settings.sender("command_topic"), settings.text("payload_install"))
-        yield Part("install", (), install, "button", is_action=True)
+        yield AnnouncedPart("install", (), install, "button", is_action=True)

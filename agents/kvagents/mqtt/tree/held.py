@@ -13,7 +13,7 @@ MOST_WAITING: Final = 10_000
 MOST_WAITING_BYTES: Final = 32 << 20
 
 
-class Item(NamedTuple):
+class IncomingMessage(NamedTuple):
     """A published message that is being processed."""
 
     message: Message
@@ -24,18 +24,18 @@ class Item(NamedTuple):
     """True if it was published to a point, and now goes to that point's command path."""
 
 
-class Held:
+class HeldMessages:
     """The newest held message of each topic."""
 
     def __init__(self) -> None:
-        self._items: dict[str, Item] = {}
+        self._items: dict[str, IncomingMessage] = {}
         self._overtaken: set[str] = set()
         self._bytes = 0
 
     def __bool__(self) -> bool:
         return bool(self._items)
 
-    def add(self, item: Item) -> bool:
+    def add(self, item: IncomingMessage) -> bool:
         """Hold a message. Return False if there is no room."""
         self.supersede(item.message.topic)
         size = len(item.message.payload) + len(item.message.properties)
@@ -59,7 +59,7 @@ class Held:
         if topic in self._items:
             self._overtaken.add(topic)
 
-    def release(self) -> list[tuple[Item, bool]]:
+    def release(self) -> list[tuple[IncomingMessage, bool]]:
         """Remove and return all messages, each with True if another host has written its topic meanwhile."""
         found = [(item, topic in self._overtaken) for topic, item in self._items.items()]
         self._items, self._overtaken, self._bytes = {}, set(), 0

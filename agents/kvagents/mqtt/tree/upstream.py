@@ -14,7 +14,7 @@ from kvnode.core.path import Path
 
 from .demand import EVERYTHING, Demand
 from .held import MOST_WAITING as MOST_WAITING
-from .held import Held, Item
+from .held import HeldMessages, IncomingMessage
 from .lanes import Lanes, Sent
 from .large import LARGEST_VALUE, PARTS
 from .node import LazyWrites, Node, Post, WriteResult
@@ -54,7 +54,9 @@ class TreeUpstream:
         self.host = host
         """This broker's name in the tree. Defaults to the name of the first node."""
         self.presence: Final = Presence(lambda: self.host, run, grace_s)
-        self._wills: Final = Wills(self.presence, view, lambda will: self._publish(Item(will, "", None, None)), problem)
+        self._wills: Final = Wills(
+            self.presence, view, lambda will: self._publish(IncomingMessage(will, "", None, None)), problem
+        )
         self.demand: Final = Demand()
         self.post: Post | None = None
         """A cheaper way to send an event that no client waits for."""
@@ -67,7 +69,7 @@ class TreeUpstream:
         """True once all client entries have been checked since the node connected."""
         self._lanes: Final = Lanes()
         self._held: list[tuple[float, Message]] = []
-        self._waiting: Final = Held()
+        self._waiting: Final = HeldMessages()
         self._goodbyes: dict[str, Present] = {}
         """Clients that disconnected cleanly while the node was unreachable."""
         self._in_flight = self._in_flight_bytes = self._written_count = 0
@@ -136,9 +138,9 @@ class TreeUpstream:
 
     def publish(self, message: Message, connection: Connection, answer: Answer | None) -> None:
         """See :class:`~kvagents.mqtt.session.Upstream`."""
-        self._publish(Item(message, connection.user, self.presence.clients.get(message.source), answer))
+        self._publish(IncomingMessage(message, connection.user, self.presence.clients.get(message.source), answer))
 
-    def _publish(self, item: Item) -> None:
+    def _publish(self, item: IncomingMessage) -> None:
         message = item.message
         topic = message.topic
         stored = message.retain or topic.startswith(TYPED)
@@ -172,7 +174,7 @@ class TreeUpstream:
         except ValueError as error:
             self._refuse(item, Reason.PAYLOAD_FORMAT_INVALID, str(error))
 
-    def _refuse(self, item: Item, reason: Reason, why: str) -> None:
+    def _refuse(self, item: IncomingMessage, reason: Reason, why: str) -> None:
         """Refuse a message. MQTT 3.1.1 cannot signal this, so it is acknowledged and only reported."""
         self._report_refusal(item.message.source, item.message.topic, reason, why)
         if item.answer is not None:
@@ -181,7 +183,7 @@ class TreeUpstream:
     def _report_refusal(self, client: str, topic: str, reason: Reason, why: object) -> None:
         self._problem(client, reason.name.lower(), f"refused: a message to {topic[:200]}: {why}")
 
-    def _live(self, item: Item, path: Path, value: Any) -> None:
+    def _live(self, item: IncomingMessage, path: Path, value: Any) -> None:
         """Deliver a live message locally, then send it as an event (R1)."""
         self.broker.deliver(item.message)
         is_large = _size(item) > LARGEST_VALUE
@@ -195,7 +197,7 @@ class TreeUpstream:
         elif item.answer is not None:
             item.answer(0)
 
-    def _send(self, node: Node, item: Item, path: Path, value: Any) -> None:
+    def _send(self, node: Node, item: IncomingMessage, path: Path, value: Any) -> None:
         author = author_of(item.user)
         if item.answer is None and self.post is not None:
             refused = partial(
@@ -206,18 +208,18 @@ class TreeUpstream:
         self._count(item, 1)
         node.send(path, value, author, partial(self._sent, item))
 
-    def _count(self, item: Item, change: int) -> None:
+    def _count(self, item: IncomingMessage, change: int) -> None:
         self._in_flight += change
         self._in_flight_bytes += change * _size(item)
 
-    def _sent(self, item: Item, outcome: WriteResult, why: str) -> None:
+    def _sent(self, item: IncomingMessage, outcome: WriteResult, why: str) -> None:
         self._count(item, -1)
         if outcome is WriteResult.REFUSED:
             self._refuse(item, Reason.IMPLEMENTATION_ERROR, why)
         elif item.answer is not None:
             item.answer(0)
 
-    def _retain(self, item: Item, path: Path) -> None:
+    def _retain(self, item: IncomingMessage, path: Path) -> None:
         """Write a retained message (R2), or hold it while the node is unreachable (R5)."""
         message = item.message
         if self._node is None:
@@ -229,7 +231,7 @@ class TreeUpstream:
             self._waiting.supersede(message.topic)
             self._live(item, path, event_value(message))
 
-    def _write(self, item: Item, path: Path, guard: list[Put | Del]) -> None:
+    def _write(self, item: IncomingMessage, path: Path, guard: list[Put | Del]) -> None:
         """Raises ValueError."""
         assert self._node is not None
         self._written_count += 1
@@ -246,7 +248,7 @@ class TreeUpstream:
         else:
             self._node.write(guard + writes, author_of(item.user), partial(self._written, item, sent))
 
-    def _written(self, item: Item, sent: Sent, outcome: WriteResult, why: str) -> None:
+    def _written(self, item: IncomingMessage, sent: Sent, outcome: WriteResult, why: str) -> None:
         self._count(item, -1)
         if outcome is WriteResult.DONE:
             sent.written = self.broker.now
@@ -262,7 +264,7 @@ class TreeUpstream:
 
     # -- while the node is unreachable (R5) --------------------------------------------------------------------
 
-    def _wait(self, item: Item) -> None:
+    def _wait(self, item: IncomingMessage) -> None:
         if not self._waiting.add(item):
             self._refuse(item, Reason.QUOTA_EXCEEDED, "too many messages are waiting for the node")
 
@@ -437,7 +439,7 @@ class TreeUpstream:
         return gap > PAUSE_S
 
 
-def _size(item: Item) -> int:
+def _size(item: IncomingMessage) -> int:
     return len(item.message.payload) + len(item.message.properties)
 
 

@@ -65,7 +65,7 @@ def entity_ids(value: Any) -> list[str]:
 
 
 @dataclass(frozen=True, slots=True)
-class Adopted:
+class EntityPoint:
     """The point for a part of an entity. Home Assistant shows it in `unit`."""
 
     path: Path
@@ -73,11 +73,11 @@ class Adopted:
 
 
 @dataclass(slots=True)
-class Tree:
+class TreeFacts:
     """The facts of the tree that an import needs."""
 
     sources: Mapping[Path, Source] = field(default_factory=dict)
-    adopted: dict[str, dict[str, Adopted]] = field(default_factory=dict)
+    adopted: dict[str, dict[str, EntityPoint]] = field(default_factory=dict)
     """The parts of each adopted entity."""
     registry: dict[str, str] = field(default_factory=dict)
     """Entity ids by their id in Home Assistant's registry."""
@@ -116,7 +116,7 @@ class Tree:
                     self.places.setdefault((key, str(given[key])), []).append(entity)
             if "hass_name" in given:
                 self.titles[entity] = str(given["hass_name"])
-            self.adopted.setdefault(entity, {})[str(given["part"])] = Adopted(dest, unit)
+            self.adopted.setdefault(entity, {})[str(given["part"])] = EntityPoint(dest, unit)
             if "id" in given:
                 self.registry[str(given["id"])] = entity
 
@@ -132,11 +132,11 @@ class Entities:
         self,
         given: Mapping[str, Path],
         known: Iterable[Path] = (),
-        tree: Tree | None = None,
+        tree: TreeFacts | None = None,
         definitions: Definitions | None = None,
     ) -> None:
         self.given: Final = given
-        self.tree: Final = tree or Tree()
+        self.tree: Final = tree or TreeFacts()
         self.definitions: Final = definitions or Definitions()
         self.paths: Final[dict[str, Path]] = {}
         """The entities that have been looked up."""

@@ -3,7 +3,7 @@
 from typing import NamedTuple
 
 from kvagents.energy.ems.controller import SiteController
-from kvagents.energy.simulated.faults import Sensors, Timing
+from kvagents.energy.simulated.faults import ReadTiming, Sensors
 from kvagents.energy.simulated.plant import INVERTER_SETPOINTS
 from kvagents.energy.simulated.scenario import home_site
 from kvagents.framework.control import Image, Sample
@@ -28,7 +28,7 @@ class Loop:
     def __init__(self, cars=None, load=500, pv=0, timings=None, **parts):
         self.plant = steady_plant(load, pv)
         self.plant.cars |= cars or {}
-        self.sensors = Sensors(timings=timings or {"grid": Timing(10, 3)})
+        self.sensors = Sensors(timings=timings or {"grid": ReadTiming(10, 3)})
         self.values, self.log, self.time, self._heard = {}, [], 0, {}
         self.configure(**({"battery": NO_BATTERY} | parts))
 

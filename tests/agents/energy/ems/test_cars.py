@@ -5,7 +5,7 @@ from datetime import UTC, datetime
 import pytest
 
 from kvagents.energy.simulated.cars import SimulatedCar
-from kvagents.energy.simulated.faults import Fault, Timing
+from kvagents.energy.simulated.faults import Fault, ReadTiming
 from kvagents.energy.simulated.scenario import home_site
 from tests.agents.energy.ems.sites import NO_BATTERY, Loop, car
 from tests.agents.energy.home import plan
@@ -188,7 +188,7 @@ def test_the_battery_takes_what_the_inverter_would_clip(limit, parts):
 
 
 def test_a_battery_that_follows_setpoints_settles_behind_a_slow_meter():
-    loop = Loop(load=2000, timings={"grid": Timing(10, 5)}, battery={"control": "power"})
+    loop = Loop(load=2000, timings={"grid": ReadTiming(10, 5)}, battery={"control": "power"})
     loop.run(60)
     loop.weather(load=800)
     loop.run(45)

@@ -6,7 +6,7 @@ from random import Random
 import pytest
 
 from kvagents.energy.simulated.cars import SimulatedCar
-from kvagents.energy.simulated.faults import Fault, Timing
+from kvagents.energy.simulated.faults import Fault, ReadTiming
 from tests.agents.energy.ems.sites import NO_BATTERY, Loop, car
 
 SEEDS = [*range(4), *(pytest.param(seed, marks=pytest.mark.proof) for seed in range(4, 40))]
@@ -28,8 +28,8 @@ def random_site(dice, modes, count=None, has_battery=None, **grid):
         for name in names
     }
     parts = {name: car(name, mode=dice.choice(modes), switch_phases=dice.random() < 0.3) for name in names}
-    timings = {name: Timing(dice.randint(1, 15), dice.randint(0, 3)) for name in (*names, "battery")}
-    timings["grid"] = Timing(dice.randint(1, 15), dice.randint(0, 8))
+    timings = {name: ReadTiming(dice.randint(1, 15), dice.randint(0, 3)) for name in (*names, "battery")}
+    timings["grid"] = ReadTiming(dice.randint(1, 15), dice.randint(0, 8))
     has_battery = dice.random() < 0.5 if has_battery is None else has_battery
     return Loop(cars, timings=timings, grid=grid, battery={} if has_battery else NO_BATTERY, **parts)
 
