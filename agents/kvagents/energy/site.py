@@ -242,7 +242,8 @@ class Site:
 
     def circuits_of(self, part: Car | Load | Circuit) -> list[str]:
         """The names of the circuits between a part and the grid. Raises :class:`AttributeProblem`."""
-        circuits, name = {one.name: one for one in self.all(Circuit)}, part.circuit
+        circuits = {one.name: one for one in self.all(Circuit)}
+        name = part.circuit
         chain: list[str] = []
         while name is not None and name != self.grid.name:
             if name not in circuits:
@@ -271,7 +272,8 @@ class Site:
         for battery in self.all(Storage):
             if (soc := image.number(battery.key("soc"), 0, 100)) is None:
                 return None
-            stored, capacity = stored + soc * battery.capacity, capacity + battery.capacity
+            stored += soc * battery.capacity
+            capacity += battery.capacity
         return stored / capacity if capacity else None
 
     def inputs(self) -> dict[str, Path]:
@@ -368,7 +370,8 @@ def _usual_path(at: Path, signal: str, tree: Mapping[Path, Any]) -> Path:
 def _assemble(given: Mapping[str, Any], parts: list[Part]) -> Site:
     if misplaced := given.keys() - {"dest", "zone", "cycle", "currency", "buy", "sell", "home", "enabled"}:
         raise AttributeProblem(min(misplaced), "belongs in the entry of a device, below this one")
-    dest, grids = path_of(given, "dest"), [part for part in parts if isinstance(part, Grid)]
+    dest = path_of(given, "dest")
+    grids = [part for part in parts if isinstance(part, Grid)]
     if len(grids) != 1:
         raise AttributeProblem(
             "type", 'a site needs exactly one grid entry, such as {"type": "grid", "at": "home.grid"}'

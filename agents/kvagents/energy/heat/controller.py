@@ -10,7 +10,7 @@ from kvagents.energy.heat.config import Circuit, Plant, Source, Water
 from kvagents.energy.heat.inputs import Inputs, Readings, Setpoints
 from kvagents.energy.heat.sg_ready import SgReady
 from kvagents.energy.heat.source import FIRING, IDLE, MIN_LOAD, Sequencer, guard
-from kvagents.energy.heat.tanks import HYGIENE, Layers, WaterControl
+from kvagents.energy.heat.tanks import HEAT, HYGIENE, LOW, TOP, Layers, WaterControl
 from kvagents.energy.times import DAY_S, HOUR_S
 from kvagents.framework.control import clamp
 
@@ -60,12 +60,13 @@ class HeatController:
     def step(self, inputs: Inputs, now: float, local: float) -> dict[str, Setpoints]:
         """Advance to `now` and return the setpoints of each part."""
         dt = self._tick(now, local)
-        self._weather(inputs, dt)
-        self._rooms(inputs, dt)
-        self._tanks(inputs, dt)
-        self._choose(inputs, dt)
-        setpoints = {one.source.name: self._run(one, inputs, dt) for one in self.sources}
-        hot, must_flow = self.layers[1] if self.layers else None, False
+        self._follow_weather(inputs, dt)
+        self._step_rooms(inputs, dt)
+        self._step_tanks(inputs, dt)
+        self._choose_lead(inputs, dt)
+        setpoints = {one.source.name: self._run_source(one, inputs, dt) for one in self.sources}
+        hot = self.layers[HEAT] if self.layers else None
+        must_flow = False
         if self.buffer is None:
             outlets = (inputs.parts[name].get("out") for name in setpoints)
             hot = max((out for out in outlets if out is not None), default=None)
@@ -111,7 +112,7 @@ class HeatController:
         self.now, self.local = now, local
         return clamp(dt, 0, GAP_S)
 
-    def _weather(self, inputs: Inputs, dt: float) -> None:
+    def _follow_weather(self, inputs: Inputs, dt: float) -> None:
         if (outside := inputs.outside) is not None:
             self.mean = outside if self.mean is None else self.mean + (outside - self.mean) * dt / MEAN_S
         mean = self.mean or 0.0
@@ -121,7 +122,7 @@ class HeatController:
         if is_cold != self.is_boiler_season and self.now - self._season_since >= SEASON_HOLD_S:
             self.is_boiler_season, self._season_since = is_cold, self.now
 
-    def _rooms(self, inputs: Inputs, dt: float) -> None:
+    def _step_rooms(self, inputs: Inputs, dt: float) -> None:
         # In a frost a heat pump has little power to spare, so it could not make up for a deep night setback.
         by_heat_pump = self.lead is not None and self.lead.source.fuel is None
         reserve = clamp((self.outside + 6) / 10, 0.05, 1) if by_heat_pump else 1
@@ -135,11 +136,11 @@ class HeatController:
                 self._deficit = max(self._deficit, 0.3 if one.deficit is None else one.deficit)
                 self._is_frost |= one.is_frost
 
-    def _tanks(self, inputs: Inputs, dt: float) -> None:
+    def _step_tanks(self, inputs: Inputs, dt: float) -> None:
         if self.buffer is not None:
             self.layers = self.sensors.step(inputs.parts[self.buffer], 0 if self.supply is None else dt)
         if water := self.water:
-            top = self.layers[0] if self.layers else None
+            top = self.layers[TOP] if self.layers else None
             water.step(inputs.parts[water.water.name].get("temp", top), inputs.mode, self.local, dt)
         follows_plan = self.layers and not self._is_frost and self.lead and self.lead.source.fuel is None
         planned = inputs.planned if follows_plan else None
@@ -155,24 +156,23 @@ class HeatController:
                 room = max(one.target for one in self.circuits if one.is_on)
                 self.start = self.supply - clamp((self.supply - room) / 2, 0, DIRECT_BAND)
 
-    def _choose(self, inputs: Inputs, dt: float) -> None:
+    def _choose_lead(self, inputs: Inputs, dt: float) -> None:
         """Select the lead source, and decide whether the others must assist it."""
         for one in self.sources:
             one.manual.step(inputs.parts[one.source.name].get("on"), self.now)
         is_blind = self.buffer is not None and not self.layers
-        self.lead = lead = self._first(
-            self._boilers_first if self.is_boiler_season or is_blind else self.sources, inputs
-        )
+        candidates = self._boilers_first if self.is_boiler_season or is_blind else self.sources
+        self.lead = lead = self._first_available(candidates, inputs)
         hot = None
         if self.layers:
-            hot = self.layers[1]
+            hot = self.layers[HEAT]
         elif lead is not None:
             hot = inputs.parts[lead.source.name].get("out")
         is_short = self.supply is not None and hot is not None and hot < self.supply - 2.5 and self._deficit > 0.25
         self._short_s = self._short_s + dt if is_short or (self.water and self.water.is_short) else 0
         self.needs_help = self._short_s >= SHORT_S
 
-    def _first(self, sources: list[Sequencer], inputs: Inputs) -> Sequencer | None:
+    def _first_available(self, sources: list[Sequencer], inputs: Inputs) -> Sequencer | None:
         for one in sources:
             if one.is_available(inputs.parts[one.source.name], self.now):
                 return one
@@ -183,7 +183,7 @@ class HeatController:
         is_warm = bool(deficits) and all(deficit is not None and deficit < 0.3 for deficit in deficits)
         return is_warm and not self._is_frost and not (self.water and self.water.is_wanted)
 
-    def _run(self, one: Sequencer, inputs: Inputs, dt: float) -> Setpoints:
+    def _run_source(self, one: Sequencer, inputs: Inputs, dt: float) -> Setpoints:
         source, readings = one.source, inputs.parts[one.source.name]
         reason = self._job(one, readings, inputs)
         self.reasons[source.name] = reason = self._obstacle(one, readings, reason) or reason
@@ -211,7 +211,7 @@ class HeatController:
             return "test"
         wants_water = water is not None and water.is_wanted and not self._is_frost
         if wants_water and water and water.is_hygiene:
-            if one is self._first(self._disinfectors, inputs):
+            if one is self._first_available(self._disinfectors, inputs):
                 return "hygiene"
             wants_water = (water.temp or 0) < water.water.target - (0 if one.to_water else 2)
         if self.lead is not None and one is not self.lead and not self.needs_help:
@@ -230,7 +230,7 @@ class HeatController:
             is_needed = self.supply is not None and (readings.get("out") or 0) < threshold
         if is_needed:
             return "frost" if self._is_frost else "rooms"
-        is_filling = is_firing and source.fuel == "pellets" and self.layers and self.layers[3] < self.full(source)
+        is_filling = is_firing and source.fuel == "pellets" and self.layers and self.layers[LOW] < self.full(source)
         return "fill" if is_filling else "idle"
 
     def full(self, source: Source) -> float:
@@ -258,13 +258,14 @@ class HeatController:
         if job in JOBS or one.state not in IDLE:
             is_hot = max(self.layers, default=0) > BUFFER_LIMIT
         if job in JOBS and one.state not in FIRING:
-            inlet = self.layers[1 if job == "water" else 3] if self.layers else out
+            inlet = self.layers[HEAT if job == "water" else LOW] if self.layers else out
             is_hot |= out >= source.cutout or (source.fuel is None and inlet > source.max - 6)
         return "hot" if is_hot else ""
 
     def _effort(self, one: Sequencer, readings: Readings, reason: str) -> tuple[float | None, float]:
         """The outlet temperature to hold by pump speed, and the load."""
-        is_pellets, goal = one.source.fuel == "pellets", (self.supply or 28) + 1.5 + self.lift
+        is_pellets = one.source.fuel == "pellets"
+        goal = (self.supply or 28) + 1.5 + self.lift
         if reason == "hygiene":
             return HYGIENE + 6, 100
         if one.to_water and self.water and not (is_pellets and self.layers):

@@ -13,6 +13,8 @@ HYGIENE: Final = 60
 HYGIENE_HOLD_S: Final = 1800
 HYGIENE_HOURS: Final = (11, 17)
 WATER_BAND: Final = 2
+TOP, HEAT, MID, LOW = range(4)
+"""The position of each layer in the result of :meth:`Layers.step`."""
 
 
 class Layers:

@@ -14,7 +14,7 @@ from kvagents.energy.heat.inputs import Inputs, Setpoints
 from kvagents.energy.heat.manual import Manual
 from kvagents.energy.heat.sg_ready import BLOCKED, NORMAL, RAISED
 from kvagents.energy.heat.source import FIRING, NO_HEAT, Sequencer
-from kvagents.energy.heat.tanks import HYGIENE, WaterControl
+from kvagents.energy.heat.tanks import HEAT, HYGIENE, LOW, WaterControl
 from kvagents.energy.times import DAY_S, moment
 from kvagents.framework.control import clamp
 
@@ -46,7 +46,7 @@ def level(controller: HeatController) -> int | None:
         return None
     if controller.supply is None:
         return 100
-    return round(clamp(100 * (fmean(controller.layers[1:]) - controller.supply) / (STOP + PLAN_LIFT), 0, 100))
+    return round(clamp(100 * (fmean(controller.layers[HEAT:]) - controller.supply) / (STOP + PLAN_LIFT), 0, 100))
 
 
 def explain(
@@ -122,7 +122,7 @@ def _source(controller: HeatController, one: Sequencer, inputs: Inputs, wall: fl
 
 def _reason(controller: HeatController, one: Sequencer, job: str, inputs: Inputs) -> str:
     layers, water = controller.layers, controller.water
-    has = f"buffer {layers[1]:.1f}" if layers else f"outlet {figure(inputs.parts[one.source.name].get('out'))}"
+    has = f"buffer {layers[HEAT]:.1f}" if layers else f"outlet {figure(inputs.parts[one.source.name].get('out'))}"
     match job:
         case "water" | "hygiene" if water:
             who = "hot water wants" if job == "water" else f"{job} wants"
@@ -132,7 +132,7 @@ def _reason(controller: HeatController, one: Sequencer, job: str, inputs: Inputs
             ahead = "; storing heat as planned" if controller.lift else ""
             reason = f"{who} {figure(controller.supply)} °C, {has}{ahead}"
         case "fill":
-            reason = f"filling the buffer to {controller.full(one.source):.1f} °C, bottom {layers[3]:.1f}"
+            reason = f"filling the buffer to {controller.full(one.source):.1f} °C, bottom {layers[LOW]:.1f}"
         case "standby" if controller.lead:
             reason = f"{controller.lead.source.name} leads"
             if math.isfinite(controller.below) and one.errors < 2:

@@ -111,7 +111,8 @@ class Hedge:
 
     def _marginal_values(self) -> Array:
         """The value of one more kWh at the end of each slot, by level, if the weather is as forecast until then."""
-        problem, (drawn, prices), samples = self._problem, self._outcomes(), len(LOAD_NOISE)
+        problem, samples = self._problem, len(LOAD_NOISE)
+        drawn, prices = self._outcomes()
         selling, _, _, buying = self._thresholds.tolist()
         weights = (_transitions(problem) / samples).astype(np.float32).repeat(samples, 2)
         # Padding enforces the battery's range: a kWh beats every price below it, and is worth nothing above it.
