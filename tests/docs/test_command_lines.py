@@ -1,4 +1,4 @@
-"""Commands in code blocks that no test executes must at least parse."""
+"""Commands in ``sh`` blocks must parse. The walks run all but those in unrun.py, and are mostly proofs."""
 
 from __future__ import annotations
 

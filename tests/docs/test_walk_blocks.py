@@ -2,23 +2,31 @@
 
 from __future__ import annotations
 
+import json
 import re
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from pathlib import Path
 
 import pytest
+from anyio.from_thread import start_blocking_portal
 
+from kvagents.satellite.simulated import SimulatedBoard
 from kvnode.testing.processes import free_port
+from tests.agents.cal.servers import serving
+from tests.agents.hass.fake_api import TOKEN, FakeApi
+from tests.agents.modbus.counterparts import Server, Unit
 from tests.agents.modbus.test_import import EVCC, HASS
 from tests.docs.console import free_udp_port
-from tests.docs.test_files import PAGES, blocks
+from tests.docs.test_files import PAGES
+from tests.docs.unrun import UNRUN, commands_of, to_run
 from tests.docs.walk import Host, Walk
 
 STAYS = re.compile(
     r"kv (up|watch|agent run|web --listen|mqtt serve|knx monitor|gpio watch|wago watch)\b|curl .*-N |python -m kvagents"
 )
 """Commands that run until they are stopped."""
-SILENT = re.compile(r"kv (knx monitor|\w+ watch)")
+SILENT = re.compile(r"kv (knx monitor|(\w+ )?watch)")
 """Those of them that need not print anything when they start."""
 ELSEWHERE = re.compile(r"\w\.lan\b|\.example\b|\.local\b|0\.0\.0\.0|\[::\]|/etc/|/var/|/dev/|/run/|^(sudo|ssh|docker)")
 """No command may reach beyond loopback and the test's folder."""
@@ -32,28 +40,70 @@ class Setting:
     before: tuple[str, ...] = ()
     actual: dict[str, str] = field(default_factory=dict)
     files: dict[str, str] = field(default_factory=dict)
-    left_out: tuple[str, ...] = ()
-    """The beginnings of commands that need root, or a counterpart that only their agent's own tests start."""
+    prepare: Callable[[Walk, Host], None] | None = None
+    """Starts a counterpart, or writes a file that the page shows."""
+    services: tuple[str, ...] = ()
+    """What to run in place of the commands that install services, in their order."""
+    patient: tuple[str, ...] = ()
+    """The beginnings of commands that are repeated until an agent that has just started is ready for them."""
+
+
+def calendar_server(walk: Walk, host: Host) -> None:
+    dav = walk.enter_context(serving("radicale", walk.folder))
+    walk.actual |= {"https://dav.lan/": dav.url, "dav.lan": dav.host, "YOUR-PASSWORD": "s3cret"}
+
+
+def home_assistant(walk: Walk, host: Host) -> None:
+    api = FakeApi()
+    api.others = {"area": [{"area_id": "k", "name": "Kitchen"}], "device": [{"id": "d", "name": "Front door"}]}
+    for entity, more in {"light.hall": {}, "switch.plug": {"area_id": "k"}, "lock.door": {"device_id": "d"}}.items():
+        api.add(entity, "locked" if entity == "lock.door" else "on")
+        api.registry[entity] |= more
+    portal = walk.enter_context(start_blocking_portal())
+    walk.enter_context(portal.wrap_async_context_manager(api.serving()))
+    walk.actual["http://homeassistant.local:8123"] = api.url
+    secrets = next(block for block in walk.blocks("yaml") if "token:" in block)
+    (host.home / "secrets.yaml").write_text(walk.adapt(secrets).replace("TOKEN", TOKEN))
+
+
+def modbus_device(walk: Walk, host: Host) -> None:
+    address = walk.enter_context(Server(Unit(1))).address
+    walk.actual |= dict.fromkeys(("inverter.lan", "meter.lan"), address)
+
+
+def new_board(walk: Walk, host: Host) -> None:
+    (host.home / "my-drivers").mkdir()
+    (host.home / "my-drivers/tank.py").write_text(walk.blocks("python")[0])
+    board = SimulatedBoard(walk.folder / "flash", host.home / "ttyNEW")
+    (board.folder / "network.py").write_text("class WLAN: ...")  # kv satellite install looks for a radio
+    walk.enter_context(board)
+    host.env["KV_WIFI_PASSWORD"] = "long-enough-password"
 
 
 GPIO = "python -m kvagents.gpio.simulated --port {port}"
 LAMP = """kv set agent.gpio.house.lamp '{"line": 2, "mode": "write", "state": "%s", "src": true}'"""
 GPIO_AGENT = "kv agent run gpio house --chip sim:127.0.0.1:{port}"
 KNX = "python -m kvagents.knx.simulated --port {udp}"
-MODBUS = "python -m kvagents.modbus.simulated --port {port}"
+ONEWIRE = "python -m kvagents.onewire.simulated --port {other}"
+BURNER = (
+    "kv watch flat.boiler.out -- sh -c"
+    " 'if [ ${KV_VALUE%.*} -lt 30 ] && [ $(kv get flat.boiler.on) = true ]; then"
+    " kv set --raw $KV_PATH $((30 + $(kv add warmth 3))); fi'"
+)
+"""Replaces each cold reading of the boiler's outlet by a rising one, while the relay is on."""
+NEIGHBOUR = {"name": "eth0", "chassis": [{"name": [{"value": "switch"}]}], "port": [{"id": [{"value": "p4"}]}]}
+CHANNELS = {
+    "": {"port": "ttyATTIC", "dest": "home.attic"},
+    ".temp": {"driver": "ds18b20", "pin": 4},
+    ".dry": {"driver": "input", "pin": 5},
+    ".pump": {"driver": "relay", "pin": 26},
+}
 ANNOUNCEMENT = (
     '{"name": null, "unique_id": "l", "command_topic": "zigbee2mqtt/l/set",'
     ' "brightness_command_topic": "zigbee2mqtt/l/b", "device": {"name": "Hall lamp", "identifiers": ["l"]}}'
 )
 SETTINGS = {
-    "agents/cal": Setting(
-        actual={
-            "https://dav.lan": "https://127.0.0.1:{port}",
-            "dav.lan": "127.0.0.1:{port}",
-            "town.example": "127.0.0.1:{other}",
-        },
-        left_out=("kv cal scan",),
-    ),
+    "agents/cal": Setting(actual={"town.example": "127.0.0.1:{other}"}, prepare=calendar_server),
     "agents/gpio": Setting(
         (GPIO,),
         {
@@ -63,14 +113,18 @@ SETTINGS = {
             "gpio list": "gpio list sim:127.0.0.1:{port}",
         },
     ),
-    "agents/hass": Setting(files={"secrets.yaml": "{}"}, left_out=("kv hass adopt",)),
+    "agents/hass": Setting(prepare=home_assistant),
     "agents/inv": Setting(
         (
             "kv inv net add lan 192.0.2.0/24",
             "kv inv host add printer --net lan",
             """kv set inv.seen.02::00::00::00::00::09 '{"address": "192.0.2.143"}'""",
+            "kv inv host add server",
+            "kv inv port add server.eth0",
+            "mkdir dnsmasq.kv",
         ),
-        left_out=("sudo", "ssh"),
+        {"ssh server lldpctl -f json0": "cat lldp.json", "/etc/": "", "/run/dnsmasq/": "", "/var/lib/misc/": ""},
+        {"lldp.json": json.dumps({"lldp": [{"interface": [NEIGHBOUR]}]}), "dnsmasq.leases": ""},
     ),
     "agents/knx": Setting(
         (KNX,),
@@ -78,15 +132,14 @@ SETTINGS = {
         {"house.csv": '"Group name";"Address";"DatapointType"\n"Lamp";"1/0/1";"DPST-1-1"\n'},
     ),
     "agents/modbus": Setting(
-        (MODBUS,),
+        (),
         {
             "rs485.lan": "127.0.0.1:{other}",
-            "inverter.lan": "127.0.0.1:{port}",
             "/dev/": "$PWD/",
             "192.0.2.5:1502": "127.0.0.1:0",
         },
         {"deye-hybrid-3p.yaml": EVCC, "configuration.yaml": HASS},
-        left_out=("kv modbus read",),
+        modbus_device,
     ),
     "agents/mqtt": Setting(
         (
@@ -103,26 +156,47 @@ SETTINGS = {
             "garden.lan:1883": "127.0.0.1:{port}",
         },
     ),
-    "agents/onewire": Setting(
-        ("python -m kvagents.onewire.simulated --port {port}",),
-        {"scan": "scan --server 127.0.0.1:{port}"},
-        left_out=("sudo",),
-    ),
+    "agents/onewire": Setting((ONEWIRE,), {"scan": "scan --server 127.0.0.1:{other}"}),
     "agents/pid": Setting(),
     "agents/rules": Setting(SECURE, files={"automations.yaml": "[]"}),
-    "agents/satellite": Setting(actual={"0.0.0.0": "127.0.0.1:{port}"}, left_out=("kv satellite",)),
+    "agents/satellite": Setting(
+        (
+            "python -m kvagents.satellite.simulated ttyATTIC --name house.attic",
+            *(f"kv set agent.satellite.house.attic{name} '{json.dumps(entry)}'" for name, entry in CHANNELS.items()),
+        ),
+        {
+            "/dev/ttyUSB0": "ttyNEW",
+            "192.168.1.10": "127.0.0.1:{port}",
+            "0.0.0.0": "127.0.0.1:{port}",
+        },
+        prepare=new_board,
+        patient=("kv satellite push",),
+    ),
     "agents/wago": Setting(("python -m kvagents.wago.simulated --port {port}",), {"wago.lan": "127.0.0.1:{port}"}),
     "agents/web": Setting(SECURE, {"[::]:27580": "127.0.0.1:{port}", "/var/lib/kvagents/": ""}),
     "explanation/who-decides": Setting((GPIO, GPIO_AGENT, LAMP % "home.bath.heater", "kv wait home.bath.heater")),
     "how-to/real-hardware": Setting(
-        (KNX, "python -m kvagents.onewire.simulated --port {other}", GPIO),
+        (KNX, ONEWIRE, GPIO),
         {
             "gateway.lan": "127.0.0.1:{udp}",
             "scan": "scan --server 127.0.0.1:{other}",
             "gpio list": "gpio list sim:127.0.0.1:{port}",
         },
-        left_out=("kv modbus read",),
+        prepare=modbus_device,
     ),
+    "how-to/heating": Setting(
+        (GPIO, ONEWIRE, BURNER),
+        {'"line": 22': '"line": 5', '"line": 23': '"line": 6'},
+        services=(
+            "kv agent run gpio cellar --chip sim:127.0.0.1:{port}",
+            "kv agent run onewire cellar --server 127.0.0.1:{other}",
+            "kv agent run heat flat",
+        ),
+        patient=("kv list", "kv heat"),
+    ),
+    "how-to/upgrade": Setting(),
+    "install": Setting(),
+    "internals/debug-a-seed": Setting(("python -m kvnode.testing.sim --seed 3 --no-shrink | sed '$d' > lost.txt",)),
     "reference/http": Setting(
         ("kv set home.attic.temp 21.5", "kv web --listen 127.0.0.1:{port}"),
         {"27580": "{port}", "curl ": "curl --noproxy '*' --fail --retry 20 --retry-connrefused ", "-u eva:TOKEN": ""},
@@ -130,29 +204,31 @@ SETTINGS = {
     "reference/performance": Setting(actual={"--node 127.0.0.1:27590 --far 127.0.0.1:27591": "--far $KV_NODE --quick"}),
     "reference/points": Setting((GPIO, GPIO_AGENT), {": 22": ": 2", "kv set home": "kv wait home.lamp && kv set home"}),
 }
-HAVE_THEIR_OWN = {
-    "tests/docs/test_walk_guides.py": "automate connect-an-esp32 describe-a-modbus-device"
-    " import move-from-moat partial-replica replace-mosquitto scripts serial types",
-    "tests/docs/test_walk_cluster.py": "secure three-hosts",
-    "tests/agents/energy/heat/test_guide.py": "heating",
-    "tests/package": "back-up house install service upgrade",
-    "tests/agents/dimmer": "README",
-    "tests/sim": "debug-a-seed",
-}
-"""The first three take their commands from the pages. The others run the same commands with arguments of their own."""
-
-
-def commands_of(page: str) -> list[str]:
-    """The commands in blocks without a title. An indented line continues the one before it."""
-    text = "".join(block for language in ("sh", "") for block in blocks(PAGES[page], language, titled=False))
-    return re.findall(r"(?m)^[^#\s].*(?:\n  .*)*", text)
+GUIDES = (
+    "automate back-up connect-an-esp32 describe-a-modbus-device house import move-from-moat partial-replica"
+    " replace-mosquitto scripts serial types"
+)
+"""test_walk_guides.py follows these how-tos, and fails if it leaves out a command."""
+CLUSTERS = "secure three-hosts"
+"""test_walk_cluster.py spreads the commands of these over several tests."""
 
 
 def test_every_page_with_commands_is_walked() -> None:
-    others = {name for names in HAVE_THEIR_OWN.values() for name in names.split()}
-    written = [page for page in PAGES if "reference/agents" not in page and Path(page).stem not in ("cli", "config")]
-    left = {page for page in written if commands_of(page) and Path(page).stem not in others}
-    assert left == {f"docs/{name}.md" for name in SETTINGS}
+    names = [page[len("docs/") : -len(".md")] for page in PAGES if page.startswith("docs/")]
+    written = [name for name in names if not name.startswith(("reference/agents", "reference/cli", "reference/config"))]
+    others = {f"how-to/{name}" for name in f"{GUIDES} {CLUSTERS}".split()}
+    assert {name for name in written if to_run(name)} == SETTINGS.keys() | others
+
+
+def test_each_exception_is_on_its_page() -> None:
+    assert [one for page, commands in UNRUN.items() for one in commands if one not in commands_of(page)] == []
+
+
+@pytest.mark.parametrize("page", CLUSTERS.split())
+def test_the_walks_of_clusters_have_every_command(page: str) -> None:
+    source = Path(__file__).with_name("test_walk_cluster.py").read_text(encoding="utf-8")
+    typed = re.findall(r'\.(?:type|start)\("([^"]+)"', source)
+    assert [command for command in to_run(f"how-to/{page}") if command not in typed] == []
 
 
 @pytest.mark.proof
@@ -172,14 +248,23 @@ def test_blocks(page: str, tmp_path: Path) -> None:
         host.node.start()
         for name, text in setting.files.items():
             (host.home / name).write_text(text, encoding="utf-8")
-        on_page = [one for one in commands_of(f"docs/{page}.md") if not one.startswith(setting.left_out)]
+        if setting.prepare is not None:
+            setting.prepare(walk, host)
+        steps, services = list(setting.before), list(setting.services)
+        for command in commands_of(page):
+            if command in to_run(page):
+                steps.append(walk.adapt(command))
+            elif services:
+                steps.append(services.pop(0))
         programs = {}
-        for command in map(with_ports, (*setting.before, *map(walk.adapt, on_page))):
+        for command in map(with_ports, steps):
             assert not ELSEWHERE.search(command), command
             if STAYS.match(command):
                 programs[command] = host.spawn(command)
                 if not SILENT.match(command):
                     programs[command].find(r"(.)")
+            elif command.startswith(setting.patient):
+                host.until(f"{command} && echo succeeded || sleep 5", "(?m)^succeeded$")
             else:
                 host.run(command, stdin="long-enough-password\n")
         assert [command for command, program in programs.items() if program.process.poll() is not None] == []

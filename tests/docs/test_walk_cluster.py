@@ -150,6 +150,9 @@ def test_people_and_agents(house: House) -> None:
     attic.type("kv user token eva phone")
     attic.type("kv user remove eva phone")
 
+    attic.run("kv user add modbus-meters --agent modbus/meters")  # as kv agent install does
+    attic.type("kv grant modbus-meters read 'home.meter.#'")
+    attic.type("kv grant modbus-meters write 'home.meter.#'")
     attic.type("kv user add meters --agent modbus/meters")
     attic.type("kv grant meters write 'home.meter.#'")
     house.read_code(attic.start("kv user invite meters"))
@@ -208,6 +211,8 @@ def test_pull_a_cable(house: House) -> None:
     attic, garage = house.attic, house.garage
     house.text = Walk("three-hosts", house.folder).text
     garage.type("kv set home.hello 1 --ack all")
+    assert house.cellar.type("kv get home.hello") == "1"
+    assert "garage" in attic.type("kv cluster members")
     house.network.block(between(["garage"], ["attic", "cellar"]))
     wait_for(lambda: not linked(garage.node) and linked(attic.node) == {"cellar"}, "the links to time out")
     assert "garage" in attic.type("kv status")

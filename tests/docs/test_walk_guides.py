@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import tempfile
 import textwrap
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
@@ -10,6 +11,8 @@ from pathlib import Path
 import pytest
 
 from kvnode.testing.processes import free_port
+from tests.agents.modbus.counterparts import Unit, on_line
+from tests.agents.modbus.lines import Line
 from tests.docs.walk import TIMEOUT_S, Host, Walk
 from tests.support.moat import packed
 from tests.support.nodes import wait_for
@@ -20,17 +23,38 @@ Begin = Callable[[str], tuple[Walk, Host]]
 
 
 @pytest.fixture
-def begin(tmp_path: Path) -> Iterator[Begin]:
+def open_page() -> Iterator[Callable[[str], Walk]]:
+    """Open a page. In the end, each of its commands must have been used."""
+    walks: list[Walk] = []
+    with tempfile.TemporaryDirectory(prefix="kv") as folder, ExitStack() as stack:  # short enough for sockets
+
+        def open_page(page: str) -> Walk:
+            walks.append(stack.enter_context(Walk(page, Path(folder))))
+            return walks[-1]
+
+        yield open_page
+    assert [command for walk in walks for command in walk.left_out()] == []
+
+
+@pytest.fixture
+def begin(open_page: Callable[[str], Walk]) -> Begin:
     """Open a page, and start one node."""
-    with ExitStack() as stack:
 
-        def begin(page: str) -> tuple[Walk, Host]:
-            walk = stack.enter_context(Walk(page, tmp_path))
-            host = Host(walk, "cellar")
-            host.node.start()
-            return walk, host
+    def begin(page: str) -> tuple[Walk, Host]:
+        walk = open_page(page)
+        host = Host(walk, "cellar")
+        host.node.start()
+        return walk, host
 
-        yield begin
+    return begin
+
+
+def house_host(walk: Walk, name: str) -> Host:
+    """Return a host on which ``kv`` finds the node that ``kv up`` starts."""
+    host = Host(walk, name)
+    del host.env["KVNODE_LISTEN"], host.env["KVNODE_SOCKET"]
+    host.env |= {"XDG_RUNTIME_DIR": str(host.home), "KV_NODE": f"unix:{host.home}/kvnode/house.sock"}
+    return host
 
 
 def start_mosquitto(host: Host) -> int:
@@ -40,6 +64,38 @@ def start_mosquitto(host: Host) -> int:
     host.spawn("mosquitto -c mosquitto.conf").find("(running)")
     host.run(f"mosquitto_pub -h 127.0.0.1 -p {port} -q 1 -r -t tele/plug/LWT -m Online")
     return port
+
+
+def test_house(open_page: Callable[[str], Walk]) -> None:
+    walk = open_page("house")
+    host = house_host(walk, "attic")
+    host.type("kv init house")
+    simulation = host.start("kv up house --simulate")
+    simulation.find("( up: )")
+    host.type("kv set --raw home.hall.motion true")
+    host.until("kv get home.hall.lamp", "^true$")
+    assert simulation.interrupt()[0] == 0
+    host.start("kv up house", "--free-ports").find("( up: )")
+    host.until(walk.adapt("kv plan house --since 7d"), "no changes")
+    host.run("sed -i 's/linger: 5 s/linger: 9 s/' house/house.yaml")
+    assert "~ agent.rules.house.hall" in host.type("kv apply house", "--yes")
+    assert "agent.rules.house.hall" in host.type("kv uses home.hall.lamp")
+    host.type("kv rename home.hall.lamp home.hall.ceiling --dir house", "--yes")
+    assert "home.hall.ceiling" in (host.home / "house/house.yaml").read_text()
+    host.type("kv cluster invite cellar --file cellar.invitation")
+
+
+def test_back_up(open_page: Callable[[str], Walk]) -> None:
+    walk = open_page("back-up")
+    attic, spare = house_host(walk, "attic"), house_host(walk, "spare")
+    attic.run("kv init house")
+    attic.spawn("kv up house --free-ports").find("( up: )")
+    attic.run("kv set home.note kept")
+    attic.type("kv backup attic.tar")
+    attic.run("cp -r house attic.tar ../spare")
+    spare.type("kv restore attic.tar")
+    spare.spawn("kv up house --free-ports").find("( up: )")
+    assert spare.run("kv get home.note") == "kept"
 
 
 def test_automate(begin: Begin) -> None:
@@ -118,12 +174,12 @@ def test_partial_replica(begin: Begin) -> None:
 
 
 @pytest.mark.needs("socat", "openssl")
-def test_serial(tmp_path: Path) -> None:
-    with Walk("serial", tmp_path) as walk:
+def test_serial(open_page: Callable[[str], Walk]) -> None:
+    with open_page("serial") as walk:
         house, shed = Host(walk, "house"), Host(walk, "shed")
-        walk.actual |= {"/dev/": f"{tmp_path}/", "baud=115200": "baud=115200&key=./line.key"}
+        walk.actual |= {"/dev/": f"{walk.folder}/", "baud=115200": "baud=115200&key=./line.key"}
         house.spawn("socat pty,rawer,link=../ttyUSB0 pty,rawer,link=../ttyAMA0")
-        wait_for((tmp_path / "ttyAMA0").exists, "the cable")
+        wait_for((walk.folder / "ttyAMA0").exists, "the cable")
         house.type(*walk.commands("(umask"))
         house.run("cp -p line.key ../shed")
         for host, command in zip((house, shed), walk.commands("kv node run"), strict=True):
@@ -173,14 +229,15 @@ def test_connect_an_esp32(begin: Begin) -> None:
     host.spawn("python -m kvagents.satellite.simulated ttySIM").find("(ttySIM)")
     for command in (*walk.commands("kv satellite install"), *walk.commands("kv set agent.satellite")):
         host.type(command)
-    host.start("kv agent run satellite house")
+    agent = host.start("kv agent run satellite house")
     host.until(walk.adapt("kv satellite show house.attic"), r"\brun\b")
     host.type("kv set home.attic.pump.set true")
     host.until("kv get home.attic.temp home.attic.pump", "^21.5\ntrue$")
+    host.start("kv watch home.attic", "--initial").find("(21.5)")
+    agent.interrupt()
+    host.run("kv delete home.attic.temp")
 
-
-def test_keep_tasmota(begin: Begin) -> None:
-    walk, host = begin("connect-an-esp32")
+    # The page's alternative: a board that keeps Tasmota.
     broker = f"127.0.0.1:{free_port()}"
     host.spawn(f"kv mqtt serve --listen {broker}")
     for command in walk.commands("kv set agent.mqtt"):
@@ -192,9 +249,11 @@ def test_keep_tasmota(begin: Begin) -> None:
 
 PUMP = """
 import sys
+from pymodbus import ModbusDeviceIdentification
 from kvagents.modbus.simulated import Meter, main
 
 registers = [300] * 200
+ModbusDeviceIdentification(info_name={"VendorName": "Pumps", "ProductCode": "P1", "MajorMinorRevision": "1"})
 async def write(self, table, address, values):
     registers[address : address + len(values)] = values
 Meter.read = lambda self, table, address, count: registers[address : address + count]
@@ -211,7 +270,10 @@ def test_describe_a_modbus_device(begin: Begin) -> None:
     (host.home / "pump.py").write_text(PUMP)
     (host.home / "my-pump.yaml").write_text(walk.blocks("yaml")[0])
     host.spawn(f"python pump.py --port {port}").find(f"({port})")
-    for verb in ("dump", "devices", "read", "write", "bind"):
+    with Line() as line, on_line(line.device_port, Unit(1)):
+        walk.actual["/dev/ttyUSB0"] = line.port
+        assert '{"unit_id": 1}' in host.type(*walk.commands("kv modbus scan"), "--units 1-3 --format jsonl")
+    for verb in ("identify", "dump", "devices", "read", "write", "bind"):
         for command in walk.commands(f"kv modbus {verb}"):
             host.type(command)
     host.spawn("kv agent run modbus house")

@@ -18,6 +18,7 @@ from kvnode.testing.processes import NodeProcess, environment, free_port
 from kvnode.testing.torture.network import Place
 from tests.docs.console import RETRY_S, Foreground
 from tests.docs.sources import ROOT
+from tests.docs.unrun import to_run
 
 TIMEOUT_S = 120
 
@@ -30,19 +31,26 @@ class Walk(ExitStack):
         self.text = (ROOT / f"docs/how-to/{page}.md").read_text(encoding="utf-8")
         self.folder = folder
         self.actual: dict[str, str] = {}
+        self._page = page
+        self._typed: set[str] = set()
+
+    def left_out(self) -> list[str]:
+        """Return the commands of the page that have not been used, and are not listed as exceptions."""
+        return [command for command in to_run(f"how-to/{self._page}") if command not in self._typed]
 
     def blocks(self, language: str) -> list[str]:
         return re.findall(rf"(?ms)^```{language}\n(.*?)^```", self.text)
 
     def commands(self, start: str) -> list[str]:
-        """Return the commands in ``sh`` blocks that begin with `start`."""
-        found = re.findall(rf"(?m)^{re.escape(start)}.*(?:\n  .*)*", "".join(self.blocks("sh")))
+        """Return the commands of the page that begin with `start`."""
+        found = [command for command in to_run(f"how-to/{self._page}") if command.startswith(start)]
         assert found, f"not on the page: {start}"
         return found
 
     def adapt(self, command: str) -> str:
         """Check that the command is on the page, and fill in its placeholders."""
         assert " ".join(command.split()) in " ".join(self.text.split()), f"not on the page: {command}"
+        self._typed.add(command)
         return re.sub("|".join(map(re.escape, self.actual)) or "(?!)", lambda found: self.actual[found[0]], command)
 
 

@@ -17,6 +17,8 @@ class FakeApi:
     def __init__(self) -> None:
         self.states: dict[str, dict[str, Any]] = {}
         self.registry: dict[str, dict[str, Any]] = {}
+        self.others: dict[str, list[dict[str, Any]]] = {}
+        """The registries ``area`` and ``device``."""
         self.calls: list[tuple[str, dict[str, Any]]] = []
         self.logins = 0
         self.is_down = False
@@ -82,6 +84,8 @@ class FakeApi:
             ]
         elif kind == "config/entity_registry/list":
             result = list(self.registry.values())
+        elif kind.endswith("_registry/list"):
+            result = self.others.get(kind.removeprefix("config/").removesuffix("_registry/list"), [])
         elif kind == "call_service":
             self.calls.append((f"{request['domain']}.{request['service']}", request["service_data"]))
         elif kind.startswith("subscribe"):

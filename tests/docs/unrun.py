@@ -1,0 +1,99 @@
+"""The commands of the written pages, and the only ones that no test runs as the page has them.
+
+The walks run all others from the page's text, without ``sudo``, and with addresses and files of their own.
+"""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+from tests.docs.test_files import PAGES, blocks
+
+SERVICES: Final = "installs system services; tests/package does so in containers, with arguments of its own"
+PACKAGES: Final = "installs software; tests/package does so in containers or new environments"
+COMPOSE: Final = "needs a container engine; tests/package/test_containers.py takes the same steps with Podman"
+HOUSE_IMAGE: Final = "needs a container engine; no test builds this image"
+OWSERVER: Final = "changes the system's owserver; tests/agents/onewire starts one of its own"
+ESPTOOL: Final = "flashes MicroPython, which needs a real board"
+PLUG_IN: Final = "needs the example to be installed; tests/agents/dimmer installs it in a folder of its own"
+
+UNRUN: Final = {
+    "agents/onewire": dict.fromkeys(
+        ("apt-get install owserver", "sudoedit /etc/owfs.conf", "systemctl restart owserver"), OWSERVER
+    ),
+    "agents/inv": {"install -d -o dnsmasq /etc/dnsmasq.kv": "needs root, and the user dnsmasq"},
+    "examples/kvnode-agent-dimmer/README": dict.fromkeys(
+        ("pip install --editable '.[test]'", "pytest", "kv agent run dimmer house --node 127.0.0.1:27590"), PLUG_IN
+    ),
+    "how-to/back-up": {"kv up house --install": SERVICES},
+    "how-to/connect-an-esp32": {
+        "pip install esptool": ESPTOOL,
+        "esptool --port /dev/ttyUSB0 erase-flash": ESPTOOL,
+        "esptool --port /dev/ttyUSB0 write-flash 0x1000 ESP32_GENERIC-*.bin": ESPTOOL,
+    },
+    "how-to/house": {
+        "kv up house --install": SERVICES,
+        "kv up house --install --invitation cellar.invitation": SERVICES,
+        "docker build --target house --tag kvnode-house .": HOUSE_IMAGE,
+        "docker run --network host --volume ./house:/house:ro --volume kvnode:/var/lib/house kvnode-house": HOUSE_IMAGE,
+    },
+    "how-to/heating": {
+        "kv agent install gpio cellar --chip pinctrl-rp1": SERVICES,
+        "kv agent install onewire cellar --server 127.0.0.1:4304": SERVICES,
+        "kv agent install heat flat": SERVICES,
+    },
+    "how-to/secure": {"kv agent install modbus meters": SERVICES},
+    "how-to/service": {
+        "kv node install --name cellar --peer attic.lan:27590 --http 127.0.0.1:27591": SERVICES,
+        "kv agent install modbus meters --port /dev/ttyUSB0 --dest home.meters": SERVICES,
+    },
+    "how-to/three-hosts": {
+        "kv node install --name attic --secure --invite cellar --invite garage": SERVICES,
+        "kv node install --name cellar --join 6PJ6GB-VXF8WV-5TSWJ8 --peer attic:27590": SERVICES,
+        "kv node install --name garage --join 6PJ6GB-VXF8WV-5TSWJ8 --peer attic:27590": SERVICES,
+    },
+    "how-to/upgrade": {
+        "kv cluster upgrade --run 'ssh root@$NODE apt-get install -y ./kvnode.deb'": "logs in to other hosts as root",
+        "kv cluster upgrade --run 'docker compose up --detach --no-deps $NODE'": "needs a container engine",
+    },
+    "install": {
+        "apt install git make python3-venv": PACKAGES,
+        "make dist": "builds every package; tests/package calls the same code",
+        "apt install ./kvnode_*-deb12_arm64.deb": PACKAGES,
+        "kv up house --install": SERVICES,
+        "docker compose up --build --detach": COMPOSE,
+        "docker compose exec attic kv watch home": COMPOSE,
+        "docker compose --profile knx --profile mqtt --profile hass up --build --detach": COMPOSE,
+        "docker compose ps": COMPOSE,
+        "docker compose --profile '*' config --format json"
+        " | python3 compose/secure.py docker-compose.override.yml": COMPOSE,
+        "docker compose run --rm admin grant knx write 'garden.#'": COMPOSE,
+        "docker compose run --rm --entrypoint cat admin /admin/kvnode/admin/recovery-code": COMPOSE,
+        "docker compose run --rm --entrypoint rm admin /admin/kvnode/admin/recovery-code": COMPOSE,
+        "python3 -m venv /opt/kvnode": PACKAGES,
+        "/opt/kvnode/bin/pip install '.[all]'": PACKAGES,
+        "ln -s /opt/kvnode/bin/kv /usr/local/bin/kv": PACKAGES,
+        "pip install 'kvnode[all] @ git+file://localhost/srv/kvnode'": PACKAGES,
+        "kv plugins add ./kvnode-agent-boiler": PACKAGES,
+        "kv agent install boiler house": SERVICES,
+    },
+    "internals/debug-a-seed": {"make sim SEEDS=1..5000": "takes too long; tests/sim runs the same simulator"},
+}
+"""The reason for each command, by page."""
+
+_PROMPT: Final = re.compile(r"(?m)^\w+\$ (.*)")
+
+
+def commands_of(page: str) -> list[str]:
+    """The commands in blocks without a title, less prompts, ``sudo`` and comments. Indented lines continue one."""
+    found = []
+    for language in ("sh", ""):
+        for block in blocks(PAGES[f"docs/{page}.md"], language, titled=False):
+            found += _PROMPT.findall(block) or re.findall(r"(?m)^[^#\s].*(?:\n(?:  |done\b).*)*", block)
+    return [re.sub(r"^sudo (-u \w+ )?| +# [^'\"]*$", "", command) for command in found]
+
+
+def to_run(page: str) -> list[str]:
+    """The commands of a page that its walk must run."""
+    return [command for command in commands_of(page) if command not in UNRUN.get(page, ())]
