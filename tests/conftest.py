@@ -127,7 +127,14 @@ def pytest_collection() -> Generator[None, object, object]:
     finally:
         gc.collect()
         gc.freeze()
+        gc.set_threshold(20_000)  # at the default of 700, a simulated house spends 8 % of its time collecting
         gc.enable()
+
+
+def pytest_itemcollected(item: pytest.Item) -> None:
+    """A proof may take ten minutes, unless it sets its own limit."""
+    if item.get_closest_marker("proof") and not item.get_closest_marker("timeout"):
+        item.add_marker(pytest.mark.timeout(600))
 
 
 def pytest_report_header() -> str:
