@@ -23,13 +23,7 @@ MEASURES = {
 }
 """The rows of the comparison, and those of the results."""
 STATED = {
-    r"read a value \| (N) ms": "one get at a time, p50, ms",
-    r"read a value .* or (N) per second": "gets, 64 in flight per s",
-    r"write a value to disk \| (N) ms": "one put at a time, p50, ms",
-    r"write a value to disk .* or (N) per second": "puts, 64 in flight per s",
-    r"in batches of 100 \| (N) per second": "puts, in batches of 100 per s",
-    r"to a watcher on another \| (N) ms": "from a put to a watcher at another node, p50, ms",
-    r"memory \| (N) bytes per value": "memory per key, bytes",
+    r"reads, 64 in flight \| (N) per second": "gets, 64 in flight per s",
     r"start a node with 100 000 values \| (N) s": "restart until complete, s",
     r"catch up after a cut .* \| (N) s": "cut off, writes, link back: complete after, s",
 }

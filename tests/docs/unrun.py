@@ -13,7 +13,7 @@ from tests.docs.test_files import PAGES, blocks
 SERVICES: Final = "installs system services; tests/package does so in containers, with arguments of its own"
 PACKAGES: Final = "installs software; tests/package does so in containers or new environments"
 COMPOSE: Final = "needs a container engine; tests/package/test_containers.py takes the same steps with Podman"
-HOUSE_IMAGE: Final = "needs a container engine; no test builds this image"
+HOUSE_IMAGE: Final = "needs a container engine; tests/package/test_containers.py runs it from the page, with Podman"
 OWSERVER: Final = "changes the system's owserver; tests/agents/onewire starts one of its own"
 ESPTOOL: Final = "flashes MicroPython, which needs a real board"
 PLUG_IN: Final = "needs the example to be installed; tests/agents/dimmer installs it in a folder of its own"

@@ -1,9 +1,10 @@
-"""The images, built from the Dockerfile and run by Compose: first open, then secured. And the Home Assistant app."""
+"""The images, built from the Dockerfile and run by Compose: first open, then secured. And the house and the app."""
 
 from __future__ import annotations
 
 import json
 import os
+import shlex
 import shutil
 import subprocess
 import sys
@@ -14,7 +15,9 @@ from pathlib import Path
 import pytest
 
 from distribution.commands import ROOT, BuildError, run
+from tests.docs.unrun import commands_of
 from tests.package.podman import PROOF, Podman, eventually
+from tests.support.nodes import wait_for
 
 pytestmark = PROOF
 
@@ -85,6 +88,28 @@ def test_the_example_with_two_hosts_survives_the_loss_of_one(podman: Podman, tmp
         read = partial(compose, "exec", "--no-TTY", "cellar-hass", "kv", "mqtt", "sub", "-vC1", "-W20")
         assert "21.5" in eventually(read, "--broker=broker", "-t", "kv/home/attic/temp")
         assert "config" in eventually(read, "--broker=broker", "-t", "homeassistant/#")
+
+
+def test_the_house_image_runs_as_the_manual_says_and_keeps_its_state(podman: Podman, tmp_path: Path) -> None:
+    build, start = (shlex.split(line)[2:] for line in commands_of("how-to/house") if line.startswith("docker "))
+    podman.build(build[build.index("--tag") + 1], ROOT, *build[:-1])
+    run(sys.executable, "-m", "kvnode", "init", tmp_path / "house")
+    start = ["run", "--detach", "--name=house", *(word.replace("./", f"{tmp_path}/") for word in start)]
+    kv = partial(podman, "exec", "house", "kv")
+
+    def up() -> None:
+        podman(*start)
+        wait_for(lambda: " up: node " in podman("logs", "house"), "the house")
+
+    up()
+    kv("set", "home.hall.motion", "true")
+    wait_for(lambda: "true" in eventually(kv, "get", "home.hall.lamp"), "the rule")
+    podman("stop", "--time=60", "house")
+    assert podman("inspect", "--type=container", "--format={{.State.ExitCode}}", "house") == "0"
+    podman("rm", "house")
+    up()
+    assert kv("get", "home.hall.motion") == "true"
+    podman("rm", "--force", "house")
 
 
 FETCH = """
