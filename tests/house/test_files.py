@@ -66,6 +66,7 @@ def test_the_files_of_a_host_are_not_looked_for_in_the_working_folder() -> None:
             "line 21: hall: while: nothing provides home.hall.motoin; did you mean home",
         ),
         ("do: {lamp", "do: {lmap", "line 22: hall: do: nothing provides home.hall.lmap; did you mean home.hall.lamp?"),
+        ("while: motion", "while: heater.power > 1", "written in full, such as home.heater.power"),
         ("Berlin", "Berln", "line 2: zone: expected a time zone, such as Europe/Berlin; did you mean Europe/Berlin?"),
         ("{listen:", "{lisen:", "line 5: attic: web: lisen: unknown option; did you mean listen?"),
         ("hosts:\n", "hosts:\n  cellar:\n", "no host runs this agent"),

@@ -105,6 +105,8 @@ class Survey:
 
 def _hint(path: Path, known: Collection[Path]) -> str:
     """Compare one element at a time: whole paths with a long common prefix always look alike."""
+    if len(path) > 1 and (longer := [str(one) for one in known if one[-len(path) :] == path]):
+        return f"; paths with dots are written in full, such as {min(longer)}"
     near = [one for one in known if len(one) == len(path) and sum(map(_differ, one, path)) == 1]
     for at in reversed(range(len(path))):
         by_element = {str(one[at]): one for one in near if one[at] != path[at]}
