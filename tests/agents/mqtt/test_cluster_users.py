@@ -122,3 +122,35 @@ async def test_only_a_token_made_for_it_may_cross_the_network_unencrypted(peer, 
         tasks.cancel_scope.cancel()
     assert (found == "lamp", not problems) == (admitted, admitted)
     assert token not in repr(problems)
+
+
+async def test_a_new_token_works_at_once_and_wrong_ones_share_a_request() -> None:
+    trust, _ = cluster("a")
+    trust.sign(ADMIN_KEY, USER, "lamp", {}, 5)
+    server = SimpleNamespace(broker=SimpleNamespace(connections=()), flush=lambda: None)
+    users = ClusterUsers(server, lambda *problem: None, lambda: 0.0)
+    requests = []
+
+    async def update(take, known, wait):
+        if wait:
+            await anyio.sleep_forever()  # the news is still on its way
+        requests.append(known)
+        take(list(trust))
+
+    async def log_in(secret: str) -> str | None:
+        return await users(SimpleNamespace(client_id="plug", username="lamp", password=secret.encode()), "[::1]:1")
+
+    async with anyio.create_task_group() as tasks:
+        tasks.start_soon(users.run, SimpleNamespace(trust=SimpleNamespace(update=update)))
+        await anyio.wait_all_tasks_blocked()
+        token, login = new_token()
+        trust.sign(ADMIN_KEY, LOGIN, "lamp.device", login, 6)
+        assert await log_in(token) == "lamp"
+        requests.clear()
+        assert await log_in(token) == "lamp"
+        assert not requests
+        async with anyio.create_task_group() as guesses:
+            for _ in range(3):
+                guesses.start_soon(log_in, new_token()[0])
+        assert len(requests) == 1
+        tasks.cancel_scope.cancel()

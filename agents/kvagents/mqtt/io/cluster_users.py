@@ -33,6 +33,10 @@ POLL_S: Final = 1.0
 """The least interval between checks of the trust set, and so the longest that a removed login stays connected."""
 FIRST_ANSWER_S: Final = 5.0
 """How long a client waits for a broker that has not reached its node yet."""
+CATCH_UP_S: Final = 2.0
+"""How long a client with an unknown secret waits for the node to say whether the secret is new."""
+CATCH_UP_PAUSE_S: Final = 0.1
+"""The least interval between such requests, however many clients are waiting."""
 
 
 class ClusterUsers:
@@ -42,7 +46,10 @@ class ClusterUsers:
         self._server: Final = server
         self._problem: Final = problem
         self._trust: TrustSet | None = None
+        self._hash = b""
         self._answered: Final = anyio.Event()
+        self._catch_up_wanted = anyio.Event()
+        self._caught_up = anyio.Event()
         self._rights: dict[str, Rights] = {}
         self._passwords: Final = Logins(self._check_password, clock)
         self._key: Final = secrets.token_bytes(16)
@@ -56,14 +63,33 @@ class ClusterUsers:
 
     async def run(self, kv: Client) -> None:
         """Follow the trust set until cancelled."""
-        known = b""
+        async with anyio.create_task_group() as tasks:
+            tasks.start_soon(self._catch_up_on_demand, kv)
+            while True:
+                await self._update(kv, wait=self._answered.is_set())
+                await anyio.sleep(POLL_S)
+
+    async def _catch_up_on_demand(self, kv: Client) -> None:
         while True:
-            try:
-                known = await kv.trust.update(self._take, known, wait=self._answered.is_set())
-                self._answered.set()
-            except KvError as error:
-                log.debug("the trust set cannot be read: %s", error)
-            await anyio.sleep(POLL_S)
+            await self._catch_up_wanted.wait()
+            caught_up = self._caught_up
+            self._catch_up_wanted, self._caught_up = anyio.Event(), anyio.Event()
+            await self._update(kv, wait=False)
+            caught_up.set()
+            await anyio.sleep(CATCH_UP_PAUSE_S)
+
+    async def _catch_up(self) -> None:
+        """Wait until the trust set is as new as the node's is now. Without a node, the old one has to do."""
+        self._catch_up_wanted.set()
+        with anyio.move_on_after(CATCH_UP_S):
+            await self._caught_up.wait()
+
+    async def _update(self, kv: Client, *, wait: bool) -> None:
+        try:
+            self._hash = await kv.trust.update(self._take, self._hash, wait=wait)
+            self._answered.set()
+        except KvError as error:
+            log.debug("the trust set cannot be read: %s", error)
 
     def _take(self, statements: list[Statement]) -> None:
         trust = set_of(statements)
@@ -99,12 +125,11 @@ class ClusterUsers:
         if not self._answered.is_set():  # "wrong password" would make Home Assistant ask its owner for a new one
             raise LoginRefused(Reason.SERVER_UNAVAILABLE, "the broker has not reached its node yet")
         name, secret = packet.username or "", packet.password or b""
-        digest = self._digest(name, secret)
-        if token := find_token(self._logins(name), secret.decode(errors="replace")):
-            self._matched[digest] = token
-        elif self._matched.get(digest) not in self._logins(name):
-            await self._passwords(packet, peer)
-        login = self._matched.get(digest)
+        if name and not self._recognize(name, secret):
+            await self._catch_up()  # the login may have been made a moment ago
+            if not self._recognize(name, secret):
+                await self._passwords(packet, peer)
+        login = self._matched.get(self._digest(name, secret))
         if login is None or login not in self._logins(name):
             return None
         if overheard and login.get("clear") is not True:
@@ -112,6 +137,13 @@ class ClusterUsers:
             self._problem(packet.client_id, "denied", why)
             return None  # the same answer as to a wrong one
         return name
+
+    def _recognize(self, name: str, secret: bytes) -> bool:
+        """Return True for a valid token, which is remembered, or a password that has been checked before."""
+        digest = self._digest(name, secret)
+        if token := find_token(self._logins(name), secret.decode(errors="replace")):
+            self._matched[digest] = token
+        return self._matched.get(digest) in self._logins(name)
 
     def _check_password(self, name: str, password: bytes) -> bool:
         """Runs in a worker thread."""
