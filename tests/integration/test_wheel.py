@@ -90,7 +90,9 @@ def test_it_works_installed(wheel: Path, tmp_path: Path) -> None:
     venv.create(place)
     python, kv = str(place / "bin/python"), str(place / "bin/kv")
     pip = [sys.executable, "-m", "pip", "--python", python, "--disable-pip-version-check"]
-    run([*pip, "install", "--quiet", f"{wheel}[onewire]"], tmp_path)
+    uv = [sys.executable, "-m", "uv", "pip", "install", "--python", python]
+    run([*uv, f"{wheel}[onewire]"], tmp_path)  # pip takes ten times as long to find the dependencies
+    run([*pip, "install", "--force-reinstall", "--no-deps", "--no-index", "--no-compile", str(wheel)], tmp_path)
     told = json.loads(run([python, "-c", ENTRY_CHECK], tmp_path))
     assert all(path.startswith(str(place)) for path in told["places"])
     assert told["schema"] == "Configuration of a kvnode node"
@@ -100,12 +102,14 @@ def test_it_works_installed(wheel: Path, tmp_path: Path) -> None:
     assert "Usage: kv" in run([kv, "--help"], tmp_path)
     listed = run([kv, "node", "run", "--name", "a", "--data", "a", "--show-config", "--format", "jsonl"], tmp_path)
     assert {"key": "name", "value": "a", "origin": "--name"} in map(json.loads, listed.splitlines())
-    run([sys.executable, "-m", "uv", "pip", "install", "--python", python, f"{wheel}[all]"], tmp_path)
-    run([python, "-c", IMPORT_ALL], tmp_path)
+    run([*uv, f"{wheel}[all]"], tmp_path)
+    run([python, "-B", "-c", IMPORT_ALL], tmp_path)
 
 
 IMPORT_ALL = """
-import importlib, pkgutil, kvagents, kvnode
+import gc, importlib, pkgutil, kvagents, kvnode
+
+gc.disable()
 
 def fail(name):
     raise
