@@ -11,13 +11,15 @@ from kvnode.testing.sim import __main__ as command
 from kvnode.testing.sim.happened import ALL
 
 LARGE = {"more than twelve nodes", "link between partial replicas"}
+TRY_FIRST = {3, 4, 6, 10, 12, 13, 22, 24, 35}
+"""Seeds that are known to show all other effects. This only saves time: if they miss one, the other seeds follow."""
 
 
 def test_every_effect_of_a_fault_is_shown() -> None:
     """Small clusters with many faults, and one large one with links between partial replicas."""
     shown: Counter[str] = Counter()
     small = Config(nodes=(5, 6), operations=(10, 20), faults=(12, 16), span_ms=10_000)
-    for seed in range(1, 60):
+    for seed in sorted(range(1, 60), key=lambda seed: seed not in TRY_FIRST):
         shown.update(run(seed, small).happened)
         if shown.keys() >= ALL - LARGE:
             break

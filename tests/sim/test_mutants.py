@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -17,13 +18,37 @@ from kvnode.testing.sim.mutants.hunting import TRACES, Run, races, trace
 from kvnode.testing.sim.mutants.merging import merge_by_arrival
 
 DOCS = Path(__file__).parents[2] / "docs" / "internals" / "planted-bugs.md"
+SHORT_SEED = 33
 BY_NAME = {mutant.name: mutant for mutant in MUTANTS}
+TRY_FIRST = {
+    "merge-by-arrival": "seed 31",
+    "deletes-win": "seed 31",
+    "vector-truncated": "seed 4",
+    "only-the-winner-superseded": "seed 5",
+    "tick-reused": "seed 44",
+    "acknowledged-before-persist": "seed 15",
+    "volatile-dots-persisted": "seed 4",
+    "ranges-before-versions": "seed 33",
+    "readings-stored-late": "seed 7",
+    "estimate-united": "seed 3",
+    "estimate-without-holes": "seed 3",
+    "tombstone-dropped-beside-a-sibling": "seed 3",
+    "expired-by-own-clock": "seed 3",
+    "stripped-too-early": "seed 33",
+    "verdict-while-behind": "seed 13",
+    "drop-untold": "seed 3",
+    "event-delivered-twice": "seed 5",
+    "watch-marker-too-early": "seed 46",
+    "resume-off-by-one": "seed 2",
+}
+"""One of the mutant's own runs that is known to catch it. This only saves time: if it misses, the others follow."""
 
 
 @pytest.mark.timeout(300)
 @pytest.mark.parametrize("mutant", MUTANTS, ids=lambda mutant: mutant.name)
 def test_the_simulation_catches(mutant: Mutant) -> None:
-    outcome = catch(mutant)
+    runs = sorted(mutant.runs, key=lambda one: one.name != TRY_FIRST.get(mutant.name))
+    outcome = catch(replace(mutant, runs=runs))
     assert outcome.law is not None, f"survived {outcome.tries} runs: {mutant.about}"
 
 
@@ -68,7 +93,7 @@ def test_the_code_is_as_before_afterwards() -> None:
     before, method = vars(state)["merge"], GarbageCollector.is_stable
     with planted(BY_NAME["merge-by-arrival"].patches + BY_NAME["stripped-too-early"].patches) as outcome:
         assert vars(state)["merge"] is not before
-        run(1)
+        run(SHORT_SEED)
     assert (vars(state)["merge"], GarbageCollector.is_stable) == (before, method)
     assert outcome.calls["kvnode.core.state.merge"] > 0
 
@@ -89,7 +114,7 @@ def test_a_mutant_that_fails_by_itself_is_not_caught() -> None:
 
 def test_a_run_that_breaks_laws_anyhow_is_no_evidence() -> None:
     def broken() -> list[tuple[str, str]]:
-        run(1)
+        run(SHORT_SEED)
         return [("law", "broken with and without it")]
 
     assert catch(Mutant("innocent", BY_NAME["stripped-too-early"].patches, [Run("run", broken)])).law is None

@@ -10,6 +10,7 @@ import os
 import subprocess
 import sys
 from collections import Counter
+from functools import cache
 from pathlib import Path
 
 import pytest
@@ -17,6 +18,7 @@ import pytest
 from kvnode.core import coverage
 from kvnode.testing.sim import Config, Plan, Report, Step, generate, parse, run, run_plan, shrink
 from kvnode.testing.sim.faults import FAULTS
+from kvnode.testing.sim.happened import ALL as EFFECTS
 from kvnode.testing.sim.plan import HostPlan, hang_together
 from kvnode.testing.sim.scenario import play
 from kvnode.testing.sim.steps import KINDS
@@ -34,6 +36,11 @@ def _failure(report: Report) -> str:
     )
 
 
+@cache
+def _run_kept(file: Path) -> Report:
+    return run_plan(parse(file.read_text(encoding="utf-8")))
+
+
 def _part(number: int) -> range:
     """The seeds of one part; parts may run side by side."""
     size = SEEDS // PARTS
@@ -46,6 +53,7 @@ def test_the_laws_hold_on_many_seeds(number: int) -> None:
     for seed in _part(number):
         report = run(seed)
         assert report.ok, _failure(report)
+        assert report.happened.keys() <= EFFECTS, "list them in happened.py"
 
 
 @pytest.mark.timeout(300)
@@ -57,7 +65,7 @@ def test_the_laws_hold_and_every_rare_branch_is_taken() -> None:
         assert report.ok, _failure(report)
         hit.update(report.marks)
     for file in PLANS:
-        hit.update(run_plan(parse(file.read_text(encoding="utf-8"))).marks)
+        hit.update(_run_kept(file).marks)
     coverage.set_hook(lambda name: hit.update([name]))
     try:
         for file in sorted((HERE / "scenarios").glob("*.txt")):
@@ -70,7 +78,7 @@ def test_the_laws_hold_and_every_rare_branch_is_taken() -> None:
 @pytest.mark.parametrize("file", PLANS, ids=lambda f: f.stem)
 def test_plans_that_are_kept(file: Path) -> None:
     """Some once broke a law, others are the shortest way into a rare branch; each tells at its top."""
-    report = run_plan(parse(file.read_text(encoding="utf-8")))
+    report = _run_kept(file)
     assert report.ok, _failure(report)
 
 
