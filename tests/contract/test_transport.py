@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from functools import cache
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -18,9 +20,14 @@ from kvnode.transport.tls import TlsTransport
 pytestmark = pytest.mark.anyio
 
 
-def encrypted(inner: Transport) -> TlsTransport:
+@cache
+def contexts() -> dict[str, Any]:
     key = PrivateKey.from_number(5)
-    return TlsTransport(inner, dialler=dialler(key), acceptor=acceptor(key, "test"))
+    return {"dialler": dialler(key), "acceptor": acceptor(key, "test")}
+
+
+def encrypted(inner: Transport) -> TlsTransport:
+    return TlsTransport(inner, **contexts())
 
 
 @pytest.fixture(params=["tcp", "tcp6", "unix", "memory", "memory-in-bytes", "tls", "tls-memory-in-bytes"])
