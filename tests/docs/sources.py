@@ -60,15 +60,33 @@ def package_of(file: Path) -> str:
     return ""
 
 
+def walk(tree: ast.AST) -> list[ast.AST]:
+    """The nodes of ``ast.walk`` in its order, without the Load, Store and Del markers, in less time."""
+    nodes = [tree]
+    for node in nodes:
+        if isinstance(node, (ast.Name, ast.Constant)):
+            continue
+        for field in node._fields:
+            child = getattr(node, field)
+            if isinstance(child, list):
+                nodes += [item for item in child if isinstance(item, ast.AST)]
+            elif field != "ctx" and isinstance(child, ast.AST):
+                nodes.append(child)
+    return nodes
+
+
 @cache
 def read(file: Path) -> Module:
     """The names in a source."""
     package = package_of(file).split(".")
     source = file.read_text(encoding="utf-8")
-    comments = [(at, found[1]) for at, line in enumerate(source.splitlines(), 1) if (found := _COMMENT.search(line))]
+    lines = enumerate(source.splitlines(), 1)
+    comments = [(at, found[1]) for at, line in lines if "#" in line and (found := _COMMENT.search(line))]
     module = Module(frozenset(), {}, {}, {}, comments)
     names: set[str] = set()
-    for node in ast.walk(ast.parse(source)):
+    for node in walk(ast.parse(source)):
+        if not isinstance(node, (ast.stmt, ast.Name)):
+            continue
         match node:
             case ast.Expr(value=ast.Constant(value=str(text)), lineno=line):
                 module.texts.append((line, text))
@@ -88,7 +106,7 @@ def read(file: Path) -> Module:
 
 
 def _defined_in(node: ast.ClassDef) -> Iterator[str]:
-    for inner in ast.walk(node):
+    for inner in walk(node):
         match inner:
             case ast.FunctionDef(name=name) | ast.AsyncFunctionDef(name=name) | ast.Name(id=name, ctx=ast.Store()):
                 yield name

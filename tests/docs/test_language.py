@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.docs.sources import ROOT, SOURCES
+from tests.docs.sources import ROOT, SOURCES, walk
 
 WORST = {
     r"(?<![Tt]here )\b(?:is|are|was|were) no (?!longer\b|more\b|different\b|later\b|need\b)": "'x' is not a valid path",
@@ -37,10 +37,11 @@ def found_in(text: str) -> Iterator[str]:
 
 def messages(source: str) -> Iterator[str]:
     """The texts of several words that a program may show: help, errors, findings; not its docstrings."""
-    tree = ast.parse(source)
-    hidden = {id(node.value) for node in ast.walk(tree) if isinstance(node, ast.Expr)}
-    for node in ast.walk(tree):
-        if isinstance(node, ast.JoinedStr):
+    hidden: set[int] = set()
+    for node in walk(ast.parse(source)):
+        if isinstance(node, ast.Expr):
+            hidden.add(id(node.value))
+        elif isinstance(node, ast.JoinedStr):
             hidden |= {id(part) for part in node.values}
             yield "".join(str(part.value) if isinstance(part, ast.Constant) else "X" for part in node.values)
         elif isinstance(node, ast.Constant) and isinstance(node.value, str) and id(node) not in hidden:

@@ -50,6 +50,8 @@ def texts_of(element: ast.expr) -> list[str]:
 
 def paths_in(source: str) -> Iterator[str]:
     """The paths below ``@`` in a source, up to the first element that is computed."""
+    if not re.search(r"""["']@["']|SYSTEM""", source):
+        return
     for node in ast.walk(ast.parse(source)):
         if isinstance(node, ast.Tuple):
             elements: list[list[str]] = []
