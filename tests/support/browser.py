@@ -24,6 +24,21 @@ DESKTOP: ViewportSize = {"width": 1280, "height": 800}
 PHONE: ViewportSize = {"width": 390, "height": 844}
 MAX_HEIGHT = 2400
 MAX_TAB_STOPS = 200
+DISABLED_FEATURES = (
+    # Each window would load these popups of its address bar, which takes a CPU second.
+    "WebUIOmniboxPopup",
+    "WebUIOmniboxAimPopup",
+    # This list replaces Playwright's, so it repeats those that concern these tests.
+    "AvoidUnnecessaryBeforeUnloadCheckSync",
+    "DestroyProfileOnBrowserClose",
+    "HttpsUpgrades",
+    "LensOverlay",
+    "MediaRouter",
+    "NetworkTimeServiceQuerying",
+    "OptimizationHints",
+    "PaintHolding",
+    "Translate",
+)
 
 _AXE = """async (options) => (await axe.run(document, {resultTypes: ["violations"], ...options})).violations
   .flatMap((rule) => rule.nodes.map((node) => `${rule.id}: ${node.html.slice(0, 160)}: ${node.failureSummary}`))"""
@@ -117,6 +132,7 @@ class Tab:
 def launch() -> Iterator[Browser]:
     """The Chromium on the path, headless, and unable to resolve any outside name."""
     args = ["--disable-gpu", "--disable-quic", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"]
+    args.append(f"--disable-features={','.join(DISABLED_FEATURES)}")
     with (
         sync_playwright() as playwright,
         playwright.chromium.launch(executable_path=shutil.which("chromium"), args=args) as browser,
