@@ -8,6 +8,7 @@ import os
 import signal
 import sys
 from collections.abc import Generator, Iterator
+from contextlib import closing
 from functools import cache
 from pathlib import Path
 from typing import Any
@@ -17,6 +18,7 @@ import trio
 from hypothesis import HealthCheck, settings
 
 from kvnode.data.versions import software
+from tests.support.fork_server import ForkServer
 from tests.support.logs import logging_restored
 from tests.support.programs import (
     pytest_collection_modifyitems,
@@ -57,6 +59,8 @@ if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
     signal.signal(signal.SIGINT, signal.default_int_handler)
 if signal.getsignal(signal.SIGQUIT) is signal.SIG_IGN:
     signal.signal(signal.SIGQUIT, signal.SIG_DFL)
+
+_FORK_SERVER = pytest.StashKey[ForkServer]()
 
 BACKENDS = [
     pytest.param(("asyncio", {"use_uvloop": False}), id="asyncio"),
@@ -129,6 +133,21 @@ def pytest_collection() -> Generator[None, object, object]:
         gc.freeze()
         gc.set_threshold(20_000)  # at the default of 700, a simulated house spends 8 % of its time collecting
         gc.enable()
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtestloop(session: pytest.Session) -> Generator[None, object, object]:
+    with closing(ForkServer()) as session.stash[_FORK_SERVER]:
+        return (yield)
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_protocol(item: pytest.Item) -> Generator[None, object, object]:
+    """Fork ``kv``, except in proofs and in tests of its start."""
+    if item.get_closest_marker("proof") or item.get_closest_marker("cold_start"):
+        return (yield)
+    with item.session.stash[_FORK_SERVER].serving():
+        return (yield)
 
 
 def pytest_itemcollected(item: pytest.Item) -> None:

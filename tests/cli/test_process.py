@@ -22,7 +22,7 @@ from tests.support.nodes import ask, dump_of, put, status, wait_for
 
 Kv = Callable[..., Result]
 
-pytestmark = pytest.mark.integration
+pytestmark = [pytest.mark.integration, pytest.mark.cold_start]
 
 KV = [sys.executable, "-m", "kvnode"]
 WAIT_S = 60.0

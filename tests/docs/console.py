@@ -17,11 +17,13 @@ from __future__ import annotations
 
 import os
 import re
+import shlex
 import signal
 import socket
 import subprocess
 import threading
 import time
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import count
 from pathlib import Path
@@ -43,6 +45,8 @@ FOREGROUND: Final = re.compile(
 
 _FENCE: Final = re.compile(r"^( *)```console(?: +title=\"(?P<title>[^\"]*)\")? *$")
 _FILE: Final = re.compile(r"^( *)```(?!console)\w+ +title=\"(?P<title>[\w./-]+\.\w+)\" *$")
+_PLAIN: Final = re.compile(r"\w+( +([\w@%+=:,./-]+|'[^']*'))*( +#.*)?")
+"""A command in which a shell would only split the words."""
 _KILL: Final = re.compile(r"kill( %\d)+")
 _KNX_PORT: Final = "23671"
 _PORT: Final = re.compile(r"\b(275(80|9\d)|21502|21617|21883|21995|23671)\b")
@@ -135,9 +139,9 @@ def _tidy(text: str) -> str:
 class Foreground:
     """A program that holds a terminal."""
 
-    def __init__(self, command: str, cwd: Path, env: dict[str, str]) -> None:
+    def __init__(self, command: str | list[str], cwd: Path, env: dict[str, str]) -> None:
         self.process = subprocess.Popen(
-            ["bash", "-c", f"exec {command}"],
+            ["bash", "-c", f"exec {command}"] if isinstance(command, str) else command,
             cwd=cwd,
             env=env,
             stdin=subprocess.DEVNULL,
@@ -209,13 +213,14 @@ class Foreground:
 @dataclass(slots=True)
 class Session:
     """The terminals of one page. In PATH go first ``.local/bin`` below `home`, then `bin`; commands of make run in
-    `checkout`, others in `home`.
+    `checkout`, others in `home`. Plain commands of the `programs` run without a shell, so that they can be forked.
     """
 
     page: Path
     home: Path
     bin: Path
     checkout: Path
+    programs: Mapping[str, Sequence[str]] = field(default_factory=dict)
     running: dict[str, Foreground] = field(default_factory=dict)
     ports: dict[str, str] = field(default_factory=dict)
 
@@ -238,7 +243,8 @@ class Session:
         is_job = command.endswith(" &")
         if is_job or FOREGROUND.match(command):
             name = next(f"%{n}" for n in count(1) if f"%{n}" not in self.running) if is_job else step.terminal
-            program = self.running[name] = Foreground(command.removesuffix(" &"), self.home, self._env())
+            command = command.removesuffix(" &")
+            program = self.running[name] = Foreground(self._words(command) or command, self.home, self._env())
             printed = program.expect(expected)
             return None if printed is None else f"expected:\n{_text(expected)}\nprinted:\n{printed}"
         return self._once(command, expected)
@@ -247,6 +253,12 @@ class Session:
         """Kill the programs that are still running."""
         for program in self.running.values():
             program.kill()
+
+    def _words(self, command: str) -> list[str] | None:
+        name, _, rest = command.partition(" ")
+        if name in self.programs and _PLAIN.fullmatch(command):
+            return [*self.programs[name], *shlex.split(rest, comments=True)]
+        return None
 
     def _kill(self, jobs: list[str]) -> str | None:
         for job in jobs:
@@ -268,7 +280,7 @@ class Session:
     def _try(self, command: str, expected: tuple[str, ...]) -> str | None:
         cwd = self.checkout if command.startswith("make ") else self.home
         done = subprocess.run(
-            ["bash", "-c", re.sub("^make ", "make --dry-run ", command)],
+            self._words(command) or ["bash", "-c", re.sub("^make ", "make --dry-run ", command)],
             cwd=cwd,
             env=self._env(),
             stdin=subprocess.DEVNULL,

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import shlex
 import sys
 import tempfile
 from collections.abc import Iterator
@@ -12,20 +13,7 @@ import pytest
 
 from tests.docs.console import Session, steps_of
 
-KV = f"""\
-#!{sys.executable}
-import os, sys
-from kvnode import __main__ as main
-from kvnode.cli import address
-
-address.SERVICE_DIR = "/nonexistent"  # only nodes of the page are found, not those of this machine
-if {{"agent", "mqtt", "web"}} & set(sys.argv):  # these dial the default port, which the test has replaced
-    from kvagents.framework.running import run
-
-    run.DEFAULT_NODE = os.environ["KVNODE_LISTEN"]
-main.run()
-"""
-
+KV = (sys.executable, "-m", "tests.docs.kv")
 ROOT = Path(__file__).parents[2]
 PAGES = sorted(
     str(page.relative_to(ROOT)) for page in [ROOT / "README.md", *(ROOT / "docs").rglob("*.md")] if steps_of(page)
@@ -65,9 +53,9 @@ def home() -> Iterator[Path]:
 def test_examples(name: str, home: Path) -> None:
     kv = home / ".local/bin/kv"
     kv.parent.mkdir(parents=True)
-    kv.write_text(KV, encoding="utf-8")
+    kv.write_text(f'#!/bin/sh\nexec {shlex.join(KV)} "$@"\n', encoding="utf-8")
     kv.chmod(0o755)
-    session = Session(ROOT / name, home, Path(sys.executable).parent, ROOT)
+    session = Session(ROOT / name, home, Path(sys.executable).parent, ROOT, {"kv": KV, "python": [sys.executable]})
     try:
         for step in steps_of(ROOT / name):
             wrong = session.run(step)

@@ -1,0 +1,15 @@
+"""``kv`` for the examples of a page: it finds only the page's nodes, not those of this machine."""
+
+import os
+import sys
+
+from kvnode import __main__ as main
+from kvnode.cli import address
+
+if __name__ == "__main__":
+    address.SERVICE_DIR = "/nonexistent"
+    if {"agent", "mqtt", "web"} & set(sys.argv):  # these dial the default port, which the test has replaced
+        from kvagents.framework.running import run
+
+        run.DEFAULT_NODE = os.environ["KVNODE_LISTEN"]
+    main.run()
