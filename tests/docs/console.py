@@ -35,10 +35,10 @@ WAIT_S: Final = 40.0
 """Timeout for a command to exit or an expected line to appear."""
 RETRY_S: Final = 0.2
 READS: Final = re.compile(
-    r"^kv (get|list|tree|status|dump|gc|errors|why|holds"
-    r"|series (list|query)|ems plan|conflicts list|(node|agent) status)\b"
+    r"^kv (get|list|tree|status|dump|gc|errors|why|holds|verify|diff"
+    r"|series (list|query)|ems (plan|why)|http plot|rules trace|conflicts list|(node|agent) status)\b"
 )
-"""Commands that are retried: nodes that have just started need a moment to find each other."""
+"""Commands that are retried: nodes and agents that have just started need a moment."""
 FOREGROUND: Final = re.compile(
     r"^(env )?(\S+=\S+ )*(kv (up|node run|watch|event watch|agent run|web(?= -|$))|python -m kvagents)\b"
 )
