@@ -35,6 +35,7 @@ $(RUN): pyproject.toml
 	@echo "make: building $(VENV); this takes a minute or two, once"
 	@test -x $(BIN)/python || $(PYTHON) -m venv $(VENV)
 	@$(call pip_install,all)
+	@$(BIN)/python -m compileall -q -j0 kvnode kvhouse agents
 	@touch $@
 
 $(DEV): $(RUN)
