@@ -75,13 +75,12 @@ def test_help(kv: Kv, words: tuple[str, ...]) -> None:
     assert done.out.startswith(f"Usage: kv {' '.join(words)}")
     assert "Examples:\n  kv " in done.out.replace("sudo ", "")
     assert kv(*words, "-h").out == done.out
+    assert kv("help", *words) == done
 
 
-@pytest.mark.parametrize("words", ALL, ids=" ".join)
-def test_every_option_is_explained(words: tuple[str, ...]) -> None:
-    for param in _command(words).params:
-        if isinstance(param, click.Option):
-            assert param.help, param.name
+def test_every_option_is_explained() -> None:
+    options = [(words, param) for words in ALL for param in _command(words).params if isinstance(param, click.Option)]
+    assert [(words, option.name) for words, option in options if not option.help] == []
 
 
 def test_help_of_everything(kv: Kv) -> None:
@@ -90,11 +89,6 @@ def test_help_of_everything(kv: Kv) -> None:
     for name, entry in COMMANDS.items():
         assert f"  {name} " in told
         assert entry.help in told
-
-
-@pytest.mark.parametrize("words", ALL, ids=" ".join)
-def test_help_as_a_command(kv: Kv, words: tuple[str, ...]) -> None:
-    assert kv("help", *words) == kv(*words, "--help")
 
 
 def test_help_as_a_command_without_a_command_or_with_a_wrong_one(kv: Kv) -> None:
