@@ -239,6 +239,7 @@ async def test_an_attempt_whose_packets_got_lost_is_made_anew_and_a_link_may_sta
         linked_at, made = anyio.current_time(), attempts
         while anyio.current_time() < linked_at + 20 * limit_s:
             await a.set("x", anyio.current_time(), AckLevel("peer", 1))
+            await anyio.sleep(limit_s / 5)
         assert attempts == made
 
 
