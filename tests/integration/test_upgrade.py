@@ -9,7 +9,8 @@ import json
 import sqlite3
 import subprocess
 import sys
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
 from functools import partial
 from pathlib import Path
@@ -75,8 +76,8 @@ def test_the_release_is_what_runs(old: dict[str, str]) -> None:
 
 
 @pytest.fixture(params=[BEFORE, *(pytest.param(version, marks=pytest.mark.proof) for version in VERSIONS[1:])])
-def three(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Three]:
-    old = environment_of(unpacked(request.param, tmp_path))
+def three(request: pytest.FixtureRequest, release: Path, tmp_path: Path) -> Iterator[Three]:
+    old = environment_of(release if request.param == BEFORE else unpacked(request.param, tmp_path))
     with ExitStack() as stack:
         nodes = Three(stack, tmp_path, env=old)
         nodes.wait_linked()
@@ -100,13 +101,18 @@ def siblings(node: NodeProcess, path: str) -> set[Any]:
     return {sibling.value for sibling in ask(node, lambda kv: kv.get(path)).siblings}
 
 
+def wait_for_writes(writers: Iterable[Writer]) -> None:
+    """Wait until each has made 20 more."""
+    with ThreadPoolExecutor() as threads:
+        list(threads.map(lambda writer: writer.wait(20), writers))
+
+
 def test_node_by_node_under_load(three: Three) -> None:
     a, b, c = three.all
     with Writer(a, PAUSE_S) as on_a, Writer(b, PAUSE_S) as on_b, Writer(c, PAUSE_S) as on_c:
         writers = (on_a, on_b, on_c)
         for node in three.all:
-            for writer in writers:
-                writer.wait(20)
+            wait_for_writes(writers)
             if node is b:
                 b.kill()  # with a log that nobody wrote back
             else:
@@ -115,8 +121,7 @@ def test_node_by_node_under_load(three: Three) -> None:
             node.start()
             three.wait_linked()
             clash(three, f"clash.{node.name}")
-        for writer in writers:
-            writer.wait(20)
+        wait_for_writes(writers)
     found = values(equal_dumps(a, b, c))
     for writer in writers:
         writer.check(found)

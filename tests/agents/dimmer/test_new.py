@@ -25,13 +25,15 @@ def test_a_new_package_works_at_once(tmp_path: Path) -> None:
         file for file in package.rglob("*") if file.is_file() and re.search("dimmer|dusk", file.read_text().lower())
     ]
     install = ["install", "--quiet", "--no-deps", "--no-build-isolation", "--no-index", "--target", str(site)]
-    subprocess.run([sys.executable, "-m", "pip", *install, str(package)], check=True, timeout=100)
+    subprocess.run(
+        [sys.executable, "-m", "uv", "pip", *install, "--python", sys.executable, str(package)], check=True, timeout=100
+    )
     assert "Lamps on a boiler box" in kv("boiler", "--help", folder=tmp_path, site=site).stdout
     assert "boiler" in kv("agent", "list", folder=tmp_path, site=site).stdout
     tests = subprocess.run(
         [sys.executable, "-m", "pytest", "-q", "-c", "pyproject.toml", "-p", "no:cacheprovider", "tests"],
         cwd=package,
-        env=environment({"PYTHONPATH": str(site), "PYTEST_ADDOPTS": ""}),
+        env=environment({"PYTHONPATH": str(site), "PYTEST_ADDOPTS": "-p anyio", "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}),
         capture_output=True,
         text=True,
         check=False,
