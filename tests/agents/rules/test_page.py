@@ -28,10 +28,18 @@ BATH = {
     ],
 }
 
+IMPATIENT_KV = """
+from kvagents.framework.running import agent
+from kvnode.__main__ import run
+
+agent.START_UP_PERIODS = 0  # report a missing input at once
+run()
+"""
+
 
 @pytest.fixture
 def agent(node: NodeProcess) -> Iterator[None]:
-    command = [sys.executable, "-m", "kvnode", "agent", "run", "rules", "house", "--node", node.address]
+    command = [sys.executable, "-c", IMPATIENT_KV, "agent", "run", "rules", "house", "--node", node.address]
     with subprocess.Popen(command, env=environment()) as process:
         yield
         process.kill()
