@@ -329,7 +329,7 @@ class Reporter(Watcher):
         for path, error in refusals.items():
             point = Path(path[len(SOURCES) :]) if path.is_below(SOURCES) else None
             if point is not None and point not in self.points.sources:  # kv apply removes both the point and its grant
-                log.info("a removed point is no longer the agent's to withdraw", extra={"path": str(point)})
+                log.info("cannot withdraw a removed point without its grant", extra={"path": str(point)})
                 continue
             log.warning("the node refuses a report: %s", error, extra={"path": str(path)})
             if point is not None:
