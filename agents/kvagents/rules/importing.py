@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import shlex
 import sys
-from bisect import bisect_left
 from collections.abc import Mapping, Sequence
 from contextlib import nullcontext, suppress
 from pathlib import Path as FilePath
@@ -16,17 +15,17 @@ import asyncclick as click
 from kvagents.framework.cli.console import Console, command, console_of
 from kvagents.framework.cli.into import INTO, write_into
 from kvagents.framework.errors import Failed
-from kvagents.framework.planning.config import Config, Problem
+from kvagents.framework.planning.config import Config
 from kvagents.framework.tree.reads import values_below
 from kvagents.rules.checks import IGNORED, read_plan
 from kvagents.rules.files import MAX_BYTES, entries_of, merged, read_document
 from kvagents.rules.home_assistant import Entities, Translation, automations_in, has_automations, translate
+from kvagents.rules.home_assistant.checking import accepted, entries_for, new_problems
 from kvagents.rules.home_assistant.definitions import Definitions
 from kvagents.rules.home_assistant.entities import TreeFacts
-from kvagents.rules.home_assistant.loading import load_data, load_file
+from kvagents.rules.home_assistant.folder import definitions_around
+from kvagents.rules.home_assistant.loading import load_data
 from kvagents.rules.home_assistant.needs import Needs, Usage, needs_of
-from kvagents.rules.home_assistant.storage import add_stored
-from kvagents.rules.home_assistant.syntax import Unreadable
 from kvagents.rules.overview import RULES
 from kvnode.client import ABSENT, Client, Put, Refused
 from kvnode.client.points import visible
@@ -70,22 +69,10 @@ def _read_input(file: str) -> Any:
 
 
 def _definitions(document: Any, file: str, config: str | None) -> Definitions:
-    """Collect scripts, scenes, groups and helpers from the document, and from the configuration around it."""
-    definitions, folder = Definitions(), FilePath(file).absolute().parent
-    nearby = [] if file == "-" else [place / "configuration.yaml" for place in (folder, folder.parent)]
-    main = FilePath(config) if config else next((one for one in nearby if one.is_file()), None)
-    if main is not None or file != "-":
-        for problem in add_stored(definitions, folder if main is None else main.parent):
-            click.echo(f"warning: {problem}", err=True)
-    if main is None and file != "-":
-        beside = {domain: folder / f"{domain}s.yaml" for domain in ("script", "scene", "group")}
-        definitions.add({domain: load_file(one) for domain, one in beside.items() if one.is_file()})
-    elif main is not None and main.resolve() != FilePath(file).resolve():
-        found = load_file(main)
-        if isinstance(found, Unreadable):
-            click.echo(f"warning: {found.reason}", err=True)
-        definitions.add(found)
-    definitions.add(document)
+    place = None if file == "-" else FilePath(file)
+    definitions, warnings = definitions_around(document, place, FilePath(config) if config else None)
+    for warning in warnings:
+        click.echo(f"warning: {warning}", err=True)
     return definitions
 
 
@@ -127,48 +114,6 @@ def _location(zone: str | None, place: str | None) -> dict[str, Any]:
     except ValueError:
         raise click.UsageError("--place takes latitude and longitude, such as 52.5,13.4") from None
     return {key: value for key, value in found.items() if value}
-
-
-def _new_problems(before: Config, new: Mapping[Path, Any]) -> list[Problem]:
-    """Return the problems of the new entries, and those that they would cause in existing ones."""
-    after = merged({path: before.value(path) for path in before}, new)
-    known = set(read_plan(before).problems)
-    problems = read_plan(Config(before.root, after, before.tree)).problems
-    return [problem for problem in problems if problem.path in new or problem not in known]
-
-
-def _entries(root: Path, translations: Sequence[Translation]) -> dict[Path, Any]:
-    return {root / (name,): rule for one in translations for name, rule in one.rules.items()}
-
-
-def _checked(translations: Sequence[Translation], before: Config, own: Mapping[Path, Any]) -> list[Translation]:
-    """Leave out automations until the agent would accept all rules, the existing ones too."""
-    checked = list(translations)
-    while problems := _new_problems(before, {**own, **_entries(before.root, checked)}):
-        by_path = {one.path: one for one in problems}
-        blamed = {
-            index: by_path[path]
-            for index, one in enumerate(checked)
-            for path in _entries(before.root, [one])
-            if path in by_path
-        } or _blame_for_existing(checked, before, own)
-        if not blamed:
-            break
-        for index, problem in blamed.items():
-            reason = f"it needs --{problem.key}" if problem.key in ("zone", "place") else problem.message
-            checked[index] = Translation(checked[index].title, problem=reason)
-    return checked
-
-
-def _blame_for_existing(checked: Sequence[Translation], before: Config, own: Mapping[Path, Any]) -> dict[int, Problem]:
-    """Find the first automation with which an existing rule has a new problem."""
-
-    def problems(count: int) -> list[Problem]:
-        found = _new_problems(before, {**own, **_entries(before.root, checked[:count])})
-        return [one for one in found if one.path not in own]
-
-    count = bisect_left(range(len(checked) + 1), True, key=lambda count: bool(problems(count)))
-    return {count - 1: problems(count)[0]} if 0 < count <= len(checked) else {}
 
 
 def _report(console: Console, translations: Sequence[Translation], needs: Needs, verb: str) -> None:
@@ -251,10 +196,10 @@ async def _import(ctx: click.Context, file: str, name: str, dry_run: bool, print
         tree.registry = definitions.registry | tree.registry
         before = Config(root, old, sources)
         entities = Entities(paths, tree.sources, tree, definitions)
-        translations = _checked(translate(automations, entities), before, new) if automations else []
-        new |= _entries(root, translations)
+        translations = accepted(translate(automations, entities), before, new) if automations else []
+        new |= entries_for(root, translations)
         needs = await _needs(session.client, translations, Config(root, merged(old, new), sources), entities, agents)
-        problems, after = _new_problems(before, new), merged(old, new)
+        problems, after = new_problems(before, new), merged(old, new)
         for ignored in [one for one in problems if one.code == IGNORED]:
             click.echo(f"warning: {ignored}", err=True)
             problems.remove(ignored)

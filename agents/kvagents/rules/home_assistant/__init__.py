@@ -1,4 +1,4 @@
-"""Translates Home Assistant automations into rules. Pure, except for ``loading`` and ``storage``.
+"""Translates Home Assistant automations into rules. Pure, except for ``folder``, ``loading`` and ``storage``.
 
 An automation is translated completely or not at all: a rule that lacks one condition would act at the wrong time.
 """

@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from kvagents.rules.home_assistant.syntax import Unreadable, is_number, is_on, listed, number
 
-HELPERS: Final = ("input_boolean", "input_number", "input_select", "input_text", "counter", "timer")
+HELPERS: Final = ("input_boolean", "input_number", "input_select", "input_text", "input_button", "counter", "timer")
 _GROUPED: Final = ("light", "switch", "binary_sensor", "fan")
 
 
@@ -33,6 +33,8 @@ class Definitions:
     """The units in which entities are shown."""
     registry: dict[str, str] = field(default_factory=dict)
     """Entity ids by their id in the registry."""
+    location: dict[str, Any] = field(default_factory=dict)
+    """The house's ``zone`` and ``place``, as far as they are known."""
 
     def add(self, document: Any) -> None:
         """Add those of a configuration or a package."""
@@ -55,7 +57,16 @@ class Definitions:
                 elif isinstance(one, dict) and domain in _GROUPED and one.get("platform") == "group":
                     self.groups[f"{domain}.{_object_id(one.get('name'))}"] = one
 
+    def add_location(self, section: dict[str, Any]) -> None:
+        """Take the time zone and the coordinates from the core configuration."""
+        if isinstance(section.get("time_zone"), str):
+            self.location["zone"] = section["time_zone"]
+        place = [section.get("latitude"), section.get("longitude")]
+        if all(map(is_number, place)):
+            self.location["place"] = [number(one) for one in place]
+
     def _add_core(self, section: dict[str, Any]) -> None:
+        self.add_location(section)
         if "unit_system" in section:
             self.degrees = "°C" if section["unit_system"] == "metric" else "°F"
         for entity, given in section["customize"].items() if isinstance(section.get("customize"), dict) else ():
@@ -68,7 +79,7 @@ class Definitions:
         value = given.get("initial")
         if value is None or (domain == "counter" and is_on(given.get("restore", True))):
             value = self.restored.get(helper, value)
-        if isinstance(value, Unreadable | list | dict):
+        if isinstance(value, Unreadable | list | dict) or domain == "input_button":
             return None
         if domain == "timer":
             return "idle"

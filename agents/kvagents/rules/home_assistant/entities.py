@@ -19,6 +19,7 @@ from kvagents.rules.home_assistant.syntax import Unsupported, listed, literal
 from kvagents.rules.language import OWN_NAMES
 from kvnode.core.path import Path
 from kvnode.data.about import About
+from kvnode.data.kinds import kinds
 from kvnode.data.points import describe
 from kvnode.data.sources import Source
 from kvnode.data.units import conversion
@@ -44,6 +45,8 @@ _PARTS: Final = {
     "media_album_name": "album",
 }
 """The parts of devices for Home Assistant's attributes."""
+_DOMAINS: Final = ("binary_sensor", "button", "cover", "fan", "light", "lock", "siren", "switch", "valve")
+"""Elements of a path that say what its point is."""
 
 
 def slug(text: str) -> str:
@@ -125,7 +128,7 @@ class Entities:
     """Maps entities to paths. An attribute is written ``light.hall.brightness``.
 
     An entity gets the path that is `given` for it, or the one at which it was adopted, or else the only `known` path
-    that ends like its name, or else ``home.DOMAIN.NAME``.
+    of its kind that ends like its name, or else ``home.DOMAIN.NAME``.
     """
 
     def __init__(
@@ -256,6 +259,8 @@ class Entities:
             self.paths.setdefault(whole, main)
             if main / (part,) in self.tree.sources:
                 return main / (part,)
+        if domain == "scene" and not attribute:
+            return HOME / (domain, name)
         if domain in ("group", "automation", "script", "scene", "sun") or (
             domain == "timer" and entity not in self.definitions.helpers
         ):
@@ -263,8 +268,22 @@ class Entities:
         return self._match(entity) or HOME / tuple(entity.split("."))
 
     def _match(self, entity: str) -> Path | None:
+        """Find the only point that ends like the entity's name, and is of a kind that the entity can be."""
         found = self._endings.get(slug(entity.partition(".")[2]), [])
+        found = [path for path in found if self._can_be(entity, path)]
         if len(found) != 1 or found[0] in self._matched:
             return None
         self._matched.add(found[0])
         return found[0]
+
+    def _can_be(self, entity: str, path: Path) -> bool:
+        domain, _, *attribute = entity.split(".", 2)
+        source = self.tree.sources.get(path)
+        if attribute or entity in self.definitions.helpers:
+            return False  # an attribute is a part of its entity's device, and a helper is a value of its own
+        if any(element in _DOMAINS and element != domain for element in path[:-1]):
+            return False
+        if source is None or source.kind is None:
+            return True
+        kind = kinds().get(source.kind)
+        return kind is not None and kind.hass is not None and kind.hass.component == domain

@@ -14,7 +14,7 @@ from typing import Any, Final
 from ruamel.yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
 from kvagents.rules.files import MAX_BYTES
-from kvagents.rules.home_assistant.syntax import Unreadable, listed
+from kvagents.rules.home_assistant.syntax import Secret, Unreadable, listed
 from kvnode.data.encodings import LONGEST_MARK, encoding_of
 from kvnode.data.scalars import plain_scalar
 from kvnode.data.yaml_text import YamlTextError, compose_all
@@ -118,9 +118,10 @@ class _Loader:
     def _tagged(self, tag: str, name: str, folder: FilePath) -> Any:
         if tag == "!include":
             return self.file(folder / name)
+        if tag == "!secret":
+            return Secret(f"{tag} {name} is not supported; the tree holds no secrets", name)
         if not tag.startswith("!include_dir_"):
-            reason = "; the tree holds no secrets" if tag == "!secret" else ""
-            return Unreadable(f"{tag} {name} is not supported{reason}")
+            return Unreadable(f"{tag} {name} is not supported")
         if not (folder / name).is_dir():
             return Unreadable(f"{folder / name} is not a folder")
         files = [one for one in sorted((folder / name).rglob("*.yaml")) if one.name != "secrets.yaml"]

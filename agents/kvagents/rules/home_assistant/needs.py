@@ -63,6 +63,8 @@ def needs_of(
     needs.values = {path: value for one in translations for path, value in one.values.items() if path not in present}
     for entity, path in needs.paths.items():
         is_helper = entity.partition(".")[0] in HELPERS and entity.count(".") == 1
+        if entity.startswith(("input_button.", "scene.")) and path in usage.read:
+            continue  # people press it
         advice = f"adopt {'.'.join(entity.split('.')[:2])}, or name its path with --map"
         if path in entities.tree.sources or entity in entities.tree.adopted or path in present:
             continue
@@ -72,7 +74,7 @@ def needs_of(
             needs.unconnected[path] = f"the initial value of {entity} is unknown; give it one with kv set"
         elif path in usage.read and path not in usage.fed:
             needs.unconnected[path] = f"nothing writes it; {advice}"
-        elif not is_helper and not (entity.startswith("input_button.") and path in usage.read):
+        elif not is_helper:
             needs.unconnected[path] = f"no device obeys it; {advice}"
     for path in sorted(usage.read - usage.fed, key=str):
         if path.is_below(RELAYS) and path[-1] == "finished":

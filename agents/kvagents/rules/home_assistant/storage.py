@@ -20,7 +20,7 @@ def add_stored(definitions: Definitions, folder: FilePath) -> list[str]:
     """Add the helpers, their last states, the registry and the unit system. Return the problems with files."""
     names: dict[tuple[str, str], str] = {}
     readers: dict[str, Callable[[Any], None]] = {
-        "core.config": partial(_add_units, definitions),
+        "core.config": partial(_add_core, definitions),
         "core.entity_registry": partial(_add_registry, definitions, names),
         "core.restore_state": partial(_add_states, definitions),
         **{domain: partial(_add_helpers, definitions, names, domain) for domain in HELPERS},
@@ -40,7 +40,8 @@ def add_stored(definitions: Definitions, folder: FilePath) -> list[str]:
     return problems
 
 
-def _add_units(definitions: Definitions, data: Any) -> None:
+def _add_core(definitions: Definitions, data: Any) -> None:
+    definitions.add_location(data)
     definitions.degrees = "°C" if data.get("unit_system_v2", "metric") == "metric" else "°F"
 
 

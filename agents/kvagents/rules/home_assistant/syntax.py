@@ -26,6 +26,13 @@ class Unreadable:
     reason: str
 
 
+@dataclass(frozen=True, slots=True)
+class Secret(Unreadable):
+    """Stands for ``!secret name``."""
+
+    name: str
+
+
 def require_readable(value: Any) -> None:
     """Refuse a definition that has an unreadable part."""
     if isinstance(value, Unreadable):

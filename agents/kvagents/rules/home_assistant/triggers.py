@@ -42,7 +42,7 @@ from kvagents.rules.home_assistant.timers import timer_finished
 MAX_TIMES: Final = 100
 """The most times of day that a pattern may be spelled out as."""
 _DAY_S: Final = 86_400
-_PRESSED: Final = ("button", "input_button", "event")
+_PRESSED: Final = ("button", "input_button", "event", "scene")
 _INTERNAL: Final = ("state_changed", "call_service", "homeassistant_start", "homeassistant_started")
 """Events of Home Assistant's own workings, which say nothing about kvnode's."""
 

@@ -1,0 +1,98 @@
+"""The helpers, scenes and automations of a Home Assistant as the ``values`` and ``rules`` of a house file."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any, Final
+
+from kvagents.framework.planning.config import Config
+from kvagents.rules.checks import read_plan
+from kvagents.rules.home_assistant.automation import Translation, automations_in, translate
+from kvagents.rules.home_assistant.checking import accepted, entries_for
+from kvagents.rules.home_assistant.entities import HOME, Entities, EntityPoint, TreeFacts
+from kvagents.rules.home_assistant.folder import Folder
+from kvagents.rules.home_assistant.needs import Usage, needs_of
+from kvagents.rules.home_assistant.syntax import Unsupported, listed, require_readable
+from kvnode.core.path import Path
+from kvnode.data.sources import SOURCES, Source
+
+ROOT: Final = Path(("agent", "rules", "house"))
+_HELPER_KINDS: Final = {
+    "input_boolean": "switch",
+    "input_select": "choice",
+    "input_text": "text",
+    "input_button": "button",
+    "counter": "count",
+    "timer": "text",
+}
+
+
+@dataclass(slots=True)
+class ImportedHouse:
+    """The sections of a house file, and a report. `settings` are the attributes of the rules agent."""
+
+    values: dict[str, dict[str, Any]] = field(default_factory=dict)
+    rules: dict[str, dict[str, Any]] = field(default_factory=dict)
+    settings: dict[str, Any] = field(default_factory=dict)
+    automations: Sequence[Translation] = ()
+    scenes: Sequence[Translation] = ()
+    left: list[tuple[str, str]] = field(default_factory=list)
+    """The title of each helper, scene and automation that was left out, with the reason."""
+    unconnected: dict[Path, str] = field(default_factory=dict)
+    """Advice for each path that the rules use, and that nothing writes, obeys or delivers."""
+
+
+def house_of(
+    folder: Folder,
+    adopted: Mapping[str, Mapping[str, EntityPoint]],
+    sources: Mapping[Path, Source],
+    location: Mapping[str, Any],
+) -> ImportedHouse:
+    """Translate a folder for a house whose points have these `sources`.
+
+    `adopted` has the parts of each entity among them. `location` overrides the folder's ``zone`` and ``place``.
+    """
+    definitions = folder.definitions
+    parts = {entity: dict(points) for entity, points in adopted.items()}
+    entities = Entities({}, (), TreeFacts(sources, parts, dict(definitions.registry)), definitions)
+    house = ImportedHouse(settings={**definitions.location, **location})
+    automations = automations_in(folder.config) or []
+    scenes = [_scene_automation(scene) for scene in definitions.scenes]
+    declared = {SOURCES / path: source.value() for path, source in sources.items()}
+    own = {ROOT: house.settings}
+    translations = accepted(translate([*automations, *scenes], entities), Config(ROOT, {}, declared), own)
+    house.automations, house.scenes = translations[: len(automations)], translations[len(automations) :]
+    house.rules = {name: rule for one in translations for name, rule in one.rules.items()}
+    house.left = [(one.title, one.problem) for one in translations if one.problem]
+
+    plan = read_plan(Config(ROOT, own | entries_for(ROOT, translations), declared))
+    needs = needs_of(translations, Usage.of(plan.bindings.values(), house.rules), (), entities, {})
+    house.unconnected = needs.unconnected
+    for helper in definitions.helpers:
+        try:
+            if not entities.is_bound(helper):
+                house.values[str(entities.path(helper))] = _helper_value(helper, entities)
+        except Unsupported as error:
+            house.left.append((helper, str(error)))
+    for scene, translation in zip(definitions.scenes, house.scenes, strict=True):
+        if translation.rules:
+            house.values[str(HOME / tuple(scene.split(".")))] = {"kind": "button"}
+    return house
+
+
+def _scene_automation(scene: str) -> dict[str, Any]:
+    """Return an automation that activates a scene on an event at the scene's path."""
+    return {"alias": scene, "triggers": {"trigger": "state", "entity_id": scene}, "actions": {"scene": scene}}
+
+
+def _helper_value(helper: str, entities: Entities) -> dict[str, Any]:
+    given = entities.definitions.helpers[helper]
+    require_readable(given)
+    value = {
+        "kind": _HELPER_KINDS.get(helper.partition(".")[0]),
+        "name": str(given.get("name") or "") or None,
+        "unit": given.get("unit_of_measurement"),
+        "options": [str(option) for option in listed(given.get("options"))] or None,
+    }
+    return {key: item for key, item in value.items() if item is not None}
