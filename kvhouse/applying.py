@@ -11,7 +11,7 @@ from typing import Any, Final
 
 import anyio
 
-from kvagents.framework.planning.uses import by_agent, survey
+from kvagents.framework.running.survey import by_agent, survey
 from kvhouse import grants
 from kvhouse.changes import ADD, DRIFT, FOREIGN, Change, compare
 from kvhouse.checks import Checked, check

@@ -11,11 +11,11 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from kvagents.framework.claims.buses import network_bus
-from kvagents.framework.driving.output_policy import NOTHING
 from kvagents.framework.planning.attributes import Output
 from kvagents.framework.planning.config import Config, Problem
-from kvagents.framework.planning.uses import BOARDS, WRITES, Survey, survey
+from kvagents.framework.planning.output_rules import NOTHING
 from kvagents.framework.running import registry
+from kvagents.framework.running.survey import BOARDS, WRITES, Survey, survey
 from kvhouse.compiling import House
 from kvhouse.errors import Invalid
 from kvhouse.options import check_options

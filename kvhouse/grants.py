@@ -10,7 +10,7 @@ import json
 from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
-from kvagents.framework.planning.uses import WRITES, Use
+from kvagents.framework.running.survey import WRITES, Use
 from kvhouse.checks import Checked
 from kvnode.cli.admin import Admin
 from kvnode.core.path import Path, Pattern

@@ -11,7 +11,7 @@ import anyio
 import asyncclick as click
 import msgspec
 
-from kvagents.framework.planning.uses import Survey, survey
+from kvagents.framework.running.survey import Survey, survey
 from kvhouse import applying, grants
 from kvhouse.applying import ApplyPlan, Tree
 from kvhouse.changes import ADD, CHANGE, DELETE, FOREIGN, Change

@@ -10,7 +10,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Any, Final
 
 from kvagents.framework.past import Past
-from kvagents.framework.planning.uses import Survey, survey
+from kvagents.framework.running.survey import Survey, survey
 from kvagents.rules.language import Rule
 from kvagents.rules.replay import Replay, ReplayLine
 from kvhouse.applying import ApplyPlan

@@ -27,7 +27,7 @@ from kvnode.cli.text import printable
 async def export(ctx: click.Context, folder: FilePath) -> None:
     """See the help text above."""
     from kvagents.framework.cli.into import flow_text, section_text
-    from kvagents.framework.planning.uses import survey
+    from kvagents.framework.running.survey import survey
     from kvhouse.applying import load, read_tree, rows_below
     from kvhouse.compiling import House
     from kvhouse.folder import files_in

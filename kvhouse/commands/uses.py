@@ -25,7 +25,7 @@ from kvnode.core.path import Path
 @click.pass_context
 async def uses(ctx: click.Context, path: Path) -> Exit:
     """See the help text above."""
-    from kvagents.framework.planning.uses import survey
+    from kvagents.framework.running.survey import survey
     from kvhouse.applying import read_tree, rows_below
 
     async with session(ctx) as link:

@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from kvagents.framework.planning.uses import survey
+from kvagents.framework.running.survey import survey
 from kvhouse.applying import load
 from kvhouse.checks import check
 from kvhouse.compiling import compile_house

@@ -20,7 +20,7 @@ from kvnode.testing.house.laws import LAWS
 from kvnode.testing.house.search import breaches, shrink
 
 Replace = Callable[[Callable[..., Any]], Callable[..., Any]]
-COUNTER = "kvagents.framework.readings.counter"
+COUNTER = "kvagents.framework.toolbox.counter"
 DRIVING = "kvagents.framework.driving"
 SHORT = 16
 

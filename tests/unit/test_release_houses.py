@@ -19,7 +19,7 @@ from kvagents.energy.battery.monitor import Monitor
 from kvagents.energy.ems.tables import TABLES
 from kvagents.framework.control import Gains, Pid
 from kvagents.framework.planning.config import Config
-from kvagents.framework.planning.uses import survey
+from kvagents.framework.running.survey import survey
 from kvagents.framework.toolbox.spool import Spool
 from kvagents.job.record import Record
 from kvagents.mqtt.io.session_file import SessionFile

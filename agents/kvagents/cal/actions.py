@@ -18,11 +18,9 @@ from kvagents.cal.caldav import CalDavAccount
 from kvagents.cal.compose import compose, parse_start
 from kvagents.cal.config import Calendar
 from kvagents.cal.events import DAY, Event, effective, expand, localized
+from kvagents.framework import Config, Failed, Machine, shown
 from kvagents.framework.cli.console import Console, ConsoleSession, Unreachable
 from kvagents.framework.cli.named_entries import find_named, maps_below
-from kvagents.framework.errors import Failed, shown
-from kvagents.framework.planning.config import Config
-from kvagents.framework.running.machine import Machine
 from kvagents.framework.toolbox.http_client import ALLOW, HttpClient, Origin, parse_allowed
 from kvagents.framework.toolbox.mirror import batches
 from kvagents.framework.toolbox.steps import Ack, Record

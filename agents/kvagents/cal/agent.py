@@ -6,10 +6,7 @@ from typing import ClassVar
 
 from kvagents.cal.config import Calendar, plan
 from kvagents.cal.runner import Runner
-from kvagents.framework.kind import AgentKind, Option
-from kvagents.framework.link import Link
-from kvagents.framework.planning.config import Config, Plan
-from kvagents.framework.planning.schema_check import checker_for
+from kvagents.framework import AgentKind, Config, Link, Option, Plan, checker_for
 from kvagents.framework.toolbox.http_client import ALLOW
 from kvnode.core.path import Path
 

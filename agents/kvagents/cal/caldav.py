@@ -11,7 +11,7 @@ from xml.etree.ElementTree import Element, ParseError, fromstring
 from xml.sax.saxutils import escape
 
 from kvagents.cal import ics
-from kvagents.framework.errors import Failed, shown
+from kvagents.framework import Failed, shown
 from kvagents.framework.toolbox.http_client import HttpClient, HttpError, Origin, Reply
 
 MULTIGET: Final = 50

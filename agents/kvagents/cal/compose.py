@@ -8,7 +8,7 @@ from datetime import UTC, date, datetime, timedelta
 import icalendar
 
 from kvagents.cal.events import DAY
-from kvagents.framework.errors import shown
+from kvagents.framework import shown
 from kvnode.data.typed_times import typed_time
 
 

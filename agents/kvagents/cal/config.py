@@ -12,10 +12,7 @@ from fnmatch import fnmatchcase
 from typing import Any, Final
 from zoneinfo import ZoneInfo
 
-from kvagents.framework.planning.attributes import plan_bindings, read_meaning, read_path
-from kvagents.framework.planning.config import Config, Plan, Problem
-from kvagents.framework.planning.convert import AttributeProblem
-from kvagents.framework.planning.schema_check import Checker
+from kvagents.framework import AttributeProblem, Checker, Config, Plan, Problem, plan_bindings, read_meaning, read_path
 from kvagents.framework.planning.time_attributes import read_place, read_seconds
 from kvagents.framework.toolbox.http_client import Origin
 from kvagents.framework.toolbox.steps import AlarmStep, read_steps

@@ -14,7 +14,7 @@ import recurring_ical_events
 from kvagents.cal.config import Calendar
 from kvagents.cal.ics import EXACT, MAX_SOURCE, TIMES, digest, prepared, summary_of
 from kvagents.cal.recurrence import check_rule
-from kvagents.framework.errors import shown
+from kvagents.framework import shown
 from kvagents.framework.toolbox.steps import Alarm
 
 DAY: Final = timedelta(days=1)

@@ -14,7 +14,7 @@ from itertools import chain, takewhile
 from typing import Final
 from zoneinfo import available_timezones
 
-from kvagents.framework.errors import Failed
+from kvagents.framework import Failed
 from kvnode.data.encodings import decode_export, encoding_of
 
 MAX_BYTES: Final = 32 << 20

@@ -12,8 +12,7 @@ import anyio.lowlevel
 from kvagents.cal.config import Calendar
 from kvagents.cal.events import DAY, MAX_OCCURRENCES, Event, Expansion, effective, expand
 from kvagents.cal.sync import Sync
-from kvagents.framework.errors import Failed
-from kvagents.framework.link import Link
+from kvagents.framework import Failed, Link
 from kvagents.framework.toolbox.alarms import KEEP, Alarms
 from kvagents.framework.toolbox.mirror import SubtreeMirror
 from kvnode.client import ABSENT

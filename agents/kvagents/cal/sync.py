@@ -12,8 +12,7 @@ import anyio
 from kvagents.cal import ics
 from kvagents.cal.caldav import CalDavAccount, Collection
 from kvagents.cal.config import Calendar
-from kvagents.framework.errors import Failed, shown
-from kvagents.framework.link import Link
+from kvagents.framework import Failed, Link, shown
 from kvagents.framework.toolbox.http_client import HttpClient, HttpError
 from kvagents.framework.toolbox.mirror import SubtreeMirror
 from kvnode.client import ABSENT

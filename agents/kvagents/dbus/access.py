@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from typing import Final
 
-from kvagents.framework.errors import Failed, shown
+from kvagents.framework import Failed, shown
 
 VICTRON: Final = "com.victronenergy"
 READ: Final = "read"

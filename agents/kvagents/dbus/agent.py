@@ -14,13 +14,18 @@ from kvagents.dbus.venus import Venus
 from kvagents.dbus.venus_dbus import DbusVenus
 from kvagents.dbus.venus_mqtt import MqttVenus
 from kvagents.dbus.victron import run_device, run_item, run_mirror
-from kvagents.framework.claims.buses import network_bus
-from kvagents.framework.kind import AgentKind, Option, path_text
-from kvagents.framework.link import Link
-from kvagents.framework.planning.config import Config, Plan
-from kvagents.framework.planning.schema_check import checker_for
-from kvagents.framework.running.connection import Connection
-from kvagents.framework.running.machine import Machine
+from kvagents.framework import (
+    AgentKind,
+    Config,
+    Connection,
+    Link,
+    Machine,
+    Option,
+    Plan,
+    checker_for,
+    network_bus,
+    path_text,
+)
 from kvnode.core.path import Path
 
 

@@ -15,8 +15,7 @@ from dbus_fast.errors import AuthError, DBusError
 from dbus_fast.introspection import Node
 
 from kvagents.dbus.access import Address
-from kvagents.framework.errors import Failed
-from kvagents.framework.running.connection import Lost
+from kvagents.framework import Failed, Lost
 from kvnode.transport.names import resolve
 
 DAEMON: Final = "org.freedesktop.DBus"

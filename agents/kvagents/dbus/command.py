@@ -10,6 +10,7 @@ from typing import Any, Final
 import asyncclick as click
 
 from kvagents.dbus.access import Address
+from kvagents.framework import Config, Failed, Machine, first_error, shown, values_below
 from kvagents.framework.cli.console import (
     AgentGroup,
     DurationParam,
@@ -20,11 +21,6 @@ from kvagents.framework.cli.console import (
     console_of,
     load_kind,
 )
-from kvagents.framework.errors import Failed, shown
-from kvagents.framework.planning.config import Config
-from kvagents.framework.running.machine import Machine
-from kvagents.framework.running.supervise import first_error
-from kvagents.framework.tree.reads import values_below
 from kvnode.core.path import Path
 
 

@@ -13,19 +13,20 @@ from dbus_fast import SignatureTree, is_bus_name_valid, is_interface_name_valid,
 from kvagents.dbus.access import Address
 from kvagents.dbus.export import OWN_PREFIX
 from kvagents.dbus.venus import ITEM
-from kvagents.framework.errors import shown
-from kvagents.framework.planning.attributes import (
+from kvagents.framework import (
+    AttributeProblem,
+    Checker,
+    Config,
     Input,
     Output,
+    Plan,
     attribute_path,
     plan_bindings,
     read_input,
     read_output,
     read_path,
+    shown,
 )
-from kvagents.framework.planning.config import Config, Plan
-from kvagents.framework.planning.convert import AttributeProblem
-from kvagents.framework.planning.schema_check import Checker
 from kvagents.framework.planning.time_attributes import duration_of
 from kvnode.core.path import Path, Pattern
 

@@ -10,7 +10,7 @@ from dbus_fast import Message, MessageType, NameFlag, RequestNameReply, Variant
 from kvagents.dbus.access import VICTRON
 from kvagents.dbus.bus import Bus
 from kvagents.dbus.values import to_variant
-from kvagents.framework.errors import Failed
+from kvagents.framework import Failed
 
 BUS_ITEM: Final = f"{VICTRON}.BusItem"
 OWN_PREFIX: Final = "kvnode_"

@@ -13,12 +13,8 @@ from dbus_fast import Message, Variant
 from kvagents.dbus.bus import DAEMON, PROPERTIES, Bus, owner_change
 from kvagents.dbus.config import PLACEHOLDER, SYSTEMD, Member
 from kvagents.dbus.values import from_dbus, to_arguments, to_variant
+from kvagents.framework import AWAY, Failed, Feed, Link, Lost, shown
 from kvagents.framework.driving.drive import ANSWER_S, drive
-from kvagents.framework.errors import Failed, shown
-from kvagents.framework.link import Link
-from kvagents.framework.readings.feed import Feed
-from kvagents.framework.running.connection import Lost
-from kvagents.framework.tree.writer import AWAY
 from kvnode.client import KvError
 
 MAX_QUEUED_SIGNALS: Final = 1000

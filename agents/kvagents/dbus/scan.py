@@ -13,8 +13,7 @@ from kvagents.dbus.agent import open_venus
 from kvagents.dbus.bus import DAEMON, PROPERTIES, Bus, connect
 from kvagents.dbus.config import default_object
 from kvagents.dbus.values import from_dbus, is_object_path
-from kvagents.framework.errors import Failed
-from kvagents.framework.running.machine import Machine
+from kvagents.framework import Failed, Machine
 
 Row = dict[str, Any]
 

@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from dbus_fast import SignatureTree, SignatureType, Variant, is_object_path_valid
 
-from kvagents.framework.errors import Failed, shown
+from kvagents.framework import Failed, shown
 
 _INTEGERS: Final = {
     **{code: range(2**bits) for code, bits in zip("yqut", (8, 16, 32, 64), strict=True)},

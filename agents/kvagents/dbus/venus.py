@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Any, Final
 
-from kvagents.framework.errors import Failed
+from kvagents.framework import Failed
 
 ITEM: Final = re.compile(r"[\w-]{1,80}(/[\w-]{1,80}){2,15}", re.ASCII)
 MAX_ITEMS: Final = 50_000

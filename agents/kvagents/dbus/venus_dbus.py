@@ -17,8 +17,7 @@ from kvagents.dbus.bus import DAEMON, Bus, connect, owner_change
 from kvagents.dbus.export import BUS_ITEM, OWN_PREFIX
 from kvagents.dbus.values import from_dbus, is_object_path, to_variant
 from kvagents.dbus.venus import Venus
-from kvagents.framework.errors import Failed, shown
-from kvagents.framework.running.connection import Lost
+from kvagents.framework import Failed, Lost, shown
 
 log = logging.getLogger(__name__)
 

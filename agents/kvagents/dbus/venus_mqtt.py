@@ -18,8 +18,7 @@ import msgspec
 from kvagents.dbus.access import Address
 from kvagents.dbus.values import from_dbus, to_variant
 from kvagents.dbus.venus import MAX_ITEMS, Venus
-from kvagents.framework.errors import Failed, shown
-from kvagents.framework.running.connection import Lost
+from kvagents.framework import Failed, Lost, shown
 from kvagents.framework.toolbox.tls import client_context
 
 TIMEOUT_S: Final = 10.0

@@ -15,12 +15,8 @@ from kvagents.dbus.config import ExportedDevice, GxItem, ItemGlobs
 from kvagents.dbus.export import BUS_ITEM, Export
 from kvagents.dbus.values import to_arguments
 from kvagents.dbus.venus import Venus, kind_of
+from kvagents.framework import AWAY, Failed, Feed, Link, read_meaning, shown
 from kvagents.framework.driving.drive import drive
-from kvagents.framework.errors import Failed, shown
-from kvagents.framework.link import Link
-from kvagents.framework.planning.attributes import read_meaning
-from kvagents.framework.readings.feed import Feed
-from kvagents.framework.tree.writer import AWAY
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
 from kvnode.data.sources import SOURCES, Source

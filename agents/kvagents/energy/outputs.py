@@ -7,9 +7,7 @@ from typing import Any, Final
 
 import anyio
 
-from kvagents.framework.driving.turns import Turn
-from kvagents.framework.errors import Failed
-from kvagents.framework.link import Link
+from kvagents.framework import Failed, Link, Turn
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
 

@@ -6,8 +6,7 @@ from collections.abc import Mapping
 from datetime import time
 from typing import Any
 
-from kvagents.framework.planning.attributes import attribute_path
-from kvagents.framework.planning.convert import AttributeProblem
+from kvagents.framework import AttributeProblem, attribute_path
 from kvagents.framework.planning.time_attributes import seconds_of, zone_of
 from kvnode.core.path import Path
 

@@ -14,10 +14,8 @@ from zoneinfo import ZoneInfo
 
 from kvagents.energy.plan import Losses
 from kvagents.energy.settings import clock_of, cycle_of, path_of, required, seconds_of, zone_of
+from kvagents.framework import AttributeProblem, Config, Problem, checker_for
 from kvagents.framework.control import Image
-from kvagents.framework.planning.config import Config, Problem
-from kvagents.framework.planning.convert import AttributeProblem
-from kvagents.framework.planning.schema_check import checker_for
 from kvnode.core.path import Path
 from kvnode.data.sources import Source, source_of
 

@@ -48,40 +48,118 @@ from typing import TYPE_CHECKING, Any, Final
 if TYPE_CHECKING:
     from kvagents.framework.claims.buses import local_bus as local_bus
     from kvagents.framework.claims.buses import network_bus as network_bus
+    from kvagents.framework.claims.claim import WRITE_TIMEOUT_S as WRITE_TIMEOUT_S
     from kvagents.framework.claims.claim import Terms as Terms
+    from kvagents.framework.driving.turns import Turn as Turn
+    from kvagents.framework.errors import CannotServe as CannotServe
     from kvagents.framework.errors import Failed as Failed
+    from kvagents.framework.errors import shown as shown
     from kvagents.framework.kind import AgentKind as AgentKind
     from kvagents.framework.kind import Option as Option
+    from kvagents.framework.kind import path_text as path_text
     from kvagents.framework.link import Link as Link
+    from kvagents.framework.machine import SECRETS as SECRETS
+    from kvagents.framework.machine import Machine as Machine
+    from kvagents.framework.machine import default_data as default_data
+    from kvagents.framework.planning.attributes import NO_DETAILS as NO_DETAILS
+    from kvagents.framework.planning.attributes import STALE_HEARTBEATS as STALE_HEARTBEATS
     from kvagents.framework.planning.attributes import Details as Details
     from kvagents.framework.planning.attributes import Input as Input
     from kvagents.framework.planning.attributes import Output as Output
+    from kvagents.framework.planning.attributes import as_path as as_path
+    from kvagents.framework.planning.attributes import attribute_path as attribute_path
+    from kvagents.framework.planning.attributes import attribute_pattern as attribute_pattern
+    from kvagents.framework.planning.attributes import not_configured as not_configured
     from kvagents.framework.planning.attributes import plan_bindings as plan_bindings
+    from kvagents.framework.planning.attributes import read_bindings as read_bindings
+    from kvagents.framework.planning.attributes import read_details as read_details
+    from kvagents.framework.planning.attributes import read_filter as read_filter
     from kvagents.framework.planning.attributes import read_input as read_input
+    from kvagents.framework.planning.attributes import read_meaning as read_meaning
     from kvagents.framework.planning.attributes import read_output as read_output
+    from kvagents.framework.planning.attributes import read_path as read_path
+    from kvagents.framework.planning.attributes import read_rules as read_rules
+    from kvagents.framework.planning.attributes import read_turn as read_turn
+    from kvagents.framework.planning.attributes import src_below as src_below
     from kvagents.framework.planning.config import Config as Config
     from kvagents.framework.planning.config import Plan as Plan
     from kvagents.framework.planning.config import Problem as Problem
+    from kvagents.framework.planning.convert import IDENTITY as IDENTITY
     from kvagents.framework.planning.convert import AttributeProblem as AttributeProblem
+    from kvagents.framework.planning.convert import ConversionError as ConversionError
+    from kvagents.framework.planning.convert import Converter as Converter
+    from kvagents.framework.planning.convert import read_converter as read_converter
+    from kvagents.framework.planning.deadband import Filter as Filter
+    from kvagents.framework.planning.deadband import Written as Written
+    from kvagents.framework.planning.deadband import is_number as is_number
+    from kvagents.framework.planning.output_rules import NOTHING as NOTHING
+    from kvagents.framework.planning.output_rules import OutputRules as OutputRules
     from kvagents.framework.planning.schema_check import Checker as Checker
+    from kvagents.framework.planning.schema_check import checker_for as checker_for
+    from kvagents.framework.planning.schema_check import resolved as resolved
     from kvagents.framework.readings.feed import Feed as Feed
-    from kvagents.framework.running.connection import Connection as Connection
-    from kvagents.framework.running.connection import Lost as Lost
-    from kvagents.framework.running.machine import Machine as Machine
+    from kvagents.framework.readings.inputs import Inputs as Inputs
+    from kvagents.framework.readings.inputs import Known as Known
+    from kvagents.framework.readings.polling import Schedule as Schedule
+    from kvagents.framework.supervision.connection import Connection as Connection
+    from kvagents.framework.supervision.connection import Lost as Lost
+    from kvagents.framework.supervision.retry import DEFAULT_POLICY as DEFAULT_POLICY
+    from kvagents.framework.supervision.retry import RetryPolicy as RetryPolicy
+    from kvagents.framework.supervision.supervise import first_error as first_error
+    from kvagents.framework.tree.kv import FullKv as FullKv
+    from kvagents.framework.tree.kv import WatchItem as WatchItem
+    from kvagents.framework.tree.questions import Question as Question
+    from kvagents.framework.tree.questions import ask as ask
+    from kvagents.framework.tree.reads import reading_at as reading_at
+    from kvagents.framework.tree.reads import value_at as value_at
+    from kvagents.framework.tree.reads import values_below as values_below
+    from kvagents.framework.tree.writer import AWAY as AWAY
 
 _PUBLIC: Final = {
     "claims.buses": ("local_bus", "network_bus"),
-    "claims.claim": ("Terms",),
-    "errors": ("Failed",),
-    "kind": ("AgentKind", "Option"),
+    "claims.claim": ("WRITE_TIMEOUT_S", "Terms"),
+    "driving.turns": ("Turn",),
+    "errors": ("CannotServe", "Failed", "shown"),
+    "kind": ("AgentKind", "Option", "path_text"),
     "link": ("Link",),
-    "planning.attributes": ("Details", "Input", "Output", "plan_bindings", "read_input", "read_output"),
+    "machine": ("SECRETS", "Machine", "default_data"),
+    "planning.attributes": (
+        "NO_DETAILS",
+        "STALE_HEARTBEATS",
+        "Details",
+        "Input",
+        "Output",
+        "as_path",
+        "attribute_path",
+        "attribute_pattern",
+        "not_configured",
+        "plan_bindings",
+        "read_bindings",
+        "read_details",
+        "read_filter",
+        "read_input",
+        "read_meaning",
+        "read_output",
+        "read_path",
+        "read_rules",
+        "read_turn",
+        "src_below",
+    ),
     "planning.config": ("Config", "Plan", "Problem"),
-    "planning.convert": ("AttributeProblem",),
-    "planning.schema_check": ("Checker",),
+    "planning.convert": ("IDENTITY", "AttributeProblem", "ConversionError", "Converter", "read_converter"),
+    "planning.deadband": ("Filter", "Written", "is_number"),
+    "planning.output_rules": ("NOTHING", "OutputRules"),
+    "planning.schema_check": ("Checker", "checker_for", "resolved"),
     "readings.feed": ("Feed",),
-    "running.connection": ("Connection", "Lost"),
-    "running.machine": ("Machine",),
+    "readings.inputs": ("Inputs", "Known"),
+    "readings.polling": ("Schedule",),
+    "supervision.connection": ("Connection", "Lost"),
+    "supervision.retry": ("DEFAULT_POLICY", "RetryPolicy"),
+    "supervision.supervise": ("first_error",),
+    "tree.kv": ("FullKv", "WatchItem"),
+    "tree.questions": ("Question", "ask"),
+    "tree.reads": ("reading_at", "value_at", "values_below"),
+    "tree.writer": ("AWAY",),
 }
 """The names for plug-ins, by module. They are imported on first use, because ``kv`` must start quickly."""
 

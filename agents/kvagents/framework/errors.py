@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import Any, Final
 
+import asyncclick as click
+
 from kvnode.data.errors import Severity
 
 MAX_SHOWN: Final = 60
@@ -25,6 +27,12 @@ class Failed(Exception):
 
 class CannotServe(Exception):
     """A server cannot start. The message is one line."""
+
+
+class Unreachable(click.ClickException):
+    """A device or service is unreachable, or its reply is invalid. ``kv`` reports this and exits with 3."""
+
+    exit_code = 3
 
 
 def shown(value: Any) -> str:

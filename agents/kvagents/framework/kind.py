@@ -10,10 +10,10 @@ from typing import Any, ClassVar, Generic, Literal, TypeVar
 
 from kvagents.framework.claims.claim import Terms
 from kvagents.framework.link import Link
+from kvagents.framework.machine import Machine
 from kvagents.framework.planning.attributes import Input, Output
 from kvagents.framework.planning.config import Config, Plan, Problem
-from kvagents.framework.running.connection import Connection
-from kvagents.framework.running.machine import Machine
+from kvagents.framework.supervision.connection import Connection
 from kvnode.core.path import Path
 
 Spec = TypeVar("Spec")

@@ -18,10 +18,10 @@ from kvagents.framework.driving.output_control import Control
 from kvagents.framework.driving.outputs import Outputs
 from kvagents.framework.driving.turns import Turn
 from kvagents.framework.errors import Failed
+from kvagents.framework.machine import Machine
 from kvagents.framework.planning.attributes import Output, as_path
-from kvagents.framework.running.machine import Machine
-from kvagents.framework.running.retry import RetryPolicy
-from kvagents.framework.running.supervise import Run, keep_trying
+from kvagents.framework.supervision.retry import RetryPolicy
+from kvagents.framework.supervision.supervise import Run, keep_trying
 from kvagents.framework.tree.followed_points import FollowedPoints
 from kvagents.framework.tree.follower import Follower, Hear
 from kvagents.framework.tree.grants import Grants

@@ -8,14 +8,20 @@ from typing import ClassVar
 
 import anyio
 
-from kvagents.framework.kind import path_text
-from kvagents.framework.link import Link
-from kvagents.framework.planning.attributes import Input, Output, plan_bindings
-from kvagents.framework.planning.config import Config, Plan
-from kvagents.framework.planning.schema_check import checker_for
-from kvagents.framework.readings.counter import Totals
-from kvagents.framework.running.agent import AgentKind, Option
-from kvagents.framework.running.connection import Connection
+from kvagents.framework import (
+    AgentKind,
+    Config,
+    Connection,
+    Input,
+    Link,
+    Option,
+    Output,
+    Plan,
+    checker_for,
+    path_text,
+    plan_bindings,
+)
+from kvagents.framework.toolbox.counter import Totals
 from kvagents.gpio.backends import open_chip
 from kvagents.gpio.chip import Chip, GpioLine, find, translating_errors
 from kvagents.gpio.config import Pin, read_pin

@@ -8,9 +8,7 @@ from contextlib import AbstractAsyncContextManager, contextmanager
 from dataclasses import dataclass
 from typing import Final, Protocol
 
-from kvagents.framework.errors import Failed
-from kvagents.framework.running.connection import Lost
-from kvagents.framework.running.supervise import first_error
+from kvagents.framework import Failed, Lost, first_error
 
 GONE: Final = frozenset({errno.ENODEV, errno.ENXIO, errno.EIO, errno.ECONNRESET, errno.EPIPE, errno.ECONNREFUSED})
 

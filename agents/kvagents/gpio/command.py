@@ -19,9 +19,7 @@ USER: Final = "kv gpio"
 @asynccontextmanager
 async def _opened(name: str) -> AsyncGenerator[Chip]:
     """Open a chip, turning failures into command errors."""
-    from kvagents.framework.errors import Failed
-    from kvagents.framework.running.connection import Lost
-    from kvagents.framework.running.supervise import first_error
+    from kvagents.framework import Failed, Lost, first_error
     from kvagents.gpio.backends import open_chip
     from kvagents.gpio.chip import translating_errors
 

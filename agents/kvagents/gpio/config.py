@@ -6,10 +6,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
-from kvagents.framework.planning.attributes import Input, Output, read_input, read_output, read_path
-from kvagents.framework.planning.config import Config
-from kvagents.framework.planning.convert import IDENTITY, AttributeProblem
-from kvagents.framework.readings.counter import check_reversible, read_rate
+from kvagents.framework import IDENTITY, AttributeProblem, Config, Input, Output, read_input, read_output, read_path
+from kvagents.framework.toolbox.counter import check_reversible, read_rate
 from kvagents.gpio.chip import LineSettings
 from kvnode.core.path import Path
 

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 import anyio
 
-from kvagents.framework.errors import Failed
+from kvagents.framework import Failed
 from kvagents.gpio.chip import Edge, LineInfo, LineSettings
 
 try:

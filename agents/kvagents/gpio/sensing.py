@@ -8,10 +8,8 @@ from typing import Final
 
 import anyio
 
-from kvagents.framework.errors import Failed
-from kvagents.framework.link import Link
-from kvagents.framework.readings.counter import Counter, Counting, Totals
-from kvagents.framework.readings.feed import Feed
+from kvagents.framework import Failed, Feed, Link
+from kvagents.framework.toolbox.counter import Counter, Counting, Totals
 from kvagents.gpio.button import Presses
 from kvagents.gpio.chip import GpioLine
 from kvagents.gpio.config import Pin

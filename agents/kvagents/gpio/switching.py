@@ -7,10 +7,8 @@ from typing import Any, Final
 
 import anyio
 
+from kvagents.framework import NOTHING, Failed, Link, shown
 from kvagents.framework.driving.drive import drive
-from kvagents.framework.driving.output_policy import NOTHING
-from kvagents.framework.errors import Failed, shown
-from kvagents.framework.link import Link
 from kvagents.gpio.chip import GpioLine, translating_errors
 from kvagents.gpio.config import Pin
 from kvagents.gpio.pattern import OFF, Pattern, share

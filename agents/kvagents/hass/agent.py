@@ -9,14 +9,18 @@ from typing import Any, ClassVar, Final
 
 import anyio
 
-from kvagents.framework.errors import Failed
-from kvagents.framework.link import Link
-from kvagents.framework.planning.config import Config, Plan
-from kvagents.framework.running.agent import AgentKind, Option
-from kvagents.framework.running.connection import Connection
-from kvagents.framework.running.machine import Machine
-from kvagents.framework.running.supervise import first_error
-from kvagents.framework.tree.reads import reading_at
+from kvagents.framework import (
+    AgentKind,
+    Config,
+    Connection,
+    Failed,
+    Link,
+    Machine,
+    Option,
+    Plan,
+    first_error,
+    reading_at,
+)
 from kvagents.hass.adopted import config as adopted
 from kvagents.hass.adopted.api import Login, WrongToken, login_for
 from kvagents.hass.adopted.bindings import AdoptedPoint, ServiceBridge

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Final
 
-from kvagents.framework.tree.reads import value_at, values_below
+from kvagents.framework import value_at, values_below
 from kvagents.hass.agent import STATUS_TOPIC
 from kvagents.hass.view import View
 from kvnode.client import Client

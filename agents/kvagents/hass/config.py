@@ -5,8 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any, Final
 
-from kvagents.framework.planning.config import Config, Plan, Problem
-from kvagents.framework.planning.schema_check import checker_for
+from kvagents.framework import Config, Plan, Problem, checker_for
 from kvagents.hass.adopted.config import ADOPTED
 from kvnode.core.path import PathError, Pattern
 

@@ -6,11 +6,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import ClassVar
 
-from kvagents.framework.kind import AgentKind, Option
-from kvagents.framework.link import Link
-from kvagents.framework.planning.attributes import Input
-from kvagents.framework.planning.config import Config, Plan
-from kvagents.framework.planning.schema_check import checker_for
+from kvagents.framework import AgentKind, Config, Input, Link, Option, Plan, checker_for
 from kvagents.framework.toolbox.http_client import ALLOW, HttpClient
 from kvagents.http.config import Resource, plan
 from kvagents.http.poll import Poller

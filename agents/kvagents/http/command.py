@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import asyncclick as click
 
+from kvagents.framework import Config, Failed, Machine, shown
 from kvagents.framework.cli.console import (
     AgentGroup,
     PathParam,
@@ -19,9 +20,6 @@ from kvagents.framework.cli.console import (
     console_of,
     load_kind,
 )
-from kvagents.framework.errors import Failed, shown
-from kvagents.framework.planning.config import Config
-from kvagents.framework.running.machine import Machine
 from kvagents.http.chart import chart
 from kvagents.http.fields import leaves, parse_field
 from kvagents.http.forecast import Forecast

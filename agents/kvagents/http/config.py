@@ -12,17 +12,19 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta, tzinfo
 from typing import Any, Final
 
-from kvagents.framework.planning.attributes import (
+from kvagents.framework import (
     STALE_HEARTBEATS,
+    AttributeProblem,
+    Checker,
+    Config,
     Input,
+    Plan,
+    Problem,
     plan_bindings,
     read_input,
     read_meaning,
     read_path,
 )
-from kvagents.framework.planning.config import Config, Plan, Problem
-from kvagents.framework.planning.convert import AttributeProblem
-from kvagents.framework.planning.schema_check import Checker
 from kvagents.framework.planning.time_attributes import seconds_of, zone_of
 from kvagents.framework.toolbox.http_client import TIMEOUT_S, Origin
 from kvagents.http.fields import Field, Selector, parse_field

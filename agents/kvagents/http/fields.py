@@ -9,8 +9,7 @@ from datetime import tzinfo
 from itertools import takewhile
 from typing import Any, Final
 
-from kvagents.framework.errors import Failed, shown
-from kvagents.framework.planning.convert import Converter
+from kvagents.framework import Converter, Failed, shown
 from kvagents.http.forecast import MAX_SLOTS, Forecast, Timing, parse_times, resample
 
 Field = tuple[str, ...]

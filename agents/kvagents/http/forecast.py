@@ -10,7 +10,7 @@ from itertools import pairwise, takewhile
 from statistics import median_low
 from typing import Any, Final, Literal, NamedTuple
 
-from kvagents.framework.errors import Failed, shown
+from kvagents.framework import Failed, shown
 
 Timing = Literal["start", "end", "instant"]
 """The meaning of a timestamp: the start or the end of the period that its value covers, or a point on a curve."""

@@ -13,9 +13,7 @@ from typing import Any, Final
 import anyio
 import anyio.to_thread
 
-from kvagents.framework.errors import Failed
-from kvagents.framework.link import Link
-from kvagents.framework.readings.deadband import Written
+from kvagents.framework import Failed, Link, Written
 from kvagents.framework.toolbox.http_client import HttpClient, HttpError, Origin, Reply, excerpt
 from kvagents.http.config import Request, Resource, Value
 from kvagents.http.fields import select

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 from urllib.parse import quote
 
-from kvagents.framework.errors import Failed
+from kvagents.framework import Failed
 from kvagents.http.fields import Field, Selector, parse_field, select
 
 HOUR: Final = 3600

@@ -10,12 +10,7 @@ from typing import Any, ClassVar, Final
 import anyio
 import anyio.to_thread
 
-from kvagents.framework.errors import Failed
-from kvagents.framework.link import Link
-from kvagents.framework.planning.config import Config, Plan
-from kvagents.framework.planning.schema_check import checker_for
-from kvagents.framework.running.agent import AgentKind, Option
-from kvagents.framework.tree.kv import WatchItem
+from kvagents.framework import AgentKind, Config, Failed, Link, Option, Plan, WatchItem, checker_for
 from kvagents.inv import server
 from kvagents.inv.check import check
 from kvagents.inv.fields import INV, SEEN, read_address

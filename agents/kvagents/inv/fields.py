@@ -9,7 +9,7 @@ from contextlib import suppress
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address, ip_network
 from typing import Any, Final, NamedTuple
 
-from kvagents.framework.errors import shown
+from kvagents.framework import shown
 from kvnode.core.path import Path, PathError
 
 Address = IPv4Address | IPv6Address

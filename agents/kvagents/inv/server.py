@@ -7,7 +7,7 @@ import signal
 from pathlib import Path
 from typing import Final
 
-from kvagents.framework.errors import Failed
+from kvagents.framework import Failed
 from kvagents.inv.formats import dnsmasq, hosts
 from kvagents.inv.model import Inventory
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from typing import Final, Generic, NamedTuple, TypeVar
 
-from kvagents.framework.tree.kv import FullKv
+from kvagents.framework import FullKv
 from kvagents.inv.check import Conflicts
 from kvagents.inv.edit import Draft
 from kvagents.inv.fields import INV, InventoryError

@@ -9,13 +9,8 @@ from typing import ClassVar, Final
 
 import anyio
 
-from kvagents.framework.claims.binding_claim import binding_claim
-from kvagents.framework.claims.claim import WRITE_TIMEOUT_S, Terms
-from kvagents.framework.link import Link
-from kvagents.framework.planning.attributes import plan_bindings
-from kvagents.framework.planning.config import Config, Plan
-from kvagents.framework.planning.schema_check import checker_for
-from kvagents.framework.running.agent import AgentKind, Option
+from kvagents.framework import WRITE_TIMEOUT_S, AgentKind, Config, Link, Option, Plan, Terms, checker_for, plan_bindings
+from kvagents.framework.toolbox.binding_claim import binding_claim
 from kvagents.job.config import EACH, Spec, read_job
 from kvagents.job.process import find_program
 from kvagents.job.runner import serve

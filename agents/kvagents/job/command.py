@@ -8,11 +8,10 @@ from typing import Any, Final
 
 import asyncclick as click
 
+from kvagents.framework import Failed, ask
 from kvagents.framework.cli.console import AgentGroup, Console, Unreachable, command, console_of
 from kvagents.framework.cli.named_entries import find_named, maps_below, nearest, open_errors
-from kvagents.framework.errors import Failed
 from kvagents.framework.toolbox.text import printable
-from kvagents.framework.tree.questions import ask
 from kvagents.job.config import EACH
 from kvagents.job.record import RECORDS, Record
 from kvnode.client import Client

@@ -7,9 +7,7 @@ import re
 from dataclasses import dataclass
 from typing import Final
 
-from kvagents.framework.planning.attributes import read_path
-from kvagents.framework.planning.config import Config
-from kvagents.framework.planning.convert import AttributeProblem
+from kvagents.framework import AttributeProblem, Config, read_path
 from kvagents.framework.planning.moments import Moment, Place
 from kvagents.framework.planning.time_attributes import read_place, read_seconds, read_times
 from kvnode.core.path import Path

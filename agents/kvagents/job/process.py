@@ -14,7 +14,7 @@ from typing import Final
 import anyio
 from anyio.abc import ByteReceiveStream, ByteSendStream, Process
 
-from kvagents.framework.errors import Failed
+from kvagents.framework import Failed
 from kvagents.job.record import RunEnd
 
 MAX_OUTPUT: Final = 4096

@@ -12,11 +12,9 @@ from typing import Any, Final
 
 import anyio
 
-from kvagents.framework.errors import Failed
-from kvagents.framework.link import Link
-from kvagents.framework.running.binding_state import BindingState, binding_state
+from kvagents.framework import Failed, Link, WatchItem
+from kvagents.framework.toolbox.binding_state import BindingState, binding_state
 from kvagents.framework.toolbox.text import printable
-from kvagents.framework.tree.kv import WatchItem
 from kvagents.job.config import EACH, Spec
 from kvagents.job.process import find_program, run_program
 from kvagents.job.record import INTERRUPTED, RECORDS, STEADY_S, Record, RunEnd

@@ -6,14 +6,18 @@ from collections.abc import AsyncGenerator, Callable
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from typing import Any, ClassVar
 
-from kvagents.framework.claims.buses import network_bus
-from kvagents.framework.claims.claim import Terms
-from kvagents.framework.link import Link
-from kvagents.framework.planning.config import Config, Plan
-from kvagents.framework.planning.schema_check import checker_for
-from kvagents.framework.running.agent import AgentKind, Option
-from kvagents.framework.running.connection import Connection
-from kvagents.framework.running.machine import Machine
+from kvagents.framework import (
+    AgentKind,
+    Config,
+    Connection,
+    Link,
+    Machine,
+    Option,
+    Plan,
+    Terms,
+    checker_for,
+    network_bus,
+)
 from kvagents.knx.bus import Connection as BusConnection
 from kvagents.knx.bus import connected
 from kvagents.knx.config import Bus, KnxPoint, TelegramLog, parse_host, plan

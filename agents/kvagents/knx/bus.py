@@ -26,8 +26,7 @@ from xknx.io.request_response.connectionstate import ConnectionState
 from xknx.telegram import GroupAddress, Telegram
 from xknx.telegram.apci import GroupValueRead, GroupValueResponse, GroupValueWrite
 
-from kvagents.framework.errors import Failed
-from kvagents.framework.running.connection import Lost
+from kvagents.framework import Failed, Lost
 from kvagents.knx.config import Bus
 from kvagents.knx.datapoints import Payload
 

@@ -12,9 +12,9 @@ from typing import TYPE_CHECKING, Any, Final
 import anyio
 import asyncclick as click
 
+from kvagents.framework import values_below
 from kvagents.framework.cli.console import AgentGroup, Console, PathParam, Unreachable, ValueParam, command, console_of
 from kvagents.framework.cli.into import INTO, write_into
-from kvagents.framework.tree.reads import values_below
 from kvnode.client import Put
 from kvnode.core.path import Path
 from kvnode.data.encodings import decode_export
@@ -36,8 +36,7 @@ DPT: Final = click.Option(["--dpt"], metavar="TYPE", help="The data point type, 
 
 @asynccontextmanager
 async def _bus(host: str | None) -> AsyncIterator[KnxConnection]:
-    from kvagents.framework.errors import Failed
-    from kvagents.framework.running.supervise import first_error
+    from kvagents.framework import Failed, first_error
     from kvagents.knx.bus import connected
     from kvagents.knx.config import Bus, parse_host
 
@@ -140,8 +139,7 @@ async def _monitor(ctx: click.Context, host: str | None, agent: str | None) -> N
 
 async def _names(console: Console, agent: str) -> dict[int, tuple[str, Datapoint]]:
     """Return the name and type of each group address in the agent's configuration."""
-    from kvagents.framework.planning.config import Config
-    from kvagents.framework.planning.schema_check import checker_for
+    from kvagents.framework import Config, checker_for
     from kvagents.knx.config import KnxPoint, plan
 
     root = Path(("agent", "knx", agent))
@@ -179,7 +177,7 @@ async def _import(
     dest: Path | None,
     into: FilePath | None,
 ) -> None:
-    from kvagents.framework.planning.config import Config
+    from kvagents.framework import Config
     from kvagents.knx.ets import EtsError, read_file
     from kvagents.knx.ets_entries import addresses, as_before, changes, entries, labels, lamps
 
@@ -266,8 +264,7 @@ async def _label(
     console: Console, groups: list[Group], root: Path, entries: dict[Path, Any], *, dry_run: bool
 ) -> dict[Path, Any]:
     """Write names and rooms, and return them by entry. The entries work without them, so a refusal is a warning."""
-    from kvagents.framework.planning.config import Config
-    from kvagents.framework.planning.convert import AttributeProblem
+    from kvagents.framework import AttributeProblem, Config
     from kvagents.knx.ets_entries import labels
     from kvnode.client import Refused
     from kvnode.data.about import ABOUT

@@ -11,20 +11,21 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
-from kvagents.framework.planning.attributes import (
+from kvagents.framework import (
+    AttributeProblem,
+    Checker,
+    Config,
     Details,
+    Filter,
     Input,
     Output,
+    Plan,
     not_configured,
     read_bindings,
     read_input,
     read_output,
     read_path,
 )
-from kvagents.framework.planning.config import Config, Plan
-from kvagents.framework.planning.convert import AttributeProblem
-from kvagents.framework.planning.schema_check import Checker
-from kvagents.framework.readings.deadband import Filter
 from kvagents.knx.datapoints import Datapoint, address_number, kind_of, type_number
 from kvnode.core.path import Path
 from kvnode.data.host_port import split_host

@@ -30,7 +30,7 @@ from xknx.dpt.payload import DPTArray, DPTBinary
 from xknx.exceptions import ConversionError, CouldNotParseAddress, CouldNotParseTelegram
 from xknx.telegram.address import GroupAddress
 
-from kvagents.framework.readings.deadband import is_number
+from kvagents.framework import is_number
 from kvnode.data.kinds import Kind, kinds
 
 Payload = DPTArray | DPTBinary

@@ -6,8 +6,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from typing import Any
 
-from kvagents.framework.planning.attributes import read_path
-from kvagents.framework.planning.config import Config
+from kvagents.framework import Config, read_path
 from kvagents.knx.config import DEVICES, STATE
 from kvagents.knx.datapoints import address_text
 from kvagents.knx.ets_group import Group, path_of

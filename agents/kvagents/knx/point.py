@@ -7,12 +7,8 @@ from typing import Any, Final
 
 import anyio
 
+from kvagents.framework import ConversionError, Failed, Feed, Link, WatchItem
 from kvagents.framework.driving.drive import drive
-from kvagents.framework.errors import Failed
-from kvagents.framework.link import Link
-from kvagents.framework.planning.convert import ConversionError
-from kvagents.framework.readings.feed import Feed
-from kvagents.framework.tree.kv import WatchItem
 from kvagents.knx.bus import Heard, KnxConnection
 from kvagents.knx.config import KnxPoint
 from kvagents.knx.datapoints import Payload, address_text

@@ -7,7 +7,7 @@ from typing import Any
 
 import anyio
 
-from kvagents.framework.link import Link
+from kvagents.framework import Link
 from kvagents.knx.bus import Heard, KnxConnection
 from kvagents.knx.config import TelegramLog
 from kvagents.knx.datapoints import Datapoint, address_text

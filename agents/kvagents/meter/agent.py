@@ -5,15 +5,26 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import ClassVar, Final
 
-from kvagents.framework.claims.buses import local_bus, network_bus
-from kvagents.framework.kind import AgentKind, Option, path_text
-from kvagents.framework.link import Link
-from kvagents.framework.planning.attributes import Details, Input, plan_bindings, read_meaning, read_path
-from kvagents.framework.planning.config import Config, Plan
-from kvagents.framework.planning.convert import IDENTITY, AttributeProblem
-from kvagents.framework.planning.schema_check import checker_for
-from kvagents.framework.readings.deadband import Filter
-from kvagents.framework.readings.feed import Feed
+from kvagents.framework import (
+    IDENTITY,
+    AgentKind,
+    AttributeProblem,
+    Config,
+    Details,
+    Feed,
+    Filter,
+    Input,
+    Link,
+    Option,
+    Plan,
+    checker_for,
+    local_bus,
+    network_bus,
+    path_text,
+    plan_bindings,
+    read_meaning,
+    read_path,
+)
 from kvagents.meter.line import TIMEOUT_S, MeterLine, listen
 from kvagents.meter.telegram import Telegram, kind_of
 from kvnode.core.path import Path, Pattern

@@ -11,8 +11,7 @@ from kvagents.framework.cli.console import AgentGroup, Unreachable, command, con
 
 async def _scan(ctx: click.Context, port: str, baud: int | None) -> int:
     load_kind("meter")
-    from kvagents.framework.errors import Failed
-    from kvagents.framework.planning.attributes import read_meaning
+    from kvagents.framework import Failed, read_meaning
     from kvagents.meter.line import MeterLine, listen
     from kvagents.meter.telegram import Telegram, kind_of
 

@@ -9,7 +9,7 @@ from typing import Final
 
 import anyio
 
-from kvagents.framework.errors import Failed
+from kvagents.framework import Failed
 from kvagents.meter.reader import Reader
 from kvagents.meter.telegram import Telegram
 from kvnode.client import Address, AddressError, parse_address

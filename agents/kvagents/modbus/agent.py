@@ -7,17 +7,23 @@ from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from functools import cached_property
 from typing import Any, ClassVar, Final
 
-from kvagents.framework.claims.buses import local_bus, network_bus
-from kvagents.framework.claims.claim import Terms
-from kvagents.framework.errors import Failed
-from kvagents.framework.kind import path_text
-from kvagents.framework.link import Link
-from kvagents.framework.planning.attributes import Input, Output
-from kvagents.framework.planning.config import Config, Plan
-from kvagents.framework.planning.schema_check import checker_for
-from kvagents.framework.running.agent import AgentKind, Option
-from kvagents.framework.running.connection import Connection
-from kvagents.framework.running.machine import Machine
+from kvagents.framework import (
+    AgentKind,
+    Config,
+    Connection,
+    Failed,
+    Input,
+    Link,
+    Machine,
+    Option,
+    Output,
+    Plan,
+    Terms,
+    checker_for,
+    local_bus,
+    network_bus,
+    path_text,
+)
 from kvagents.modbus.bus import open_master
 from kvagents.modbus.clients import tls_context
 from kvagents.modbus.config import DEFAULT_PORT, ModbusLine, ModbusPoint

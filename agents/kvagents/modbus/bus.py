@@ -35,8 +35,7 @@ from pymodbus.pdu.register_message import (
     WriteSingleRegisterRequest,
 )
 
-from kvagents.framework.errors import Failed
-from kvagents.framework.running.connection import Lost
+from kvagents.framework import Failed, Lost
 from kvagents.modbus.clients import connect_client, end_when_unheard, make_client
 from kvagents.modbus.config import ModbusLine
 from kvagents.modbus.late import Late, shape

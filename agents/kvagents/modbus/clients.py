@@ -15,8 +15,7 @@ from pymodbus.client import AsyncModbusSerialClient, AsyncModbusTcpClient
 from pymodbus.client.base import ModbusBaseClient
 from pymodbus.transport import CommParams, CommType
 
-from kvagents.framework.errors import Failed
-from kvagents.framework.running.connection import Lost
+from kvagents.framework import Failed, Lost
 from kvagents.framework.toolbox.tls import client_context
 from kvagents.modbus.config import ModbusLine
 

@@ -9,9 +9,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
-from kvagents.framework.planning.attributes import Input, Output, read_input, read_output
-from kvagents.framework.planning.config import Config
-from kvagents.framework.planning.convert import AttributeProblem
+from kvagents.framework import AttributeProblem, Config, Input, Output, read_input, read_output
 from kvagents.framework.planning.expression import Expression, ExpressionError
 from kvagents.modbus.cells import Cell
 from kvagents.modbus.reads import DEFAULT_GAP, MAX_REGISTERS, Limits

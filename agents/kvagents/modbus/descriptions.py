@@ -12,8 +12,7 @@ from functools import cache
 from pathlib import Path as FilePath
 from typing import Any, Final
 
-from kvagents.framework.planning.config import Problem
-from kvagents.framework.planning.schema_check import Checker, checker_for
+from kvagents.framework import Checker, Problem, checker_for
 from kvnode.core.path import Path, PathError
 from kvnode.data.schemas import read_schema
 

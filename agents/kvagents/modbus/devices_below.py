@@ -9,9 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
-from kvagents.framework.planning.attributes import read_path
-from kvagents.framework.planning.config import Config, Problem
-from kvagents.framework.planning.convert import AttributeProblem
+from kvagents.framework import AttributeProblem, Config, Problem, read_path
 from kvagents.modbus.config import DEFAULT_INTERVAL_S
 from kvagents.modbus.descriptions import VALUE, Description, DescriptionError, describe, named
 from kvnode.core.path import Path, PathError, Pattern

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import deque
 from typing import Final
 
-from kvagents.framework.errors import Failed
+from kvagents.framework import Failed
 
 WRITES_A_DAY: Final = 20
 DAY_S: Final = 86400

@@ -10,9 +10,7 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
-from kvagents.framework.planning.attributes import Input, Output, read_input, read_output
-from kvagents.framework.planning.config import Config
-from kvagents.framework.planning.convert import AttributeProblem
+from kvagents.framework import AttributeProblem, Config, Input, Output, read_input, read_output
 from kvagents.framework.planning.expression import Expression, ExpressionError
 from kvagents.modbus.config import ModbusLine, read_line, read_missing, read_register, read_sunspec
 from kvagents.modbus.reads import DEFAULT_GAP, MAX_REGISTERS, Limits

@@ -10,13 +10,10 @@ from typing import Any, Final
 
 import anyio
 
+from kvagents.framework import Failed, Feed, Link, Lost, shown
 from kvagents.framework.control import finite
 from kvagents.framework.driving.drive import drive
-from kvagents.framework.errors import Failed, shown
-from kvagents.framework.link import Link
 from kvagents.framework.planning.expression import Expression
-from kvagents.framework.readings.feed import Feed
-from kvagents.framework.running.connection import Lost
 from kvagents.modbus.bus import Master
 from kvagents.modbus.cells import Cell
 from kvagents.modbus.group_config import Group

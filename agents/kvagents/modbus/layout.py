@@ -9,7 +9,7 @@ from typing import Any, Final
 
 import anyio
 
-from kvagents.framework.errors import Failed, shown
+from kvagents.framework import Failed, shown
 from kvagents.modbus.bus import ADDRESSES, Master, NoAnswer, Refused
 from kvagents.modbus.cells import Cell
 from kvagents.modbus.config import Expect, ModbusPoint

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from kvagents.framework.errors import Failed
+from kvagents.framework import Failed
 from kvagents.modbus.bus import Master, NoAnswer, Refused
 from kvagents.modbus.cells import Cell, Words
 from kvagents.modbus.reads import Limits, Reads

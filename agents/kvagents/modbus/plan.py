@@ -10,10 +10,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any, Final
 
-from kvagents.framework.planning.attributes import Output, plan_bindings
-from kvagents.framework.planning.config import Config, Plan, Problem
-from kvagents.framework.planning.convert import AttributeProblem
-from kvagents.framework.planning.schema_check import Checker
+from kvagents.framework import AttributeProblem, Checker, Config, Output, Plan, Problem, plan_bindings
 from kvagents.modbus.config import ModbusLine, ModbusPoint, read_point
 from kvagents.modbus.descriptions import Description
 from kvagents.modbus.devices_below import device_parts, find_devices, unless_given

@@ -6,10 +6,8 @@ from functools import partial
 
 import anyio
 
+from kvagents.framework import Failed, Link, Lost
 from kvagents.framework.driving.drive import drive
-from kvagents.framework.errors import Failed
-from kvagents.framework.link import Link
-from kvagents.framework.running.connection import Lost
 from kvagents.modbus.config import ModbusPoint
 from kvagents.modbus.flash import FlashBudget
 from kvagents.modbus.layout import RETRY_S, VALID_S, WrongDevice

@@ -10,12 +10,7 @@ from typing import Any, Final
 
 import anyio
 
-from kvagents.framework.errors import Failed
-from kvagents.framework.link import Link
-from kvagents.framework.planning.attributes import Input
-from kvagents.framework.readings.feed import Feed
-from kvagents.framework.readings.polling import Schedule
-from kvagents.framework.running.retry import DEFAULT_POLICY, RetryPolicy
+from kvagents.framework import DEFAULT_POLICY, Failed, Feed, Input, Link, RetryPolicy, Schedule
 from kvagents.modbus.bus import Master, NoAnswer, Refused
 from kvagents.modbus.config import ModbusPoint
 from kvagents.modbus.flash import FlashBudget

@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Any, Final
 
-from kvagents.framework.errors import Failed, shown
+from kvagents.framework import Failed, shown
 
 LAST_ADDRESS: Final = 0xFFFF
 

@@ -13,7 +13,7 @@ from pymodbus.constants import ExcCodes
 from pymodbus.server import ModbusBaseServer, ModbusTcpServer
 from pymodbus.simulator import DataType, SimData, SimDevice
 
-from kvagents.framework.errors import Failed
+from kvagents.framework import Failed
 from kvagents.modbus.registers import TABLE_OF_FUNCTION, Table
 
 _ACCEPT_TURNS: Final = 3

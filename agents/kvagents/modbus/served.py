@@ -7,9 +7,7 @@ from typing import Final
 
 import anyio
 
-from kvagents.framework.errors import Failed
-from kvagents.framework.link import Link
-from kvagents.framework.readings.inputs import Inputs
+from kvagents.framework import Failed, Inputs, Link
 from kvagents.modbus.registers import Table
 from kvagents.modbus.serve import NoSuchAddress, Port
 from kvagents.modbus.served_config import Served, ServedPoint

@@ -10,10 +10,17 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any, Final
 
-from kvagents.framework.planning.attributes import Input, Output, plan_bindings, read_input, read_output
-from kvagents.framework.planning.config import Config, Problem
-from kvagents.framework.planning.convert import AttributeProblem
-from kvagents.framework.planning.schema_check import Checker
+from kvagents.framework import (
+    AttributeProblem,
+    Checker,
+    Config,
+    Input,
+    Output,
+    Problem,
+    plan_bindings,
+    read_input,
+    read_output,
+)
 from kvagents.modbus.config import read_register
 from kvagents.modbus.descriptions import Description
 from kvagents.modbus.devices_below import device_parts

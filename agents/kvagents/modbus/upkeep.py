@@ -8,11 +8,7 @@ from typing import Any, Final
 
 import anyio
 
-from kvagents.framework.errors import Failed
-from kvagents.framework.link import Link
-from kvagents.framework.planning.config import Config
-from kvagents.framework.planning.convert import AttributeProblem
-from kvagents.framework.running.connection import Lost
+from kvagents.framework import AttributeProblem, Config, Failed, Link, Lost
 from kvagents.modbus.bus import Master, NoAnswer
 from kvagents.modbus.config import ModbusLine, read_line, read_register
 from kvagents.modbus.descriptions import Description

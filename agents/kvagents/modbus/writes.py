@@ -7,8 +7,7 @@ from typing import Any, Final
 
 import anyio
 
-from kvagents.framework.driving.output_policy import NOTHING
-from kvagents.framework.errors import Failed, shown
+from kvagents.framework import NOTHING, Failed, shown
 from kvagents.framework.planning.expression import Expression, ExpressionError
 from kvagents.modbus.bus import Master
 from kvagents.modbus.cells import Cell, Words

@@ -12,11 +12,8 @@ from typing import Any, Final, NamedTuple, TypeVar
 import anyio
 from anyio import to_thread
 
+from kvagents.framework import Failed, Feed, Link, WatchItem
 from kvagents.framework.driving.drive import ANSWER_S, drive
-from kvagents.framework.errors import Failed
-from kvagents.framework.link import Link
-from kvagents.framework.readings.feed import Feed
-from kvagents.framework.tree.kv import WatchItem
 from kvagents.mqtt.config import Adopted
 from kvagents.mqtt.fields import NOTHING, message_of
 from kvagents.mqtt.own_events import OwnEvents

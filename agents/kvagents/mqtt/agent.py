@@ -12,15 +12,8 @@ from typing import Any, ClassVar, Final
 
 import anyio
 
+from kvagents.framework import AgentKind, Config, Failed, Feed, Link, Plan, WatchItem, checker_for, plan_bindings
 from kvagents.framework.driving.drive import ANSWER_S, drive
-from kvagents.framework.errors import Failed
-from kvagents.framework.link import Link
-from kvagents.framework.planning.attributes import plan_bindings
-from kvagents.framework.planning.config import Config, Plan
-from kvagents.framework.planning.schema_check import checker_for
-from kvagents.framework.readings.feed import Feed
-from kvagents.framework.running.agent import AgentKind
-from kvagents.framework.tree.kv import WatchItem
 from kvagents.mqtt.adopted import MOST_WAITING, Shared, publish, require_reachable, serve_adopted
 from kvagents.mqtt.config import (
     Adopted,

@@ -7,9 +7,16 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any, Final, Literal
 
-from kvagents.framework.planning.attributes import Input, Output, attribute_path, read_input, read_output, read_path
-from kvagents.framework.planning.config import Config
-from kvagents.framework.planning.convert import AttributeProblem
+from kvagents.framework import (
+    AttributeProblem,
+    Config,
+    Input,
+    Output,
+    attribute_path,
+    read_input,
+    read_output,
+    read_path,
+)
 from kvagents.mqtt.platforms import DEVICE_TYPES, STATE, AnnouncedPart, NotUnderstood, parts_of
 from kvagents.mqtt.platforms.availability import availability_readers
 from kvagents.mqtt.platforms.parts import EntitySettings, TopicReader

@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 from functools import lru_cache
 from typing import Any, Final
 
-from kvagents.framework.errors import Failed, shown
+from kvagents.framework import Failed, shown
 from kvagents.mqtt.tree.payloads import payload_of, typed_value
 
 NOTHING: Final = object()

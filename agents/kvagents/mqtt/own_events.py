@@ -6,8 +6,7 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from typing import Any, Final
 
-from kvagents.framework.link import Link
-from kvagents.framework.tree.kv import WatchItem
+from kvagents.framework import Link, WatchItem
 from kvnode.client import Change, EventItem, Gap, Uptodate
 from kvnode.core.path import Path
 

@@ -14,15 +14,9 @@ from typing import Any, ClassVar, Final
 
 import anyio
 
-from kvagents.framework.errors import Failed
-from kvagents.framework.link import Link
-from kvagents.framework.planning.attributes import plan_bindings
-from kvagents.framework.planning.config import Config, Plan
-from kvagents.framework.planning.schema_check import checker_for
-from kvagents.framework.running.agent import AgentKind, Option
-from kvagents.framework.running.binding_state import BindingState, binding_state
+from kvagents.framework import AgentKind, Config, Failed, Link, Option, Plan, WatchItem, checker_for, plan_bindings
+from kvagents.framework.toolbox.binding_state import BindingState, binding_state
 from kvagents.framework.toolbox.http_client import ALLOW, HttpClient
-from kvagents.framework.tree.kv import WatchItem
 from kvagents.notify.config import Channel, read_channel
 from kvagents.notify.delivery import check_allowed, deliver
 from kvagents.notify.message import STATES, Deferred, Notification, Paused, Rejected

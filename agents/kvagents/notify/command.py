@@ -7,11 +7,9 @@ from typing import Final
 
 import asyncclick as click
 
+from kvagents.framework import AttributeProblem, Failed, ask
 from kvagents.framework.cli.console import AgentGroup, PathParam, Unreachable, command, console_of
 from kvagents.framework.cli.named_entries import find_named, maps_below, nearest, open_errors
-from kvagents.framework.errors import Failed
-from kvagents.framework.planning.convert import AttributeProblem
-from kvagents.framework.tree.questions import ask
 from kvagents.notify.message import DEFAULT_EVENTS, METHODS, PRIORITIES, STATES
 from kvnode.client import Client
 from kvnode.core.path import Path

@@ -9,10 +9,7 @@ from datetime import time
 from typing import Any, Final
 from urllib.parse import urlsplit
 
-from kvagents.framework.errors import shown
-from kvagents.framework.planning.attributes import attribute_pattern
-from kvagents.framework.planning.config import Config
-from kvagents.framework.planning.convert import AttributeProblem
+from kvagents.framework import AttributeProblem, Config, attribute_pattern, shown
 from kvagents.framework.planning.moments import Place, Span
 from kvagents.framework.planning.time_attributes import read_place, read_seconds, read_span
 from kvagents.framework.toolbox.http_client import Origin

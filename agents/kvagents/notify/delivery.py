@@ -6,8 +6,7 @@ from typing import Any, Final
 
 import anyio.to_thread
 
-from kvagents.framework.errors import Failed
-from kvagents.framework.running.machine import Machine
+from kvagents.framework import Failed, Machine
 from kvagents.framework.toolbox.http_client import ALLOW, HttpClient, HttpError, Origin, is_allowed
 from kvagents.notify import services
 from kvagents.notify.config import Mail, Ntfy, PushService, Target, Webhook

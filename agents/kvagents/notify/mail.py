@@ -10,7 +10,7 @@ from email.policy import SMTP
 from email.utils import format_datetime, make_msgid
 from typing import Any, Final
 
-from kvagents.framework.errors import Failed
+from kvagents.framework import Failed
 from kvagents.framework.toolbox.tls import client_context
 from kvagents.notify.config import Mail
 from kvagents.notify.message import Deferred, Notification, Rejected, headline

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Final, Self
 
-from kvagents.framework.errors import Failed
+from kvagents.framework import Failed
 from kvagents.framework.toolbox.text import one_line
 from kvnode.core.path import Path
 from kvnode.data.value_text import to_data

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import Any, Final
 
-from kvagents.framework.errors import Failed
+from kvagents.framework import Failed
 from kvagents.framework.toolbox.http_client import MAX_RETRY_AFTER_S, HttpClient, HttpError, Origin
 from kvagents.notify.config import PUSHOVER_BYTES, PushService
 from kvagents.notify.message import Notification, Paused

@@ -8,18 +8,26 @@ from typing import Any, ClassVar, Final
 
 import anyio
 
-from kvagents.framework.claims.buses import network_bus
+from kvagents.framework import (
+    AgentKind,
+    Config,
+    Connection,
+    Failed,
+    Feed,
+    Input,
+    Link,
+    Machine,
+    Option,
+    Output,
+    Plan,
+    checker_for,
+    network_bus,
+    path_text,
+    plan_bindings,
+    shown,
+)
 from kvagents.framework.control import finite
 from kvagents.framework.driving.drive import drive
-from kvagents.framework.errors import Failed, shown
-from kvagents.framework.kind import AgentKind, Option, path_text
-from kvagents.framework.link import Link
-from kvagents.framework.planning.attributes import Input, Output, plan_bindings
-from kvagents.framework.planning.config import Config, Plan
-from kvagents.framework.planning.schema_check import checker_for
-from kvagents.framework.readings.feed import Feed
-from kvagents.framework.running.connection import Connection
-from kvagents.framework.running.machine import Machine
 from kvagents.ocpp.box import Box
 from kvagents.ocpp.bus import CentralSystem, serve
 from kvagents.ocpp.config import LIVE, MAX_CURRENT, MIN_CURRENT, PORT, Charger, listen_address, read_charger

@@ -12,7 +12,7 @@ from ocpp.exceptions import OCPPError
 from ocpp.routing import on
 from ocpp.v16 import ChargePoint, call, call_result
 
-from kvagents.framework.errors import Failed, shown
+from kvagents.framework import Failed, shown
 from kvagents.ocpp.config import Charger
 from kvagents.ocpp.messages import (
     MEASURANDS,

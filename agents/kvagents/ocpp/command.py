@@ -12,10 +12,7 @@ PARTS: Final = ("state", "power", "limit")
 
 
 async def _list(ctx: click.Context, name: str) -> None:
-    from kvagents.framework.planning.attributes import plan_bindings
-    from kvagents.framework.planning.config import Config
-    from kvagents.framework.planning.schema_check import checker_for
-    from kvagents.framework.tree.reads import values_below
+    from kvagents.framework import Config, checker_for, plan_bindings, values_below
     from kvagents.ocpp.config import read_charger
     from kvnode.core.path import Path
 

@@ -5,9 +5,12 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Final
 
-from kvagents.framework.control import finite
-from kvagents.framework.planning.attributes import (
+from kvagents.framework import (
+    IDENTITY,
+    AttributeProblem,
+    Config,
     Details,
+    Filter,
     Input,
     Output,
     attribute_path,
@@ -16,9 +19,7 @@ from kvagents.framework.planning.attributes import (
     read_rules,
     read_turn,
 )
-from kvagents.framework.planning.config import Config
-from kvagents.framework.planning.convert import IDENTITY, AttributeProblem
-from kvagents.framework.readings.deadband import Filter
+from kvagents.framework.control import finite
 from kvnode.client import Address, AddressError, parse_address
 from kvnode.core.path import Path
 from kvnode.data.sources import PartOf

@@ -19,9 +19,8 @@ import anyio
 from ocpp.routing import on
 from ocpp.v16 import ChargePoint, call, call_result
 
+from kvagents.framework import Failed, Machine
 from kvagents.framework.cli.simulator import announce, run_simulator, simulator_parser
-from kvagents.framework.errors import Failed
-from kvagents.framework.running.machine import Machine
 from kvagents.framework.running.process import until_signal
 from kvagents.ocpp.box import VOLTAGE, Socket, library_log
 from kvagents.ocpp.config import PORT

@@ -9,16 +9,21 @@ from typing import ClassVar
 
 import anyio
 
-from kvagents.framework.claims.buses import network_bus
-from kvagents.framework.claims.claim import Terms
+from kvagents.framework import (
+    AgentKind,
+    Config,
+    Connection,
+    Input,
+    Link,
+    Option,
+    Output,
+    Plan,
+    Terms,
+    checker_for,
+    network_bus,
+    path_text,
+)
 from kvagents.framework.driving.drive import drive
-from kvagents.framework.kind import path_text
-from kvagents.framework.link import Link
-from kvagents.framework.planning.attributes import Input, Output
-from kvagents.framework.planning.config import Config, Plan
-from kvagents.framework.planning.schema_check import checker_for
-from kvagents.framework.running.agent import AgentKind, Option
-from kvagents.framework.running.connection import Connection
 from kvagents.onewire.bindings import Polled, Reads, bindings
 from kvagents.onewire.config import parse_server, plan
 from kvagents.onewire.owserver import Owserver

@@ -31,7 +31,7 @@ from anyio import to_thread
 from anyio.lowlevel import checkpoint_if_cancelled
 from pyownet import protocol
 
-from kvagents.framework.errors import Failed
+from kvagents.framework import Failed
 from kvagents.onewire.model import Rom, RomError, family_of
 from kvnode.data.host_port import join_host
 from kvnode.transport.names import resolve

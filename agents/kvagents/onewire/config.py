@@ -14,15 +14,24 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
-from kvagents.framework.planning.attributes import (
+from kvagents.framework import (
+    IDENTITY,
     NO_DETAILS,
     STALE_HEARTBEATS,
+    AttributeProblem,
+    Checker,
+    Config,
+    Converter,
     Details,
+    Filter,
     Input,
     Output,
+    Plan,
+    Problem,
     as_path,
     attribute_path,
     not_configured,
+    read_converter,
     read_details,
     read_filter,
     read_meaning,
@@ -30,10 +39,6 @@ from kvagents.framework.planning.attributes import (
     read_turn,
     src_below,
 )
-from kvagents.framework.planning.config import Config, Plan, Problem
-from kvagents.framework.planning.convert import IDENTITY, AttributeProblem, Converter, read_converter
-from kvagents.framework.planning.schema_check import Checker
-from kvagents.framework.readings.deadband import Filter
 from kvagents.onewire.model import FAMILIES, TEMPERATURE, Family, Quantity, Rom, RomError, family_of, is_readable
 from kvnode.core.path import Path, PathError
 from kvnode.data.host_port import split_host

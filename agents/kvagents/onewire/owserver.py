@@ -12,9 +12,7 @@ from typing import Any, Final, Self
 
 import anyio
 
-from kvagents.framework.errors import Failed, shown
-from kvagents.framework.link import Link
-from kvagents.framework.readings.feed import Feed
+from kvagents.framework import Failed, Feed, Link, shown
 from kvagents.onewire.bindings import Polled, Reads
 from kvagents.onewire.bus import ONLY_READ, READ_ONLY, DeviceError, OwserverSession, open_session
 from kvagents.onewire.config import DevicePlan, Key

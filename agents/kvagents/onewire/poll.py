@@ -22,8 +22,7 @@ from collections.abc import Callable, Container, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
-from kvagents.framework.readings.polling import Schedule
-from kvagents.framework.running.retry import DEFAULT_POLICY, RetryPolicy
+from kvagents.framework import DEFAULT_POLICY, RetryPolicy, Schedule
 from kvagents.onewire.bindings import Polled
 from kvagents.onewire.config import DevicePlan, Key
 from kvagents.onewire.model import CONVERSION_S, FAMILIES, ReadingError, Rom, is_power_on_value, parse_value

@@ -9,12 +9,8 @@ from typing import ClassVar, Final
 
 import anyio
 
-from kvagents.framework.claims.binding_claim import binding_claim
-from kvagents.framework.claims.claim import WRITE_TIMEOUT_S, Terms
-from kvagents.framework.link import Link
-from kvagents.framework.planning.config import Config, Plan
-from kvagents.framework.running.agent import AgentKind, Option
-from kvagents.framework.running.connection import Connection
+from kvagents.framework import WRITE_TIMEOUT_S, AgentKind, Config, Connection, Link, Option, Plan, Terms
+from kvagents.framework.toolbox.binding_claim import binding_claim
 from kvagents.rules.checks import SCHEMA, read_plan
 from kvagents.rules.house import House
 from kvagents.rules.language import Rule

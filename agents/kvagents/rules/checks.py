@@ -6,9 +6,7 @@ from collections.abc import Iterator, Mapping
 from itertools import combinations
 from typing import Any, Final
 
-from kvagents.framework.planning.attributes import plan_bindings
-from kvagents.framework.planning.config import Config, Plan, Problem
-from kvagents.framework.planning.schema_check import checker_for
+from kvagents.framework import Config, Plan, Problem, checker_for, plan_bindings
 from kvagents.rules.language import INHERITED, Aggregate, Rule, Send, is_rule, read_rule
 from kvagents.rules.values import expressions_in
 from kvnode.core.path import Path

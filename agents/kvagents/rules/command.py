@@ -10,10 +10,8 @@ from typing import Any, Final
 
 import asyncclick as click
 
+from kvagents.framework import Failed, ask, reading_at
 from kvagents.framework.cli.console import AgentGroup, Console, DurationParam, command, console_of
-from kvagents.framework.errors import Failed
-from kvagents.framework.tree.questions import ask
-from kvagents.framework.tree.reads import reading_at
 from kvagents.rules.importing import import_
 from kvagents.rules.overview import RuleView, find, read_rules
 from kvagents.rules.replay_command import test

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from typing import Any, Final
 
-from kvagents.framework.planning.convert import AttributeProblem
+from kvagents.framework import AttributeProblem
 from kvagents.framework.planning.moments import Moment, Place
 from kvagents.framework.planning.time_attributes import read_seconds, read_times
 

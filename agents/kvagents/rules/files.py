@@ -11,8 +11,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, Final
 
-from kvagents.framework.errors import Failed
-from kvagents.framework.planning.attributes import as_path
+from kvagents.framework import Failed, as_path
 from kvagents.rules.overview import RULES
 from kvnode.core.path import Path, PathError
 from kvnode.data.encodings import LONGEST_MARK, encoding_of

@@ -15,14 +15,7 @@ import anyio
 import anyio.lowlevel
 from anyio.abc import TaskGroup
 
-from kvagents.framework.errors import Failed
-from kvagents.framework.link import Link
-from kvagents.framework.planning.attributes import as_path
-from kvagents.framework.readings.inputs import Inputs, Known
-from kvagents.framework.tree.kv import WatchItem
-from kvagents.framework.tree.questions import Question
-from kvagents.framework.tree.reads import values_below
-from kvagents.framework.tree.writer import AWAY
+from kvagents.framework import AWAY, Failed, Inputs, Known, Link, Question, WatchItem, as_path, values_below
 from kvagents.rules.engine import Act, Engine
 from kvagents.rules.facts import MISSING, Fact
 from kvagents.rules.language import AUTHOR, Aggregate, Rule

@@ -12,11 +12,9 @@ from typing import Any, Final
 
 import asyncclick as click
 
+from kvagents.framework import Config, Failed, values_below
 from kvagents.framework.cli.console import Console, command, console_of
 from kvagents.framework.cli.into import INTO, write_into
-from kvagents.framework.errors import Failed
-from kvagents.framework.planning.config import Config
-from kvagents.framework.tree.reads import values_below
 from kvagents.rules.checks import IGNORED, read_plan
 from kvagents.rules.files import MAX_BYTES, entries_of, merged, read_document
 from kvagents.rules.home_assistant import Entities, Translation, automations_in, has_automations, translate

@@ -12,9 +12,7 @@ from datetime import datetime
 from functools import cached_property, partial
 from typing import Any, Final
 
-from kvagents.framework.planning.attributes import as_path, attribute_path, read_path
-from kvagents.framework.planning.config import Config
-from kvagents.framework.planning.convert import AttributeProblem
+from kvagents.framework import AttributeProblem, Config, as_path, attribute_path, read_path
 from kvagents.framework.planning.expression import Expression, ExpressionError, names_in
 from kvagents.framework.planning.moments import Moment, Place, Span
 from kvagents.framework.planning.time_attributes import read_place, read_seconds, read_span

@@ -16,7 +16,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import Any, Final
 
-from kvagents.framework.driving.output_policy import NOTHING
+from kvagents.framework import NOTHING
 from kvagents.rules.facts import Fact, Facts
 from kvagents.rules.language import AUTHOR, Write
 from kvagents.rules.listeners import Listeners

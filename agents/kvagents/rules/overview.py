@@ -7,9 +7,8 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Final
 
+from kvagents.framework import Failed, FullKv, shown
 from kvagents.framework.cli.named_entries import maps_below, nearest, open_errors
-from kvagents.framework.errors import Failed, shown
-from kvagents.framework.tree.kv import FullKv
 from kvagents.rules.language import CAUSES, is_rule
 from kvagents.rules.state import STATES, State
 from kvnode.core.path import Path

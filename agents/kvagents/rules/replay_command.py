@@ -11,10 +11,9 @@ from typing import Any, Final
 
 import asyncclick as click
 
+from kvagents.framework import Config, Failed
 from kvagents.framework.cli.console import Console, DurationParam, command, console_of
-from kvagents.framework.errors import Failed
 from kvagents.framework.past import Past
-from kvagents.framework.planning.config import Config
 from kvagents.rules.checks import read_plan
 from kvagents.rules.files import entries_of, merged
 from kvagents.rules.home_assistant import automations_in

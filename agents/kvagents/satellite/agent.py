@@ -6,14 +6,20 @@ from collections.abc import AsyncGenerator, Iterable
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, closing
 from typing import Any, ClassVar
 
-from kvagents.framework.errors import Failed
-from kvagents.framework.kind import AgentKind, Option, path_text
-from kvagents.framework.link import Link
-from kvagents.framework.planning.attributes import Input, Output
-from kvagents.framework.planning.config import Config, Plan
-from kvagents.framework.planning.schema_check import checker_for
-from kvagents.framework.running.connection import Connection
-from kvagents.framework.running.machine import Machine
+from kvagents.framework import (
+    AgentKind,
+    Config,
+    Connection,
+    Failed,
+    Input,
+    Link,
+    Machine,
+    Option,
+    Output,
+    Plan,
+    checker_for,
+    path_text,
+)
 from kvagents.satellite.binding import Binding
 from kvagents.satellite.config import TCP, Board, plan_boards
 from kvagents.satellite.listener import PORT, host_and_port, listening

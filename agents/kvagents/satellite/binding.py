@@ -11,11 +11,7 @@ from typing import Any, Final
 
 import anyio
 
-from kvagents.framework.errors import Failed
-from kvagents.framework.link import Link
-from kvagents.framework.running.connection import Lost
-from kvagents.framework.running.supervise import first_error
-from kvagents.framework.tree.questions import Question
+from kvagents.framework import Failed, Link, Lost, Question, first_error
 from kvagents.satellite.config import TCP, Board
 from kvagents.satellite.online import UPDATE, Online
 from kvagents.satellite.places import CONSOLES, status_of

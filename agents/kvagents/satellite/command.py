@@ -11,10 +11,9 @@ from typing import Any, Final
 import anyio
 import asyncclick as click
 
+from kvagents.framework import Failed, ask
 from kvagents.framework.cli.console import AgentGroup, PathParam, Unreachable, command, console_of
 from kvagents.framework.cli.named_entries import find_named
-from kvagents.framework.errors import Failed
-from kvagents.framework.tree.questions import ask
 from kvagents.satellite.image import MAX_DRIVER_BYTES
 from kvagents.satellite.messages import printable
 from kvagents.satellite.overview import read_boards, read_channels

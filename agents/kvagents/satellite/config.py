@@ -7,12 +7,23 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Any, Final
 
-from kvagents.framework.errors import Failed, shown
-from kvagents.framework.planning.attributes import Input, Output, read_input, read_output, read_rules
-from kvagents.framework.planning.config import Config, Plan, Problem
-from kvagents.framework.planning.convert import AttributeProblem, Converter, read_converter
-from kvagents.framework.planning.schema_check import Checker
-from kvagents.framework.readings.counter import check_reversible
+from kvagents.framework import (
+    AttributeProblem,
+    Checker,
+    Config,
+    Converter,
+    Failed,
+    Input,
+    Output,
+    Plan,
+    Problem,
+    read_converter,
+    read_input,
+    read_output,
+    read_rules,
+    shown,
+)
+from kvagents.framework.toolbox.counter import check_reversible
 from kvagents.satellite.layout import Wiring, encode
 from kvnode.core.path import Path
 

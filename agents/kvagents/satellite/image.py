@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any, Final
 
 import kvsat
-from kvagents.framework.errors import Failed
+from kvagents.framework import Failed
 from kvagents.satellite.compact import compact
 
 SOURCE: Final = Path(kvsat.__file__).parent

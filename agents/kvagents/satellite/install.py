@@ -13,7 +13,7 @@ from mpremote.transport import TransportError, TransportExecError
 from mpremote.transport_serial import SerialTransport
 from ruamel.yaml import YAML
 
-from kvagents.framework.errors import Failed
+from kvagents.framework import Failed
 from kvagents.satellite.image import installation
 from kvnode.data.private_files import rewrite
 from kvnode.transport.address import LineSettings

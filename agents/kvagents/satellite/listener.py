@@ -10,7 +10,7 @@ from typing import Final
 import anyio
 from anyio.abc import TaskGroup
 
-from kvagents.framework.errors import Failed
+from kvagents.framework import Failed
 from kvagents.satellite.session import HELLO_TIMEOUT_S, ByteStream, Ended
 from kvnode.transport.address import parse_address
 

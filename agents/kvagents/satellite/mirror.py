@@ -8,12 +8,9 @@ from typing import Any, Final
 
 import anyio
 
+from kvagents.framework import Failed, Feed, Link, Output
 from kvagents.framework.driving.drive import ANSWER_S, drive
-from kvagents.framework.errors import Failed
-from kvagents.framework.link import Link
-from kvagents.framework.planning.attributes import Output
-from kvagents.framework.readings.counter import stored_count
-from kvagents.framework.readings.feed import Feed
+from kvagents.framework.toolbox.counter import stored_count
 from kvagents.satellite.config import Board, Channel, output_value
 from kvagents.satellite.layout import Wiring
 from kvagents.satellite.session import BoardSession

@@ -9,9 +9,7 @@ from typing import Any, Final
 import anyio
 import anyio.to_thread
 
-from kvagents.framework.errors import Failed
-from kvagents.framework.link import Link
-from kvagents.framework.tree.questions import Question
+from kvagents.framework import Failed, Link, Question
 from kvagents.satellite.config import BUSES, Board
 from kvagents.satellite.image import firmware, version
 from kvagents.satellite.layout import Wiring, decode

@@ -6,11 +6,8 @@ from contextlib import suppress
 from datetime import UTC, datetime
 from typing import Any
 
+from kvagents.framework import AttributeProblem, Config, read_path, values_below
 from kvagents.framework.cli.named_entries import maps_below, open_errors
-from kvagents.framework.planning.attributes import read_path
-from kvagents.framework.planning.config import Config
-from kvagents.framework.planning.convert import AttributeProblem
-from kvagents.framework.tree.reads import values_below
 from kvagents.satellite.places import ENTRIES, STATUSES, status_of
 from kvnode.client import Client, KvError
 from kvnode.core.path import Path

@@ -17,8 +17,8 @@ import anyio.from_thread
 import anyio.to_thread
 import asyncclick as click
 
+from kvagents.framework import SECRETS, Machine, default_data
 from kvagents.framework.cli.console import Console
-from kvagents.framework.running.machine import SECRETS, Machine, default_data
 from kvagents.satellite.install import install, store_key
 from kvagents.satellite.listener import host_and_port
 from kvagents.satellite.places import ENTRIES

@@ -8,7 +8,7 @@ from typing import Any, Final, Protocol
 
 import anyio
 
-from kvagents.framework.errors import Failed
+from kvagents.framework import Failed
 from kvagents.satellite.messages import Hello, Log, Reply, Value, decode, printable
 from kvsat.wire.link import DOWN, TEXT, Link
 from kvsat.wire.pack import pack

@@ -5,7 +5,7 @@ from __future__ import annotations
 import hashlib
 from typing import Final
 
-from kvagents.framework.errors import Failed
+from kvagents.framework import Failed
 from kvagents.satellite.session import BoardSession
 from kvsat.board.protocol import (
     MSG_CONTROL,

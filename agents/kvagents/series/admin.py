@@ -9,11 +9,10 @@ from typing import Any, Final
 import msgspec
 from msgspec.structs import replace
 
-from kvagents.framework.errors import Failed
+from kvagents.framework import Failed, Question
 from kvagents.framework.past import wire
 from kvagents.framework.past.client import MOST_PATHS
 from kvagents.framework.past.track import AMOUNT, Track, between, merged
-from kvagents.framework.tree.questions import Question
 from kvagents.series import edits
 from kvagents.series.answers import Answers, checked
 from kvagents.series.catalogue import recordable

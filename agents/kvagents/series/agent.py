@@ -15,14 +15,8 @@ from urllib.parse import quote
 
 import anyio
 
-from kvagents.framework.claims.buses import network_bus
-from kvagents.framework.errors import Failed
-from kvagents.framework.link import Link
+from kvagents.framework import AgentKind, Config, Connection, Failed, Link, Machine, Option, Plan, network_bus
 from kvagents.framework.past.track import DAY, SECOND
-from kvagents.framework.planning.config import Config, Plan
-from kvagents.framework.running.agent import AgentKind, Option
-from kvagents.framework.running.connection import Connection
-from kvagents.framework.running.machine import Machine
 from kvagents.framework.toolbox.origins import ALLOW
 from kvagents.series.admin import Admin
 from kvagents.series.answers import Answers, Archive

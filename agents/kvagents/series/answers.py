@@ -10,12 +10,11 @@ from typing import Annotated, Any, Final, Protocol, TypeVar
 import anyio.to_thread
 import msgspec
 
-from kvagents.framework.errors import Failed
+from kvagents.framework import Failed, Question
 from kvagents.framework.past import wire
 from kvagents.framework.past.client import MOST_HOURS, MOST_PATHS
 from kvagents.framework.past.points import MOST, points_of, points_of_spans
 from kvagents.framework.past.track import HOUR, By, Span, Track, between, edges_of, joined, with_held
-from kvagents.framework.tree.questions import Question
 from kvagents.series.meaning import About
 from kvagents.series.tables import NEVER
 from kvnode.core.path import Path, PathError, Pattern

@@ -8,11 +8,18 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, Final
 
+from kvagents.framework import (
+    IDENTITY,
+    AttributeProblem,
+    Config,
+    Plan,
+    attribute_pattern,
+    checker_for,
+    plan_bindings,
+    read_converter,
+    read_meaning,
+)
 from kvagents.framework.past.track import DAY, SECOND
-from kvagents.framework.planning.attributes import attribute_pattern, plan_bindings, read_meaning
-from kvagents.framework.planning.config import Config, Plan
-from kvagents.framework.planning.convert import IDENTITY, AttributeProblem, read_converter
-from kvagents.framework.planning.schema_check import checker_for
 from kvagents.framework.planning.time_attributes import duration_of
 from kvagents.series.remote import Server, load
 from kvagents.series.remote.names import check_template

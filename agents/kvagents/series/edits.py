@@ -8,7 +8,7 @@ from typing import Any, Final
 import msgspec
 from msgspec.structs import replace
 
-from kvagents.framework.errors import Failed
+from kvagents.framework import Failed
 from kvagents.framework.past.track import DAY, EMPTY, HOUR, Span, Track, between, edges_of, merged, number
 from kvagents.series.corrections import Correction
 from kvagents.series.meaning import conversion, converted_hour, converted_track

@@ -13,7 +13,7 @@ from typing import Any, Final, TypeVar
 import anyio
 import anyio.to_thread
 
-from kvagents.framework.errors import Failed
+from kvagents.framework import Failed
 from kvagents.framework.past.track import DAY, HOUR, Span, Track, micros
 from kvagents.series import edits
 from kvagents.series.meaning import About

@@ -14,12 +14,10 @@ from typing import Any, Final
 import anyio
 import msgspec
 
-from kvagents.framework.errors import Failed
+from kvagents.framework import Failed, FullKv, Question, ask
 from kvagents.framework.past import wire
 from kvagents.framework.past.client import is_answering
 from kvagents.framework.past.track import DAY, SECOND, Track, between, merged, with_held
-from kvagents.framework.tree.kv import FullKv
-from kvagents.framework.tree.questions import Question, ask
 from kvagents.series import edits
 from kvagents.series.codec import decode, encode
 from kvagents.series.corrections import Correction

@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Final
 
+from kvagents.framework import IDENTITY, ConversionError
 from kvagents.framework.past.track import SECOND, micros
-from kvagents.framework.planning.convert import IDENTITY, ConversionError
 from kvagents.series.catalogue import Catalogue, recordable
 from kvagents.series.meaning import About
 from kvagents.series.rule import Rule

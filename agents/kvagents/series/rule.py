@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from kvagents.framework import IDENTITY, Converter
 from kvagents.framework.past.track import DAY
-from kvagents.framework.planning.convert import IDENTITY, Converter
 from kvnode.core.path import Pattern
 
 

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from typing import Any, Final, NamedTuple
 
-from kvagents.framework.readings.deadband import is_number
+from kvagents.framework import is_number
 
 
 class TimedValue(NamedTuple):

@@ -9,16 +9,22 @@ from typing import ClassVar
 
 import anyio
 
-from kvagents.framework.claims.buses import network_bus
-from kvagents.framework.kind import path_text
-from kvagents.framework.link import Link
-from kvagents.framework.planning.attributes import Input, Output, plan_bindings
-from kvagents.framework.planning.config import Config, Plan
-from kvagents.framework.planning.schema_check import checker_for
-from kvagents.framework.readings.counter import Counter, Totals
-from kvagents.framework.readings.feed import Feed
-from kvagents.framework.running.agent import AgentKind, Option
-from kvagents.framework.running.connection import Connection
+from kvagents.framework import (
+    AgentKind,
+    Config,
+    Connection,
+    Feed,
+    Input,
+    Link,
+    Option,
+    Output,
+    Plan,
+    checker_for,
+    network_bus,
+    path_text,
+    plan_bindings,
+)
+from kvagents.framework.toolbox.counter import Counter, Totals
 from kvagents.wago.bus import ControllerLink, connect
 from kvagents.wago.config import ControllerConfig, LevelInput, Metering, WagoPoint, read_point
 from kvagents.wago.outputs import Switch

@@ -13,9 +13,7 @@ import anyio
 from anyio.abc import ByteStream
 from anyio.streams.buffered import BufferedByteReceiveStream
 
-from kvagents.framework.errors import Failed, shown
-from kvagents.framework.running.connection import Lost
-from kvagents.framework.running.supervise import first_error
+from kvagents.framework import Failed, Lost, first_error, shown
 from kvagents.wago.protocol import (
     MAX_LINE,
     MAX_TIME_S,

@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING, Any, Final
 import anyio
 import asyncclick as click
 
+from kvagents.framework import Failed
 from kvagents.framework.cli.console import AgentGroup, DurationParam, Unreachable, command, console_of
-from kvagents.framework.errors import Failed
 from kvagents.wago.protocol import PORT, Card, Channel, parse_host
 
 if TYPE_CHECKING:
@@ -34,7 +34,7 @@ class ChannelParam(click.ParamType[Channel]):
 
 @asynccontextmanager
 async def _connected(ctx: click.Context, host: str, poll_s: float | None = None) -> AsyncGenerator[ControllerLink]:
-    from kvagents.framework.running.connection import Lost
+    from kvagents.framework import Lost
     from kvagents.wago.bus import connect
 
     try:

@@ -5,10 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Final
 
-from kvagents.framework.planning.attributes import Input, Output, read_input, read_output
-from kvagents.framework.planning.config import Config
-from kvagents.framework.planning.convert import AttributeProblem
-from kvagents.framework.readings.counter import Counting, check_reversible, read_rate
+from kvagents.framework import AttributeProblem, Config, Input, Output, read_input, read_output
+from kvagents.framework.toolbox.counter import Counting, check_reversible, read_rate
 from kvagents.wago.protocol import Channel, parse_host
 from kvnode.client import Address
 from kvnode.core.path import Path

@@ -8,10 +8,8 @@ from typing import Any, Final
 
 import anyio
 
+from kvagents.framework import IDENTITY, Failed, Link, shown
 from kvagents.framework.driving.drive import LAST_ACT_S, Feed, drive
-from kvagents.framework.errors import Failed, shown
-from kvagents.framework.link import Link
-from kvagents.framework.planning.convert import IDENTITY
 from kvagents.wago.bus import ControllerLink, Monitor
 from kvagents.wago.config import Switching, WagoPoint
 from kvagents.wago.protocol import MAX_TIME_S

@@ -11,7 +11,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Final, Literal, NamedTuple
 
-from kvagents.framework.errors import shown
+from kvagents.framework import shown
 from kvnode.client import Address, AddressError, parse_address
 
 PORT: Final = 59995

@@ -10,7 +10,7 @@ from typing import Any
 import anyio.to_thread
 from aiohttp import web
 
-from kvagents.framework.errors import Failed
+from kvagents.framework import Failed
 from kvagents.web.arguments import object_in, value_from
 from kvagents.web.problem import Problem, answer
 from kvagents.web.visitors import Visitor

@@ -11,7 +11,7 @@ from typing import Any, Final
 import anyio.to_thread
 from aiohttp import web
 
-from kvagents.framework.errors import Failed
+from kvagents.framework import Failed
 from kvagents.web.arguments import object_in, path_of, value_from
 from kvagents.web.problem import Problem, answer
 from kvagents.web.visitors import Visitor
@@ -51,8 +51,8 @@ async def doctor(request: web.Request, visitor: Visitor) -> web.Response:
 
 async def agent_log(request: web.Request, visitor: Visitor) -> web.Response:
     """``GET log/KIND/NAME``: the last lines that a running agent has logged."""
+    from kvagents.framework import ask
     from kvagents.framework.running.recent_log import LOG_CALL
-    from kvagents.framework.tree.questions import ask
 
     agent = request.match_info["path"]
     try:
@@ -99,7 +99,7 @@ async def schemas(request: web.Request, visitor: Visitor) -> web.Response:
 
 @cache
 def _schemas() -> dict[str, Any]:
-    from kvagents.framework.planning.schema_check import resolved
+    from kvagents.framework import resolved
     from kvagents.framework.running import registry
 
     found: dict[str, Any] = {}
@@ -118,7 +118,7 @@ def _schemas() -> dict[str, Any]:
 
 async def check(request: web.Request, visitor: Visitor) -> web.Response:
     """``POST check``: validate a configuration with the given entries changed. Null removes an entry."""
-    from kvagents.framework.planning.config import Config
+    from kvagents.framework import Config
     from kvagents.framework.running import registry
 
     asked = await object_in(request)

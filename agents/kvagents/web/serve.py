@@ -18,7 +18,7 @@ import anyio.to_thread
 from aiohttp import web
 from anyio.abc import TaskStatus
 
-from kvagents.framework.errors import CannotServe
+from kvagents.framework import CannotServe
 from kvagents.framework.running.farewell import say_goodbye
 from kvagents.framework.running.health import report_health
 from kvagents.framework.running.process import until_signal

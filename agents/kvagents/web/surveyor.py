@@ -7,7 +7,7 @@ import signal
 import sys
 from contextlib import redirect_stdout
 
-from kvagents.framework.planning.uses import Survey, survey
+from kvagents.framework.running.survey import Survey, survey
 from kvnode.codec.value_bytes import unpack
 from kvnode.core.path import Path
 

@@ -24,7 +24,7 @@ from kvnode.codec.value_bytes import pack
 from kvnode.core.path import Path
 
 if TYPE_CHECKING:
-    from kvagents.framework.planning.uses import Survey
+    from kvagents.framework.running.survey import Survey
 
 CONFIGURATION: Final = (Path(("agent",)), Path(("web", "board")))
 PLANNING_S: Final = 60.0

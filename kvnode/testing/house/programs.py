@@ -16,7 +16,7 @@ from anyio.abc import TaskGroup
 
 from kvagents.framework.claims.keeper import Process
 from kvagents.framework.kind import AgentKind
-from kvagents.framework.running.machine import Machine
+from kvagents.framework.machine import Machine
 from kvagents.framework.running.run import serve
 from kvnode.data.clock import Clock, running_on
 from kvnode.node.clock import NodeClock

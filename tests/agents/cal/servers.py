@@ -8,7 +8,7 @@ from contextlib import contextmanager
 import httpx2
 
 from kvagents.cal import ics
-from kvagents.framework.running.machine import Machine
+from kvagents.framework.machine import Machine
 from kvagents.framework.toolbox.http_client import parse_allowed
 from kvnode.testing.processes import free_port
 

@@ -8,7 +8,7 @@ from kvagents.cal import ics
 from kvagents.cal.agent import Cal
 from kvagents.cal.caldav import CalDavAccount, Collection
 from kvagents.framework.errors import Failed
-from kvagents.framework.running.machine import Machine
+from kvagents.framework.machine import Machine
 from kvagents.framework.testing.http_server import LocalServer, Response
 from kvagents.framework.toolbox.http_client import HttpClient, parse_allowed
 from kvnode.testing.inprocess import eventually

@@ -16,7 +16,7 @@ from kvagents.dbus.export import BUS_ITEM, Export
 from kvagents.dbus.simulated import OVERRIDE, SETPOINT, Driver, private_daemon
 from kvagents.dbus.venus_mqtt import MqttVenus
 from kvagents.framework.errors import Failed
-from kvagents.framework.running.connection import Lost
+from kvagents.framework.supervision.connection import Lost
 from kvnode.testing.inprocess import eventually
 from kvnode.testing.processes import free_port, run_kv
 from tests.agents.dbus.counterparts import PORTAL, mosquitto

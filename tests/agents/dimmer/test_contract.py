@@ -12,8 +12,8 @@ from pathlib import Path as FilePath
 import anyio
 import pytest
 
+from kvagents.framework.machine import Machine
 from kvagents.framework.running.agent import Agent
-from kvagents.framework.running.machine import Machine
 from kvagents.framework.testing.contract import CONTRACT, OUTPUT_CONTRACT, QUICK, Check, until
 from kvagents.framework.tree.questions import ask
 from kvnode.client import connect

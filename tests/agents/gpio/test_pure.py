@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from kvagents.framework.planning.config import Config
-from kvagents.framework.readings.pulses import Rate
+from kvagents.framework.toolbox.pulses import Rate
 from kvagents.gpio.agent import Gpio
 from kvagents.gpio.button import Presses
 from kvagents.gpio.pattern import OFF, Pattern, share

@@ -12,9 +12,9 @@ import anyio
 import pytest
 
 from kvagents.framework.errors import Failed
+from kvagents.framework.machine import Machine
 from kvagents.framework.planning.config import Config
 from kvagents.framework.running.agent import Agent
-from kvagents.framework.running.machine import Machine
 from kvagents.framework.testing.contract import QUICK, until
 from kvagents.hass.adopted.config import read_plan
 from kvagents.hass.adopted.entries import Adoption, Entity, choose, entities_of

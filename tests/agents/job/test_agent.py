@@ -12,8 +12,8 @@ import anyio
 import pytest
 
 from kvagents.framework.claims.keeper import Process
+from kvagents.framework.machine import Machine
 from kvagents.framework.planning.config import Config, Plan
-from kvagents.framework.running.machine import Machine
 from kvagents.job import runner
 from kvagents.job.agent import Job
 from kvagents.job.record import Record, RunEnd

@@ -15,7 +15,7 @@ from xknx.knxip.connect_response import ConnectResponseData
 from xknx.telegram import IndividualAddress
 
 from kvagents.framework.errors import Failed
-from kvagents.framework.running.connection import Lost
+from kvagents.framework.supervision.connection import Lost
 from kvagents.knx import bus
 from kvagents.knx.config import Bus
 from kvagents.knx.simulated import Gateway, lamps

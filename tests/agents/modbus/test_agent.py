@@ -11,8 +11,8 @@ import pytest
 from pymodbus import FramerType
 from pymodbus.server import ModbusTcpServer
 
+from kvagents.framework.machine import Machine
 from kvagents.framework.running.agent import Agent
-from kvagents.framework.running.machine import Machine
 from kvagents.framework.testing.contract import QUICK, until
 from kvagents.modbus.agent import Modbus
 from kvnode.client import Client, connect

@@ -12,7 +12,7 @@ import pytest
 from pymodbus import FramerType
 from pymodbus.server import ModbusTcpServer, ModbusTlsServer
 
-from kvagents.framework.running.connection import Lost
+from kvagents.framework.supervision.connection import Lost
 from kvagents.modbus.bus import NoAnswer, Refused, open_master
 from kvagents.modbus.clients import tls_context
 from kvagents.modbus.config import Line as Settings

@@ -10,7 +10,7 @@ from typing import Any
 import anyio
 import pytest
 
-from kvagents.framework.running.machine import Machine
+from kvagents.framework.machine import Machine
 from kvagents.framework.testing.contract import until
 from kvagents.modbus.bus import Refused, open_master
 from kvagents.modbus.config import ModbusLine

@@ -10,7 +10,7 @@ import pytest
 import serial
 
 from kvagents.framework.planning.config import Config
-from kvagents.framework.running.connection import Lost
+from kvagents.framework.supervision.connection import Lost
 from kvagents.modbus.agent import Modbus
 from kvagents.modbus.bus import Master
 from kvagents.modbus.commands.lines import line_of

@@ -15,7 +15,7 @@ from trio.testing import MockClock
 
 from kvagents.framework.errors import Failed
 from kvagents.framework.planning.config import Config
-from kvagents.framework.running.retry import RetryPolicy
+from kvagents.framework.supervision.retry import RetryPolicy
 from kvagents.mqtt.agent import Mqtt
 from kvagents.mqtt.codec import (
     Connack,

@@ -12,8 +12,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from kvagents.framework.errors import Failed
+from kvagents.framework.machine import Machine
 from kvagents.framework.planning.config import Config, Plan
-from kvagents.framework.running.machine import Machine
 from kvagents.framework.toolbox.http_client import parse_allowed
 from kvagents.notify import agent
 from kvagents.notify.message import MAX_TEXT_BYTES, PRIORITIES, Deferred, Notification, Rejected

@@ -7,8 +7,8 @@ from pathlib import Path as FilePath
 import anyio
 import pytest
 
+from kvagents.framework.machine import Machine
 from kvagents.framework.running.agent import Agent
-from kvagents.framework.running.machine import Machine
 from kvagents.framework.testing.http_server import LocalServer, Response
 from kvagents.framework.toolbox.http_client import parse_allowed
 from kvagents.notify.agent import Notify

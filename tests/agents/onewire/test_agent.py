@@ -12,7 +12,7 @@ import anyio
 import pytest
 
 from kvagents.framework.running.agent import Agent
-from kvagents.framework.running.retry import RetryPolicy
+from kvagents.framework.supervision.retry import RetryPolicy
 from kvagents.onewire.agent import OneWire
 from kvagents.onewire.model import Rom
 from kvagents.onewire.simulated.chips import Sensor

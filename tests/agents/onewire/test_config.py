@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from kvagents.framework.planning.config import Config, Plan
+from kvagents.framework.planning.deadband import Filter
 from kvagents.framework.planning.schema_check import Checker, resolved
-from kvagents.framework.readings.deadband import Filter
 from kvagents.onewire.config import DevicePlan, DeviceSettings, ServerPlan, parse_server, plan
 from kvagents.onewire.model import Rom
 from kvnode.core.path import Path

@@ -13,11 +13,11 @@ from unittest.mock import patch
 import anyio
 
 from kvagents.framework.claims.claim import Terms
+from kvagents.framework.machine import Machine
 from kvagents.framework.past import Past
 from kvagents.framework.past.track import SECOND, Track
 from kvagents.framework.running.agent import Agent
-from kvagents.framework.running.machine import Machine
-from kvagents.framework.running.retry import RetryPolicy
+from kvagents.framework.supervision.retry import RetryPolicy
 from kvagents.framework.toolbox.http_client import parse_allowed
 from kvagents.series.agent import Series, Timing
 from kvnode.client import Client, connect

@@ -16,8 +16,8 @@ from anyio.to_thread import run_sync
 
 from kvagents.framework.cli.overview import read_status
 from kvagents.framework.errors import Failed
+from kvagents.framework.machine import Machine
 from kvagents.framework.past.track import SECOND
-from kvagents.framework.running.machine import Machine
 from kvagents.framework.testing.http_server import LocalServer, Response
 from kvagents.framework.toolbox.http_client import HttpClient, parse_allowed
 from kvagents.series.akumuli.agent import Akumuli

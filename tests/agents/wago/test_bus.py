@@ -8,7 +8,7 @@ import anyio
 import pytest
 
 from kvagents.framework.errors import Failed
-from kvagents.framework.running.connection import Lost
+from kvagents.framework.supervision.connection import Lost
 from kvagents.wago.bus import connect
 from kvagents.wago.protocol import Channel
 from tests.agents.wago.counterparts import Rack

@@ -11,12 +11,7 @@ import anyio
 from kvagents.energy.battery.config import Pack, read_pack
 from kvagents.energy.battery.monitor import Monitor
 from kvagents.energy.outputs import Conditions, Leases
-from kvagents.framework.kind import AgentKind
-from kvagents.framework.link import Link
-from kvagents.framework.planning.attributes import plan_bindings
-from kvagents.framework.planning.config import Config, Plan
-from kvagents.framework.planning.schema_check import checker_for
-from kvagents.framework.readings.inputs import Inputs
+from kvagents.framework import AgentKind, Config, Inputs, Link, Plan, checker_for, plan_bindings
 from kvnode.client import ABSENT
 from kvnode.core.path import Path, Pattern
 from kvnode.data.kinds import kind as find_kind

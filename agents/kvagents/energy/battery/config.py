@@ -7,8 +7,7 @@ from dataclasses import dataclass, field
 from itertools import pairwise
 
 from kvagents.energy.settings import path_of, required, seconds_of
-from kvagents.framework.planning.config import Config
-from kvagents.framework.planning.convert import AttributeProblem
+from kvagents.framework import AttributeProblem, Config
 from kvnode.core.path import Path
 
 

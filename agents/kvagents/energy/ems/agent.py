@@ -15,11 +15,8 @@ from kvagents.energy.ems.quarters import ENERGIES, PRICES
 from kvagents.energy.outputs import Conditions, Leases
 from kvagents.energy.site import SCHEMA, Site, read_site
 from kvagents.energy.times import QUARTER_S
+from kvagents.framework import AgentKind, Config, Link, Plan, Problem, Turn
 from kvagents.framework.control import Image
-from kvagents.framework.driving.turns import Turn
-from kvagents.framework.kind import AgentKind
-from kvagents.framework.link import Link
-from kvagents.framework.planning.config import Config, Plan, Problem
 from kvnode.client import ABSENT
 from kvnode.core.path import Path, Pattern
 from kvnode.data.clock import CLOCK, SYSTEM

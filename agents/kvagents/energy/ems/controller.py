@@ -18,8 +18,8 @@ from kvagents.energy.plan import Advice, EnergyPlan, Slot
 from kvagents.energy.site import Car, Circuit, HeatPump, Load, Pv, Site, Storage
 from kvagents.energy.times import moment
 from kvagents.energy.words import MODES, mode_of
+from kvagents.framework import shown
 from kvagents.framework.control import Image, clamp, finite
-from kvagents.framework.errors import shown
 
 CLOCK_JUMP_S: Final = 60.0
 BALANCED_W: Final = 50.0

@@ -8,7 +8,7 @@ import anyio
 
 from kvagents.energy.ems.accounts import Accounts, Key, added, as_map
 from kvagents.energy.site import Site
-from kvagents.framework.link import Link
+from kvagents.framework import Link
 
 FIRST_WRITE_S: Final = 10.0
 WRITE_EVERY_S: Final = 60.0

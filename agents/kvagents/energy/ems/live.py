@@ -14,9 +14,8 @@ from kvagents.energy.plan import EnergyPlan
 from kvagents.energy.site import Site, read_site
 from kvagents.energy.times import moment
 from kvagents.energy.words import mode_of
+from kvagents.framework import Config, reading_at, values_below
 from kvagents.framework.cli.console import Console, ConsoleSession
-from kvagents.framework.planning.config import Config
-from kvagents.framework.tree.reads import reading_at, values_below
 from kvnode.client import Del, Put
 from kvnode.core.path import Path
 

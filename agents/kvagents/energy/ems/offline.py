@@ -20,12 +20,9 @@ from kvagents.energy.simulated.plant import CAR_KWH, Plant
 from kvagents.energy.simulated.run import Simulation
 from kvagents.energy.simulated.scenario import CAR, HISTORY_DAYS, Scenario, home_site
 from kvagents.energy.times import DAY_S, QUARTER_S, QUARTERS_A_DAY
+from kvagents.framework import Config, Failed, checker_for, plan_bindings
 from kvagents.framework.cli.console import Console
-from kvagents.framework.errors import Failed
 from kvagents.framework.past import Past
-from kvagents.framework.planning.attributes import plan_bindings
-from kvagents.framework.planning.config import Config
-from kvagents.framework.planning.schema_check import checker_for
 from kvnode.data.plural import counted
 
 if TYPE_CHECKING:

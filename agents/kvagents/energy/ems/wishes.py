@@ -10,9 +10,8 @@ from kvagents.energy.settings import clock_of
 from kvagents.energy.site import Car, Departure
 from kvagents.energy.times import DAY_S, moment, next_time, timestamp
 from kvagents.energy.words import CAR_MODES
+from kvagents.framework import AttributeProblem, shown
 from kvagents.framework.control import Image, finite
-from kvagents.framework.errors import shown
-from kvagents.framework.planning.convert import AttributeProblem
 
 LEVELS: Final = ("min_soc", "max_soc", "target")
 

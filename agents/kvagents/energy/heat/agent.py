@@ -14,11 +14,8 @@ from kvagents.energy.heat.inputs import Wiring
 from kvagents.energy.heat.saved import restore, save
 from kvagents.energy.heat.why import explain, level
 from kvagents.energy.outputs import Conditions, Leases
+from kvagents.framework import AgentKind, Config, Link, Plan, Problem, Turn
 from kvagents.framework.control import Image
-from kvagents.framework.driving.turns import Turn
-from kvagents.framework.kind import AgentKind
-from kvagents.framework.link import Link
-from kvagents.framework.planning.config import Config, Plan, Problem
 from kvnode.core.path import Path, PathError, Pattern
 from kvnode.data.clock import CLOCK, SYSTEM
 

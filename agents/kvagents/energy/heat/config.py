@@ -11,9 +11,7 @@ from zoneinfo import ZoneInfo
 from kvagents.energy.heat.weekly import Weekly
 from kvagents.energy.settings import cycle_of, path_of, required, seconds_of, zone_of
 from kvagents.energy.times import DAY_S
-from kvagents.framework.planning.config import Config, Problem
-from kvagents.framework.planning.convert import AttributeProblem
-from kvagents.framework.planning.schema_check import checker_for
+from kvagents.framework import AttributeProblem, Config, Problem, checker_for
 from kvnode.core.path import Path
 
 SCHEMA: Final = "agent-heat"

@@ -13,9 +13,8 @@ import asyncclick as click
 from kvagents.energy.heat.config import Plant, Source, read_plant
 from kvagents.energy.heat.report import Row, stages, status_cells, verdict, why_lines
 from kvagents.energy.times import DAY_S, moment
+from kvagents.framework import Config, reading_at, values_below
 from kvagents.framework.cli.console import Console, ConsoleSession
-from kvagents.framework.planning.config import Config
-from kvagents.framework.tree.reads import reading_at, values_below
 from kvnode.client import Del, KvError, Put
 from kvnode.core.path import Path
 

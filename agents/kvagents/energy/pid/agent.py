@@ -8,14 +8,7 @@ from typing import Any, ClassVar, Final
 import anyio
 
 from kvagents.energy.pid.loop import Loop, PidLoop, read_loop
-from kvagents.framework.driving.turns import Turn
-from kvagents.framework.errors import Failed
-from kvagents.framework.kind import AgentKind
-from kvagents.framework.link import Link
-from kvagents.framework.planning.attributes import plan_bindings
-from kvagents.framework.planning.config import Config, Plan, Problem
-from kvagents.framework.planning.schema_check import checker_for
-from kvagents.framework.readings.inputs import Inputs
+from kvagents.framework import AgentKind, Config, Failed, Inputs, Link, Plan, Problem, Turn, checker_for, plan_bindings
 from kvnode.client import ABSENT
 from kvnode.core.path import Path, Pattern
 

@@ -9,10 +9,8 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from kvagents.energy.settings import optional_path, path_of, required, seconds_of
+from kvagents.framework import AttributeProblem, Config, Failed
 from kvagents.framework.control import Gains, Image, Pid, clamp, finite
-from kvagents.framework.errors import Failed
-from kvagents.framework.planning.config import Config
-from kvagents.framework.planning.convert import AttributeProblem
 from kvnode.core.path import Path
 
 

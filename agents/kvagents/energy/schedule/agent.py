@@ -14,14 +14,9 @@ from kvagents.energy.schedule.forecast import KEPT_DAYS, RECORDED
 from kvagents.energy.schedule.history import read_quarters
 from kvagents.energy.schedule.scheduler import Scheduler
 from kvagents.energy.times import QUARTER_S, QUARTERS_A_DAY
+from kvagents.framework import AgentKind, Config, Failed, Link, Plan, checker_for, plan_bindings
 from kvagents.framework.control import Image
-from kvagents.framework.errors import Failed
-from kvagents.framework.kind import AgentKind
-from kvagents.framework.link import Link
 from kvagents.framework.past import Past
-from kvagents.framework.planning.attributes import plan_bindings
-from kvagents.framework.planning.config import Config, Plan
-from kvagents.framework.planning.schema_check import checker_for
 from kvnode.client import KvError
 from kvnode.core.path import Path
 

@@ -23,8 +23,8 @@ from kvagents.energy.schedule.problem import Hardware, Problem
 from kvagents.energy.simulated.scenario import PLACE, STEP_S, Scenario, home_site, prices_known_until
 from kvagents.energy.site import Site
 from kvagents.energy.times import QUARTER_S, QUARTERS_A_DAY
+from kvagents.framework import Failed
 from kvagents.framework.control import clamp
-from kvagents.framework.errors import Failed
 
 COLUMNS: Final = ("pv", "load", "buy", "sell")
 NONE, SELF, FOLLOWED, WEATHER, OFFLINE, PERFECT = STRATEGIES = (

@@ -8,9 +8,7 @@ from typing import Any, Final
 
 from kvagents.energy.settings import clock_of, path_of, required, seconds_of
 from kvagents.energy.site import Pv, Site, read_site
-from kvagents.framework.planning.attributes import attribute_path
-from kvagents.framework.planning.config import Config
-from kvagents.framework.planning.convert import AttributeProblem
+from kvagents.framework import AttributeProblem, Config, attribute_path
 from kvnode.core.path import Path
 
 DEFAULTS: Final = {"sell": 0, "temperature": 7}

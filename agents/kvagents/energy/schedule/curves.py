@@ -9,8 +9,8 @@ import numpy as np
 from kvagents.energy.schedule.forecast import HORIZON
 from kvagents.energy.schedule.milp import Array
 from kvagents.energy.times import QUARTER_S, timestamp
+from kvagents.framework import shown
 from kvagents.framework.control import finite
-from kvagents.framework.errors import shown
 
 MAX_VALUES: Final = 10_000
 _SAMPLES: Final = 3

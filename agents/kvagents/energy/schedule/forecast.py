@@ -14,8 +14,8 @@ from kvagents.energy.site import Pv, Site
 from kvagents.energy.sun import clear_sky
 from kvagents.energy.times import QUARTER_S, moment
 from kvagents.energy.times import QUARTERS_A_DAY as DAY
+from kvagents.framework import Failed
 from kvagents.framework.control import clamp
-from kvagents.framework.errors import Failed
 
 HORIZON: Final = 2 * DAY
 KEPT_DAYS: Final = 32

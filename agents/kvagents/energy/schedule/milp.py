@@ -9,7 +9,7 @@ import highspy
 import numpy as np
 from numpy.typing import NDArray
 
-from kvagents.framework.errors import Failed
+from kvagents.framework import Failed
 
 Array = NDArray[Any]
 Numbers = Array | float

@@ -20,8 +20,8 @@ from kvagents.energy.schedule.planner import OFFSETS, QUARTERS, Outlook, Planner
 from kvagents.energy.schedule.problem import Charge, DeferrableLoad, Heating, Problem, Solution
 from kvagents.energy.site import Car, HeatPump, Load, Storage
 from kvagents.energy.times import HOUR_S, QUARTER_S, QUARTERS_A_DAY, moment, next_time
+from kvagents.framework import Failed
 from kvagents.framework.control import Image, finite
-from kvagents.framework.errors import Failed
 
 FULL_CHARGE_AT: Final = time(15)
 """The deadline for a full charge, late enough to use most of the day's PV."""

@@ -12,13 +12,8 @@ from kvagents.energy.simulated import sunspec
 from kvagents.energy.simulated.faults import Sensors
 from kvagents.energy.simulated.plant import INVERTER_SETPOINTS, OTHER_SETPOINTS, Plant
 from kvagents.energy.times import HOUR_S
+from kvagents.framework import IDENTITY, AgentKind, Config, Link, Option, Output, OutputRules, Plan, as_path
 from kvagents.framework.driving.drive import drive
-from kvagents.framework.driving.output_policy import OutputRules
-from kvagents.framework.kind import AgentKind, Option
-from kvagents.framework.link import Link
-from kvagents.framework.planning.attributes import Output, as_path
-from kvagents.framework.planning.config import Config, Plan
-from kvagents.framework.planning.convert import IDENTITY
 from kvnode.client import Change
 from kvnode.core.path import Path
 

@@ -14,8 +14,8 @@ from kvagents.energy.simulated.plant import INVERTER_SETPOINTS, OTHER_SETPOINTS,
 from kvagents.energy.simulated.scenario import PLACE
 from kvagents.energy.site import Site
 from kvagents.energy.times import HOUR_S, QUARTER_S
+from kvagents.framework import Failed
 from kvagents.framework.control import Image, Sample
-from kvagents.framework.errors import Failed
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
 

@@ -15,8 +15,8 @@ from zoneinfo import ZoneInfo
 from kvagents.energy.site import Site, read_site
 from kvagents.energy.sun import clear_sky
 from kvagents.energy.times import DAY_S, HOUR_S, QUARTER_S
+from kvagents.framework import Config
 from kvagents.framework.control import clamp
-from kvagents.framework.planning.config import Config
 from kvnode.core.path import Path
 
 STEP_S: Final = 300

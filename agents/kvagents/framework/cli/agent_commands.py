@@ -117,7 +117,7 @@ async def _check(
 
 async def _warn_of_unknown_paths(console: Console, root: Path, entries: dict[Path, Any]) -> None:
     """Warn of each path that the agent needs, that has no value, and that no agent provides."""
-    from kvagents.framework.planning.uses import survey
+    from kvagents.framework.running.survey import survey
 
     tops = {Path(use.pattern.prefix[:1]) for use in survey(entries).uses if use.is_needed} - {Path(("@",))}
     if not tops:

@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, Any, Final, Protocol
 
 import asyncclick as click
 
+from kvagents.framework.errors import Unreachable as Unreachable
 from kvnode.client import Address, AddressError, Client, parse_address
 from kvnode.core.path import Path, PathError
 from kvnode.data.times import DurationError, parse_duration
@@ -120,12 +121,6 @@ def load_kind(name: str) -> AgentKind[Any]:
         return registry.load(name)
     except registry.RegistryError as error:
         raise click.ClickException(str(error)) from None
-
-
-class Unreachable(click.ClickException):
-    """A device or service is unreachable, or its reply is invalid. ``kv`` reports this and exits with 3."""
-
-    exit_code = 3
 
 
 def address_option(option: str, text: str, port: int | None) -> Address:

@@ -9,7 +9,7 @@ from collections.abc import Awaitable, Callable
 import anyio
 
 from kvagents.framework.errors import Failed
-from kvagents.framework.running.supervise import first_error
+from kvagents.framework.supervision.supervise import first_error
 
 
 def simulator_parser(kind: str, description: str | None, port: int, port_help: str = "TCP port") -> ArgumentParser:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any, Final
 
 from kvagents.framework.errors import Failed, shown
-from kvagents.framework.readings.deadband import is_number
+from kvagents.framework.planning.deadband import is_number
 from kvnode.data.outcomes import Outcome, Result
 
 DONE: Final = Result(Outcome.DONE)

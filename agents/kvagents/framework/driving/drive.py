@@ -11,7 +11,7 @@ import logging
 import math
 from collections.abc import Awaitable, Callable
 from functools import partial
-from typing import Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 import anyio
 
@@ -23,11 +23,10 @@ from kvagents.framework.driving.output_control import Control
 from kvagents.framework.driving.output_policy import NOTHING, Apply, Command, Refuse
 from kvagents.framework.driving.turns import answers_a_turn
 from kvagents.framework.errors import Failed, shown
-from kvagents.framework.link import Link
 from kvagents.framework.planning.attributes import Output
 from kvagents.framework.planning.declare import sources_of
 from kvagents.framework.readings.feed import Feed as Feed
-from kvagents.framework.running.connection import Lost
+from kvagents.framework.supervision.connection import Lost
 from kvagents.framework.tree.kv import WatchItem
 from kvagents.framework.tree.reporter import COMMAND
 from kvnode.client import ABSENT, Change, Uptodate
@@ -36,6 +35,9 @@ from kvnode.data.errors import Severity
 from kvnode.data.holds import HOLDS, SafetyHold
 from kvnode.data.outcomes import Last, Outcome, Result, holder_of
 from kvnode.data.wakeup import Wakeup
+
+if TYPE_CHECKING:
+    from kvagents.framework.link import Link
 
 log = logging.getLogger(__name__)
 

@@ -6,7 +6,7 @@ import math
 from typing import Any, Final
 
 from kvagents.framework.driving.trail import SETTLE_S, TRAVEL_S
-from kvagents.framework.readings.deadband import is_number
+from kvagents.framework.planning.deadband import is_number
 from kvnode.data.backoff import backoff_s
 from kvnode.data.holds import SafetyHold
 

@@ -23,7 +23,7 @@ from datetime import datetime
 from typing import Any
 
 from kvagents.framework.driving.output_policy import Apply, Command, Commands, OutputRules, Refuse
-from kvagents.framework.running.retry import DEFAULT_POLICY, RetryPolicy
+from kvagents.framework.supervision.retry import DEFAULT_POLICY, RetryPolicy
 
 
 class Control:

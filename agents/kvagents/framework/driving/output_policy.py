@@ -21,34 +21,13 @@ from __future__ import annotations
 import math
 from dataclasses import dataclass, field, replace
 from datetime import datetime
-from enum import Enum
-from typing import Any, Final
+from typing import Any
 
-DEFAULT_COMMAND_AGE_S: Final = 60.0
-DEFAULT_FAIL_SAFE_AFTER_S: Final = 30.0
-
-
-class Nothing(Enum):
-    """A sentinel for "no value", since None is a valid value."""
-
-    NOTHING = "nothing"
-
-
-NOTHING: Final = Nothing.NOTHING
-
-
-@dataclass(frozen=True, slots=True)
-class OutputRules:
-    """An output's rules. `command_age_s` may be infinite. `fail_safe` is :data:`NOTHING` if there is none."""
-
-    command_age_s: float = DEFAULT_COMMAND_AGE_S
-    fail_safe: Any = NOTHING
-    fail_safe_after_s: float = DEFAULT_FAIL_SAFE_AFTER_S
-    restore: bool = False
-    renew_within_s: float | None = None
-    repeat_s: float | None = None
-    is_action: bool = False
-    """True if a command is to be done once, such as a restart, rather than a state to reach."""
+from kvagents.framework.planning.output_rules import DEFAULT_COMMAND_AGE_S as DEFAULT_COMMAND_AGE_S
+from kvagents.framework.planning.output_rules import DEFAULT_FAIL_SAFE_AFTER_S as DEFAULT_FAIL_SAFE_AFTER_S
+from kvagents.framework.planning.output_rules import NOTHING as NOTHING
+from kvagents.framework.planning.output_rules import Nothing as Nothing
+from kvagents.framework.planning.output_rules import OutputRules as OutputRules
 
 
 @dataclass(frozen=True, slots=True)

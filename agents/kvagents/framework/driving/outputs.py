@@ -24,7 +24,7 @@ from kvagents.framework.driving.output_control import Control
 from kvagents.framework.driving.output_policy import NOTHING
 from kvagents.framework.driving.trail import Trail
 from kvagents.framework.planning.attributes import Output
-from kvagents.framework.running.retry import RetryPolicy
+from kvagents.framework.supervision.retry import RetryPolicy
 from kvagents.framework.tree.declarations import is_below_any
 from kvagents.framework.tree.kv import Kv
 from kvagents.framework.tree.volatile import Volatile

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from typing import Any, Final
 
-from kvagents.framework.readings.deadband import is_number
+from kvagents.framework.planning.deadband import is_number
 
 SETTLE_S: Final = 5.0
 """For this long after a write, anything that the device reports is its answer."""

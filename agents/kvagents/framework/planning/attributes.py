@@ -21,16 +21,16 @@ from dataclasses import dataclass
 from functools import lru_cache
 from typing import Any, Final, TypeVar
 
-from kvagents.framework.driving.output_policy import (
+from kvagents.framework.planning.config import Config, Plan, Problem
+from kvagents.framework.planning.convert import AttributeProblem, Converter, read_converter
+from kvagents.framework.planning.deadband import Filter
+from kvagents.framework.planning.output_rules import (
     DEFAULT_COMMAND_AGE_S,
     DEFAULT_FAIL_SAFE_AFTER_S,
     NOTHING,
     OutputRules,
 )
-from kvagents.framework.planning.config import Config, Plan, Problem
-from kvagents.framework.planning.convert import AttributeProblem, Converter, read_converter
 from kvagents.framework.planning.schema_check import Checker
-from kvagents.framework.readings.deadband import Filter
 from kvnode.core.path import Path, PathError, Pattern
 from kvnode.data.kinds import KindError
 from kvnode.data.kinds import kind as find_kind

@@ -4,16 +4,18 @@ from __future__ import annotations
 
 import math
 from dataclasses import replace
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
-from kvagents.framework.driving.output_policy import DEFAULT_COMMAND_AGE_S, NOTHING
 from kvagents.framework.errors import Failed
-from kvagents.framework.link import Link
 from kvagents.framework.planning.attributes import STALE_HEARTBEATS, Input
+from kvagents.framework.planning.deadband import Filter, Written
 from kvagents.framework.planning.declare import sources_of
-from kvagents.framework.readings.deadband import Filter, Written
+from kvagents.framework.planning.output_rules import DEFAULT_COMMAND_AGE_S, NOTHING
 from kvnode.data.clock import SYSTEM, loop_time
 from kvnode.data.sources import LEVEL
+
+if TYPE_CHECKING:
+    from kvagents.framework.link import Link
 
 
 class Feed:

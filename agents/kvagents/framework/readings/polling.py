@@ -38,7 +38,7 @@ from heapq import heappop, heappush
 from itertools import count
 from typing import Final, Generic, TypeVar
 
-from kvagents.framework.running.retry import DEFAULT_POLICY, UNTRIED, Health, RetryPolicy
+from kvagents.framework.supervision.retry import DEFAULT_POLICY, UNTRIED, Health, RetryPolicy
 
 K = TypeVar("K", bound=Hashable)
 

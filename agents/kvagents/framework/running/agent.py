@@ -31,12 +31,12 @@ from kvagents.framework.claims.unclaimed import Unclaimed
 from kvagents.framework.driving.outputs import Outputs
 from kvagents.framework.kind import AgentKind, Option, Spec
 from kvagents.framework.link import Life, Services
+from kvagents.framework.machine import Machine, default_data
 from kvagents.framework.running.bindings import STAND_BY_S, Bindings
 from kvagents.framework.running.config_watch import CAS_ATTEMPTS, QUIET_S, Configuration, override
-from kvagents.framework.running.connection import Connections
-from kvagents.framework.running.machine import Machine, default_data
 from kvagents.framework.running.recent_log import LOG_CALL, recent_log
-from kvagents.framework.running.retry import DEFAULT_POLICY, UNTRIED, RetryPolicy
+from kvagents.framework.supervision.connection import Connections
+from kvagents.framework.supervision.retry import DEFAULT_POLICY, UNTRIED, RetryPolicy
 from kvagents.framework.tree.followed_points import FollowedPoints
 from kvagents.framework.tree.follower import Follower
 from kvagents.framework.tree.grants import Grants

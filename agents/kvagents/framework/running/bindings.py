@@ -20,9 +20,9 @@ from kvagents.framework.kind import AgentKind, Spec
 from kvagents.framework.link import Link, Services
 from kvagents.framework.planning.config import Config, Plan, Problem
 from kvagents.framework.planning.declare import sources_of
-from kvagents.framework.running.connection import Connections, OpenConnection
 from kvagents.framework.running.passive import PassiveBindings, PassiveGroup
-from kvagents.framework.running.supervise import Run, Supervisor, describe
+from kvagents.framework.supervision.connection import Connections, OpenConnection
+from kvagents.framework.supervision.supervise import Run, Supervisor, describe
 from kvagents.framework.tree.volatile import Volatile
 from kvnode.core.path import Path
 from kvnode.data.errors import Severity

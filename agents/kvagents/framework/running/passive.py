@@ -14,8 +14,8 @@ import anyio
 
 from kvagents.framework.kind import AgentKind, Spec
 from kvagents.framework.link import Link
-from kvagents.framework.running.connection import Connection
-from kvagents.framework.running.supervise import describe
+from kvagents.framework.supervision.connection import Connection
+from kvagents.framework.supervision.supervise import describe
 from kvagents.framework.tree.reporter import Reporter
 from kvnode.core.path import Path
 

@@ -14,11 +14,11 @@ import anyio
 from anyio.abc import TaskStatus
 
 from kvagents.framework.claims.keeper import Process
+from kvagents.framework.machine import Machine, default_data
 from kvagents.framework.running.agent import Agent, AgentKind, Option
 from kvagents.framework.running.farewell import FAREWELL_S as FAREWELL_S
 from kvagents.framework.running.farewell import say_goodbye
 from kvagents.framework.running.health import report_health
-from kvagents.framework.running.machine import Machine, default_data
 from kvagents.framework.running.process import run_loop, until_signal
 from kvnode.client import KvError, Options, connect, parse_address
 from kvnode.client.identity import Identity, identity_in

@@ -8,10 +8,9 @@ from typing import Final
 
 import anyio
 
-from kvagents.framework.cli.console import Unreachable
-from kvagents.framework.errors import CannotServe
+from kvagents.framework.errors import CannotServe, Unreachable
 from kvagents.framework.running.process import HOST, run_loop
-from kvagents.framework.running.supervise import first_error
+from kvagents.framework.supervision.supervise import first_error
 from kvagents.framework.tree.reporter import Reporter
 from kvnode.client import Client, KvError
 from kvnode.core.path import Path

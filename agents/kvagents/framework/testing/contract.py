@@ -21,8 +21,8 @@ from kvagents.framework import link as context
 from kvagents.framework.claims.claim import CLAIMS, Claim
 from kvagents.framework.claims.keeper import Process
 from kvagents.framework.running.agent import ROOT, Agent, AgentKind
-from kvagents.framework.running.retry import RetryPolicy
 from kvagents.framework.running.run import machine_of
+from kvagents.framework.supervision.retry import RetryPolicy
 from kvagents.framework.tree.reads import value_at, values_below
 from kvnode.client import Change, Client, Del, Outcome, Quality, Uptodate, Verdict, connect
 from kvnode.core.path import Path

@@ -34,7 +34,7 @@ import httpx2
 import msgspec
 
 from kvagents.framework.errors import Failed, shown
-from kvagents.framework.running.machine import Machine
+from kvagents.framework.machine import Machine
 from kvagents.framework.toolbox.origins import ALLOW as ALLOW
 from kvagents.framework.toolbox.origins import Origin as Origin
 from kvagents.framework.toolbox.origins import is_allowed as is_allowed

@@ -20,7 +20,7 @@ import anyio
 import anyio.lowlevel
 from anyio.abc import TaskGroup
 
-from kvagents.framework.running.supervise import Watcher, first_error
+from kvagents.framework.supervision.supervise import Watcher, first_error
 from kvagents.framework.tree.kv import Kv, WatchItem
 from kvnode.client import Change, EventItem, Gap, KvError, Refused, Uptodate
 from kvnode.core.path import Path, Pattern

@@ -30,7 +30,7 @@ import anyio
 from anyio.abc import TaskGroup
 
 from kvagents.framework.errors import Failed, shown
-from kvagents.framework.running.supervise import describe, first_error
+from kvagents.framework.supervision.supervise import describe, first_error
 from kvagents.framework.tree.follower import Follower
 from kvagents.framework.tree.kv import FullKv, WatchItem
 from kvnode.client import Client, EventItem, KvError, Uptodate

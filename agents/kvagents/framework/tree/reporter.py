@@ -16,7 +16,7 @@ from typing import Any, Final
 import anyio
 
 from kvagents.framework.planning.config import Config, Problem
-from kvagents.framework.running.supervise import Watcher
+from kvagents.framework.supervision.supervise import Watcher
 from kvagents.framework.tree.declarations import Declarations
 from kvagents.framework.tree.declarations import is_below_any as is_below_any
 from kvagents.framework.tree.kv import Kv

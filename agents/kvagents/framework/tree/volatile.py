@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from functools import partial
 from typing import Final
 
-from kvagents.framework.running.supervise import Watcher
+from kvagents.framework.supervision.supervise import Watcher
 from kvagents.framework.tree.kv import Kv
 from kvagents.framework.tree.writer import Writer
 from kvnode.client import ABSENT, KvError

@@ -11,10 +11,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import anyio
 
-from kvagents.framework.errors import Failed
-from kvagents.framework.running.connection import Lost
-from kvagents.framework.running.machine import SECRETS, Machine
-from kvagents.framework.running.supervise import first_error
+from kvagents.framework import SECRETS, Failed, Lost, Machine, first_error
 from kvagents.framework.toolbox.tls import client_context
 
 if TYPE_CHECKING:

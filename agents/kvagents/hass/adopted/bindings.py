@@ -10,12 +10,8 @@ from typing import Any, Final
 import anyio
 from anyio.streams.memory import MemoryObjectSendStream
 
+from kvagents.framework import Failed, Feed, Link, Lost, WatchItem, shown
 from kvagents.framework.driving.drive import drive
-from kvagents.framework.errors import Failed, shown
-from kvagents.framework.link import Link
-from kvagents.framework.readings.feed import Feed
-from kvagents.framework.running.connection import Lost
-from kvagents.framework.tree.kv import WatchItem
 from kvagents.hass.adopted.config import CALLS, EVENTS, TRIGGERS, Adopted, ServiceCalls, is_allowed
 from kvagents.hass.adopted.parts import UNAVAILABLE, UNCHANGED, UNKNOWN, EntityState, has_occurred, to_unit, unit_of
 from kvagents.hass.adopted.states import EntityWatch, States

@@ -14,19 +14,20 @@ from dataclasses import dataclass, field, replace
 from fnmatch import fnmatchcase
 from typing import Any, Final
 
-from kvagents.framework.planning.attributes import (
+from kvagents.framework import (
+    AttributeProblem,
+    Config,
+    Connection,
     Details,
     Input,
     Output,
+    Plan,
     attribute_path,
+    checker_for,
     read_bindings,
     read_input,
     read_output,
 )
-from kvagents.framework.planning.config import Config, Plan
-from kvagents.framework.planning.convert import AttributeProblem
-from kvagents.framework.planning.schema_check import checker_for
-from kvagents.framework.running.connection import Connection
 from kvagents.hass.adopted.parts import PARTS, AdoptedPart
 from kvnode.core.path import Path, Pattern
 from kvnode.data.sources import PartOf

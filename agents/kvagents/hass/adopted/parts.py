@@ -10,8 +10,8 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final
 
+from kvagents.framework import Failed, shown
 from kvagents.framework.driving.fade import FADE, Fade
-from kvagents.framework.errors import Failed, shown
 from kvnode.data.times import aware_time
 from kvnode.data.units import conversion
 

@@ -17,7 +17,7 @@ from typing import Any, Final
 
 import anyio
 
-from kvagents.framework.errors import Failed
+from kvagents.framework import Failed
 from kvagents.hass.adopted.api import ANSWER_S, Api, Login, connected
 from kvagents.hass.adopted.parts import EntityState
 

@@ -105,8 +105,7 @@ def specs_of(address: str, registers: tuple[str, ...], given: Mapping[str, Any])
 
 
 def _planned(entries: dict[Path, Any]) -> dict[str, Spec]:
-    from kvagents.framework.planning.config import Config
-    from kvagents.framework.planning.schema_check import checker_for
+    from kvagents.framework import Config, checker_for
     from kvagents.modbus.plan import read_plan
 
     entries[HERE] = {**entries[HERE], "dest": "value", "src": "set"}
@@ -126,8 +125,7 @@ def line_of(address: str, given: Mapping[str, Any]) -> ModbusLine:
 @asynccontextmanager
 async def connected(line: ModbusLine) -> AsyncGenerator[Master]:
     """Connect to the units, turning failures into command errors."""
-    from kvagents.framework.errors import Failed
-    from kvagents.framework.running.connection import Lost
+    from kvagents.framework import Failed, Lost
     from kvagents.modbus.bus import NoAnswer, open_master
 
     try:

@@ -12,8 +12,7 @@ from kvagents.modbus.commands.lines import ADDRESS, LINE, VALUE, connected, line
 from kvnode.core.path import Path, Pattern
 
 if TYPE_CHECKING:
-    from kvagents.framework.errors import Failed
-    from kvagents.framework.planning.attributes import Input
+    from kvagents.framework import Failed, Input
     from kvagents.framework.planning.expression import Expression
     from kvagents.modbus.bus import Master
     from kvagents.modbus.config import ModbusPoint
@@ -48,7 +47,7 @@ async def _read(ctx: click.Context, address: str, register: tuple[str, ...], **g
 
 async def _point_rows(points: dict[str, ModbusPoint], master: Master, layouts: Layouts) -> list[Row]:
     """Read the points. Raises :class:`WrongDevice` unless the device merely lacks optional ones."""
-    from kvagents.framework.errors import Failed
+    from kvagents.framework import Failed
     from kvagents.modbus.layout import WrongDevice
     from kvagents.modbus.once import read_cells, words_of
 
@@ -77,7 +76,7 @@ async def _point_rows(points: dict[str, ModbusPoint], master: Master, layouts: L
 
 
 async def _group_rows(group: Group, patterns: tuple[str, ...], master: Master, layouts: Layouts) -> list[Row]:
-    from kvagents.framework.errors import Failed
+    from kvagents.framework import Failed
     from kvagents.modbus.groups import computed, read_values
 
     chosen = _chosen(group, patterns)

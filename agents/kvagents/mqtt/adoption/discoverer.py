@@ -11,8 +11,7 @@ import anyio
 import anyio.lowlevel
 import anyio.to_thread
 
-from kvagents.framework.errors import Failed
-from kvagents.framework.link import Link
+from kvagents.framework import Failed, Link
 from kvagents.mqtt.config import Discovery
 from kvagents.mqtt.discovery import is_meant
 from kvagents.mqtt.fields import message_of

@@ -18,8 +18,7 @@ WAIT_S: Final = 3.0
 
 async def _ask_all(kv: Client, call: str, arguments: Mapping[str, Any]) -> dict[str, list[Any]]:
     """Return each broker's reply by host. Brokers that do not reply are reported and omitted."""
-    from kvagents.framework.errors import Failed
-    from kvagents.framework.tree.questions import ask
+    from kvagents.framework import Failed, ask
 
     answers: dict[str, list[Any]] = {}
 

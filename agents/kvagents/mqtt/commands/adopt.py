@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING, Any, Final
 import anyio
 import asyncclick as click
 
+from kvagents.framework import values_below
 from kvagents.framework.cli.console import PathParam, command, console_of
 from kvagents.framework.cli.into import INTO, write_into
-from kvagents.framework.tree.reads import values_below
 from kvnode.core.path import Path
 
 if TYPE_CHECKING:

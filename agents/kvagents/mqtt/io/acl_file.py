@@ -8,7 +8,7 @@ from typing import Final, Self
 
 import anyio
 
-from kvagents.framework.errors import CannotServe
+from kvagents.framework import CannotServe
 from kvagents.mqtt.mosquitto_acl import Acl
 from kvagents.mqtt.mosquitto_conf import text_of
 

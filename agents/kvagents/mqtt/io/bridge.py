@@ -20,12 +20,8 @@ from typing import Any, Final
 
 import anyio
 
-from kvagents.framework.errors import Failed
-from kvagents.framework.link import Link
-from kvagents.framework.running.supervise import first_error
+from kvagents.framework import Failed, Link, WatchItem, first_error, value_at
 from kvagents.framework.toolbox.tls import client_context
-from kvagents.framework.tree.kv import WatchItem
-from kvagents.framework.tree.reads import value_at
 from kvagents.mqtt.codec import Connect, Property, Publish, Subscription
 from kvagents.mqtt.codec.properties import PASSED_ON, property_bytes
 from kvagents.mqtt.config import Bridge, Exchange

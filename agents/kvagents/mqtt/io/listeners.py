@@ -10,7 +10,7 @@ from typing import Any, Final
 import anyio
 from anyio import to_thread
 
-from kvagents.framework.errors import CannotServe
+from kvagents.framework import CannotServe
 from kvnode.transport.address import Address
 from kvnode.transport.base import Connection, Listener, ListenFailed
 from kvnode.transport.tcp import TcpTransport

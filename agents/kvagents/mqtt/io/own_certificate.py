@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from pathlib import Path as FilePath
 from typing import Final
 
-from kvagents.framework.errors import CannotServe
+from kvagents.framework import CannotServe
 from kvnode.client import Client, KvError
 from kvnode.core.path import Path
 from kvnode.data.private_files import make_private_folder, write_private

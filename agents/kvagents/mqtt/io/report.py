@@ -10,7 +10,7 @@ from typing import Any, Final
 
 import anyio
 
-from kvagents.framework.errors import Failed
+from kvagents.framework import Failed
 from kvagents.framework.running.farewell import say_goodbye
 from kvagents.framework.running.server import first_node, load_reporter
 from kvagents.framework.tree.follower import Follower

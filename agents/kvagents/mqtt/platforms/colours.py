@@ -7,7 +7,7 @@ import re
 from collections.abc import Sequence
 from typing import Any, Final
 
-from kvagents.framework.errors import Failed, shown
+from kvagents.framework import Failed, shown
 
 from .parts import within
 

@@ -8,7 +8,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final, NamedTuple
 
-from kvagents.framework.errors import Failed, shown
+from kvagents.framework import Failed, shown
 from kvagents.mqtt.fields import NOTHING
 from kvagents.mqtt.session.topics import parse_filter
 from kvagents.mqtt.tree.paths import TYPED, path_of

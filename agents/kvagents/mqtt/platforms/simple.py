@@ -7,7 +7,7 @@ from contextlib import suppress
 from datetime import datetime
 from typing import Any
 
-from kvagents.framework.errors import Failed, shown
+from kvagents.framework import Failed, shown
 from kvagents.mqtt.fields import NOTHING
 
 from .meanings import BINARY_KINDS, meaning_of

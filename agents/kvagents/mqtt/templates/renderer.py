@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
 from typing import Any, Final
 
-from kvagents.framework.errors import Failed
+from kvagents.framework import Failed
 from kvagents.mqtt.templates.plain import render_plain
 from kvnode.data.clock import SYSTEM
 

@@ -6,7 +6,7 @@ from bisect import bisect_left
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from kvagents.framework.planning.config import Config, Problem
+from kvagents.framework import Config, Problem
 from kvagents.rules.checks import read_plan
 from kvagents.rules.files import merged
 from kvagents.rules.home_assistant.automation import Translation

@@ -9,10 +9,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from kvagents.framework.errors import shown
-from kvagents.framework.planning.attributes import read_path
-from kvagents.framework.planning.config import Config
-from kvagents.framework.planning.convert import AttributeProblem
+from kvagents.framework import AttributeProblem, Config, read_path, shown
 from kvagents.framework.planning.expression import FUNCTIONS
 from kvagents.rules.home_assistant.definitions import Definitions
 from kvagents.rules.home_assistant.syntax import Unsupported, listed, literal

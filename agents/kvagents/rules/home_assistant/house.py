@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from kvagents.framework.planning.config import Config
+from kvagents.framework import Config
 from kvagents.rules.checks import read_plan
 from kvagents.rules.home_assistant.automation import Translation, automations_in, translate
 from kvagents.rules.home_assistant.checking import accepted, entries_for

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
-from kvagents.framework.errors import shown
+from kvagents.framework import shown
 
 _UNITS_S: Final = {"days": 86_400, "hours": 3_600, "minutes": 60, "seconds": 1, "milliseconds": 0.001}
 _CLOCK: Final = re.compile(r"([+-]?)(\d{1,6}):(\d\d?)(?::(\d\d?(?:\.\d+)?))?")

@@ -12,7 +12,7 @@ from typing import Any, Final
 
 from jinja2 import Environment, TemplateSyntaxError, nodes
 
-from kvagents.framework.errors import shown
+from kvagents.framework import shown
 from kvagents.framework.planning.expression import MAX_CHARS, Expression, ExpressionError
 from kvagents.framework.planning.moments import DAYS
 from kvagents.rules.home_assistant.entities import entity_ids

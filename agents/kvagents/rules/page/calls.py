@@ -8,9 +8,8 @@ from typing import Any, Final
 
 import anyio.lowlevel
 
-from kvagents.framework.errors import Failed
+from kvagents.framework import Config, Failed
 from kvagents.framework.past import Past
-from kvagents.framework.planning.config import Config
 from kvagents.rules.checks import read_plan
 from kvagents.rules.files import merged
 from kvagents.rules.importing import config_in_tree

@@ -11,7 +11,7 @@ from datetime import UTC, datetime, timedelta
 from functools import lru_cache
 from typing import Any, Final
 
-from kvagents.framework.errors import Failed, shown
+from kvagents.framework import Failed, shown
 from kvagents.framework.past.track import Track, merged
 from kvagents.framework.toolbox.http_client import Origin
 from kvagents.series.formats import EPOCH, MICROSECOND

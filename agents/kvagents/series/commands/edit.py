@@ -20,8 +20,8 @@ from typing import Any, Final
 
 import asyncclick as click
 
+from kvagents.framework import shown as quoted
 from kvagents.framework.cli.console import Console, console_of
-from kvagents.framework.errors import shown as quoted
 from kvagents.framework.past import Span, wire
 from kvagents.framework.past.track import AMOUNT, DAY, micros
 from kvagents.framework.toolbox.text import printable

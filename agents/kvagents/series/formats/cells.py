@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from datetime import datetime, timedelta
 from typing import Any, Final
 
-from kvagents.framework.errors import shown
+from kvagents.framework import shown
 from kvagents.series.formats import EPOCH, MICROSECOND, from_epoch
 from kvnode.data.typed_times import parse_time
 

@@ -10,7 +10,7 @@ from contextlib import nullcontext, suppress
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from kvagents.framework.errors import shown
+from kvagents.framework import shown
 from kvagents.framework.past.track import AMOUNT
 from kvagents.series.formats import Hints, Row
 from kvagents.series.formats.cells import day_orders, decimal_mark, read_datetime, read_value, split_unit

@@ -13,10 +13,8 @@ from typing import TYPE_CHECKING, Any, ClassVar, Final, NamedTuple
 
 import anyio
 
-from kvagents.framework.errors import Failed, shown
+from kvagents.framework import AttributeProblem, Failed, Machine, shown
 from kvagents.framework.past.track import Track
-from kvagents.framework.planning.convert import AttributeProblem
-from kvagents.framework.running.machine import Machine
 from kvagents.framework.toolbox.origins import ALLOW, Origin, is_allowed
 from kvnode.data.entry_points import complaint, installed
 

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Final
 
-from kvagents.framework.errors import Failed
+from kvagents.framework import Failed
 from kvagents.framework.past.track import Span, Track, edges_of, micros, summarized
 from kvagents.series.meaning import About
 from kvagents.series.remote import Readable

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from functools import lru_cache
 from typing import Any, ClassVar
 
-from kvagents.framework.errors import Failed
+from kvagents.framework import Failed
 from kvagents.framework.past.track import SECOND
 from kvagents.series.remote import Remote, Sample, Server, Tags, read_host
 from kvagents.series.remote.names import escaped

@@ -6,8 +6,7 @@ import re
 from collections.abc import Callable
 from typing import Final
 
-from kvagents.framework.errors import shown
-from kvagents.framework.planning.convert import AttributeProblem
+from kvagents.framework import AttributeProblem, shown
 from kvagents.series.remote import Tags
 from kvagents.series.rule import Rule
 from kvnode.core.path import Path

@@ -17,7 +17,7 @@ import anyio
 import anyio.to_thread
 import msgspec
 
-from kvagents.framework.errors import Failed
+from kvagents.framework import Failed
 from kvagents.framework.past.track import micros
 from kvagents.framework.toolbox.spool import Spool
 from kvagents.series.meaning import About

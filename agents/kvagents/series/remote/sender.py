@@ -7,8 +7,7 @@ from typing import Final
 
 import anyio
 
-from kvagents.framework.errors import Failed
-from kvagents.framework.link import Link
+from kvagents.framework import Failed, Link
 from kvagents.series.remote import Remote
 from kvagents.series.remote.outbox import Outbox
 from kvnode.data.errors import Severity

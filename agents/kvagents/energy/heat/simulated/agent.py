@@ -14,13 +14,8 @@ from kvagents.energy.heat.simulated.house import House
 from kvagents.energy.heat.simulated.winter import DAYS
 from kvagents.energy.simulated.faults import Sensors
 from kvagents.energy.times import DAY_S
+from kvagents.framework import IDENTITY, AgentKind, Config, Link, Output, OutputRules, Plan, as_path
 from kvagents.framework.driving.drive import drive
-from kvagents.framework.driving.output_policy import OutputRules
-from kvagents.framework.kind import AgentKind
-from kvagents.framework.link import Link
-from kvagents.framework.planning.attributes import Output, as_path
-from kvagents.framework.planning.config import Config, Plan
-from kvagents.framework.planning.convert import IDENTITY
 from kvnode.core.path import Path
 
 

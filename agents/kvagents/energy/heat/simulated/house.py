@@ -11,8 +11,8 @@ from kvagents.energy.heat.config import Plant, Source, read_plant
 from kvagents.energy.heat.inputs import Setpoints
 from kvagents.energy.heat.simulated.devices import STEP_H, STEP_S, WATER, Boiler, Heater, HeatPump, Tank
 from kvagents.energy.heat.simulated.winter import Winter
+from kvagents.framework import Config
 from kvagents.framework.control import clamp
-from kvagents.framework.planning.config import Config
 from kvnode.core.path import Path
 
 LOSS: Final = 0.22

@@ -10,8 +10,8 @@ import pytest
 from kvagents.framework.planning.attributes import plan_bindings, read_input, read_output
 from kvagents.framework.planning.config import Config
 from kvagents.framework.planning.convert import AttributeProblem
+from kvagents.framework.planning.deadband import Filter
 from kvagents.framework.planning.schema_check import Checker, resolved
-from kvagents.framework.readings.deadband import Filter
 from kvnode.core.path import Path
 from kvnode.data.schemas import read_schema
 

@@ -10,11 +10,11 @@ import anyio
 import pytest
 
 from kvagents.framework import AgentKind, Config, Input, Link, Plan
+from kvagents.framework.machine import Machine
 from kvagents.framework.planning.convert import IDENTITY
-from kvagents.framework.readings.counter import Counter, Counting, Totals
-from kvagents.framework.readings.deadband import Filter
+from kvagents.framework.planning.deadband import Filter
 from kvagents.framework.running.agent import Agent
-from kvagents.framework.running.machine import Machine
+from kvagents.framework.toolbox.counter import Counter, Counting, Totals
 from kvnode.core.path import Path
 from kvnode.testing.inprocess import running_node
 from kvnode.testing.served import ServedNode, served_client

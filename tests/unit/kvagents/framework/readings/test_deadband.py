@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kvagents.framework.readings.deadband import Filter, Written
+from kvagents.framework.planning.deadband import Filter, Written
 
 
 @pytest.mark.parametrize(

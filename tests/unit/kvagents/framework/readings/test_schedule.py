@@ -21,7 +21,7 @@ from hypothesis import strategies as st
 from kvagents.framework.errors import Failed
 from kvagents.framework.readings import polling as schedule_module
 from kvagents.framework.readings.polling import REST, SPREAD_S, Schedule
-from kvagents.framework.running.retry import RetryPolicy
+from kvagents.framework.supervision.retry import RetryPolicy
 
 
 def schedule_of(intervals: Mapping[str, float], *, random: float = 0.0, policy: RetryPolicy | None = None):

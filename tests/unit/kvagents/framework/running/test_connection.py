@@ -18,7 +18,7 @@ from kvagents.framework.link import Link
 from kvagents.framework.planning.attributes import Output, read_output
 from kvagents.framework.planning.config import Config, Plan
 from kvagents.framework.running.agent import AgentKind
-from kvagents.framework.running.connection import Connection, Lost
+from kvagents.framework.supervision.connection import Connection, Lost
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
 from tests.support.virtual_node import VirtualNode, on_trio

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from kvagents.framework.errors import Failed
-from kvagents.framework.running.machine import Machine, default_data
+from kvagents.framework.machine import Machine, default_data
 
 
 def test_secrets_are_found_by_host(tmp_path: Path):

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kvagents.framework.running.retry import DEFAULT_POLICY, UNTRIED, Health, RetryPolicy
+from kvagents.framework.supervision.retry import DEFAULT_POLICY, UNTRIED, Health, RetryPolicy
 
 
 def no_chance() -> float:

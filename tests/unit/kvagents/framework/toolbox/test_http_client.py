@@ -13,7 +13,7 @@ import asyncclick as click
 import pytest
 
 from kvagents.framework.cli.run_options import params_of
-from kvagents.framework.running.machine import Machine
+from kvagents.framework.machine import Machine
 from kvagents.framework.running.run import machine_of
 from kvagents.framework.testing.http_server import LocalServer, Response
 from kvagents.framework.toolbox.http_client import (

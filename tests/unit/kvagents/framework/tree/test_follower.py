@@ -7,7 +7,7 @@ from typing import Any
 import anyio
 import pytest
 
-from kvagents.framework.running.supervise import Watcher
+from kvagents.framework.supervision.supervise import Watcher
 from kvagents.framework.tree.follower import LINGER_S, Follower
 from kvnode.client import Client
 from kvnode.core.path import Path

@@ -19,8 +19,8 @@ import anyio
 from anyio.abc import TaskGroup
 
 from kvagents.framework.errors import Failed
-from kvagents.framework.running.retry import UNTRIED, RetryPolicy
-from kvagents.framework.running.supervise import Watcher, describe, first_error
+from kvagents.framework.supervision.retry import UNTRIED, RetryPolicy
+from kvagents.framework.supervision.supervise import Watcher, describe, first_error
 from kvnode.core.path import Path
 
 log = logging.getLogger(__name__)

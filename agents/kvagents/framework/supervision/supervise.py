@@ -12,7 +12,7 @@ from anyio.abc import TaskGroup
 
 from kvagents.framework.errors import Failed
 from kvagents.framework.planning.config import difference
-from kvagents.framework.running.retry import DEFAULT_POLICY, UNTRIED, RetryPolicy
+from kvagents.framework.supervision.retry import DEFAULT_POLICY, UNTRIED, RetryPolicy
 from kvnode.client import KvError
 from kvnode.core.path import Path
 from kvnode.data.errors import Severity

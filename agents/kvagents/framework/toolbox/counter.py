@@ -17,9 +17,9 @@ from kvagents.framework.link import Link
 from kvagents.framework.planning.attributes import Input, Output, read_meaning, read_path
 from kvagents.framework.planning.config import Config
 from kvagents.framework.planning.convert import AttributeProblem, ConversionError, Converter
-from kvagents.framework.readings.deadband import Filter, is_number
+from kvagents.framework.planning.deadband import Filter, is_number
 from kvagents.framework.readings.feed import Feed
-from kvagents.framework.readings.pulses import Rate
+from kvagents.framework.toolbox.pulses import Rate
 from kvagents.framework.tree.kv import WatchItem
 from kvnode.client import Change, Uptodate
 from kvnode.core.path import Path

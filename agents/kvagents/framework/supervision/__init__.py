@@ -1,0 +1,1 @@
+"""Keeps parts of an agent running: retries, supervised tasks and shared connections."""
