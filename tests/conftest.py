@@ -10,7 +10,6 @@ import sys
 from collections.abc import Generator, Iterator
 from contextlib import closing
 from functools import cache
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -20,21 +19,9 @@ from hypothesis import HealthCheck, settings
 from kvnode.data.versions import software
 from tests.support.fork_server import ForkServer
 from tests.support.logs import logging_restored
-from tests.support.programs import (
-    pytest_collection_modifyitems,
-    pytest_configure,
-    pytest_sessionfinish,
-    pytest_terminal_summary,
-    pytest_testnodedown,
-)
+from tests.support.programs import pytest_configure
 
-__all__ = [
-    "pytest_collection_modifyitems",
-    "pytest_configure",
-    "pytest_sessionfinish",
-    "pytest_terminal_summary",
-    "pytest_testnodedown",
-]
+__all__ = ["pytest_configure"]
 
 # `ci` is the default and repeatable; `long` looks for what is new: HYPOTHESIS_PROFILE=long make test
 settings.register_profile(
@@ -46,9 +33,6 @@ settings.load_profile(os.environ.get("HYPOTHESIS_PROFILE", "ci"))
 # Settings and sockets of whoever runs the tests are not for them, nor for the processes that they start.
 for _name in [name for name in os.environ if name.startswith(("KV_", "KVNODE_")) or name == "XDG_RUNTIME_DIR"]:
     del os.environ[_name]
-
-# Counterparts that `.ci/run packages` installs from conda-forge.
-os.environ["PATH"] += f"{os.pathsep}{Path(__file__).parents[1] / 'build/conda/bin'}"
 
 # Tests start thousands of processes. Without cached bytecode, each would compile kvnode again.
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)

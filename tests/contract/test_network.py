@@ -111,7 +111,8 @@ class Bench:
         self.await_all(everywhere, f"after {text}")
 
 
-KINDS: Final = ["proxies", "namespaces"] if why_not() is None else ["proxies"]
+NAMESPACES: Final = pytest.mark.needs("unshare", "nsenter", "ip", "nft")
+KINDS: Final = ["proxies", pytest.param("namespaces", marks=NAMESPACES)]
 
 
 @pytest.fixture(params=KINDS)
@@ -120,12 +121,17 @@ def bench(request: pytest.FixtureRequest) -> Iterator[Bench]:
         yield Bench(network, stack)
 
 
-def test_which_networks_are_tested_here(capsys: pytest.CaptureFixture[str]) -> None:
-    with capsys.disabled():
-        sys.stdout.write(f"\nnetworks under contract: {', '.join(KINDS)}; {why_not() or 'namespaces are possible'}\n")
-    assert (why_not() is None) == ("namespaces" in KINDS)
+@NAMESPACES
+def test_namespaces_are_preferred() -> None:
+    assert why_not() is None
     with open_network(["a", "b"]) as network:
-        assert network.kind == KINDS[-1], "auto takes the most real one"
+        assert network.kind == "namespaces"
+
+
+def test_proxies_stand_in_where_namespaces_are_impossible(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("PATH", "/nonexistent")
+    with open_network(["a", "b"]) as network:
+        assert network.kind == "proxies"
 
 
 def test_cuts_of_all_shapes(bench: Bench) -> None:
@@ -175,24 +181,22 @@ with open_network(["a", "b"], "namespaces") as network:
     sys.stdin.read()
 """
 
-if why_not() is None:
 
-    @pytest.mark.parametrize("how", ["killed", "ended"])
-    def test_what_runs_in_a_namespace_ends_with_the_test_process(how: str) -> None:
-        command = [sys.executable, "-c", LEFT_ALONE]
-        with subprocess.Popen(
-            command, env=environment(), stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
-        ) as test:
-            assert test.stdin is not None
-            assert test.stdout is not None
-            process = Path("/proc", test.stdout.readline().strip())
-            assert process.name
-            assert process.exists()
-            if how == "killed":
-                test.kill()
-            else:
-                test.stdin.close()
-        until = time.monotonic() + WAIT_S
-        while process.exists() and " Z " not in (process / "stat").read_text():  # nobody may be there to reap it
-            assert time.monotonic() < until, "it still runs"
-            time.sleep(0.01)
+@NAMESPACES
+@pytest.mark.parametrize("how", ["killed", "ended"])
+def test_what_runs_in_a_namespace_ends_with_the_test_process(how: str) -> None:
+    command = [sys.executable, "-c", LEFT_ALONE]
+    with subprocess.Popen(command, env=environment(), stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as test:
+        assert test.stdin is not None
+        assert test.stdout is not None
+        process = Path("/proc", test.stdout.readline().strip())
+        assert process.name
+        assert process.exists()
+        if how == "killed":
+            test.kill()
+        else:
+            test.stdin.close()
+    until = time.monotonic() + WAIT_S
+    while process.exists() and " Z " not in (process / "stat").read_text():  # nobody may be there to reap it
+        assert time.monotonic() < until, "it still runs"
+        time.sleep(0.01)

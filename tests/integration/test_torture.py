@@ -34,6 +34,7 @@ def tell(capsys: pytest.CaptureFixture[str], *lines: str) -> None:
         sys.stdout.write("\n" + "".join(f"{line}\n" for line in lines))
 
 
+@pytest.mark.needs("unshare", "nsenter", "ip", "nft")
 def test_no_law_breaks_under_kills_and_cuts(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     config = Config(SEED, nodes=3, kills=3, seconds=7.0, round_s=1.5, pause_s=0.02, power_cut=False)
     report = anyio.run(torture, config, tmp_path, lambda text: None)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import shutil
 import subprocess
 from pathlib import Path
 
@@ -18,7 +17,7 @@ from kvnode.transport.serial_line import SerialLine
 from kvnode.transport.serial_port import read_key
 from tests.serial.virtual_line import exchanges
 
-MICROPYTHON = shutil.which("micropython") or "micropython"
+MICROPYTHON = "micropython"
 pytestmark = [pytest.mark.integration, pytest.mark.needs(MICROPYTHON)]
 
 

@@ -15,7 +15,6 @@ import shutil
 import subprocess
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
-from functools import cache
 from typing import Final
 
 from kvnode.transport.address import DEFAULT_PORT
@@ -100,7 +99,6 @@ def namespaces(hosts: Sequence[str]) -> Iterator[NamespaceNetwork]:
         yield network
 
 
-@cache
 def why_not() -> str | None:
     """Return why namespaces are unavailable here, or None if they work."""
     if os.name != "posix" or os.geteuid() != 0:

@@ -47,6 +47,7 @@ async def mocked(template, service):
                     process.kill()
 
 
+@pytest.mark.needs("deb:python3-dbusmock")
 async def test_systemd(node):
     entries = {
         "": {"bus": "system", "dest": "pi", "src": "set"},
@@ -79,6 +80,7 @@ async def test_systemd(node):
         assert calls.count("RestartUnit") == 1, "a restart of the agent does not repeat the command"
 
 
+@pytest.mark.needs("deb:python3-dbusmock")
 async def test_network_manager(node):
     entries = {
         "": {"bus": "system", "service": NM, "dest": "net"},

@@ -145,7 +145,7 @@ def tls_broker(gx, tmp_path):
     return Address("mqtts", "127.0.0.1", port)
 
 
-@pytest.mark.needs("openssl")
+@pytest.mark.needs("openssl", "mosquitto_passwd")
 async def test_tls_and_password(tls_broker, tmp_path):
     secret = {"password": "right", "ca": str(tmp_path / "cert"), "check_hostname": False}
     async with MqttVenus.open(tls_broker, secret) as venus:

@@ -42,7 +42,7 @@ def slave(tmp_path: FilePath) -> Iterator[int]:
         process.kill()
 
 
-@pytest.mark.needs("gcc", "mbpoll")
+@pytest.mark.needs("gcc", "deb:libc6-dev", "deb:libmodbus-dev", "mbpoll")
 async def test_a_unit_on_libmodbus(slave: int):
     async with open_master(ModbusLine(host="127.0.0.1", tcp_port=slave)) as master:
         assert await master.read(1, Table.HOLDING, 10, 80) == list(range(10, 90))

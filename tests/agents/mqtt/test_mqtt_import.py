@@ -63,7 +63,7 @@ def test_the_grants_allow_what_the_acl_allowed(secured: Secured, tmp_path: Path)
                 assert heard == reads
 
 
-@pytest.mark.needs("mosquitto")
+@pytest.mark.needs("mosquitto", "mosquitto_pub", "mosquitto_sub")
 def test_a_bridge_reaches_mosquitto_with_private_certificates(secured: Secured, tmp_path: Path) -> None:
     authority, port = Authority(tmp_path), str(free_port())
     ca, theirs, ours = str(authority.file), authority.issue("garden"), authority.issue("house")

@@ -22,7 +22,6 @@ from kvnode.cli.ports import free_port
 from tests.support.live_agent import live_agent
 
 HERE = Path(__file__).parent
-MODULES = HERE.parents[2] / "build/npm/node_modules"
 
 
 @pytest.fixture
@@ -44,8 +43,7 @@ async def central_system(node, folder, dest, options=None, **attributes):
 @asynccontextmanager
 async def independent_wallbox(port, password, authority):
     """Yields a function that waits for the next line with a key. The wallbox decodes its password from hexadecimal."""
-    environ = {**os.environ, "NODE_PATH": f"{MODULES}:{os.environ.get('NODE_PATH', '')}", "PASSWORD": password}
-    environ["NODE_EXTRA_CA_CERTS"] = authority
+    environ = {**os.environ, "PASSWORD": password, "NODE_EXTRA_CA_CERTS": authority}
     command = ["node", HERE / "wallbox.js", f"wss://127.0.0.1:{port}/ocpp"]
     async with await anyio.open_process(command, env=environ, stderr=None) as process:
         lines = BufferedByteReceiveStream(process.stdout)
@@ -74,7 +72,7 @@ def tls(tmp_path):
 
 @pytest.mark.anyio
 @pytest.mark.integration
-@pytest.mark.needs("node", "openssl")
+@pytest.mark.needs("node", "npm:ocpp-rpc", "openssl")
 async def test_a_session_over_tls_with_a_strict_wallbox_of_another_make(node, tmp_path, tls):
     attributes = {"remote_start": True, "tags": ["CAFE"], "switch_phases": True}
     async with central_system(node, tmp_path, "strict", tls, **attributes) as (agent, port):

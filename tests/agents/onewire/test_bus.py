@@ -175,7 +175,7 @@ async def test_precision_is_set_and_shows(pluggable: Counterpart):
             await session.read(bus, COLD, "tempres")
 
 
-@pytest.mark.needs("owserver")
+@pytest.mark.needs("owserver", "owdir", "owread", "owget", "owpresent")
 async def test_a_client_that_is_not_ours(pluggable: Counterpart):
     """Debian's own ow-shell reads both servers alike."""
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shutil
 import subprocess
 import sys
 import time
@@ -21,7 +20,7 @@ from kvnode.core.path import Path
 from kvnode.testing.processes import environment
 from tests.support.commands import Result
 
-MICROPYTHON = shutil.which("micropython") or "micropython"
+MICROPYTHON = "micropython"
 ON_MICROPYTHON = pytest.param(MICROPYTHON, id="micropython", marks=pytest.mark.needs(MICROPYTHON))
 
 

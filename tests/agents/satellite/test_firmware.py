@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 import subprocess
 import sys
@@ -25,7 +26,7 @@ def test_the_firmware_as_it_is_shipped(python, tmp_path):
         (tmp_path / name).write_bytes(data)
     (tmp_path / "kvsat/board/boot.py").symlink_to(TESTS.parent / "kvsat/board/boot.py")
     (tmp_path / "work").mkdir()
-    env = dict.fromkeys(("MICROPYPATH", "PYTHONPATH"), str(tmp_path))
+    env = dict.fromkeys(("MICROPYPATH", "PYTHONPATH"), str(tmp_path)) | {"PATH": os.environ["PATH"]}
     done = subprocess.run(
         [python, TESTS / "run.py"], cwd=tmp_path / "work", env=env, input="", capture_output=True, text=True
     )

@@ -1,14 +1,11 @@
 """``kv web`` on the command line, and the files that it ships."""
 
 import subprocess
-from pathlib import Path
 
 import pytest
 
 from kvagents.framework.cli.page import Page
 from kvagents.web.assets import STATIC, Assets
-
-TSC = str(Path(__file__).parents[3] / "build/npm/node_modules/.bin/tsc")
 
 
 @pytest.mark.parametrize(
@@ -41,9 +38,9 @@ def test_the_page_of_another_package_is_served_without_its_python(tmp_path):
     assert assets.version != Assets({}).version
 
 
-@pytest.mark.needs(TSC)
+@pytest.mark.needs("node", "tsc", "npm:typescript")
 def test_the_modules_pass_the_type_check():
-    done = subprocess.run([TSC, "-p", STATIC.parent / "jsconfig.json"], capture_output=True, text=True)
+    done = subprocess.run(["tsc", "-p", STATIC.parent / "jsconfig.json"], capture_output=True, text=True)
     assert (done.returncode, done.stdout) == (0, "")
 
 
