@@ -1,4 +1,4 @@
-"""Times and durations as text: ``2026-01-02T03:04:05.678Z``, and ``30s``, ``500ms``, ``5min``, ``2h``, ``7d``."""
+"""Times and durations as text: ``2026-01-02T03:04:05.678Z``, and ``30s``, ``5 minutes``, ``1h 30min``, ``00:05:00``."""
 
 from __future__ import annotations
 
@@ -11,16 +11,17 @@ _MINUTE_S: Final = 60.0
 _HOUR_S: Final = 3_600.0
 _DAY_S: Final = 86_400.0
 _UNITS_S: Final = {
-    "": 1.0,
-    "ms": 0.001,
-    "s": 1.0,
-    "m": _MINUTE_S,
-    "min": _MINUTE_S,
-    "h": _HOUR_S,
-    "d": _DAY_S,
-    "w": 7 * _DAY_S,
+    **dict.fromkeys(("ms", "millisecond", "milliseconds"), 0.001),
+    **dict.fromkeys(("s", "sec", "secs", "second", "seconds"), 1.0),
+    **dict.fromkeys(("m", "min", "mins", "minute", "minutes"), _MINUTE_S),
+    **dict.fromkeys(("h", "hr", "hrs", "hour", "hours"), _HOUR_S),
+    **dict.fromkeys(("d", "day", "days"), _DAY_S),
+    **dict.fromkeys(("w", "week", "weeks"), 7 * _DAY_S),
 }
-_LENGTH: Final = re.compile(r"([0-9]+(?:\.[0-9]+)?) ?([a-z]*)")
+_NUMBER: Final = r"[0-9]+(?:\.[0-9]+|,[0-9]{1,2})?"
+_PART: Final = re.compile(rf"({_NUMBER}) *([A-Za-z]+) *")
+_STOPWATCH: Final = re.compile(r"([0-9]+):([0-5][0-9]):([0-5][0-9](?:\.[0-9]+)?)")
+_LONGEST_TEXT: Final = 100
 _DAYS_SHOWN: Final = 14
 
 
@@ -33,14 +34,28 @@ class DurationError(ValueError):
 
 def parse_duration(value: str | float) -> float:
     """Parse a duration into seconds. A bare number is taken as seconds. Raises :class:`DurationError`."""
-    if isinstance(value, str):
-        found = _LENGTH.fullmatch(value.strip())
-        unit = None if found is None else _UNITS_S.get(found[2])
-        if found is not None and unit is not None and math.isfinite(seconds := float(found[1]) * unit):
-            return seconds
-    elif not isinstance(value, bool) and math.isfinite(value) and value >= 0:
-        return float(value)
-    raise DurationError(value)
+    seconds = _seconds_in(value.strip()) if isinstance(value, str) else value
+    if seconds is None or isinstance(seconds, bool) or not 0 <= seconds < math.inf:
+        raise DurationError(value)
+    return float(seconds)
+
+
+def _seconds_in(text: str) -> float | None:
+    """Parse ``90``, ``5 minutes``, ``1h 30min`` or ``00:05:00``. ``05:00`` is refused: it could be hours or minutes."""
+    if len(text) > _LONGEST_TEXT:
+        return None
+    if re.fullmatch(_NUMBER, text):
+        text += "s"
+    if clock := _STOPWATCH.fullmatch(text):
+        text = "{}h {}min {}s".format(*clock.groups())
+    if not text or _PART.sub("", text):
+        return None
+    seconds = 0.0
+    for number, unit in _PART.findall(text):
+        if unit == "M" or unit.lower() not in _UNITS_S:  # M is a month to some
+            return None
+        seconds += float(number.replace(",", ".")) * _UNITS_S[unit.lower()]
+    return seconds
 
 
 def aware_time(value: object) -> datetime | None:

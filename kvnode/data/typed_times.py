@@ -44,7 +44,7 @@ def _time(given: str, now: datetime, zone: tzinfo | None, looks_ahead: bool) -> 
     if given == "now":
         return now
     if given.startswith("in "):
-        return now.astimezone(UTC) + timedelta(seconds=_seconds(given.removeprefix("in ")))
+        return now.astimezone(UTC) + timedelta(seconds=parse_duration(given.removeprefix("in ")))
     if (parts := _DAY_AND_CLOCK.fullmatch(given)) and any(parts.groups()):
         day, hour, minute, second = parts.groups()
         found = datetime.combine(local.date(), time(int(hour or 0), int(minute or 0), int(second or 0)))
@@ -91,16 +91,11 @@ def before(time: datetime, length: str, zone: tzinfo | None = None) -> datetime:
     found = _LONG.fullmatch(length.strip().lower())
     if found is None:
         try:
-            return time - timedelta(seconds=_seconds(length))
+            return time - timedelta(seconds=parse_duration(length))
         except DurationError as error:
             raise ValueError(f"{error}, or 1 month, or 1 year") from None
     local = time.astimezone(zone).replace(tzinfo=None)
     return _by_calendar(local, int(found[1]), found[2]).replace(tzinfo=zone).astimezone(zone)
-
-
-def _seconds(length: str) -> float:
-    """Parse a duration whose hours or minutes may be spelled out."""
-    return parse_duration(re.sub(r"(?<=h)ours?$|(?<=min)utes?$", "", length.strip()))
 
 
 def _by_calendar(time: datetime, count: int, unit: str) -> datetime:

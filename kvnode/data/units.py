@@ -17,7 +17,8 @@ _FAMILIES: Final[tuple[dict[str, float], ...]] = (
     {"L/h": 1, "l/h": 1, "L/min": 60, "l/min": 60, "m³/h": 1e3},
     {"mm": 1e-3, "cm": 1e-2, "m": 1, "km": 1e3, "in": 0.0254},
     {"m/s": 1, "km/h": 1 / 3.6, "mph": 0.44704},
-    {"ms": 1e-3, "s": 1, "min": 60, "h": 3600},
+    {"ms": 1e-3, "s": 1, "min": 60, "h": 3600, "d": 86_400},
+    {"lx": 1, "lux": 1, "klx": 1e3},
 )
 _ZERO: Final = {"°F": 32}
 

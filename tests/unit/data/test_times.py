@@ -20,6 +20,12 @@ from kvnode.data.times import DurationError, aware_time, parse_duration
         (" 1.5h ", 5_400),
         ("7d", 604_800),
         ("2w", 1_209_600),
+        ("5 minutes", 300),
+        ("1 Hour", 3_600),
+        ("1h 30min", 5_400),
+        ("1h30m", 5_400),
+        ("1,5 h", 5_400),
+        ("00:05:00", 300),
         ("0", 0),
         (2.5, 2.5),
         (30, 30),
@@ -29,7 +35,9 @@ def test_a_length_of_time(text: str | float, seconds: float):
     assert parse_duration(text) == seconds
 
 
-@pytest.mark.parametrize("text", ["", "s", "5 minutes", "-3s", "1e9", "٣s", -1, float("nan"), float("inf"), True])
+@pytest.mark.parametrize(
+    "text", ["", "s", "05:00", "1h 30", "1M", "1,000 s", "-3s", "1e9", "٣s", -1, float("nan"), float("inf"), True]
+)
 def test_what_is_none(text: str | float):
     with pytest.raises(DurationError, match="is not a duration; write 30s"):
         parse_duration(text)

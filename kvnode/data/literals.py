@@ -1,0 +1,147 @@
+"""Reads a value that a person has typed as the point needs it, or says why it does not fit. Pure.
+
+Rules, bindings and house files all use this check, both when they are planned and when they run::
+
+    Domain.of(lamp).fit("off")       # False
+    Domain.of(power).fit("2 kW")     # 2000
+    Domain.of(lamp).fit("ture")      # Misfit: expected on or off, not "ture"; did you mean true?
+"""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass
+from datetime import time
+from typing import Any, Final, Self
+
+from .bounded_schema import shown as summary
+from .kinds import Kind
+from .points import Point
+from .spelling import did_you_mean
+from .times import DurationError, parse_duration
+from .units import conversion
+
+WORDS: Final = {"true": True, "on": True, "yes": True, "false": False, "off": False, "no": False}
+TIME_OF_DAY: Final = "time_of_day"
+_QUANTITY: Final = re.compile(r"([-+]?[0-9]{1,18})(?:(?:\.|,(?![0-9]{3}))([0-9]{1,18}))? *([^-+\s\d.,]\S*)?")
+"""A comma before three digits is not read, because it may separate thousands."""
+_CLOCK: Final = re.compile(r"([01]?[0-9]|2[0-3]):([0-5][0-9])(?::([0-5][0-9]))?")
+_FORMULA: Final = re.compile(r"[a-z_]\w*\s*[-+*/(<>]|[-+*/<>]\s*[a-z_]|^(not |!)")
+
+
+class Misfit(ValueError):
+    """A value that its point cannot take. The message is one line."""
+
+
+def word_of(value: Any) -> bool | None:
+    """Return the meaning of a boolean, or of a word such as ``on`` or ``No``. Return None for anything else."""
+    if isinstance(value, str):
+        return WORDS.get(value.strip().lower())
+    return value if isinstance(value, bool) else None
+
+
+def is_true(value: Any) -> bool:
+    """Return the truth of a value in a condition."""
+    return bool(value) and word_of(value) is not False
+
+
+def time_of_day(value: Any) -> time | None:
+    """Parse ``6:30`` or ``06:30:00``. Return None for anything else."""
+    found = _CLOCK.fullmatch(value.strip()) if isinstance(value, str) else None
+    return None if found is None else time(int(found[1]), int(found[2]), int(found[3] or 0))
+
+
+def quantity(text: str) -> tuple[float, str | None] | None:
+    """Split ``2 kW`` or ``21,5`` into the number and its unit. Return None for other text."""
+    found = _QUANTITY.fullmatch(text.strip())
+    if found is None:
+        return None
+    whole, decimals, unit = found.groups()
+    return float(f"{whole}.{decimals}") if decimals else int(whole), unit
+
+
+@dataclass(frozen=True, slots=True)
+class Domain:
+    """The values that a point can have. One without a kind, a unit or options takes anything, unchanged."""
+
+    kind: Kind | None = None
+    unit: str | None = None
+    options: tuple[str, ...] = ()
+
+    @classmethod
+    def of(cls, point: Point) -> Self:
+        """The domain of a point."""
+        return cls(point.kind, point.unit, point.options)
+
+    @property
+    def type(self) -> str | None:
+        """The type of its values, named as in :class:`~.kinds.Kind`."""
+        if self.options:
+            return "choice"
+        if self.kind is not None:
+            return self.kind.type
+        return "number" if self.unit else None
+
+    def fit(self, value: Any) -> Any:
+        """Return the value in the form that the point stores. Raises :class:`Misfit`."""
+        if value is None:
+            return None
+        if self.options:
+            return self._option(value)
+        if self.type == "boolean":
+            return self._boolean(value)
+        if self.type == "number":
+            return self._number(value)
+        if self.type == "event" and word_of(value) is not None:
+            return word_of(value)
+        if self.kind is not None and self.kind.name == TIME_OF_DAY:
+            if (found := time_of_day(value)) is None:
+                raise _misfit("a time of day such as 06:30", value)
+            return found.isoformat("seconds" if found.second else "minutes")
+        return value
+
+    def _option(self, value: Any) -> Any:
+        if str(value) in self.options:
+            return value
+        meaning = word_of(value)
+        for option in self.options:
+            if option.lower() == str(value).strip().lower() or (meaning is not None and word_of(option) is meaning):
+                return option
+        raise _misfit(f"one of {', '.join(self.options)}", value, did_you_mean(str(value), self.options))
+
+    def _boolean(self, value: Any) -> bool:
+        false, true = (self.kind and self.kind.states) or ("off", "on")
+        words = {**WORDS, false: False, true: True, "0": False, "1": True}
+        if isinstance(value, str) and value.strip().lower() in words:
+            return words[value.strip().lower()]
+        if isinstance(value, (int, float)) and value in (0, 1):
+            return bool(value)
+        raise _misfit(f"{true} or {false}", value, did_you_mean(str(value), words))
+
+    def _number(self, value: Any) -> Any:
+        if isinstance(value, (int, float)) and not isinstance(value, bool):
+            return value
+        expected = f"a number in {self.unit}" if self.unit else "a number"
+        if not isinstance(value, str):
+            raise _misfit(expected, value)
+        number, unit = quantity(value) or (None, None)
+        if number is not None and unit in (None, self.unit):
+            return number
+        convert = conversion(unit, self.unit)
+        if convert is None and conversion("ms", self.unit) is not None:
+            try:
+                number, convert = parse_duration(value) * 1000, conversion("ms", self.unit)
+            except DurationError:
+                raise _misfit(expected, value) from None
+        if convert is None:
+            raise _misfit(expected, value)
+        converted = convert(number)
+        return int(converted) if converted.is_integer() else converted
+
+
+def _misfit(expected: str, value: Any, hint: str = "") -> Misfit:
+    if isinstance(value, str) and _FORMULA.search(value[:100]):
+        hint = f"; to calculate it, write {{expr: {value[:100]}}}"
+    if isinstance(value, (dict, list)):
+        return Misfit(f"expected {expected}, not a {'map' if isinstance(value, dict) else 'list'}")
+    return Misfit(f"expected {expected}, not {summary(value)}{hint}")
