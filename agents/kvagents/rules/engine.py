@@ -24,7 +24,7 @@ from kvagents.rules.evaluation import Evaluator
 from kvagents.rules.facts import Fact, Facts
 from kvagents.rules.language import AUTHOR, Aggregate, Rule
 from kvagents.rules.outputs import Outputs
-from kvagents.rules.running import Running, Trigger
+from kvagents.rules.running import Running, Trigger, Trouble
 from kvagents.rules.state import State
 from kvagents.rules.steps import Act as Act
 from kvagents.rules.steps import Steps
@@ -145,7 +145,7 @@ class Engine:
         """Return the stored form of a state that :meth:`changed` has reported."""
         return self._rules[path].saved or {}
 
-    def troubles(self) -> dict[Path, tuple[str, str] | None]:
+    def troubles(self) -> dict[Path, Trouble | None]:
         """Return the error code and message of each rule, or None for a rule that works."""
         return {path: running.trouble for path, running in self._rules.items()}
 
@@ -157,7 +157,7 @@ class Engine:
             "cause": running.cause,
             "says": running.reason,
             "inputs": running.record("", "", self.facts, now, {}).inputs,
-            "trouble": None if running.trouble is None else running.trouble[1],
+            "trouble": None if running.trouble is None else running.trouble.message,
             "next": running.due(now),
             "skipped": None if running.skipped is None else running.skipped.value(),
         }

@@ -9,7 +9,7 @@ from typing import Any, Final
 from kvagents.rules.facts import NOT_SET, Facts, Undecided, Unknown
 from kvagents.rules.language import Send, Write
 from kvagents.rules.outputs import Outputs
-from kvagents.rules.running import Running, Trigger
+from kvagents.rules.running import Running, Trigger, Trouble
 from kvagents.rules.steps import Steps
 from kvnode.client import ABSENT
 from kvnode.data.clock import CLOCK
@@ -25,7 +25,7 @@ SUSPENSION: Final = timedelta(minutes=10)
 MINUTE: Final = timedelta(minutes=1)
 ON_TIME_S: Final = 5.0
 """A timer that fires within this time is not late."""
-WAITS_FOR_CLOCK: Final = (CLOCK, f"{NOT_SET}, so the rule waits")
+WAITS_FOR_CLOCK: Final = Trouble(CLOCK, f"{NOT_SET}, so the rule waits")
 
 
 class Evaluator:
@@ -63,7 +63,7 @@ class Evaluator:
             if not running.suspended_until(now):  # an earlier trigger may have hit a loop limit
                 self._evaluate_change(running, trigger, now)
         self._steps.advance(running, now)
-        if running.trouble == ("input", NOT_SET):
+        if running.trouble == Trouble("input", NOT_SET):
             running.trouble = WAITS_FOR_CLOCK
         running.chain = ()
         running.is_first_evaluation = False
@@ -74,13 +74,13 @@ class Evaluator:
         rule, state = running.rule, running.state
         try:
             wanted, is_known = self._wanted(running, now), True
-            if running.trouble is None or running.trouble[0] in ("input", "undecided"):
+            if running.trouble is None or running.trouble.code in ("input", "undecided"):
                 running.trouble = self._dead_inputs(running)
         except Undecided as error:
-            running.trouble, running.reason = ("undecided", str(error)), str(error)
+            running.trouble, running.reason = Trouble("undecided", str(error)), str(error)
             wanted, is_known = state.active, False
         except Unknown as error:
-            running.trouble = ("input", str(error))
+            running.trouble = Trouble("input", str(error))
             running.reason = str(error)
             wanted, is_known = state.active and rule.keeps_when_stale, False
         running.delay_ends_at = None
@@ -107,7 +107,7 @@ class Evaluator:
         else:
             self.flip(running, False, running.reason, now, lambda act: isinstance(act, Write))
 
-    def _dead_inputs(self, running: Running) -> tuple[str, str] | None:
+    def _dead_inputs(self, running: Running) -> Trouble | None:
         """Report the inputs that a condition has had to do without."""
         rule = running.rule
         condition = rule.until if running.state.active and rule.until is not None else rule.condition
@@ -117,7 +117,7 @@ class Evaluator:
             if condition is None or is_idle
             else self._facts.doubt(rule, self._facts.of_names(rule, sorted(condition.used)))
         )
-        return None if doubt is None or isinstance(doubt, Undecided) else ("input", str(doubt))
+        return None if doubt is None or isinstance(doubt, Undecided) else Trouble("input", str(doubt))
 
     def _return(self, running: Running, wanted: bool, now: datetime) -> None:
         """Go on after the inputs were lost. If the condition still holds, only what the lapse undid is done again."""
@@ -186,7 +186,7 @@ class Evaluator:
             except Undecided:
                 continue
             except Unknown as error:
-                value, running.trouble, running.reason = ABSENT, ("input", str(error)), str(error)
+                value, running.trouble, running.reason = ABSENT, Trouble("input", str(error)), str(error)
             present = self._facts[write.path]
             if value != running.computed.get(write.path, ABSENT if present.value is None else present.value):
                 self._steps.commands(running)[write.path] = running.computed[write.path] = value
@@ -205,7 +205,7 @@ class Evaluator:
     def _is_late(self, running: Running, trigger: Trigger, now: datetime) -> bool:
         """A cut makes one change late. If the next is late too, a clock is probably wrong."""
         if trigger.age_s <= max(running.rule.late_s, ON_TIME_S):
-            if running.trouble is not None and running.trouble[0] == "late":
+            if running.trouble is not None and running.trouble.code == "late":
                 running.trouble = None
             running.late_changes = 0
             return False
@@ -213,7 +213,7 @@ class Evaluator:
         running.skipped = running.record("skipped", running.reason, self._facts, now, {"value": trigger.value})
         running.late_changes += 1
         if running.late_changes > 1:
-            running.trouble = (
+            running.trouble = Trouble(
                 "late",
                 f"changes of {running.rule.when} arrive too late to act on: check links and clocks",
             )
@@ -233,7 +233,7 @@ class Evaluator:
             running.cause = f"at {text}"
             if now - time > timedelta(seconds=max(rule.late_s, ON_TIME_S)):
                 local = rule.place.local(time).strftime("%Y-%m-%d %H:%M")
-                running.trouble = ("missed", f"the run at {local} was missed")
+                running.trouble = Trouble("missed", f"the run at {local} was missed")
             elif self._holds(running, {}, now) and self._may_run(running, now):
                 running.trouble = None
                 self._steps.start(running, "do", running.cause, now, {})
@@ -242,7 +242,7 @@ class Evaluator:
     def _holds(self, running: Running, given: Mapping[str, Any], now: datetime) -> bool:
         """Return whether a triggered rule runs. If not, record the reason for the trace."""
         expression = running.rule.only_if
-        if running.trouble is not None and running.trouble[0] == "input":
+        if running.trouble is not None and running.trouble.code == "input":
             running.trouble = None
         holds, running.reason = True, "it ran"
         if running.steps and not running.rule.restarts:
@@ -252,7 +252,7 @@ class Evaluator:
                 holds = bool(self._facts.evaluate(running.rule, expression, now, given))
                 running.reason = f"{expression.text} is {str(holds).lower()}"
             except Unknown as error:
-                holds, running.reason, running.trouble = False, str(error), ("input", str(error))
+                holds, running.reason, running.trouble = False, str(error), Trouble("input", str(error))
         if not holds:
             running.skipped = running.record("skipped", running.reason, self._facts, now, given)
         return holds
@@ -275,7 +275,7 @@ class Evaluator:
         chain = " -> ".join(running.chain[-MAX_CHAIN:])
         is_chain = len(running.chain) > MAX_CHAIN
         what = f"{chain} triggered one another" if is_chain else f"it ran {len(recent)} times in a minute"
-        running.trouble = ("loop", f"{what}: {running.rule.name} is suspended for 10 minutes")
+        running.trouble = Trouble("loop", f"{what}: {running.rule.name} is suspended for 10 minutes")
         running.state.stopped = running.schedule_at = now + SUSPENSION
         running.delay_ends_at = running.clock_at = None
         self._steps.interrupt(running, now)

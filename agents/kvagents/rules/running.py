@@ -17,6 +17,13 @@ REPEATS_AFTER: Final = timedelta(hours=2)
 """If the clock is set back by more than this, the times of ``at`` that come again are run again."""
 
 
+class Trouble(NamedTuple):
+    """The error code and message of a rule that does not work."""
+
+    code: str
+    message: str
+
+
 class Trigger(NamedTuple):
     """A change or event at the path of ``when``."""
 
@@ -37,7 +44,7 @@ class Running:
     is_dirty: bool = True
     """True if the rule must be evaluated in the next step."""
     is_first_evaluation: bool = True
-    trouble: tuple[str, str] | None = None
+    trouble: Trouble | None = None
     saved: dict[str, Any] | None = None
     """Its state, as it was last written."""
     triggers: list[Trigger] = field(default_factory=list)
@@ -111,7 +118,7 @@ class Running:
             ran = [run.time for run in state.runs if now < run.time <= now + REPEATS_AFTER]
             self.done_ahead = self.done_ahead or state.done
             state.done = max(ran, default=now)
-            if self.trouble is not None and self.trouble[0] == "missed":
+            if self.trouble is not None and self.trouble.code == "missed":
                 self.trouble = None
         state.waits = state.waits and min(state.waits, now)
 

@@ -10,6 +10,7 @@ import anyio
 
 from kvagents.rules.engine import Engine
 from kvagents.rules.language import Rule
+from kvagents.rules.running import Trouble
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
 from kvnode.data.holds import SafetyHold
@@ -57,14 +58,15 @@ class Safety:
                 self._written[path] = value, now
         return writes
 
-    def trouble(self, rule: Rule) -> tuple[str, str] | None:
+    def trouble(self, rule: Rule) -> Trouble | None:
         """Report a hold that no agent enforces."""
         now = anyio.current_time()
         for hold in self._engine.holds(rule.path):
             if not self._engine.is_ignored(hold, rule):
                 self._ignored_since.pop(hold.path, None)
             elif now >= self._ignored_since.setdefault(hold.path, now) + ENFORCED_S:
-                return "not_held", f"no agent enforces the hold on {hold.src}: it is down, cut off, or of release 0.2"
+                why = "it is down, cut off, or of release 0.2"
+                return Trouble("not_held", f"no agent enforces the hold on {hold.src}: {why}")
         if not self._engine.holds(rule.path):
             for path in [path for path in self._ignored_since if path[-1] == rule.author]:
                 del self._ignored_since[path]

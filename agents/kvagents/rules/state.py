@@ -19,6 +19,11 @@ STATES: Final = Path(("@", "rules"))
 MAX_RUNS: Final = 10
 
 
+def state_of(rule: Path) -> Path:
+    """Return the path of a rule's persistent state."""
+    return STATES / rule[2:]
+
+
 @dataclass(frozen=True, slots=True)
 class Want:
     """The value that a rule last wanted for a path. `held` is true while a rule of higher rank overrides it."""

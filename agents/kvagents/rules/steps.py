@@ -16,7 +16,7 @@ from kvagents.framework.planning.expression import Expression
 from kvagents.rules.facts import Facts, Unknown
 from kvagents.rules.language import Rule, Send, Write
 from kvagents.rules.outputs import Outputs
-from kvagents.rules.running import Running
+from kvagents.rules.running import Running, Trouble
 from kvagents.rules.state import MAX_RUNS, PendingSteps
 from kvagents.rules.values import filled
 from kvnode.core.path import Path
@@ -96,7 +96,7 @@ class Steps:
                 try:
                     self._carry_out(running, act, now)
                 except Unknown as error:
-                    running.trouble = ("input", f"{act.path} is not set: {error}")
+                    running.trouble = Trouble("input", f"{act.path} is not set: {error}")
             running.step_at = running.step_at + timedelta(seconds=running.steps[0].wait_s) if running.steps else None
             self._note_progress(running, now)
 
@@ -134,7 +134,7 @@ class Steps:
         ):
             return  # undoing has had the same effect
         if (now - progress.due).total_seconds() > rule.late_s:
-            running.trouble = ("missed", "the rest of a run was missed while the agent was down")
+            running.trouble = Trouble("missed", "the rest of a run was missed while the agent was down")
             return
         running.begin(steps, now, progress.given, frozenset())
         running.did, running.step_at = progress.did, min(progress.due, now + timedelta(seconds=steps[0].wait_s))

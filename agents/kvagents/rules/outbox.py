@@ -1,0 +1,187 @@
+"""Sends the commands, events, holds and states of an agent's rules, and keeps them while no node is reachable."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
+from typing import Any, Final, NamedTuple
+
+import anyio
+
+from kvagents.framework import AWAY, Failed, Link
+from kvagents.rules.language import Rule
+from kvagents.rules.running import Trouble
+from kvagents.rules.state import state_of
+from kvagents.rules.steps import Act
+from kvnode.client import KvError
+from kvnode.core.path import Path
+from kvnode.data.clock import loop_time
+from kvnode.data.wakeup import Wakeup
+
+log = logging.getLogger(__name__)
+
+RETRY_S: Final = 1.0
+WRITES_AT_ONCE: Final = 32
+"""Rules that react to the same change write concurrently, so that they share one sync of the disk."""
+EVENT_AGE_S: Final = 600.0
+"""An event is dropped if no node was reachable for this long."""
+COMMAND_AGE_S: Final = 60.0
+"""So is a command of a rule with ``when`` or ``at``, which would otherwise be written with a new time."""
+
+
+class _Event(NamedTuple):
+    path: Path
+    value: Any
+    given_at: float
+
+
+class _Origin(NamedTuple):
+    author: str
+    given_at: float
+
+
+@dataclass(eq=False)
+class Pending:
+    """The output of one rule that has not been sent yet."""
+
+    rule: Rule
+    link: Link
+    writes: dict[Path, Any] = field(default_factory=dict)
+    origins: dict[Path, _Origin] = field(default_factory=dict)
+    """The author and time of each command in `writes`."""
+    events: list[_Event] = field(default_factory=list)
+    holds: dict[Path, Any] = field(default_factory=dict)
+    refusal: Trouble | None = None
+    """Why the node refused the last commands or events."""
+    wrote_at: float = 0.0
+
+
+class Outbox:
+    """Writes for all rules. `sent` is called for each event, and `refused` when the node refuses something."""
+
+    def __init__(self, sent: Callable[[Pending, Path, Any], None], refused: Callable[[Pending], None]) -> None:
+        self._sent: Final = sent
+        self._refused: Final = refused
+        self._rules: Final[dict[Path, Pending]] = {}
+        self._last_writer: Final[dict[Path, Path]] = {}
+        self._is_node_away = False
+        self._wake: Final = Wakeup()
+
+    def open(self, rule: Rule, link: Link) -> Pending:
+        """Start writing for a rule."""
+        self._rules[rule.path] = Pending(rule, link)
+        return self._rules[rule.path]
+
+    def close(self, rule: Rule) -> dict[Path, Any]:
+        """Stop writing for a rule, and return the writes that are left."""
+        return self._take_writes(self._rules.pop(rule.path))
+
+    def add(self, act: Act) -> None:
+        """Queue commands and events."""
+        pending = self._rules[act.rule.path]
+        now = loop_time()
+        self._last_writer.update(dict.fromkeys(act.writes, act.rule.path))
+        pending.writes |= act.writes
+        pending.origins |= {path: _Origin(author, now) for path, author in act.authors.items()}
+        pending.events += [_Event(path, value, now) for path, value in act.events]
+        self._wake.set()
+
+    def add_state(self, rule: Rule, state: Mapping[str, Any]) -> None:
+        """Queue a rule's state."""
+        self._rules[rule.path].writes[state_of(rule.path)] = state
+        self._wake.set()
+
+    def add_holds(self, rule: Rule, holds: Mapping[Path, Any]) -> None:
+        """Queue writes below ``@.holds``."""
+        self._rules[rule.path].holds.update(holds)
+        self._wake.set()
+
+    async def work(self) -> None:
+        """Send pending writes in one batch per rule, until cancelled."""
+        while True:
+            self._wake.clear()
+            self._is_node_away = False
+            waiting = [one for one in self._rules.values() if one.writes or one.events or one.holds]
+            for start in range(0, len(waiting), WRITES_AT_ONCE):
+                await self._write_together(waiting[start : start + WRITES_AT_ONCE])
+            if self._is_node_away:
+                await anyio.sleep(RETRY_S)
+            else:
+                await self._wake.wait()
+
+    async def _write_together(self, waiting: list[Pending]) -> None:
+        if len(waiting) == 1:  # the usual case needs no task
+            await self._write(waiting[0], self._take_writes(waiting[0]))
+            return
+        async with anyio.create_task_group() as tasks:
+            for pending in waiting:
+                tasks.start_soon(self._write, pending, self._take_writes(pending))
+
+    def _take_writes(self, pending: Pending) -> dict[Path, Any]:
+        """Remove and return a rule's writes, except commands that another rule has superseded."""
+        rule = pending.rule.path
+        writes = {path: value for path, value in pending.writes.items() if self._last_writer.get(path, rule) == rule}
+        pending.writes = {}
+        return writes
+
+    async def _write(self, pending: Pending, writes: dict[Path, Any]) -> None:
+        if pending.events or pending.holds or writes.keys() - {state_of(pending.rule.path)}:
+            pending.refusal = None
+        pending.wrote_at = loop_time()
+        holds, pending.holds = pending.holds, {}
+        if holds and not await self._write_batch(pending, holds, pending.rule.author):  # apart: it takes another right
+            pending.holds = holds | pending.holds
+        events, pending.events = pending.events, []
+        for author, batch in _batches(pending, writes).items():
+            if self._is_node_away or not await self._write_batch(pending, batch, author):
+                pending.writes = batch | pending.writes
+        while events and not self._is_node_away:
+            if await self._send(pending, events[0]):
+                del events[0]
+        pending.events = events + pending.events
+
+    async def _write_batch(self, pending: Pending, batch: dict[Path, Any], author: str) -> bool:
+        """Return False if no node is reachable."""
+        try:
+            if await pending.link.write(batch, author=author) is None:
+                self._is_node_away = True
+                return False
+        except Failed as error:
+            pending.refusal = Trouble(error.code, error.message)
+            self._refused(pending)
+        return True
+
+    async def _send(self, pending: Pending, event: _Event) -> bool:
+        """Return False if no node is reachable."""
+        if loop_time() - event.given_at > EVENT_AGE_S:
+            return True
+        try:
+            await pending.link.kv.send(event.path, event.value, author=pending.rule.author)
+        except AWAY as error:
+            log.debug("cannot send an event yet: %s", error)
+            self._is_node_away = True
+            return False
+        except KvError as error:
+            pending.refusal = Trouble(error.code, f"the node refuses the event at {event.path}: {error}")
+            self._refused(pending)
+        else:
+            self._sent(pending, event.path, event.value)
+        return True
+
+
+def _batches(pending: Pending, writes: dict[Path, Any]) -> dict[str, dict[Path, Any]]:
+    """Group writes by their author, and leave out late commands that start something. The state comes last."""
+    rule = pending.rule
+    state = state_of(rule.path)
+    batches: dict[str, dict[Path, Any]] = {}
+    for path, value in writes.items():
+        origin = pending.origins.get(path, _Origin(rule.author, loop_time()))
+        is_triggered = not rule.is_state and not rule.computes and origin.author == rule.author
+        is_late = is_triggered and loop_time() - origin.given_at > COMMAND_AGE_S
+        if path != state and not (is_late and value):
+            batches.setdefault(origin.author, {})[path] = value
+    if state in writes:
+        last_author = next(reversed(batches), rule.author)
+        batches.setdefault(last_author, {})[state] = writes[state]
+    return batches
