@@ -1,216 +1,215 @@
-"""One connected wallbox: the answers to its messages, and the requests to it."""
+"""One connected wallbox: its reports, and the optional requests to it. It may refuse or ignore any of those."""
 
 from __future__ import annotations
 
-import logging
+import math
+from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Any, Final
 
 import anyio
-from aiohttp import ClientWebSocketResponse, WSMsgType, web
-from ocpp.exceptions import OCPPError
-from ocpp.routing import on
-from ocpp.v16 import ChargePoint, call, call_result
+from ocpp.v16 import call
 
-from kvagents.framework import Failed, shown
+from kvagents.framework.errors import shown
 from kvagents.ocpp.config import Charger
+from kvagents.ocpp.judging import PRESENT_S, BoxClock
 from kvagents.ocpp.messages import (
     MEASURANDS,
     PLUGGED_IN,
     STATES,
     UNPLUGGED,
-    lasting_profile,
+    Load,
+    dated,
+    load_of,
+    maps,
+    power_of,
     readings_of,
     time_text,
-    timed_profile,
 )
+from kvagents.ocpp.rpc import Payload, Peer, Socket
 from kvnode.data.clock import SYSTEM
+from kvnode.data.wakeup import Wakeup
 
-log: Final = logging.getLogger(__name__)
-library_log: Final = logging.getLogger(f"{__name__}.library")
-library_log.setLevel(logging.CRITICAL)  # it quotes whole messages, with the numbers of RFID cards
-
-ANSWER_S: Final = 20
 HEARTBEAT_S: Final = 60
-TRIGGERED_S: Final = 5
-"""The wait for a message that the box has agreed to send."""
 SAMPLE_S: Final = 10
-VOLTAGE: Final = 230
 OWN_TAG: Final = "kvnode"
-RATE_UNIT: Final = "ChargingScheduleAllowedChargingRateUnit"
-PHASE_SWITCH: Final = "ConnectorSwitch3to1PhaseSupported"
+NOTIFICATIONS: Final = (
+    "DiagnosticsStatusNotification",
+    "FirmwareStatusNotification",
+    "LogStatusNotification",
+    "SecurityEventNotification",
+    "SignedFirmwareStatusNotification",
+)
 
 
-class Socket:
-    """A WebSocket as the library expects it."""
+@dataclass(slots=True)
+class Memory:
+    """The knowledge of a wallbox that outlasts its connections."""
 
-    def __init__(self, socket: web.WebSocketResponse | ClientWebSocketResponse) -> None:
-        self._socket: Final = socket
-
-    async def send(self, text: str) -> None:
-        """Send a message. Raises ConnectionError."""
-        await self._socket.send_str(text)
-
-    async def recv(self) -> str:
-        """Wait for a message. Raises ConnectionError."""
-        message = await self._socket.receive()
-        if message.type is not WSMsgType.TEXT:
-            raise ConnectionError
-        return str(message.data)
+    clock: BoxClock = field(default_factory=BoxClock)
+    transaction: int | None = None
+    needs_transaction_profile: bool = False
+    ignores_timed_profiles: bool = False
+    car_phases: int = 0
+    """The phases that the present car was found to use, or 0."""
+    stopped: str = ""
+    """The reason why the present car may not charge."""
 
 
-class Box(ChargePoint):  # type: ignore[misc]  # the library ships no types
+class Box:
     """A wallbox, for as long as its connection lasts."""
 
-    def __init__(self, charger: Charger, socket: Socket) -> None:
-        super().__init__(charger.id, socket, response_timeout=ANSWER_S, logger=library_log)
+    def __init__(self, charger: Charger, socket: Socket, memory: Memory) -> None:
+        self.id: Final = charger.id
         self.charger = charger
-        self.state = self.fault = ""
+        self.memory: Final = memory
+        self.peer: Final = Peer(socket, self._answer)
+        self.state = ""
+        self.faults: Final[dict[str, str]] = {}
+        """The error codes by connector. Connector 0 is the whole box."""
         self.news: dict[str, Any] = {}
         """The readings that have not been passed on yet."""
-        self.changed = anyio.Event()
-        self.booted: Final = anyio.Event()
+        self.load: Load | None = None
+        """The newest load, until it has been judged."""
+        self.measured_at = SYSTEM.steady()
+        """The time of the last load, or of the last change of state."""
+        self.changed: Final = Wakeup()
+        self.booted: Final = Wakeup()
+        self.needs_profile: Final = Wakeup()
+        """Set when it may have lost its profile, or needs a different one."""
         self.closed: Final = anyio.Event()
-        self.has_time_out = True
-        """False if it takes only profiles that last for ever."""
-        self.can_switch_phases = True
-        """False if it says that it cannot. Many boxes that can do not say so."""
-        self._unit = "A"
-        self._calls = 0
+        self._voltages: dict[str, float] = {}
+        self._power_at = -math.inf
         self._stepped = SYSTEM.stepped()
         """The sum of the clock's steps when the time was last sent to the box."""
-        self._told_time = anyio.Event()
-        self.needs_profile = anyio.Event()
-        """Set when the box's clock was stepped, and its profile has the wrong dates."""
 
-    async def route_message(self, raw_msg: str) -> None:
-        """Handle a message. The library would keep answers that nothing waits for, so they are dropped."""
-        if self._calls or raw_msg.lstrip("[ \t\r\n").startswith("2"):
-            try:
-                await super().route_message(raw_msg)
-            except (OCPPError, TypeError, ValueError, RecursionError):
-                log.debug("ignoring a malformed message of %s", self.id)
+    async def accepts(self, request: object) -> bool:
+        """Make an optional request."""
+        reply = await self.peer.ask(request) or {}
+        return reply.get("status") in ("Accepted", "RebootRequired")
 
-    async def set_up(self) -> None:
-        """Ask for its state and for regular readings. A box may refuse any of this."""
-        if await self._setting(RATE_UNIT) in ("power", "w"):
-            self._unit = "W"
-        if self.charger.phases_output is not None:
-            self.can_switch_phases = await self._setting(PHASE_SWITCH) != "false"
-        await self._accepts(call.TriggerMessage("StatusNotification", self.charger.connector))
-        await self._accepts(call.ChangeConfiguration("MeterValueSampleInterval", str(SAMPLE_S)))
-        for count in range(len(MEASURANDS), 0, -1):
-            if await self._accepts(call.ChangeConfiguration("MeterValuesSampledData", ",".join(MEASURANDS[:count]))):
-                break
-
-    async def set_limit(self, current: float, phases: int | None = None) -> None:
-        """Offer this current until the time-out, and the safe current after it. Raises :class:`Failed`.
-
-        The `phases` stay after the time-out, so that the contactor is not switched under load.
-        """
-        charger, unit = self.charger, self._unit
-        factor = VOLTAGE * (phases or charger.phases) if unit == "W" else 1
-        limit, safe = current * factor, charger.safe_current * factor
-        timed = timed_profile(limit, safe, unit, await self._earliest_time(), charger.timeout_s, phases=phases)
-        for profile in (timed, lasting_profile(limit, unit, phases=phases)):
-            if await self._accepts(call.SetChargingProfile(charger.connector, profile)):
-                self.has_time_out = profile is timed
-                return
-        raise Failed("rejected", f"{self.id} refuses the charging profile; turn on smart charging in the wallbox")
-
-    async def _earliest_time(self) -> datetime:
-        """The earliest time that its clock may show. A profile that starts later would not limit it at all.
-
-        A box takes its time from our answers to its heartbeats, so it is asked for one after a step of our clock.
-        """
-        if SYSTEM.stepped() != self._stepped and await self._accepts(call.TriggerMessage("Heartbeat")):
-            with anyio.move_on_after(TRIGGERED_S):
-                while SYSTEM.stepped() != self._stepped:
-                    await self._told_time.wait()
-        return SYSTEM.now() - timedelta(seconds=max(SYSTEM.stepped() - self._stepped, 0))
-
-    def _tell_time(self) -> str:
-        before, self._stepped = self._stepped, SYSTEM.stepped()
-        if before != self._stepped:
-            self.needs_profile.set()
-        self._told_time.set()
-        self._told_time = anyio.Event()
-        return time_text(SYSTEM.now())
-
-    async def start_charging(self) -> None:
-        """Start a transaction, for a box that waits for a card."""
-        await self._accepts(call.RemoteStartTransaction(OWN_TAG, self.charger.connector))
-
-    async def _setting(self, key: str) -> str:
-        """One of its configuration keys in lower case, or an empty string."""
-        reply = await self._ask(call.GetConfiguration(key=[key]))
-        for entry in getattr(reply, "configuration_key", None) or ():
-            if entry.get("key") == key:
-                return str(entry.get("value")).strip().lower()
+    async def setting(self, key: str) -> str:
+        """Ask for one of its configuration keys. Returns the value in lower case, or an empty string."""
+        reply = await self.peer.ask(call.GetConfiguration(key=[key])) or {}
+        for entry in maps(reply.get("configuration_key")):
+            if str(entry.get("key")).lower() == key.lower():
+                return str(entry.get("value", "")).strip().lower()
         return ""
 
-    async def _accepts(self, request: object) -> bool:
-        return getattr(await self._ask(request), "status", None) in ("Accepted", "RebootRequired")
+    async def subscribe(self) -> None:
+        """Ask for regular readings of as many measurands as it has, and for the state of the whole box."""
+        await self.accepts(call.ChangeConfiguration("MeterValueSampleInterval", str(SAMPLE_S)))
+        if not await self._samples(*MEASURANDS):
+            accepted: list[str] = []
+            for measurand in MEASURANDS:
+                if await self._samples(*accepted, measurand):
+                    accepted.append(measurand)
+        await self.accepts(call.TriggerMessage("StatusNotification", 0))
 
-    async def _ask(self, request: object) -> Any:
-        """The answer, or None if it is an error. Raises :class:`Failed` if there is none."""
-        self._calls += 1
-        try:
-            return await self.call(request)
-        except OCPPError:
-            return None
-        except (TimeoutError, ConnectionError):
-            raise Failed("timeout", f"{self.id} does not answer {type(request).__name__}") from None
-        finally:
-            self._calls -= 1
+    async def _samples(self, *measurands: str) -> bool:
+        return await self.accepts(call.ChangeConfiguration("MeterValuesSampledData", ",".join(measurands)))
 
-    def _report(self, readings: dict[str, Any]) -> None:
-        self.news |= readings
-        self.changed.set()
+    async def trigger(self, message: str) -> None:
+        """Ask for a message about the connector. Some boxes take that request only for all connectors."""
+        if not await self.accepts(call.TriggerMessage(message, self.charger.connector)):
+            await self.accepts(call.TriggerMessage(message))
 
-    def _verdict(self, tag: str) -> dict[str, str]:
-        tags = self.charger.tags
+    async def set_clock(self) -> None:
+        """A box takes its time from our answers to its heartbeats, so ask for one after a step of our clock."""
+        if SYSTEM.stepped() != self._stepped:
+            await self.accepts(call.TriggerMessage("Heartbeat"))
+
+    def earliest_time(self) -> datetime:
+        """The earliest time that its clock may show. A profile that starts later would not limit it at all."""
+        return SYSTEM.now() - timedelta(seconds=max(SYSTEM.stepped() - self._stepped, 0))
+
+    def _answer(self, action: str, given: Payload) -> Payload | None:
+        is_ours = str(given.get("connector_id")) == str(self.charger.connector)
+        reply: Payload = {}
+        match action:
+            case "BootNotification":
+                self.booted.set()
+                self.needs_profile.set()
+                reply = {"status": "Accepted", "current_time": self._tell_time(), "interval": HEARTBEAT_S}
+            case "Heartbeat":
+                reply = {"current_time": self._tell_time()}
+            case "StatusNotification":
+                self._on_status(given, is_ours)
+            case "MeterValues":
+                if is_ours:
+                    self._on_meter_values(given)
+            case "Authorize":
+                reply = self._verdict(given)
+            case "StartTransaction":
+                transaction = int(SYSTEM.wall()) % 2**31
+                reply = {"transaction_id": transaction, **self._verdict(given)}
+                if is_ours:
+                    self.memory.transaction = transaction
+                    self.needs_profile.set()
+            case "StopTransaction":
+                if given.get("transaction_id") == self.memory.transaction:
+                    self.memory.transaction = None
+            case "DataTransfer":
+                reply = {"status": "UnknownVendorId"}
+            case "SignCertificate":
+                reply = {"status": "Rejected"}
+            case _ if action not in NOTIFICATIONS:
+                return None
+        return reply
+
+    def _tell_time(self) -> str:
+        if self._stepped != SYSTEM.stepped():
+            self._stepped = SYSTEM.stepped()
+            self.needs_profile.set()
+        return time_text(SYSTEM.now())
+
+    def _verdict(self, given: Payload) -> Payload:
+        tag, tags = str(given.get("id_tag", "")), self.charger.tags
         is_known = tags is None or tag.upper() in tags or (tag == OWN_TAG and self.charger.remote_start)
-        return {"status": "Accepted" if is_known else "Invalid"}
+        return {"id_tag_info": {"status": "Accepted" if is_known else "Invalid"}}
 
-    # Real boxes break the schemas in harmless ways, such as long names, so their reports are read leniently.
+    def _on_status(self, given: Payload, is_ours: bool) -> None:
+        status, connector = given.get("status"), str(given.get("connector_id"))
+        if status not in STATES or not (is_ours or connector == "0"):
+            return
+        self.faults[connector] = shown(given.get("error_code")) if status == "Faulted" else ""
+        self.changed.set()
+        if not is_ours:
+            return
+        if status != self.state:
+            self.state = self.news["state"] = status
+            self.measured_at = SYSTEM.steady()
+            if status != "Charging":
+                self.load = Load(0)
+        if status in (*PLUGGED_IN, *UNPLUGGED):
+            self.news["connected"] = status in PLUGGED_IN
+        if status in UNPLUGGED:
+            self.memory.transaction = None
+            self.memory.car_phases = 0
+            if self.memory.stopped:
+                self.memory.stopped = ""
+                self.needs_profile.set()
 
-    @on("BootNotification", skip_schema_validation=True)  # type: ignore[untyped-decorator]  # ocpp has no types
-    def _on_boot(self, **_: Any) -> Any:
-        self.booted.set()
-        return call_result.BootNotification(self._tell_time(), HEARTBEAT_S, "Accepted")
-
-    @on("Heartbeat")  # type: ignore[untyped-decorator]  # ocpp has no types
-    def _on_heartbeat(self) -> Any:
-        return call_result.Heartbeat(self._tell_time())
-
-    @on("StatusNotification", skip_schema_validation=True)  # type: ignore[untyped-decorator]  # ocpp has no types
-    def _on_status(self, connector_id: object = 0, status: str = "", error_code: object = "", **_: Any) -> Any:
-        if connector_id == self.charger.connector and status in STATES:
-            self.state, self.fault = status, shown(error_code) if status == "Faulted" else ""
-            self._report({"state": status})
-            if status in (*PLUGGED_IN, *UNPLUGGED):
-                self._report({"connected": status in PLUGGED_IN})
-        return call_result.StatusNotification()
-
-    @on("MeterValues", skip_schema_validation=True)  # type: ignore[untyped-decorator]  # ocpp has no types
-    def _on_meter_values(self, connector_id: object = 0, meter_value: object = None, **_: Any) -> Any:
-        if connector_id == self.charger.connector:
-            self._report(readings_of(meter_value))
-        return call_result.MeterValues()
-
-    @on("Authorize")  # type: ignore[untyped-decorator]  # ocpp has no types
-    def _on_authorize(self, id_tag: str) -> Any:
-        return call_result.Authorize(self._verdict(id_tag))
-
-    @on("StartTransaction", skip_schema_validation=True)  # type: ignore[untyped-decorator]  # ocpp has no types
-    def _on_start(self, id_tag: object = "", **_: Any) -> Any:
-        return call_result.StartTransaction(int(SYSTEM.wall()) % 2**31, self._verdict(str(id_tag)))
-
-    @on("StopTransaction", skip_schema_validation=True)  # type: ignore[untyped-decorator]  # ocpp has no types
-    def _on_stop(self, **_: Any) -> Any:
-        return call_result.StopTransaction()
-
-    @on("DataTransfer", skip_schema_validation=True)  # type: ignore[untyped-decorator]  # ocpp has no types
-    def _on_data(self, **_: Any) -> Any:
-        return call_result.DataTransfer("UnknownVendorId")
+    def _on_meter_values(self, given: Payload) -> None:
+        entries, clock = dated(given.get("meter_value"), SYSTEM.now()), self.memory.clock
+        if not entries:
+            return
+        newest_s, _ = entries[-1]
+        behind_s = clock.behind_s
+        if not clock.is_present(newest_s, SYSTEM.steady()):
+            return
+        if clock.behind_s != behind_s:
+            self.needs_profile.set()
+        if isinstance(given.get("transaction_id"), int):
+            self.memory.transaction = given["transaction_id"]
+        readings = readings_of([entry for age_s, entry in entries if age_s - newest_s <= PRESENT_S])
+        self._voltages |= {part: value for part, value in readings.items() if part.startswith("voltage")}
+        if "power" in readings:
+            self._power_at = SYSTEM.steady()
+        self.news |= readings
+        if (load := load_of(readings, self.charger.phases)) is not None:
+            self.load = load
+            self.measured_at = SYSTEM.steady()
+            if self.measured_at - self._power_at > PRESENT_S:
+                self.news["power"] = power_of(self._voltages | readings)
+        self.changed.set()

@@ -12,8 +12,9 @@ from typing import Final
 import anyio
 from aiohttp import web
 
-from kvagents.framework import Failed, Link
-from kvagents.ocpp.box import Box, Socket
+from kvagents.framework.errors import Failed
+from kvagents.framework.link import Link
+from kvagents.ocpp.box import Box, Memory
 from kvagents.ocpp.config import Charger
 from kvagents.ocpp.messages import SUBPROTOCOL
 from kvnode.client import Address
@@ -41,6 +42,7 @@ class CentralSystem:
     def __init__(self) -> None:
         self._berths: Final[dict[str, Berth]] = {}
         self._connections: Final[dict[str, anyio.CancelScope]] = {}
+        self._memories: Final[dict[str, Memory]] = {}
 
     async def box(self, charger: Charger, password: str, link: Link) -> Box:
         """Admit a wallbox, and wait until it is connected."""
@@ -78,7 +80,7 @@ class CentralSystem:
         if socket.can_prepare(request).protocol != SUBPROTOCOL:
             return web.Response(status=400, text=f"expected a WebSocket with the subprotocol {SUBPROTOCOL}\n")
         await socket.prepare(request)
-        await self._talk(Box(berth.charger, Socket(socket)))
+        await self._talk(Box(berth.charger, socket, self._memories.setdefault(id, Memory())))
         await socket.close()
         return socket
 
@@ -87,8 +89,8 @@ class CentralSystem:
         self._berths[box.id].box = box
         self._berths[box.id].arrived.set()
         try:
-            with anyio.CancelScope() as self._connections[box.id], suppress(ConnectionError):
-                await box.start()
+            with anyio.CancelScope() as self._connections[box.id]:
+                await box.peer.serve()
         finally:
             box.closed.set()
             if self._berths[box.id].box is box:

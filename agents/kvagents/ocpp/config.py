@@ -27,6 +27,7 @@ from kvnode.data.sources import PartOf
 PORT: Final = 8887
 MIN_CURRENT: Final = 6
 MAX_CURRENT: Final = 80
+MIN_TIMEOUT_S: Final = 10
 LIVE: Final = ("power", "current", "voltage")
 LIVE_STALE_S: Final = 60.0
 _KINDS: Final = {"state": "text", "connected": "presence", "soc": "battery"}
@@ -89,6 +90,9 @@ def read_charger(config: Config, path: Path) -> Charger | None:
     safe = finite(given.get("fail_safe", MIN_CURRENT))
     if safe is None or not (safe == 0 or MIN_CURRENT <= safe <= MAX_CURRENT):
         raise AttributeProblem("fail_safe", f"expected 0, or {MIN_CURRENT} to {MAX_CURRENT} A")
+    timeout_s = given.get("timeout", 180)
+    if 0 < timeout_s < MIN_TIMEOUT_S:
+        raise AttributeProblem("timeout", f"expected 0, or at least {MIN_TIMEOUT_S} seconds")
     src = attribute_path("src", own["src"]) if "src" in own else dest / ("limit", "set")
     rules = read_rules({"restore": True, **given, "fail_safe": safe})
     details = Details(0, MAX_CURRENT, PartOf(dest, "charger"))
@@ -100,7 +104,7 @@ def read_charger(config: Config, path: Path) -> Charger | None:
         dest=dest,
         output=Output(path / "limit", src, dest / "limit", IDENTITY, rules, read_turn(given), "current", "A", details),
         safe_current=safe,
-        timeout_s=given.get("timeout", 180),
+        timeout_s=timeout_s,
         connector=given.get("connector", 1),
         phases=given.get("phases", 3),
         remote_start=given.get("remote_start", False),
