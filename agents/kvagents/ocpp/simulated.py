@@ -59,7 +59,7 @@ class Wallbox:
         self.soc = 40
         self.triggered: Final[set[str]] = set()
         self._credentials: Final = b64encode(f"{id}:{password}".encode()).decode()
-        self._behind: Final = timedelta(hours=2 if "wrong-clock" in habits else 0)
+        self.behind = timedelta(hours=2 if "wrong-clock" in habits else 0)
         if "old-profile" in habits:
             self.store(lasting_profile(RATED_A, "A") | default_use(TOP_LEVEL) | {"charging_profile_id": 20})
 
@@ -68,7 +68,7 @@ class Wallbox:
         if self.schedule is None:
             return RATED_A
         start = self.schedule.get("start_schedule")
-        elapsed_s = (now - self._behind - datetime.fromisoformat(start)).total_seconds() if start else 0
+        elapsed_s = (now - self.behind - datetime.fromisoformat(start)).total_seconds() if start else 0
         begun = [one for one in self.schedule["charging_schedule_period"] if one["start_period"] <= elapsed_s]
         return min(float(begun[-1]["limit"]), RATED_A) if begun else RATED_A
 
@@ -156,7 +156,7 @@ class Wallbox:
                 reported = state
                 await peer.demand(call.StatusNotification(1, "NoError", state))
             if "no-interval" not in self.habits or "MeterValues" in triggered:
-                entry = {"timestamp": time_text(SYSTEM.now() - self._behind), "sampled_value": self._samples()}
+                entry = {"timestamp": time_text(SYSTEM.now() - self.behind), "sampled_value": self._samples()}
                 await peer.demand(call.MeterValues(1, [entry]))
             await anyio.sleep(self.every_s)
 

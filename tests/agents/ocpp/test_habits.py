@@ -331,3 +331,14 @@ async def test_routine_messages_get_valid_answers(house):
             await box.peer.demand(make_dataclass(action, ["vendor_field"])(1))
             [result] = [message for message in replies if message.message_type_id == 3]
             get_validator(3, action, "1.6").validate(result.payload)
+
+
+@in_a_house
+async def test_a_clock_that_is_ahead_does_not_hold_the_car_at_the_safe_current(house):
+    box = Box()
+    box.behind = timedelta(hours=-2)
+    async with garage_with(house, box) as garage:
+        assert await garage.limit(10)
+        await anyio.sleep(15)
+        assert box.current == 10
+        assert "has a wrong clock" in (await garage.errors())["safe_current"]
