@@ -7,15 +7,22 @@ from typing import ClassVar, Final
 
 import anyio
 
-from kvagents.framework.claims.buses import network_bus
-from kvagents.framework.errors import Failed
-from kvagents.framework.kind import AgentKind, Option, path_text
-from kvagents.framework.link import Link
-from kvagents.framework.planning.attributes import Input, Output, plan_bindings
-from kvagents.framework.planning.config import Config, Plan
-from kvagents.framework.planning.schema_check import checker_for
-from kvagents.framework.running.connection import Connection
-from kvagents.framework.running.machine import Machine
+from kvagents.framework import (
+    AgentKind,
+    Config,
+    Connection,
+    Failed,
+    Input,
+    Link,
+    Machine,
+    Option,
+    Output,
+    Plan,
+    checker_for,
+    network_bus,
+    path_text,
+    plan_bindings,
+)
 from kvagents.ocpp.attendant import Attendant
 from kvagents.ocpp.bus import CentralSystem, serve
 from kvagents.ocpp.config import LIVE, PORT, Charger, listen_address, read_charger

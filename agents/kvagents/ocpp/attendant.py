@@ -13,11 +13,9 @@ from typing import Any, Final
 import anyio
 from ocpp.v16 import call
 
+from kvagents.framework import Failed, Feed, Link, shown
 from kvagents.framework.control import finite
 from kvagents.framework.driving.drive import drive
-from kvagents.framework.errors import Failed, shown
-from kvagents.framework.link import Link
-from kvagents.framework.readings.feed import Feed
 from kvagents.ocpp.box import OWN_TAG, SAMPLE_S, Box
 from kvagents.ocpp.config import LIVE_STALE_S, MAX_CURRENT, MIN_CURRENT, Charger
 from kvagents.ocpp.limiter import Limiter

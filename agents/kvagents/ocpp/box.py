@@ -10,7 +10,7 @@ from typing import Any, Final
 import anyio
 from ocpp.v16 import call
 
-from kvagents.framework.errors import shown
+from kvagents.framework import shown
 from kvagents.ocpp.config import Charger
 from kvagents.ocpp.judging import PRESENT_S, BoxClock
 from kvagents.ocpp.messages import (

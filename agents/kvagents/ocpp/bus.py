@@ -12,8 +12,7 @@ from typing import Final
 import anyio
 from aiohttp import web
 
-from kvagents.framework.errors import Failed
-from kvagents.framework.link import Link
+from kvagents.framework import Failed, Link
 from kvagents.ocpp.box import Box, Memory
 from kvagents.ocpp.config import Charger
 from kvagents.ocpp.messages import SUBPROTOCOL

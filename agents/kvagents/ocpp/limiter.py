@@ -20,7 +20,7 @@ from typing import Final
 import anyio
 from ocpp.v16 import call
 
-from kvagents.framework.errors import Failed
+from kvagents.framework import Failed
 from kvagents.ocpp.box import Box
 from kvagents.ocpp.judging import Referee
 from kvagents.ocpp.messages import (
