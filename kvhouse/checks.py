@@ -6,7 +6,7 @@ Entries that are only in the tree take part, because they provide values too. Th
 from __future__ import annotations
 
 import ast
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
@@ -15,7 +15,7 @@ from kvagents.framework.planning.attributes import Output
 from kvagents.framework.planning.config import Config, Problem
 from kvagents.framework.planning.output_rules import NOTHING
 from kvagents.framework.running import registry
-from kvagents.framework.running.survey import BOARDS, WRITES, Survey, survey
+from kvagents.framework.running.survey import BOARDS, Survey, survey
 from kvhouse.compiling import House
 from kvhouse.errors import Invalid
 from kvhouse.options import check_options
@@ -26,9 +26,6 @@ from kvnode.data.sources import SOURCES
 from kvnode.data.units import conversion
 
 RULES: Final = Path(("agent", "rules"))
-_CONTROLLERS: Final = ("ems", "heat", "pid")
-_UNITS: Final = {"power": "W", "soc": "%", "temp": "°C", "supply": "°C", "return": "°C", "room": "°C", "outside": "°C"}
-"""The units in which controllers work, by the name of their input."""
 
 
 @dataclass
@@ -39,10 +36,6 @@ class Checked:
     survey: Survey
     foreign: Mapping[Path, Any]
     warnings: list[str]
-
-    def reads_of(self, root: Path) -> Sequence[str]:
-        """Return the patterns of the entries that an agent needs for its plan."""
-        return registry.load(str(root[1])).reads
 
 
 def check(house: House, foreign: Mapping[Path, Any] | None = None, *, is_complete: bool = True) -> Checked:
@@ -119,8 +112,8 @@ def _unit_of(house: House, found: Survey, path: object) -> str | None:
 def _units(house: House, found: Survey) -> Iterator[Problem]:
     """Find inputs that a controller cannot convert, and expressions that mix units."""
     for use in found.uses:
-        if use.name in _UNITS and use.entry[1] in _CONTROLLERS:
-            wanted, unit = _UNITS[use.name], _unit_of(house, found, use.target)
+        if use.unit is not None:
+            wanted, unit = use.unit, _unit_of(house, found, use.target)
             if unit not in (None, wanted) and conversion(unit, wanted) is None:
                 yield Problem(use.entry, f"{use.target} is in {unit}, which cannot be converted to {wanted}")
     for root, result in found.plans.items():
@@ -146,7 +139,7 @@ def _compared(text: str) -> Iterator[tuple[str, str]]:
 def _rival_controllers(found: Survey) -> Iterator[Problem]:
     first: dict[object, Path] = {}
     for use in found.uses:
-        if use.mode == WRITES and use.entry[1] in _CONTROLLERS and not use.below and use.name != "turn":
+        if use.is_exclusive:
             other = first.setdefault(use.target, use.entry)
             if other != use.entry:
                 yield Problem(use.entry, f"{other} writes {use.target} too")
@@ -159,7 +152,7 @@ def _far_rules(house: House, found: Survey) -> Iterator[Problem]:
     hosts = {root: [name for name, host in house.hosts.items() if root in host.agents] for root in house.agents}
     guarded = {}
     for root in hosts:
-        kind = registry.load(str(root[1]))
+        kind = found.kinds[root]
         for flow in (flow for spec in found.plans[root].plan.bindings.values() for flow in kind.flows(spec)):
             has_fail_safe = isinstance(flow, Output) and flow.rules.fail_safe is not NOTHING
             if isinstance(flow, Output) and has_fail_safe and flow.rules.renew_within_s is None and flow.turn is None:

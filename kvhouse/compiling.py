@@ -9,9 +9,11 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field
+from functools import cache
 from typing import Any, Final, NamedTuple
 from zoneinfo import ZoneInfo, available_timezones
 
+from kvagents.framework import AgentKind, AttributeProblem
 from kvagents.framework.running import registry
 from kvhouse.errors import Invalid, Where
 from kvhouse.folder import Item, Sections
@@ -137,6 +139,7 @@ class _Compiler:
     def __init__(self, sections: Sections) -> None:
         self._sections: Final = sections
         self._kinds: Final = frozenset(registry.known())
+        self._kind: Final = cache(_loaded)
         self._house: Final = House()
         self._problems: Final[list[str]] = []
         self._keys: Final[dict[str, Path]] = {}
@@ -208,7 +211,7 @@ class _Compiler:
             raise Mistake("only a value with an agent takes commands; any other can simply be written", "set")
         about = {key: given[key] for key in (LABELS if keys else _OWN) if key in given}
         if keys:
-            binding = _binding(text if ":" not in text else str(path), given, keys[0], str(places[0][1]))
+            binding = _binding(text if ":" not in text else str(path), given, keys[0], self._kind(str(places[0][1])))
             self._add(places[0] / "-".join(map(str, path)), binding, item, keys[0])
         if about:
             self._add(Path(ABOUT + path), about, item)
@@ -272,14 +275,19 @@ class _Compiler:
             return
         for root in self._house.agents:
             own = self._house.entries.get(root, {})
-            if isinstance(own, dict) and _has_zone(str(root[1])):
+            if isinstance(own, dict) and _has_zone(self._kind(str(root[1]))):
                 self._house.entries[root] = {"zone": zone.value} | own
 
 
-def _has_zone(name: str) -> bool:
+def _loaded(name: str) -> AgentKind[Any] | None:
     try:
-        kind = registry.load(name)
+        return registry.load(name)
     except registry.RegistryError:  # the checks report it
+        return None
+
+
+def _has_zone(kind: AgentKind[Any] | None) -> bool:
+    if kind is None:
         return False
     is_option = any(option.key == "zone" for option in kind.options)
     return is_option or (kind.schema is not None and "zone" in read_schema(kind.schema)["properties"])
@@ -302,24 +310,18 @@ def _check_own(given: Mapping[str, Any]) -> None:
         raise Mistake(f"{unit} is not a unit of {given['kind']}, such as {usual}", "unit")
 
 
-def _binding(text: str, given: Mapping[str, Any], key: str, kind: str) -> dict[str, Any]:
+def _binding(text: str, given: Mapping[str, Any], key: str, kind: AgentKind[Any] | None) -> dict[str, Any]:
     """Return the entry that binds a value to its agent."""
     own, command = _attributes(given[key], key), given.get("set", False)
     for derived in _DERIVED:
         if derived in own:
             raise Mistake("this follows from the value's path, and from its key 'set'", key, derived)
     binding = {**own, **{name: given[name] for name in ("kind", "unit") if name in given}}
-    is_gpio_output = kind == "gpio" and _is_gpio_output(own)
-    has_no_reading = is_gpio_output or (kind == "mqtt" and "topic" not in own)
-    if is_gpio_output and not command:
-        raise Mistake("an output needs set: true beside its kind", key, "mode")
-    binding["state" if has_no_reading and command else "dest"] = text
+    try:
+        attribute = "dest" if kind is None else kind.value_attribute(own, takes_commands=bool(command))
+    except AttributeProblem as error:
+        raise Mistake(str(error), key, error.key) from None
+    binding[attribute] = text
     if command:
         binding["src"] = f"{text}.set" if command is True else command
     return binding
-
-
-def _is_gpio_output(attributes: Mapping[str, Any]) -> bool:
-    from kvagents.gpio.config import OUTPUTS
-
-    return attributes.get("mode") in tuple(OUTPUTS)

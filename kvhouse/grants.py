@@ -1,21 +1,22 @@
 """The rights of a house's agents. Each is the user KIND-NAME, with the rights of the group house-KIND-NAME.
 
-Rights follow from the entries in the files alone, so that editing the tree cannot extend them. Grants to the user
-itself are left alone.
+Rights follow from the role of an agent's kind, and from the paths that its entries use. Grants to the user itself are
+left alone. No right covers the configuration of another agent.
 """
 
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final
 
-from kvagents.framework.running.survey import WRITES, Use
+from kvagents.framework import AgentKind, Role
+from kvagents.framework.running.survey import WRITES, Survey, Use
 from kvhouse.checks import Checked
 from kvnode.cli.admin import Admin
 from kvnode.core.path import Path, Pattern
 from kvnode.security.agent_rights import agent_rules
-from kvnode.security.rights import READ, WRITE
+from kvnode.security.rights import READ, WRITE, Rights, rules_in
 from kvnode.security.statements import GRANT, USER
 from kvnode.security.trustset import TrustSet
 
@@ -23,6 +24,16 @@ GROUP: Final = "house-"
 HOLDS: Final = Path(("@", "holds"))
 SERVER_USERS: Final = {"broker": "house-broker", "web": "house-web"}
 _WEB_REPORTS: Final = ("@.status.agent.web.#", "@.errors.web.#", "@.acknowledged.web.#")
+_CONFIGURATION: Final = ["agent.#"]
+_NOT_VALUES: Final = [*_CONFIGURATION, "web.#", "mqtt.#", "inv.#"]
+_ON_VALUES: Final[Mapping[Role | None, Sequence[str]]] = {
+    Role.DRIVER: (),
+    Role.RECORDER: (READ,),
+    Role.RELAY: (READ, WRITE),
+    Role.CONTROLLER: (READ, WRITE),
+    None: (READ, WRITE),
+}
+"""The rights on all values of a house, by role."""
 MAX_BYTES: Final = 3_800
 """The room for rules in a statement, which holds 4096 bytes."""
 Rules = list[list[Any]]
@@ -37,28 +48,45 @@ def user_of(root: Path) -> str:
 
 def wanted_grants(checked: Checked) -> dict[str, Rules]:
     """Return the rules for each agent of the files, by user. Pure."""
-    house, found = checked.house, checked.survey
-    uses: dict[tuple[Any, ...], list[Use]] = {root: [] for root in house.agents}
-    for use in found.uses:
-        if use.entry[:3] in uses and _is_from_files(checked, use.entry):
-            uses[use.entry[:3]].append(use)
-    own = [path for path, source in found.points.items() if _is_from_files(checked, source.config)]
-    owned = [use.pattern.prefix for mine in uses.values() for use in mine if use.below]
-    tops = {path[:1] for path in (*house.values, *own, *owned)} - {("mqtt",)}
-    grants = {}
-    for root in house.agents:
-        reads, writes = _targets(root, uses[root], tops)
-        writes |= _safety_holds(checked, root)
-        reads |= writes | {_target(Pattern(text)) for text in checked.reads_of(root)}
-        grants[user_of(root)] = _fitted(agent_rules(str(root[1]), str(root[2])), reads, writes)
-    return grants
+    return grants_of(checked.survey, checked.house.agents, checked.survey.uses)
 
 
-def _is_from_files(checked: Checked, entry: Path) -> bool:
-    """A binding may lie below the entry that defines it, as the points of a device do."""
-    if entry in checked.house.entries or len(entry) == 3:
-        return entry not in checked.foreign
-    return not any(entry[:size] in checked.foreign for size in range(4, len(entry) + 1))
+def grants_of(found: Survey, roots: Iterable[Path], uses: Iterable[Use]) -> dict[str, Rules]:
+    """Return the rules for the agents at `roots`, by user. Pure."""
+    own: dict[tuple[Any, ...], list[Use]] = {root: [] for root in roots}
+    for use in uses:
+        if use.entry[:3] in own:
+            own[use.entry[:3]].append(use)
+    return {user_of(root): _rules_of(root, kind, own[root]) for root, kind in found.kinds.items() if root in own}
+
+
+def _rules_of(root: Path, kind: AgentKind[Any], uses: Iterable[Use]) -> Rules:
+    rules = agent_rules(str(root[1]), str(root[2])) + [[["#"], _NOT_VALUES, mode] for mode in _ON_VALUES[kind.role]]
+    standing = Rights(rules_in({"rules": rules}))
+    reads: set[_Target] = set()
+    writes: set[_Target] = set()
+    for use in uses:
+        target = _target(use.target) if isinstance(use.target, Pattern) else (use.target, ".#" * use.below)
+        if not standing.may(target[0], READ):
+            reads.add(target)
+        if _mode_of(use) == WRITE and not standing.may(target[0], WRITE):
+            writes.add(target)
+    return _fitted(rules, _outermost(reads), _outermost(writes))
+
+
+def _mode_of(use: Use) -> str:
+    """Only an agent that may write a command path can advertise it."""
+    return WRITE if use.mode == WRITES or use.takes_commands else READ
+
+
+def _outermost(targets: set[_Target]) -> set[_Target]:
+    """Leave out the targets within the subtree of another."""
+    subtrees = {prefix for prefix, rest in targets if rest == ".#"}
+    return {
+        (prefix, rest)
+        for prefix, rest in targets
+        if not any(prefix[:size] in subtrees for size in range(1, len(prefix) + (rest != ".#")))
+    }
 
 
 def _target(pattern: Pattern) -> _Target:
@@ -66,42 +94,15 @@ def _target(pattern: Pattern) -> _Target:
     return pattern.prefix, pattern.text[len(start) :]
 
 
-def _targets(root: Path, uses: Iterable[Use], tops: Iterable[tuple[Any, ...]]) -> tuple[set[_Target], set[_Target]]:
-    """Return what an agent reads and writes. `tops` are the first elements of the house's values."""
-    reads: set[_Target] = set()
-    writes: set[_Target] = set()
-    if root[1] in ("mqtt", "hass"):  # devices and Home Assistant announce themselves there
-        reads.add((Path(("mqtt",)), ".#"))
-    for use in uses:
-        target = _target(use.target) if isinstance(use.target, Pattern) else (use.target, ".#" * use.below)
-        reads.add(target)
-        if use.mode == WRITES or use.name == "src":  # only an agent that may write a command path can advertise it
-            writes.add(target)
-        elif root[1] == "hass" and isinstance(use.target, Pattern):  # it passes on commands for all that it shows
-            writes |= {(target[0], ".#")} if target[0] else {(Path(top), ".#") for top in tops}
-    return reads, writes
-
-
-def _safety_holds(checked: Checked, root: Path) -> set[_Target]:
-    """Return the holds that an agent's safety rules write."""
-    rules = checked.survey.plans[root].plan.bindings if root[1] == "rules" else {}
-    return {
-        (HOLDS / write.command, ".#")
-        for path, rule in rules.items()
-        if path in checked.house.entries and rule.is_safety
-        for write in rule.writes
-    }
-
-
 def _fitted(base: Rules, reads: set[_Target], writes: set[_Target]) -> Rules:
     """Add the targets to `base`, cut to ever shorter prefixes until the rules fit a statement."""
-    rules = base
-    for depth in range(max((len(prefix) for prefix, _ in reads), default=1) or 1, 0, -1):
-        if depth > 1 and len({prefix[:depth] for prefix, _ in reads}) > MAX_BYTES // 4:
+    rules, both = base, reads | writes
+    for depth in range(max((len(prefix) for prefix, _ in both), default=1) or 1, 0, -1):
+        if depth > 1 and len({prefix[:depth] for prefix, _ in both}) > MAX_BYTES // 4:
             continue
         cut = [{_cut(target, depth) for target in targets} for targets in (reads, writes)]
-        texts = [sorted(map(_text, targets)) for targets in cut]
-        rules = [*base, *([one, [], mode] for one, mode in zip(texts, (READ, WRITE), strict=True) if one)]
+        read, written = (sorted(map(_text, targets)) for targets in cut)
+        rules = [*base, *(row for row in ([read, [], READ], [written, _CONFIGURATION, WRITE]) if row[0])]
         if len(json.dumps(rules, ensure_ascii=False).encode()) <= MAX_BYTES:
             break
     return rules
@@ -148,7 +149,7 @@ def joined(held: Mapping[str, Rules], wanted: Mapping[str, Rules]) -> dict[str, 
     both = dict(held) | dict(wanted)
     for user in held.keys() & wanted.keys():
         targets: dict[str, set[_Target]] = {READ: set(), WRITE: set()}
-        for texts, _, mode in held[user]:
+        for texts, _, mode in (row for row in held[user] if row[2] in targets and row[1] != _NOT_VALUES):
             known = {text for other in wanted[user] if other[2] == mode for text in other[0]}
             targets[mode] |= {_target(Pattern(text)) for text in texts if text not in known}
         if any(targets.values()):

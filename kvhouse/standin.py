@@ -1,6 +1,6 @@
 """Stand-ins for ``kv up --simulate``: agents that declare the points of a real kind, but open nothing.
 
-Only kinds that are known to talk to the tree alone run as they are. Any other, including a plug-in, is replaced.
+A kind that declares no tie to the outside runs as it is, and any kind can name a stand-in of its own.
 """
 
 from __future__ import annotations
@@ -27,7 +27,6 @@ from kvnode.data.kinds import kinds
 from kvnode.data.sources import ACTION, Source
 from kvnode.data.units import conversion
 
-REAL: Final = frozenset({"rules", "ems", "heat", "pid", "battery", "schedule"})
 TYPICAL: Final = {"°C": 20, "V": 230, "Hz": 50, "hPa": 1013, "ppm": 450, "lx": 100}
 """First readings, by unit. Other numbers start at 0."""
 
@@ -103,24 +102,10 @@ async def _obey(feed: Feed | None, value: Any) -> Any:
 def simulated(name: str) -> AgentKind[Any]:
     """Return the kind to run in a simulation."""
     real = registry.load(name)
-    if name in REAL:
-        return real
-    if name == "series":
-        return _without_servers()
+    if (own := real.simulated()) is not None:
+        return own
     made: AgentKind[Any] = type(f"StandIn{name.title()}", (StandIn,), {"kind": name, "reads": real.reads})(real)
     return made
-
-
-def _without_servers() -> AgentKind[Any]:
-    from kvagents.series.agent import Series
-    from kvagents.series.config import Target
-
-    class Embedded(Series):
-        def plan(self, config: Config) -> Plan[Target]:
-            plan = super().plan(config)
-            return replace(plan, bindings={path: one for path, one in plan.bindings.items() if one.server is None})
-
-    return Embedded()
 
 
 def main(kind: str, words: Sequence[str]) -> int:

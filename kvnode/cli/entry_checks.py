@@ -12,7 +12,7 @@ from kvnode.core.history import Keep
 from kvnode.core.path import ROOT, Path, Pattern
 from kvnode.core.policy import KINDS, Policy
 from kvnode.data.about import About
-from kvnode.data.entry_points import AGENTS, installed
+from kvnode.data.entry_points import AGENTS, declared_kinds, installed
 from kvnode.data.kinds import kind
 from kvnode.data.sources import STATUS
 from kvnode.data.spelling import did_you_mean
@@ -35,18 +35,12 @@ _OTHERS: Final = [
     "buses",
     "claims",
     "commands",
-    "console",
     "errors",
-    "heat",
     "holds",
     "house",
-    "jobs",
     "moat",
-    "mqtt",
     "nodes",
-    "notify",
     "partial",
-    "rules",
     "sources",
     "status",
     "types",
@@ -69,7 +63,7 @@ def system_mistakes(path: Path, value: Any) -> Iterator[str]:
     """Yield the mistakes in an entry below ``@``."""
     subtree = str(path[1]) if len(path) > 1 else ""
     if subtree not in KEYS:
-        if subtree not in _OTHERS:
+        if subtree not in _OTHERS and not _is_declared(subtree):
             yield f"nothing reads @.{subtree}{did_you_mean(subtree, (*KEYS, 'types'))}"
         return
     if not isinstance(value, dict):
@@ -83,6 +77,11 @@ def system_mistakes(path: Path, value: Any) -> Iterator[str]:
     except ValueError as error:
         if not unknown:
             yield f"{path}: {error}"
+
+
+def _is_declared(subtree: str) -> bool:
+    """Return True if a kind of agent keeps entries of its own there."""
+    return any(pattern.startswith(f"@.{subtree}.") for kind in declared_kinds() for pattern in kind.may_write)
 
 
 def _hint(word: str, known: Collection[str]) -> str:

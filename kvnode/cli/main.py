@@ -6,6 +6,8 @@ import asyncio
 import os
 import sys
 from collections.abc import Callable, Sequence
+from contextlib import suppress
+from importlib.util import find_spec
 from typing import Any, Final
 
 import asyncclick as click
@@ -87,32 +89,6 @@ HOUSE_COMMANDS: Final = {
 }
 """One-line help of the commands for a whole house. They are plug-ins, because they build on the agents."""
 
-AGENT_COMMANDS: Final = {
-    "agent": "Run, install and check agents.",
-    "cal": "Show calendars, and acknowledge their alarms.",
-    "dbus": "Explore and bind Victron and other D-Bus services.",
-    "ems": "Explain, plan and simulate the energy management.",
-    "gpio": "List, read and set GPIO lines.",
-    "hass": "Show values in Home Assistant.",
-    "heat": "Show, explain and adjust the heating.",
-    "http": "Fetch prices, forecasts and other JSON.",
-    "inv": "Keep an inventory of the network.",
-    "job": "List and run jobs.",
-    "knx": "Import an ETS project; monitor, read and write KNX.",
-    "meter": "Try out a household electricity meter.",
-    "modbus": "Explore, read and write Modbus devices.",
-    "mqtt": "Run an MQTT broker; publish and subscribe.",
-    "notify": "Send notifications.",
-    "ocpp": "Inspect wallboxes that speak OCPP.",
-    "onewire": "Find and bind 1-Wire devices.",
-    "rules": "List, test and trace automation rules.",
-    "satellite": "Install and manage microcontrollers.",
-    "series": "Query and plot recorded values.",
-    "wago": "Explore WAGO controllers.",
-    "web": "Serve the web interface and the HTTP API.",
-}
-"""One-line help of the bundled agents' commands. Importing them all for it would make the help slow."""
-
 
 class _Root(KvGroup):
     """The root group: built-in commands and plug-ins (entry points ``kvnode.commands``)."""
@@ -133,7 +109,7 @@ class _Root(KvGroup):
 
     def _short_help(self, ctx: click.Context, name: str) -> str:
         if name not in self.lazy and name not in self.commands:
-            return HOUSE_COMMANDS.get(name) or AGENT_COMMANDS.get(name) or f"(from {_plugins()[name].dist_name})"
+            return HOUSE_COMMANDS.get(name) or _plugins()[name].summary
         return super()._short_help(ctx, name)
 
     def _sections(self, ctx: click.Context) -> dict[str, list[str]]:
@@ -170,6 +146,22 @@ class _Plugin:
     def dist_name(self) -> str:
         """The name of its package. Reading it parses the package's metadata, so only messages ask for it."""
         return str(self._entry.dist.name if self._entry.dist else self._entry.module)
+
+    @property
+    def summary(self) -> str:
+        """Its line in the help: the rest of a module docstring that begins with the command.
+
+        The source is read, since importing all commands would make the help slow.
+        """
+        top, *rest = self._entry.module.split(".")
+        with suppress(OSError, ValueError, ImportError):
+            spec = find_spec(top)
+            for folder in (spec and spec.submodule_search_locations) or ():
+                with open(os.path.join(folder, *rest) + ".py", encoding="utf-8") as source:
+                    _, found, text = source.readline().partition(f"``kv {self._entry.name}``: ")
+                if found:
+                    return text[:1].upper() + text[1:].rstrip('"\n')
+        return f"(from {self.dist_name})"
 
     def load(self) -> click.Command:
         """Import the plug-in. Any exception from its package becomes a CliError."""
@@ -211,6 +203,12 @@ def _plugins() -> dict[str, _Plugin]:
     from kvnode.data.entry_points import installed
 
     return {entry.name: _Plugin(entry) for entry in installed(GROUP)}
+
+
+def __getattr__(name: str) -> Any:
+    if name == "AGENT_COMMANDS":  # its former table
+        return {key: one.summary for key, one in _plugins().items() if key not in HOUSE_COMMANDS}
+    raise AttributeError(name)
 
 
 def _print_version(ctx: click.Context, param: click.Parameter, value: bool) -> None:

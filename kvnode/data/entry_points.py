@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from collections.abc import Iterator
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any, Final
 
 if TYPE_CHECKING:
     from importlib.metadata import EntryPoint
@@ -27,3 +29,11 @@ def complaint(entry: EntryPoint, error: Exception) -> str:
     if isinstance(error, ModuleNotFoundError) and entry.module.startswith(_OWN):
         return f"{text}; install it with pip install 'kvnode[{entry.name}]'"
     return text
+
+
+def declared_kinds(name: str | None = None) -> Iterator[Any]:
+    """Yield the class of each kind of agent that loads here, or of the one with this name."""
+    for entry in installed(AGENTS):
+        if name in (None, entry.name):
+            with suppress(ImportError):  # it runs on a machine that has its libraries
+                yield entry.load()

@@ -4,6 +4,7 @@ A mark follows a command's author, so programs that do not know it see an ordina
 
     rules/house.bath [wish after 5f0c21d9]     stands until a person makes a choice that it does not name
     kv [hold 7200]                             a choice that also overrules rules and controllers for two hours
+    job/backup [program]                       not a person's choice, so it gives way to a hold
     kv [release]                               back to the rules
 
 A safety hold is the entry ``@.holds.SRC.HOLDER``. docs/explanation/who-decides.md has the reasons.
@@ -22,7 +23,8 @@ from kvnode.core.path import Path
 
 HOLDS: Final = Path(("@", "holds"))
 AUTOMATIC: Final = ("rules/", "pid/", "ems/", "heat/", "battery/", "cal/", "alarm/")
-"""The authors whose commands are not a person's choice."""
+"""The authors that count as programs without the mark, since release 0.3 writes and expects none."""
+_PROGRAM: Final = " [program]"
 MAX_HOLD_S: Final = 366 * 86_400
 MANUAL: Final = "manual"
 """The key of a record that announces the manual mode of a controller."""
@@ -69,8 +71,16 @@ class Mark:
 
 
 def is_automatic(author: str) -> bool:
-    """Return True for a rule, a controller, a calendar or an alarm."""
-    return author.startswith(AUTOMATIC)
+    """Return True for a program, such as a rule, a controller or a job, rather than a person."""
+    return _PROGRAM in author or author.startswith(AUTOMATIC)
+
+
+def as_program(author: str) -> str:
+    """Mark an author as a program. Its other marks follow."""
+    if is_automatic(author):
+        return author
+    name, bracket, marks = author.partition(" [")
+    return name + _PROGRAM + bracket + marks
 
 
 @dataclass(frozen=True, slots=True)

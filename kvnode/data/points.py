@@ -21,7 +21,7 @@ from kvnode.core.path import Path, PathError, Pattern
 from .about import ABOUT, About
 from .errors import ERRORS, ErrorRecord
 from .kinds import Kind, kinds
-from .outcomes import COMMANDS, Command, Last, Result, record_of, result_of
+from .outcomes import COMMANDS, Command, Last, Result, record_of, result_of, unmarked
 from .quality import AgentStatus, Verdict, Version, down_of, judge, next_change
 from .sources import SOURCES, STATUS, Source, Withdrawn, agent_path, number_in, state_of
 from .units import unit_in_force
@@ -81,7 +81,7 @@ class Point:
 
     def repeats_a_write(self, author: str) -> bool:
         """Return True if an event by `author` duplicates a write. Some agents send both for each press."""
-        return self.is_event and self.source is not None and author == self.source.agent
+        return self.is_event and self.source is not None and unmarked(author) == self.source.agent
 
 
 def describe(path: Path, source: Source | None, about: About = _NO_ABOUT, types: Iterable[Limits] = ()) -> Point:

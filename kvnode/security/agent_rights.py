@@ -1,10 +1,14 @@
-"""The grant rules that every agent needs for its own entries. Pure."""
+"""The grant rules that an agent needs whatever its configuration is."""
 
 from __future__ import annotations
 
 from typing import Any
 
 from kvnode.core.path import Path, Pattern
+from kvnode.data.entry_points import declared_kinds
+from kvnode.data.roles import Role
+
+from .rights import PROGRAM, READ, WRITE
 
 _EACH = (
     ("agent",),
@@ -13,37 +17,22 @@ _EACH = (
     ("@", "acknowledged"),
     ("@", "claims"),
     ("@", "commands"),
+    ("@", "volatile"),
 )
-
 _FRESHNESS = ("@.status.agent.#", "@.errors.#")
 """A value is fresh while the agent behind it runs and reports no error."""
-_READS = {
-    **dict.fromkeys(("akumuli", "battery", "ems", "heat", "pid", "rules", "series"), _FRESHNESS),
-    "hass": (*_FRESHNESS, "@.sources.#", "@.about.#", "@.types.#"),
-    "inv": ("inv.#",),
-    "notify": (*_FRESHNESS, "@.acknowledged.#"),
-    "schedule": (*_FRESHNESS, "agent.ems.#"),
-}
-_WRITES = {
-    "hass": ("mqtt.homeassistant.#", "mqtt.kvnode.#"),
-    "heat": ("@.heat.{name}.#",),
-    "inv": ("inv.seen.#",),
-    "job": ("@.jobs.{name}.#",),
-    "mqtt": ("@.mqtt.bridges.#", "@.mqtt.discovered.{name}.#"),
-    "notify": ("@.notify.{name}.#",),
-    "rules": ("@.rules.{name}.#",),
-    "satellite": ("@.console.satellite.{name}.#",),
-}
-"""Additional entries that each kind writes and reads. ``{name}`` stands for the agent's name."""
 
 
 def agent_rules(kind: str, name: str) -> list[list[Any]]:
-    """Return the rules that give the agent `kind`/`name` access to its configuration, status, errors and claims."""
-
-    def below(*elements: str) -> str:
-        return f"{Pattern.exact(Path(elements)).text}.#"
-
-    own = [below(*place, kind, name) for place in _EACH]
-    own += [below("@", "volatile", kind, name), below("@", "buses")]
-    own += [pattern.format(name=Pattern.exact(Path((name,))).text) for pattern in _WRITES.get(kind, ())]
-    return [[[*own, *_READS.get(kind, ()), below("@", "nodes")], [], "read"], [own, [], "write"]]
+    """Return the rules for the configuration, status, errors and claims of an agent, and for what its kind declares."""
+    own = [Pattern.below(Path((*place, kind, name))).text for place in _EACH]
+    own.append("@.buses.#")
+    reads, marks = ["@.nodes.#"], []
+    for declared in declared_kinds(kind):
+        own += [pattern.format(name=Pattern.exact(Path((name,))).text) for pattern in declared.may_write]
+        reads += [*declared.may_read, *declared.reads]
+        if declared.role is not Role.DRIVER:
+            reads += _FRESHNESS
+        if declared.role is Role.CONTROLLER:
+            marks.append([[f"{kind}/{name}"], [], PROGRAM])
+    return [[list(dict.fromkeys([*own, *reads])), [], READ], [own, [], WRITE], *marks]

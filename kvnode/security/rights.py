@@ -12,7 +12,7 @@ right on PATH. Placing or lifting a safety hold takes a grant of its own.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
 from kvnode.core.path import ROOT, PathError, Pattern, Wildcard
@@ -22,6 +22,8 @@ from .trustset import TrustSet
 
 READ: Final = "read"
 WRITE: Final = "write"
+PROGRAM: Final = "program"
+"""The mode of a rule that grants nothing, but marks its user as a program. See :mod:`.authors`."""
 MAX_REMEMBERED: Final = 4096
 _SYSTEM: Final = "@"
 _SAID_OF: Final = frozenset({"sources", "about"})
@@ -52,7 +54,8 @@ class Rule(NamedTuple):
 class Rights:
     """One user's rights according to the current trust set. An operator may do everything."""
 
-    def __init__(self, rules: Iterable[Rule], *, operator: bool = False) -> None:
+    def __init__(self, rules: Iterable[Rule], *, operator: bool = False, is_program: bool = False) -> None:
+        self.is_program: Final = is_program
         self.rules: Final = tuple(rules)
         self.operator: Final = operator
         self._known: Final[dict[str, dict[tuple[str | int, ...], bool]]] = {READ: {}, WRITE: {}}
@@ -84,7 +87,7 @@ class Rights:
             return self.rule_for(path[4:], READ) or self.rule_for(path[4:], WRITE)
         if mode == READ and len(path) > 3 and path[:2] == _HOLDS:
             return self.rule_for(path[2:-1], READ) or self.rule_for(path[2:-1], WRITE)
-        if mode == READ and len(path) == 5 and path[:3] == _STATUS and path[3] not in _SERVERS:
+        if mode == READ and len(path) in (5, 6) and path[:3] == _STATUS and path[3] not in _SERVERS:
             return next((rule for rule in self.rules if rule.mode == READ), None)
         return None
 
@@ -114,15 +117,21 @@ def rights_of(trust: TrustSet, user: str) -> Rights:
     groups = value.get("groups")
     names = [user, *(name for name in groups if isinstance(name, str))] if isinstance(groups, list) else [user]
     grants = [trust.value(GRANT, name) or {} for name in names]
-    return Rights((rule for grant in grants for rule in _rules(grant)), operator=value.get("operator") is True)
+    rules = [rule for grant in grants for rule in rules_in(grant)]
+    is_program = any(row[2] == PROGRAM for grant in grants for row in _rows(grant))
+    return Rights(rules, operator=value.get("operator") is True, is_program=is_program)
 
 
-def _rules(grant: Mapping[str, Any]) -> list[Rule]:
+def _rows(grant: Mapping[str, Any]) -> list[Sequence[Any]]:
+    rows = grant.get("rules")
+    return [row for row in rows if isinstance(row, (list, tuple)) and len(row) >= 3] if isinstance(rows, list) else []
+
+
+def rules_in(grant: Mapping[str, Any]) -> list[Rule]:
     """Parse the rules of a grant. Anything that this version does not understand grants nothing."""
     found: list[Rule] = []
-    rules = grant.get("rules")
-    for row in rules if isinstance(rules, list) else ():
-        if not isinstance(row, (list, tuple)) or len(row) < 3 or row[2] not in (READ, WRITE):
+    for row in _rows(grant):
+        if row[2] not in (READ, WRITE):
             continue
         paths, exceptions, mode = row[0], row[1], row[2]
         try:

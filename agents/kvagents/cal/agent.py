@@ -2,11 +2,24 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import ClassVar
 
 from kvagents.cal.config import Calendar, plan
 from kvagents.cal.runner import Runner
-from kvagents.framework import AgentKind, Config, Link, Option, Plan, checker_for
+from kvagents.framework import (
+    READS,
+    WRITES,
+    AgentKind,
+    Config,
+    Link,
+    Option,
+    Plan,
+    Role,
+    Tie,
+    Use,
+    checker_for,
+)
 from kvagents.framework.toolbox.http_client import ALLOW
 from kvnode.core.path import Path
 
@@ -16,12 +29,22 @@ class Cal(AgentKind[Calendar]):
 
     kind: ClassVar[str] = "cal"
     summary: ClassVar[str] = "calendars and their alarms"
+    role = Role.CONTROLLER
+    tie = Tie.DIALS
     schema: ClassVar[str | None] = "agent-cal"
     options: ClassVar[tuple[Option, ...]] = (ALLOW, Option("zone", "ZONE", "the time zone, such as Europe/Berlin"))
 
     def plan(self, config: Config) -> Plan[Calendar]:
         """One binding for each calendar."""
         return plan(config, checker_for("agent-cal"))
+
+    def uses(self, path: Path, spec: Calendar) -> Iterator[Use]:
+        """A calendar's own values, and the outputs of its alarms."""
+        yield from (Use(path, WRITES, dest, below=True) for dest in (spec.dest, *(one.dest for one in spec.matches)))
+        for step in spec.steps:
+            yield from (Use(path, WRITES, target) for target in (step.set, step.send) if target is not None)
+            if step.state is not None:
+                yield Use(path, READS, step.state)
 
     async def run(self, path: Path, spec: Calendar, link: Link) -> None:
         """Run one calendar."""

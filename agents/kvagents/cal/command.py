@@ -1,4 +1,7 @@
-"""``kv cal``. Its help works without the extra, so :mod:`.actions` is imported late."""
+"""``kv cal``: show calendars, and acknowledge their alarms.
+
+Its help works without the extra, so :mod:`.actions` is imported late.
+"""
 
 from __future__ import annotations
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import AbstractAsyncContextManager
 from typing import Any, ClassVar, NamedTuple
 
@@ -15,6 +15,8 @@ from kvagents.dbus.venus_dbus import DbusVenus
 from kvagents.dbus.venus_mqtt import MqttVenus
 from kvagents.dbus.victron import run_device, run_item, run_mirror
 from kvagents.framework import (
+    READS,
+    WRITES,
     AgentKind,
     Config,
     Connection,
@@ -22,6 +24,9 @@ from kvagents.framework import (
     Machine,
     Option,
     Plan,
+    Role,
+    Tie,
+    Use,
     checker_for,
     network_bus,
     path_text,
@@ -51,6 +56,8 @@ class Dbus(AgentKind[Binding]):
 
     kind: ClassVar[str] = "dbus"
     summary: ClassVar[str] = "Victron GX devices, systemd and other D-Bus services"
+    role = Role.DRIVER
+    tie = Tie.DIALS
     schema: ClassVar[str | None] = "agent-dbus"
     options: ClassVar[Sequence[Option]] = (
         Option("bus", "ADDRESS", "system, session, tcp:host=HOST,port=78 or mqtt:host=HOST", _valid_address),
@@ -87,6 +94,17 @@ class Dbus(AgentKind[Binding]):
         if is_venus and not address.host:
             require(machine.options.get("allow", ()), VICTRON)
         return open_venus(address, machine) if is_venus else connect(address)
+
+    def uses(self, path: Path, spec: Binding) -> Iterator[Use]:
+        """The items that globs find, and the values of a published device."""
+        if isinstance(spec, ItemGlobs):
+            yield Use(path, WRITES, spec.dest, below=True)
+        elif isinstance(spec, ExportedDevice):
+            yield from (Use(path, READS, value) for value in spec.values.values())
+
+    def tie_of(self, spec: Binding) -> Tie:
+        """A bus without a host name is this machine's."""
+        return super().tie_of(spec) if spec.address.host else Tie.HOST
 
     async def run(self, path: Path, spec: Binding, link: Link) -> None:
         """Check the binding against ``--allow``, and run it."""

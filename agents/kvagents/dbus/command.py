@@ -1,4 +1,4 @@
-"""``kv dbus``: see what is on a bus, and bind it to the tree."""
+"""``kv dbus``: explore and bind Victron and other D-Bus services."""
 
 from __future__ import annotations
 

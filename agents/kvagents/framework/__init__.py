@@ -97,6 +97,12 @@ if TYPE_CHECKING:
     from kvagents.framework.planning.schema_check import Checker as Checker
     from kvagents.framework.planning.schema_check import checker_for as checker_for
     from kvagents.framework.planning.schema_check import resolved as resolved
+    from kvagents.framework.planning.use import READS as READS
+    from kvagents.framework.planning.use import WRITES as WRITES
+    from kvagents.framework.planning.use import Role as Role
+    from kvagents.framework.planning.use import Tie as Tie
+    from kvagents.framework.planning.use import Use as Use
+    from kvagents.framework.planning.use import uses_of as uses_of
     from kvagents.framework.readings.feed import Feed as Feed
     from kvagents.framework.readings.inputs import Inputs as Inputs
     from kvagents.framework.readings.inputs import Known as Known
@@ -150,6 +156,7 @@ _PUBLIC: Final = {
     "planning.deadband": ("Filter", "Written", "is_number"),
     "planning.output_rules": ("NOTHING", "OutputRules"),
     "planning.schema_check": ("Checker", "checker_for", "resolved"),
+    "planning.use": ("READS", "WRITES", "Role", "Tie", "Use", "uses_of"),
     "readings.feed": ("Feed",),
     "readings.inputs": ("Inputs", "Known"),
     "readings.polling": ("Schedule",),

@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass
 from typing import Any, ClassVar, Generic, Literal, TypeVar
 
+from kvagents.framework.claims.buses import is_local
 from kvagents.framework.claims.claim import Terms
 from kvagents.framework.link import Link
 from kvagents.framework.machine import Machine
 from kvagents.framework.planning.attributes import Input, Output
 from kvagents.framework.planning.config import Config, Plan, Problem
+from kvagents.framework.planning.use import Role, Tie, Use, mentioned
 from kvagents.framework.supervision.connection import Connection
 from kvnode.core.path import Path
 
@@ -46,6 +48,13 @@ class AgentKind(ABC, Generic[Spec]):
     """The kind's name in paths and commands."""
     summary: ClassVar[str] = ""
     """A one-line description for help texts."""
+    role: ClassVar[Role | None] = None
+    """Its part in a house. A kind that declares none has the rights of a controller."""
+    tie: ClassVar[Tie] = Tie.HOST
+    """How it reaches the outside. See :meth:`tie_of` for bindings that differ."""
+    may_read: ClassVar[Sequence[str]] = ()
+    may_write: ClassVar[Sequence[str]] = ()
+    """Patterns that it needs whatever its configuration is, such as ``@.jobs.{name}.#`` for entries of its own."""
     options: ClassVar[Sequence[Option]] = ()
     terms: ClassVar[Terms] = Terms()
     """How its buses are claimed, and whether two holders would do harm."""
@@ -74,6 +83,30 @@ class AgentKind(ABC, Generic[Spec]):
         """
         found = getattr(spec, "input", None), getattr(spec, "output", None)
         return [flow for flow in found if isinstance(flow, (Input, Output))]
+
+    def uses(self, path: Path, spec: Spec) -> Iterable[Use]:
+        """The paths that a binding reads and writes beside its :meth:`flows`, also those that it finds at run time.
+
+        Rights, ``kv plan``, ``kv uses`` and ``kv rename`` rely on them. An agent also owns what is below an entry's
+        ``dest``, if that is not a point.
+        """
+        return mentioned(path, spec) if self.role is None else ()
+
+    def tie_of(self, spec: Spec) -> Tie:
+        """The tie of one binding. One whose bus is on this machine is tied to it."""
+        bus = self.bus(spec)
+        return Tie.HOST if bus is not None and is_local(bus) else self.tie
+
+    def simulated(self) -> AgentKind[Any] | None:
+        """The kind that runs in a simulation. With None, a stand-in provides its points."""
+        return self if self.tie is Tie.NONE else None
+
+    def value_attribute(self, attributes: Mapping[str, Any], *, takes_commands: bool) -> Literal["dest", "state"]:
+        """The attribute that gets the path of a house file's value: ``state`` if the device has no reading.
+
+        Raises :class:`~.planning.convert.AttributeProblem`.
+        """
+        return "dest"
 
     def review(self, path: Path, entries: dict[Path, Any], tree: dict[Path, Any]) -> list[str]:
         """Say why the entry at `path` would be rejected or ignored. `tree` has the entries that `reads` names."""

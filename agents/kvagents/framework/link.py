@@ -69,7 +69,7 @@ class Services:
     questions: Questions
     machine: Machine
     author: str
-    """The author recorded with each write."""
+    """The author of its commands."""
     session: str
     wall: Callable[[], datetime]
     random: Callable[[], float]
@@ -302,8 +302,9 @@ class Link:
         For a device that accepts only one writer, pass its newest turn as `answers` (see :meth:`turns`). Raises
         :class:`Failed` if the node refuses the write.
         """
+        author = author or self._services.author
         if answers is not None:
-            author = answers.answered(author or self._services.author, self._services.session)
+            author = answers.answered(author, self._services.session)
         ttl_ms = None if ttl is None else max(int(ttl * 1000), 1)
         ops = [Del(path) if value is ABSENT else Put(path, value, ttl_ms=ttl_ms) for path, value in values.items()]
         try:

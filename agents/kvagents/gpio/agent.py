@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, Iterable
+from collections.abc import AsyncGenerator, Iterable, Mapping
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
-from typing import ClassVar
+from typing import Any, ClassVar, Literal
 
 import anyio
 
 from kvagents.framework import (
     AgentKind,
+    AttributeProblem,
     Config,
     Connection,
     Input,
@@ -17,6 +18,8 @@ from kvagents.framework import (
     Option,
     Output,
     Plan,
+    Role,
+    Tie,
     checker_for,
     path_text,
     plan_bindings,
@@ -24,7 +27,7 @@ from kvagents.framework import (
 from kvagents.framework.toolbox.counter import Totals
 from kvagents.gpio.backends import open_chip
 from kvagents.gpio.chip import Chip, GpioLine, find, translating_errors
-from kvagents.gpio.config import Pin, read_pin
+from kvagents.gpio.config import OUTPUTS, Pin, read_pin
 from kvagents.gpio.sensing import count, press, read
 from kvagents.gpio.switching import Timed, write
 from kvnode.core.path import Path
@@ -40,6 +43,8 @@ class Gpio(AgentKind[Pin]):
 
     kind: ClassVar[str] = "gpio"
     summary: ClassVar[str] = "GPIO pins of a Raspberry Pi or another board"
+    role = Role.DRIVER
+    tie = Tie.HOST
     options: ClassVar[tuple[Option, ...]] = (
         Option("chip", "CHIP", "label or device of the chip, such as pinctrl-rp1"),
         Option("dest", "PATH", "write values below this path", path_text),
@@ -65,6 +70,14 @@ class Gpio(AgentKind[Pin]):
     def open(self, connection: Connection) -> AbstractAsyncContextManager[Chip]:
         """Open a chip, and notice when it is gone."""
         return _open(str(connection.spec))
+
+    def value_attribute(self, attributes: Mapping[str, Any], *, takes_commands: bool) -> Literal["dest", "state"]:
+        """An output shows the level that it was set to."""
+        if attributes.get("mode") not in tuple(OUTPUTS):
+            return "dest"
+        if not takes_commands:
+            raise AttributeProblem("mode", "an output needs set: true beside its kind")
+        return "state"
 
     async def run(self, path: Path, spec: Pin, link: Link) -> None:
         """Request the line and run it in its configured mode."""

@@ -1,4 +1,4 @@
-"""``kv gpio``: chips and lines of this machine, without an agent."""
+"""``kv gpio``: list, read and set GPIO lines."""
 
 from __future__ import annotations
 

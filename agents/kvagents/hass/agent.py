@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import AsyncIterator, Iterable
+from collections.abc import AsyncIterator, Iterable, Iterator
 from contextlib import asynccontextmanager
 from typing import Any, ClassVar, Final
 
 import anyio
 
 from kvagents.framework import (
+    READS,
+    WRITES,
     AgentKind,
     Config,
     Connection,
@@ -18,6 +20,9 @@ from kvagents.framework import (
     Machine,
     Option,
     Plan,
+    Role,
+    Tie,
+    Use,
     first_error,
     reading_at,
 )
@@ -59,6 +64,10 @@ class Hass(AgentKind[Binding]):
 
     kind: ClassVar[str] = "hass"
     summary: ClassVar[str] = "values of the tree in Home Assistant, and its devices in the tree"
+    role = Role.RELAY
+    tie = Tie.DIALS
+    may_read = ("@.sources.#", "@.about.#", "@.types.#", "mqtt.#")
+    may_write = ("mqtt.homeassistant.#", "mqtt.kvnode.#")
     schema: ClassVar[str | None] = SCHEMA
     options: ClassVar = (
         Option("pattern", "PATTERN", "The values to show, such as home.# (default: all with a known kind)"),
@@ -105,6 +114,15 @@ class Hass(AgentKind[Binding]):
         except WrongToken:
             self._refused.add(login)
             raise
+
+    def uses(self, path: Path, spec: Binding) -> Iterator[Use]:
+        """The values that it shows and its discovery topics, or the calls and events that it forwards."""
+        if isinstance(spec, Spec):
+            yield from (Use(path, READS, pattern) for pattern in spec.patterns)
+            yield Use(path, WRITES, Path(("mqtt", *spec.prefix.split("/"))), below=True)
+        elif isinstance(spec, adopted.ServiceCalls):
+            yield Use(path, READS, Pattern.below(adopted.CALLS))
+            yield Use(path, WRITES, Pattern.below(adopted.EVENTS))
 
     async def run(self, path: Path, spec: Binding, link: Link) -> None:
         """Run one binding."""

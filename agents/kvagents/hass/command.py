@@ -1,4 +1,4 @@
-"""``kv hass``: choose what Home Assistant shows. A plug-in command of ``kv``."""
+"""``kv hass``: show values in Home Assistant."""
 
 from __future__ import annotations
 

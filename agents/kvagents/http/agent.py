@@ -6,7 +6,17 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import ClassVar
 
-from kvagents.framework import AgentKind, Config, Input, Link, Option, Plan, checker_for
+from kvagents.framework import (
+    AgentKind,
+    Config,
+    Input,
+    Link,
+    Option,
+    Plan,
+    Role,
+    Tie,
+    checker_for,
+)
 from kvagents.framework.toolbox.http_client import ALLOW, HttpClient
 from kvagents.http.config import Resource, plan
 from kvagents.http.poll import Poller
@@ -18,6 +28,8 @@ class Http(AgentKind[Resource]):
 
     kind: ClassVar[str] = "http"
     summary: ClassVar[str] = "prices, forecasts and other JSON over HTTP"
+    role = Role.DRIVER
+    tie = Tie.DIALS
     schema: ClassVar[str | None] = "agent-http"
     options: ClassVar[Sequence[Option]] = (ALLOW,)
 

@@ -1,4 +1,4 @@
-"""``kv http``: list the built-in services, explore a URL, try an entry, and draw a forecast."""
+"""``kv http``: fetch prices, forecasts and other JSON."""
 
 from __future__ import annotations
 

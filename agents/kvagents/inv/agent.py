@@ -10,7 +10,18 @@ from typing import Any, ClassVar, Final
 import anyio
 import anyio.to_thread
 
-from kvagents.framework import AgentKind, Config, Failed, Link, Option, Plan, WatchItem, checker_for
+from kvagents.framework import (
+    AgentKind,
+    Config,
+    Failed,
+    Link,
+    Option,
+    Plan,
+    Role,
+    Tie,
+    WatchItem,
+    checker_for,
+)
 from kvagents.inv import server
 from kvagents.inv.check import check
 from kvagents.inv.fields import INV, SEEN, read_address
@@ -152,6 +163,10 @@ class Inv(AgentKind[Spec]):
 
     kind: ClassVar[str] = "inv"
     summary: ClassVar[str] = "DNS and DHCP from the network inventory"
+    role = Role.DRIVER
+    tie = Tie.HOST
+    may_read = ("inv.#",)
+    may_write = ("inv.seen.#",)
     options: ClassVar[tuple[Option, ...]] = (
         Option("dnsmasq", "DIR", "write names to DIR/hosts and reservations to DIR/dhcp-hosts", _absolute, local=True),
         Option("pidfile", "FILE", "the PID file of dnsmasq, for reloading it", _absolute, local=True),

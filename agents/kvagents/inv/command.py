@@ -1,4 +1,4 @@
-"""``kv inv``: queries, checks, import and export."""
+"""``kv inv``: keep an inventory of the network."""
 
 from __future__ import annotations
 

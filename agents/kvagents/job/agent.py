@@ -3,13 +3,29 @@
 from __future__ import annotations
 
 import platform
+from collections.abc import Iterator
 from functools import partial
 from pathlib import Path as FilePath
 from typing import ClassVar, Final
 
 import anyio
 
-from kvagents.framework import WRITE_TIMEOUT_S, AgentKind, Config, Link, Option, Plan, Terms, checker_for, plan_bindings
+from kvagents.framework import (
+    READS,
+    WRITE_TIMEOUT_S,
+    WRITES,
+    AgentKind,
+    Config,
+    Link,
+    Option,
+    Plan,
+    Role,
+    Terms,
+    Tie,
+    Use,
+    checker_for,
+    plan_bindings,
+)
 from kvagents.framework.toolbox.binding_claim import binding_claim
 from kvagents.job.config import EACH, Spec, read_job
 from kvagents.job.process import find_program
@@ -31,6 +47,9 @@ class Job(AgentKind[Spec]):
 
     kind: ClassVar[str] = "job"
     summary: ClassVar[str] = "Programs that run on a schedule, on an event, or as a service"
+    role = Role.CONTROLLER
+    tie = Tie.HOST
+    may_write = ("@.jobs.{name}.#",)
     options: ClassVar[tuple[Option, ...]] = (
         Option("programs", "DIR", "the folder of programs that jobs may run (default: none)", _folder, local=True),
         Option("zone", "ZONE", "the time zone, such as Europe/Berlin"),
@@ -45,6 +64,13 @@ class Job(AgentKind[Spec]):
         """The jobs that this host may run."""
         plan = plan_bindings(config, checker_for(SCHEMA), read_job, '{"program": "backup", "interval": "1d"}')
         return Plan({path: spec for path, spec in plan.bindings.items() if spec.may_run_on(self._host)}, plan.problems)
+
+    def uses(self, path: Path, spec: Spec) -> Iterator[Use]:
+        """A job's trigger and result. Its program may use any value."""
+        if spec.when is not None:
+            yield Use(path, READS, spec.when, is_needed=True)
+        if spec.result is not None:
+            yield Use(path, WRITES, spec.result, below=True)
 
     async def run(self, path: Path, spec: Spec, link: Link) -> None:
         """Run one job whenever it is due. Unless it runs on each host, this host must hold its claim."""

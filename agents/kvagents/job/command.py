@@ -1,4 +1,4 @@
-"""``kv job``."""
+"""``kv job``: list and run jobs."""
 
 from __future__ import annotations
 

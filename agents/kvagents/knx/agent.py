@@ -14,7 +14,9 @@ from kvagents.framework import (
     Machine,
     Option,
     Plan,
+    Role,
     Terms,
+    Tie,
     checker_for,
     network_bus,
 )
@@ -36,6 +38,8 @@ class Knx(AgentKind[KnxPoint | TelegramLog]):
 
     kind: ClassVar[str] = "knx"
     summary: ClassVar[str] = "KNX group addresses, through a gateway or by routing"
+    role = Role.DRIVER
+    tie = Tie.DIALS
     options: ClassVar[tuple[Option, ...]] = (
         Option("host", "HOST:PORT", "the KNX/IP gateway (default port 3671)", _read_host),
     )

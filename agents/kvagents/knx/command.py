@@ -1,4 +1,4 @@
-"""``kv knx``: access the bus without an agent, and create agent entries from an ETS project."""
+"""``kv knx``: import an ETS project; monitor, read and write KNX."""
 
 from __future__ import annotations
 

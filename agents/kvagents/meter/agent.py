@@ -17,6 +17,8 @@ from kvagents.framework import (
     Link,
     Option,
     Plan,
+    Role,
+    Tie,
     checker_for,
     local_bus,
     network_bus,
@@ -60,6 +62,8 @@ class Meter(AgentKind[MeterSpec]):
 
     kind: ClassVar[str] = "meter"
     summary: ClassVar[str] = "Household electricity meters with a P1 port (DSMR) or an optical interface (SML)"
+    role = Role.DRIVER
+    tie = Tie.DIALS
     schema: ClassVar[str] = "agent-meter"
     devices: ClassVar[tuple[str, ...]] = ("serial",)
     options: ClassVar[tuple[Option, ...]] = (

@@ -1,4 +1,4 @@
-"""``kv meter``."""
+"""``kv meter``: try out a household electricity meter."""
 
 from __future__ import annotations
 

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, Iterable
+from collections.abc import AsyncGenerator, Iterable, Iterator
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from functools import cached_property
 from typing import Any, ClassVar, Final
 
 from kvagents.framework import (
+    READS,
     AgentKind,
     Config,
     Connection,
@@ -18,11 +19,15 @@ from kvagents.framework import (
     Option,
     Output,
     Plan,
+    Role,
     Terms,
+    Tie,
+    Use,
     checker_for,
     local_bus,
     network_bus,
     path_text,
+    uses_of,
 )
 from kvagents.modbus.bus import open_master
 from kvagents.modbus.clients import tls_context
@@ -61,6 +66,8 @@ class Modbus(AgentKind[Spec]):
 
     kind: ClassVar[str] = "modbus"
     summary: ClassVar[str] = "Modbus devices, over TCP, TLS and serial lines"
+    role = Role.DRIVER
+    tie = Tie.DIALS
     options: ClassVar[tuple[Option, ...]] = (
         Option("host", "HOST:PORT", "the device, or a gateway (default port 502)", _read_host),
         Option("port", "DEVICE", "a serial line, such as /dev/ttyUSB0"),
@@ -108,6 +115,20 @@ class Modbus(AgentKind[Spec]):
             tls = tls_context(machine.secret(line.host or "")) if line.framing == "tls" else None
             return self._lines.use(line, lambda line: open_master(line, tls))
         return _listen(machine)
+
+    def uses(self, path: Path, spec: Spec) -> Iterator[Use]:
+        """The commands of a group, and the values behind a served unit's registers."""
+        if isinstance(spec, Group):
+            yield from uses_of(*spec.commands.values())
+        elif isinstance(spec, Served):
+            for point in spec.points:
+                yield from uses_of(point.command)
+                if point.value is not None:
+                    yield Use(point.value.path, READS, point.value.src)
+
+    def tie_of(self, spec: Spec) -> Tie:
+        """Clients connect to a served unit."""
+        return Tie.DIALLED if isinstance(spec, Served) else super().tie_of(spec)
 
     async def run(self, path: Path, spec: Spec, link: Link) -> None:
         """Poll and write the point, or serve the unit."""

@@ -1,4 +1,4 @@
-"""``kv modbus``: access devices through a gateway or a serial line, without an agent."""
+"""``kv modbus``: explore, read and write Modbus devices."""
 
 from __future__ import annotations
 

@@ -6,13 +6,29 @@ It speaks MQTT only to other brokers. It sees this cluster's messages as entries
 from __future__ import annotations
 
 from collections import deque
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from functools import partial
-from typing import Any, ClassVar, Final
+from typing import Any, ClassVar, Final, Literal
 
 import anyio
 
-from kvagents.framework import AgentKind, Config, Failed, Feed, Link, Plan, WatchItem, checker_for, plan_bindings
+from kvagents.framework import (
+    READS,
+    WRITES,
+    AgentKind,
+    Config,
+    Failed,
+    Feed,
+    Link,
+    Plan,
+    Role,
+    Tie,
+    Use,
+    WatchItem,
+    checker_for,
+    plan_bindings,
+)
 from kvagents.framework.driving.drive import ANSWER_S, drive
 from kvagents.mqtt.adopted import MOST_WAITING, Shared, publish, require_reachable, serve_adopted
 from kvagents.mqtt.config import (
@@ -40,6 +56,9 @@ class Mqtt(AgentKind[Spec]):
 
     kind: ClassVar[str] = "mqtt"
     summary: ClassVar[str] = "values in MQTT messages, and bridges to other brokers"
+    role = Role.DRIVER
+    tie = Tie.DIALS
+    may_write = ("mqtt.#", "@.mqtt.bridges.#", "@.mqtt.discovered.{name}.#")
     schema: ClassVar[str] = "agent-mqtt"
 
     def __init__(self) -> None:
@@ -50,6 +69,20 @@ class Mqtt(AgentKind[Spec]):
         """Turn the configuration entries into bindings."""
         plan = plan_bindings(config, checker_for(self.schema), read_spec, _HINT)
         return replace(plan, bindings=with_discovery(config, through_bridges(plan.bindings)))
+
+    def uses(self, path: Path, spec: Spec) -> Iterator[Use]:
+        """The topics of a value. The agent may use any topic, since devices announce their own."""
+        if isinstance(spec, TopicValue):
+            yield from (Use(path, READS, topic) for topic in (spec.path, spec.available) if topic is not None)
+            if spec.command is not None:
+                yield Use(path, WRITES, spec.command.path)
+        elif isinstance(spec, Adopted):
+            yield from (Use(path, READS, topics) for topics in spec.reads)
+            yield from (Use(path, WRITES, topics) for topics in spec.writes)
+
+    def value_attribute(self, attributes: Mapping[str, Any], *, takes_commands: bool) -> Literal["dest", "state"]:
+        """A value without a topic to read shows its last command."""
+        return "state" if takes_commands and "topic" not in attributes else "dest"
 
     async def run(self, path: Path, spec: Spec, link: Link) -> None:
         """Serve one value, one bridge, or the search for devices."""

@@ -1,4 +1,4 @@
-"""``kv mqtt``: the broker, its users, and a client for scripts. A plug-in command of ``kv``."""
+"""``kv mqtt``: run an MQTT broker; publish and subscribe."""
 
 from __future__ import annotations
 

@@ -81,7 +81,7 @@ class Adopted:
     off_delay_s: float
     reads: tuple[Pattern, ...]
     writes: tuple[Pattern, ...]
-    """With `reads`, the messages for which the agent needs rights."""
+    """With `reads`, the topics that it uses."""
     bridge: Path | None = None
 
 
@@ -101,7 +101,6 @@ class Discovery:
     root: Path
     prefix: str
     requests: tuple[AdoptionRequest, ...]
-    reads: tuple[Pattern, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -288,10 +287,10 @@ def with_discovery(config: Config, bindings: Mapping[Path, Spec]) -> dict[Path, 
         given = (config.own(path).get("discovery_prefix") for path in config)
         prefix = next((one for one in given if isinstance(one, str)), "homeassistant")
         try:
-            reads = tuple(_pattern(f"{topic}/#") for topic in (prefix, "tasmota/discovery"))
+            _pattern(f"{prefix}/#")
         except AttributeProblem:
             return found
-        found[config.root / "discovering devices"] = Discovery(config.root, prefix, requests, reads)
+        found[config.root / "discovering devices"] = Discovery(config.root, prefix, requests)
     return found
 
 

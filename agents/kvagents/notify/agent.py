@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 import math
 from collections import deque
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import AsyncIterator, Iterator, Mapping
 from contextlib import ExitStack
 from dataclasses import replace
 from datetime import timedelta
@@ -14,7 +14,21 @@ from typing import Any, ClassVar, Final
 
 import anyio
 
-from kvagents.framework import AgentKind, Config, Failed, Link, Option, Plan, WatchItem, checker_for, plan_bindings
+from kvagents.framework import (
+    READS,
+    AgentKind,
+    Config,
+    Failed,
+    Link,
+    Option,
+    Plan,
+    Role,
+    Tie,
+    Use,
+    WatchItem,
+    checker_for,
+    plan_bindings,
+)
 from kvagents.framework.toolbox.binding_state import BindingState, binding_state
 from kvagents.framework.toolbox.http_client import ALLOW, HttpClient
 from kvagents.notify.config import Channel, read_channel
@@ -44,12 +58,20 @@ class Notify(AgentKind[Channel]):
 
     kind: ClassVar[str] = "notify"
     summary: ClassVar[str] = "Notifications by push service, mail or webhook"
+    role = Role.RECORDER
+    tie = Tie.DIALS
+    may_read = ("@.acknowledged.#",)
+    may_write = ("@.notify.{name}.#",)
     options: ClassVar[tuple[Option, ...]] = (ALLOW, Option("zone", "ZONE", "the time zone, such as Europe/Berlin"))
     schema: ClassVar[str | None] = SCHEMA
 
     def plan(self, config: Config) -> Plan[Channel]:
         """One channel for each entry that names a target."""
         return plan_bindings(config, checker_for(SCHEMA), read_channel, '{"ntfy": "https://ntfy.sh/{secret:topic}"}')
+
+    def uses(self, path: Path, spec: Channel) -> Iterator[Use]:
+        """The events that a channel sends on."""
+        yield from (Use(path, READS, Pattern(text)) for text in spec.events)
 
     async def run(self, path: Path, spec: Channel, link: Link) -> None:
         """Serve one channel."""

@@ -1,4 +1,4 @@
-"""``kv notify``."""
+"""``kv notify``: send notifications."""
 
 from __future__ import annotations
 

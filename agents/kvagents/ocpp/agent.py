@@ -18,6 +18,8 @@ from kvagents.framework import (
     Option,
     Output,
     Plan,
+    Role,
+    Tie,
     checker_for,
     network_bus,
     path_text,
@@ -37,6 +39,8 @@ class Ocpp(AgentKind[Charger]):
 
     kind: ClassVar[str] = "ocpp"
     summary: ClassVar[str] = "Wallboxes that speak OCPP 1.6J"
+    role = Role.DRIVER
+    tie = Tie.DIALLED
     schema: ClassVar[str] = "agent-ocpp"
     options: ClassVar[tuple[Option, ...]] = (
         Option("listen", "HOST:PORT", "the address that wallboxes dial", lambda text: str(listen_address(text))),

@@ -1,4 +1,4 @@
-"""``kv ocpp``."""
+"""``kv ocpp``: inspect wallboxes that speak OCPP."""
 
 from __future__ import annotations
 

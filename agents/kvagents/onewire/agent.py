@@ -18,7 +18,9 @@ from kvagents.framework import (
     Option,
     Output,
     Plan,
+    Role,
     Terms,
+    Tie,
     checker_for,
     network_bus,
     path_text,
@@ -47,6 +49,8 @@ class OneWire(AgentKind[Reads]):
 
     kind: ClassVar[str] = "onewire"
     summary: ClassVar[str] = "1-Wire sensors, counters and switches, through owserver"
+    role = Role.DRIVER
+    tie = Tie.DIALS
     options: ClassVar[tuple[Option, ...]] = (
         Option("server", "HOST:PORT", "the owserver to read (default port 4304)", _read_server),
         Option("dest", "PATH", "write every sensor found below this path, under its id", path_text),

@@ -1,4 +1,4 @@
-"""``kv onewire``: scan buses and bind devices. A plug-in command of ``kv``."""
+"""``kv onewire``: find and bind 1-Wire devices."""
 
 from __future__ import annotations
 

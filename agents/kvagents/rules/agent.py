@@ -2,19 +2,34 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Iterator
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from functools import partial
 from typing import ClassVar, Final
 
 import anyio
 
-from kvagents.framework import WRITE_TIMEOUT_S, AgentKind, Config, Connection, Link, Option, Plan, Terms
+from kvagents.framework import (
+    READS,
+    WRITE_TIMEOUT_S,
+    WRITES,
+    AgentKind,
+    Config,
+    Connection,
+    Link,
+    Option,
+    Plan,
+    Role,
+    Terms,
+    Tie,
+    Use,
+)
 from kvagents.framework.toolbox.binding_claim import binding_claim
 from kvagents.rules.checks import SCHEMA, read_plan
 from kvagents.rules.house import House
-from kvagents.rules.language import Rule
+from kvagents.rules.language import Rule, Send
 from kvnode.core.path import Path
+from kvnode.data.holds import HOLDS
 
 ALONE: Final = Terms(two_holders="unsafe", ack="peer:1")
 """The claim of a rule with ``alone``: it lapses unless another node acknowledges each renewal."""
@@ -25,6 +40,9 @@ class Rules(AgentKind[Rule]):
 
     kind: ClassVar[str] = "rules"
     summary: ClassVar[str] = "Automation rules"
+    role = Role.CONTROLLER
+    tie = Tie.NONE
+    may_write = ("@.rules.{name}.#",)
     options: ClassVar[tuple[Option, ...]] = (Option("zone", "ZONE", "the time zone, such as Europe/Berlin"),)
     schema: ClassVar[str | None] = SCHEMA
     reads: ClassVar[tuple[str, ...]] = ("@.sources.#",)
@@ -40,6 +58,23 @@ class Rules(AgentKind[Rule]):
     def open(self, connection: Connection) -> AbstractAsyncContextManager[House]:
         """Start the engine."""
         return _open(House())
+
+    def uses(self, path: Path, spec: Rule) -> Iterator[Use]:
+        """A rule's inputs, commands and events, and the holds of a safety rule."""
+        for name, one in spec.inputs.items():
+            if isinstance(one, Path):
+                yield Use(path, READS, one, is_needed=True, name=name)
+            else:
+                yield Use(path, READS, one.pattern)
+        if spec.when is not None:
+            yield Use(path, READS, spec.when, is_needed=True, name="when")
+        for step in (*spec.do, *spec.otherwise):
+            yield from (Use(path, WRITES, act.path) for act in step.acts if isinstance(act, Send))
+        for write in spec.writes:
+            yield Use(path, WRITES, write.path, is_needed=True)
+            yield Use(path, WRITES, write.command, is_needed=True, name="command")
+            if spec.is_safety:
+                yield Use(path, WRITES, HOLDS / write.command, below=True)
 
     async def run(self, path: Path, spec: Rule, link: Link) -> None:
         """Run one rule. With ``alone``, run it only while this instance holds its claim."""

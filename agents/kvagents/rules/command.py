@@ -1,4 +1,4 @@
-"""``kv rules``. The subcommands ``import`` and ``test`` have their own modules."""
+"""``kv rules``: list, test and trace automation rules."""
 
 from __future__ import annotations
 

@@ -17,6 +17,8 @@ from kvagents.framework import (
     Option,
     Output,
     Plan,
+    Role,
+    Tie,
     checker_for,
     path_text,
 )
@@ -33,6 +35,9 @@ class Satellite(AgentKind[Board]):
 
     kind: ClassVar[str] = "satellite"
     summary: ClassVar[str] = "ESP32 and RP2040 boards running MicroPython"
+    role = Role.DRIVER
+    tie = Tie.HOST
+    may_write = ("@.console.satellite.{name}.#",)
     options: ClassVar[tuple[Option, ...]] = (
         Option("dest", "PATH", "write values below this path", path_text),
         Option("listen", "HOST[:PORT]", f"accept boards over TCP (default port {PORT})", host_and_port, local=True),

@@ -1,4 +1,4 @@
-"""``kv satellite``: install boards, and manage them through their agent."""
+"""``kv satellite``: install and manage microcontrollers."""
 
 from __future__ import annotations
 

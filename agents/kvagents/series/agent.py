@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import fcntl
 import math
-from collections.abc import AsyncGenerator, Callable, Sequence
+from collections.abc import AsyncGenerator, Callable, Iterator, Sequence
 from contextlib import ExitStack, aclosing, asynccontextmanager
-from dataclasses import dataclass
+from copy import copy
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path as FilePath
@@ -15,7 +16,21 @@ from urllib.parse import quote
 
 import anyio
 
-from kvagents.framework import AgentKind, Config, Connection, Failed, Link, Machine, Option, Plan, network_bus
+from kvagents.framework import (
+    READS,
+    AgentKind,
+    Config,
+    Connection,
+    Failed,
+    Link,
+    Machine,
+    Option,
+    Plan,
+    Role,
+    Tie,
+    Use,
+    network_bus,
+)
 from kvagents.framework.past.track import DAY, SECOND
 from kvagents.framework.toolbox.origins import ALLOW
 from kvagents.series.admin import Admin
@@ -57,6 +72,8 @@ class Series(AgentKind[Target]):
 
     kind: ClassVar[str] = "series"
     summary: ClassVar[str] = "time series for plots, totals and exports"
+    role = Role.RECORDER
+    tie = Tie.DIALS
     schema: ClassVar[str | None] = SCHEMA
     instances: ClassVar[Literal["one", "each"]] = "each"
     options: ClassVar[Sequence[Option]] = (ALLOW,)
@@ -65,11 +82,15 @@ class Series(AgentKind[Target]):
     def __init__(self, timing: Timing | None = None, wall: Callable[[], datetime] = SYSTEM.now) -> None:
         self._timing: Final = timing or Timing()
         self._wall: Final = wall
+        self._has_servers = True
         self._notes: Final[dict[Path, str]] = {}
 
     def plan(self, config: Config) -> Plan[Target]:
         """Plan a binding for each store."""
-        return read_plan(config, self.default_store)
+        plan = read_plan(config, self.default_store)
+        if self._has_servers:
+            return plan
+        return replace(plan, bindings={path: one for path, one in plan.bindings.items() if one.server is None})
 
     def bus(self, spec: Target) -> Path | None:
         """Return the claim on a server, so that only one instance writes to it."""
@@ -95,6 +116,16 @@ class Series(AgentKind[Target]):
             tasks.start_soon(sink.run)
             yield sink, recorder
             tasks.cancel_scope.cancel()
+
+    def uses(self, path: Path, spec: Target) -> Iterator[Use]:
+        """The values that a store records."""
+        yield from (Use(path, READS, pattern) for rule in spec.rules for pattern in rule.patterns)
+
+    def simulated(self) -> Series:
+        """Record only in the embedded store."""
+        local = copy(self)
+        local._has_servers = False
+        return local
 
     async def run(self, path: Path, spec: Target, link: Link) -> None:
         """Serve one store."""

@@ -1,4 +1,4 @@
-"""``kv series``: recorded values as tables, plots and files."""
+"""``kv series``: query and plot recorded values."""
 
 from __future__ import annotations
 

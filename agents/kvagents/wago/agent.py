@@ -19,6 +19,8 @@ from kvagents.framework import (
     Option,
     Output,
     Plan,
+    Role,
+    Tie,
     checker_for,
     network_bus,
     path_text,
@@ -39,6 +41,8 @@ class Wago(AgentKind[WagoPoint]):
 
     kind: ClassVar[str] = "wago"
     summary: ClassVar[str] = "Digital inputs and outputs of WAGO 750 controllers"
+    role = Role.DRIVER
+    tie = Tie.DIALS
     options: ClassVar[tuple[Option, ...]] = (
         Option("host", "HOST:PORT", f"the controller (default port {PORT})", lambda text: str(parse_host(text))),
         Option("dest", "PATH", "write values below this path", path_text),

@@ -1,4 +1,4 @@
-"""``kv wago``: talk to a controller directly, without an agent or a node."""
+"""``kv wago``: explore WAGO controllers."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""``kv web``: serve the web interface, or install it as a service."""
+"""``kv web``: serve the web interface and the HTTP API."""
 
 from __future__ import annotations
 

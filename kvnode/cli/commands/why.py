@@ -21,7 +21,7 @@ from .history import no_past, shown
 from .why_cause import cause_of
 
 if TYPE_CHECKING:
-    from kvnode.client import History, Recorded
+    from kvnode.client import History, Recorded, Sibling
 
 LIMIT: Final = 100
 """The number of earlier versions to search for those that were replaced."""
@@ -105,12 +105,20 @@ def _value(recorded: Recorded) -> str:
     return "deleted" if recorded.version.deleted else f"= {shown(recorded)}"
 
 
+def _writer(version: Sibling) -> str:
+    """Name the writer: the user that the node has authenticated, if the author's own label does not say it."""
+    label = version.author or "an unnamed client"
+    if version.principal is None or label.replace("/", "-").startswith(version.principal):
+        return label
+    return f"{version.principal} ({label})"
+
+
 def _version_lines(found: History, recorded: Recorded, now: datetime) -> list[str]:
     version = recorded.version
     lines = [] if recorded is found.current[0] else [f"concurrent version: {shown(recorded)}"]
     lines += [
         f"  written   {rfc3339(version.time)} ({age(version.time, now)})",
-        f"  by        {version.author or 'an unnamed client'}, at node {version.node}",
+        f"  by        {_writer(version)}, at node {version.node}",
         f"  change    {version.dot}",
     ]
     if recorded.knowing:

@@ -34,7 +34,7 @@ class ClientCalls:
         inspector: Inspector,
         tasks: TaskGroup,
         send: Callable[[p.Message], object],
-        author: str,
+        author: Callable[[str | None], str],
         limits: ClientLimits,
         senders: dict[int, object],
         principal: str | None = None,
@@ -80,7 +80,7 @@ class ClientCalls:
             self._send(failure(request.id, Stopping()))
 
     def _send_checked_event(self, now: Now, request: p.SendEvent, path: Path) -> None:
-        author = self._author if request.author is None else request.author
+        author = self._author(request.author)
         event = self._driver.replica.send_event(path, request.value, author, now, self._principal)
         if isinstance(event, Refused):
             self._send(failure(request.id, RefusedError(event)))
@@ -112,7 +112,7 @@ class ClientCalls:
 
     def _inspect(self, answer: Answer, request: Any) -> None:
         """Handle an administrative request."""
-        self._call(lambda request: answer(request, self._author), request)
+        self._call(lambda request: answer(request, self._author(getattr(request, "author", None))), request)
 
     def _call(self, handler: Callable[[Any], Awaitable[Any]], request: Any) -> None:
         """Run a handler in the pool, and reply with its value or its refusal."""

@@ -28,8 +28,6 @@ _QUESTIONS: Final = {("@", "ask"), ("@", "answer")}
 _ANYBODY: Final = "any"
 """Answers to clients without a login go to this name, so a user who happens to have it must not hear them."""
 _STATUS: Final = ("@", "status", "agent")
-_RECORDERS: Final = {(*_STATUS, "series"), (*_STATUS, "akumuli")}
-"""Every user may list these agents, to find one that answers time series queries."""
 
 
 class Gate:
@@ -51,8 +49,6 @@ class Gate:
                 return path[2:3] == (self._user,) and self._user != _ANYBODY
             if path[1:2] == ("ask",):
                 return self.rights.may((*_STATUS, *path[2:]), WRITE)
-            if path[:4] in _RECORDERS:
-                return True
         return self.rights.reads(path)
 
     def check(self, request: p.Message) -> None:

@@ -59,8 +59,7 @@ class SetAside:
         if not request.force and present:  # the path already has this value
             await self._remove([held])
             return ()
-        by = author if request.author is None else request.author
-        change = _change(held.version, frozenset(v.dot for v in present), by, wall)
+        change = _change(held.version, frozenset(v.dot for v in present), author, wall)
         timeout_s = min(max(request.timeout_ms, 0), MOST_TIMEOUT_MS) / 1000
         (wrote,) = await self._driver.propose([change], ack, timeout_s)
         await self._remove([held])

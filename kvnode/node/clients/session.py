@@ -9,6 +9,7 @@ a client that stops reading altogether is disconnected.
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import lru_cache, partial
 from typing import Any, Final
 
 import anyio
@@ -35,6 +36,9 @@ from .writes import ClientWrites
 
 SOFTWARE: Final = "kvnode"
 
+AUTHORS_KEPT: Final = 512
+"""The number of checked authors that a session remembers."""
+
 
 class ClientSession:
     """A client session, from hello to disconnect. Work other than reading runs in `tasks`, which end with it."""
@@ -50,6 +54,8 @@ class ClientSession:
     ) -> None:
         self.label: Final = f"{hello.author or 'a program'} at {connection.peer.rpartition(':')[0]}"
         self._caller: Final = caller
+        self._author: Final = hello.author
+        self._signed: Final = lru_cache(AUTHORS_KEPT)(partial(shared.membership.signed, caller))
         self._gate: Final = Gate(shared.membership.rights(caller), caller.user)
         self._trust: Final = TrustCalls(shared.membership, caller)
         self._shared: Final = shared
@@ -62,7 +68,7 @@ class ClientSession:
         self._writes: Final = ClientWrites(
             self._driver,
             self._send,
-            hello.author,
+            self._author_of,
             most=shared.limits.writes,
             timeout_ms=shared.limits.timeout_ms,
             principal=caller.user,
@@ -74,7 +80,14 @@ class ClientSession:
         """Requests that have been received but not yet handled."""
         self._heard = True
         self._calls: Final = ClientCalls(
-            self._driver, shared.inspector, tasks, self._send, hello.author, shared.limits, shared.senders, caller.user
+            self._driver,
+            shared.inspector,
+            tasks,
+            self._send,
+            self._author_of,
+            shared.limits,
+            shared.senders,
+            caller.user,
         )
         self._calls.answer(self._trust.answers)
         self._streams: Final = OpenStreams(shared, connection, tasks, self._gate, self._send, self._calls)
@@ -88,6 +101,9 @@ class ClientSession:
             **self._calls.handlers,
             **self._streams.handlers,
         }
+
+    def _author_of(self, claimed: str | None) -> str:
+        return self._signed(self._author if claimed is None else claimed)
 
     @property
     def stream_count(self) -> int:
@@ -138,6 +154,7 @@ class ClientSession:
             self._connection.close("the login was withdrawn")
             return
         self._trust.changed()
+        self._signed.cache_clear()
         rights = self._shared.membership.rights(self._caller)
         if rights.operator != self._gate.rights.operator:
             self._connection.close("the user's rights have changed")  # an operator's streams are unfiltered

@@ -34,14 +34,14 @@ class ClientWrites:
     """Passes writes to the driver, and their replies to `send`.
 
     At most `most` writes are pending at once: the request reader pauses while :attr:`is_full`. Every write is answered
-    within `timeout_ms`. `author` is the default author.
+    within `timeout_ms`. `author` turns the author that a request names, if any, into the one to record.
     """
 
     def __init__(
         self,
         driver: Driver,
         send: Callable[[p.Message], object],
-        author: str,
+        author: Callable[[str | None], str],
         *,
         most: int,
         timeout_ms: int,
@@ -86,7 +86,7 @@ class ClientWrites:
         id = request.id
         if id in self._waiting:
             raise RequestError("bad_request", f"the id {id} is in use")
-        author = self._author if request.author is None else request.author
+        author = self._author(request.author)
         try:
             level = parse_ack(request.ack)
         except ValueError as err:

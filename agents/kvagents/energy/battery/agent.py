@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Iterator
 from dataclasses import replace
 from typing import ClassVar, Final
 
@@ -11,7 +12,20 @@ import anyio
 from kvagents.energy.battery.config import Pack, read_pack
 from kvagents.energy.battery.monitor import Monitor
 from kvagents.energy.outputs import Conditions, Leases
-from kvagents.framework import AgentKind, Config, Inputs, Link, Plan, checker_for, plan_bindings
+from kvagents.framework import (
+    READS,
+    WRITES,
+    AgentKind,
+    Config,
+    Inputs,
+    Link,
+    Plan,
+    Role,
+    Tie,
+    Use,
+    checker_for,
+    plan_bindings,
+)
 from kvnode.client import ABSENT
 from kvnode.core.path import Path, Pattern
 from kvnode.data.kinds import kind as find_kind
@@ -39,6 +53,8 @@ class Battery(AgentKind[Pack]):
 
     kind: ClassVar[str] = "battery"
     summary: ClassVar[str] = "Battery packs: limits, state of charge, alarms and relay"
+    role = Role.CONTROLLER
+    tie = Tie.NONE
     schema: ClassVar[str] = "agent-battery"
 
     def plan(self, config: Config) -> Plan[Pack]:
@@ -46,6 +62,11 @@ class Battery(AgentKind[Pack]):
         plan = plan_bindings(config, checker_for(self.schema), read_pack, EXAMPLE)
         paths = (path for pack in plan.bindings.values() for path in _outputs(pack).values())
         return replace(plan, volatile=tuple(Pattern.exact(path).text for path in paths))
+
+    def uses(self, path: Path, spec: Pack) -> Iterator[Use]:
+        """Its sensors, and its own values."""
+        yield Use(path, WRITES, spec.at, below=True)
+        yield from (Use(path, READS, sensor) for sensor in (spec.sensors, *spec.readings().values()))
 
     async def run(self, path: Path, spec: Pack, link: Link) -> None:
         """Monitor one pack. The relay's lease survives a quick restart; if it expires, the relay opens."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from itertools import pairwise
 
 from kvagents.energy.settings import path_of, required, seconds_of
@@ -29,11 +29,6 @@ class Pack:
     charge_temperature: Sequence[float] = (0, 10, 45, 55)
     discharge_temperature: Sequence[float] = (-20, -10, 45, 55)
     max_age: float = 15
-    sensor_paths: tuple[Path, ...] = field(init=False, repr=False)
-    """A house grants an agent the paths that it finds in fields."""
-
-    def __post_init__(self) -> None:
-        object.__setattr__(self, "sensor_paths", tuple(self.readings().values()))
 
     def readings(self) -> dict[str, Path]:
         """The paths of its sensors, by name."""

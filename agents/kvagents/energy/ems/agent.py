@@ -15,7 +15,19 @@ from kvagents.energy.ems.quarters import ENERGIES, PRICES
 from kvagents.energy.outputs import Conditions, Leases
 from kvagents.energy.site import SCHEMA, Site, read_site
 from kvagents.energy.times import QUARTER_S
-from kvagents.framework import AgentKind, Config, Link, Plan, Problem, Turn
+from kvagents.framework import (
+    READS,
+    WRITES,
+    AgentKind,
+    Config,
+    Link,
+    Plan,
+    Problem,
+    Role,
+    Tie,
+    Turn,
+    Use,
+)
 from kvagents.framework.control import Image
 from kvnode.client import ABSENT
 from kvnode.core.path import Path, Pattern
@@ -30,6 +42,8 @@ class Ems(AgentKind[Site]):
 
     kind: ClassVar[str] = "ems"
     summary: ClassVar[str] = "Energy management: batteries, charging points and loads"
+    role = Role.CONTROLLER
+    tie = Tie.NONE
     schema: ClassVar[str] = SCHEMA
     reads: ClassVar[tuple[str, ...]] = ("@.sources.#",)
 
@@ -42,6 +56,17 @@ class Ems(AgentKind[Site]):
         return Plan(
             {config.root: site}, tuple(_slow_inputs(site, config)), tuple(Pattern.exact(path).text for path in volatile)
         )
+
+    def uses(self, path: Path, spec: Site) -> Iterator[Use]:
+        """The signals of the site's parts, the prices, and its own values."""
+        yield Use(path, WRITES, spec.dest, below=True)
+        yield from (Use(path, READS, price) for price in spec.prices.values() if isinstance(price, Path))
+        for part in spec.parts:
+            for signal, target in part.paths.items():
+                if signal in part.writes:
+                    yield Use(path, WRITES, target, is_exclusive=True)
+                else:
+                    yield Use(path, READS, target, unit={"power": "W", "soc": "%"}.get(signal))
 
     async def run(self, path: Path, spec: Site, link: Link) -> None:
         """Control the site until cancelled, then release its devices."""

@@ -1,4 +1,7 @@
-"""The options of ``kv ems``. The implementations in ``live`` and ``offline`` are imported on demand."""
+"""``kv ems``: explain, plan and simulate the energy management.
+
+The implementations in ``live`` and ``offline`` are imported on demand.
+"""
 
 from __future__ import annotations
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from contextlib import ExitStack
 from datetime import UTC
 from typing import Any, ClassVar, Final
@@ -14,7 +15,19 @@ from kvagents.energy.heat.inputs import Wiring
 from kvagents.energy.heat.saved import restore, save
 from kvagents.energy.heat.why import explain, level
 from kvagents.energy.outputs import Conditions, Leases
-from kvagents.framework import AgentKind, Config, Link, Plan, Problem, Turn
+from kvagents.framework import (
+    READS,
+    WRITES,
+    AgentKind,
+    Config,
+    Link,
+    Plan,
+    Problem,
+    Role,
+    Tie,
+    Turn,
+    Use,
+)
 from kvagents.framework.control import Image
 from kvnode.core.path import Path, PathError, Pattern
 from kvnode.data.clock import CLOCK, SYSTEM
@@ -23,12 +36,17 @@ SAVE_EVERY_S: Final = 900
 LAST_GOOD: Final = Path(("@", "heat"))
 """Below it, each agent keeps the configuration that it last ran on."""
 
+_UNITS: Final = {"power": "W", **dict.fromkeys(("temp", "supply", "return", "room", "outside"), "°C")}
+
 
 class Heat(AgentKind[Plant]):
     """Agent kind ``heat``. The whole plant is one binding."""
 
     kind: ClassVar[str] = "heat"
     summary: ClassVar[str] = "Heating: heat pumps, boilers, buffer, hot water and rooms"
+    role = Role.CONTROLLER
+    tie = Tie.NONE
+    may_write = ("@.heat.{name}.#",)
     schema: ClassVar[str] = SCHEMA
     reads: ClassVar[tuple[str, ...]] = ("@.heat.#",)
 
@@ -52,6 +70,14 @@ class Heat(AgentKind[Plant]):
         volatile = [plant.dest / name for name in ("why", "level", "test")]
         volatile += [path for part in plant.parts for path in part.writes.values()]
         return Plan({config.root: plant}, tuple(problems), tuple(Pattern.exact(path).text for path in volatile))
+
+    def uses(self, path: Path, spec: Plant) -> Iterator[Use]:
+        """The signals of the plant's parts, and its own values."""
+        yield Use(path, WRITES, spec.dest, below=True)
+        for signals in (spec.reads, *(part.reads for part in spec.parts)):
+            yield from (Use(path, READS, target, unit=_UNITS.get(signal)) for signal, target in signals.items())
+        for part in spec.parts:
+            yield from (Use(path, WRITES, target, is_exclusive=True) for target in part.writes.values())
 
     async def run(self, path: Path, spec: Plant, link: Link) -> None:
         """Control the plant until cancelled, then release its devices."""

@@ -1,4 +1,7 @@
-"""The options of ``kv heat``. The implementation in ``live`` is imported on demand."""
+"""``kv heat``: show, explain and adjust the heating.
+
+The implementation in ``live`` is imported on demand.
+"""
 
 from __future__ import annotations
 

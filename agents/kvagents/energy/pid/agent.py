@@ -2,13 +2,30 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from functools import partial
 from typing import Any, ClassVar, Final
 
 import anyio
 
 from kvagents.energy.pid.loop import Loop, PidLoop, read_loop
-from kvagents.framework import AgentKind, Config, Failed, Inputs, Link, Plan, Problem, Turn, checker_for, plan_bindings
+from kvagents.framework import (
+    READS,
+    WRITES,
+    AgentKind,
+    Config,
+    Failed,
+    Inputs,
+    Link,
+    Plan,
+    Problem,
+    Role,
+    Tie,
+    Turn,
+    Use,
+    checker_for,
+    plan_bindings,
+)
 from kvnode.client import ABSENT
 from kvnode.core.path import Path, Pattern
 
@@ -22,6 +39,8 @@ class Pid(AgentKind[Loop]):
 
     kind: ClassVar[str] = "pid"
     summary: ClassVar[str] = "PID control between any paths"
+    role = Role.CONTROLLER
+    tie = Tie.NONE
     schema: ClassVar[str] = "agent-pid"
 
     def __init__(self) -> None:
@@ -38,6 +57,15 @@ class Pid(AgentKind[Loop]):
                 # Both run, as they may take turns. An error at the loop's own path would be resolved once it is up.
                 problems.append(Problem(path / "output", f"{loop.output} is also the output of {owner}"))
         return Plan(plan.bindings, tuple(problems), tuple(Pattern.exact(output).text for output in owners))
+
+    def uses(self, path: Path, spec: Loop) -> Iterator[Use]:
+        """A loop's inputs and output. Its saved state lies among its own values."""
+        yield Use(path, WRITES, spec.inputs["saved"].parent, below=True)
+        yield Use(path, WRITES, spec.output, is_needed=True, is_exclusive=True)
+        for name in sorted(spec.inputs.keys() & {"input", "goal", "feed_forward"}):
+            yield Use(path, READS, spec.inputs[name], is_needed=True)
+        if spec.turn is not None:
+            yield Use(path, READS, spec.turn)
 
     async def run(self, path: Path, spec: Loop, link: Link) -> None:
         """Run one loop. Its last output outlives it by one lease, which bridges a restart."""

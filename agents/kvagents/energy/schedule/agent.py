@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+from collections.abc import Iterator
 from typing import Any, ClassVar, Final
 
 import anyio
@@ -14,7 +15,20 @@ from kvagents.energy.schedule.forecast import KEPT_DAYS, RECORDED
 from kvagents.energy.schedule.history import read_quarters
 from kvagents.energy.schedule.scheduler import Scheduler
 from kvagents.energy.times import QUARTER_S, QUARTERS_A_DAY
-from kvagents.framework import AgentKind, Config, Failed, Link, Plan, checker_for, plan_bindings
+from kvagents.framework import (
+    READS,
+    WRITES,
+    AgentKind,
+    Config,
+    Failed,
+    Link,
+    Plan,
+    Role,
+    Tie,
+    Use,
+    checker_for,
+    plan_bindings,
+)
 from kvagents.framework.control import Image
 from kvagents.framework.past import Past
 from kvnode.client import KvError
@@ -36,12 +50,20 @@ class Schedule(AgentKind[ScheduleSettings]):
 
     kind: ClassVar[str] = "schedule"
     summary: ClassVar[str] = "Forecasts and a cost-optimal plan for an ems"
+    role = Role.CONTROLLER
+    tie = Tie.NONE
     schema: ClassVar[str] = "agent-schedule"
     reads: ClassVar[tuple[str, ...]] = ("agent.ems.#",)
 
     def plan(self, config: Config) -> Plan[ScheduleSettings]:
         """Read the agent's single entry."""
         return plan_bindings(config, checker_for(self.schema), read_settings, EXAMPLE)
+
+    def uses(self, path: Path, spec: ScheduleSettings) -> Iterator[Use]:
+        """Prices, forecasts and the site's readings. The plan lies among the site's values."""
+        yield Use(path, WRITES, spec.site.dest, below=True)
+        yield from (Use(path, READS, one) for series in spec.paths.values() for one in series)
+        yield from (Use(path, READS, one) for one in spec.site.inputs().values())
 
     async def run(self, path: Path, spec: ScheduleSettings, link: Link) -> None:
         """Keep the plan current. When planning fails, the last plan stays and expires by itself."""

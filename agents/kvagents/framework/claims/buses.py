@@ -51,6 +51,11 @@ def local_bus(device: str) -> Path:
     return Path(("device", _this_machine(), os.path.realpath(device)))
 
 
+def is_local(bus: Path) -> bool:
+    """Return True for a bus that only this machine reaches: a device file, or a server on loopback."""
+    return bus[1:2] == (_this_machine(),)
+
+
 def _this_machine() -> str:
     return platform.node().lower()
 

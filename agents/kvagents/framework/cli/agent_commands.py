@@ -1,4 +1,4 @@
-"""``kv agent``: a plug-in command of ``kv`` (entry point group ``kvnode.commands``)."""
+"""``kv agent``: run, install and check agents."""
 
 from __future__ import annotations
 

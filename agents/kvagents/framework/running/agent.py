@@ -32,6 +32,7 @@ from kvagents.framework.driving.outputs import Outputs
 from kvagents.framework.kind import AgentKind, Option, Spec
 from kvagents.framework.link import Life, Services
 from kvagents.framework.machine import Machine, default_data
+from kvagents.framework.planning.use import Role
 from kvagents.framework.running.bindings import STAND_BY_S, Bindings
 from kvagents.framework.running.config_watch import CAS_ATTEMPTS, QUIET_S, Configuration, override
 from kvagents.framework.running.recent_log import LOG_CALL, recent_log
@@ -48,6 +49,7 @@ from kvagents.framework.tree.writer import AWAY, Writer
 from kvnode.client import KvError
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM
+from kvnode.data.holds import as_program
 
 log = logging.getLogger(__name__)
 
@@ -206,6 +208,7 @@ class Agent(Generic[Spec]):
         )
         kv = cast("FullKv", self._kv)  # the framework itself uses only the Kv subset
         follower = Follower(self._kv, self._reporter)
+        author = f"{self.kind.kind}/{self.name}"
         return Services(
             kv=kv,
             reporter=self._reporter,
@@ -214,7 +217,7 @@ class Agent(Generic[Spec]):
             outputs=outputs,
             questions=Questions(tasks, kv, follower, self._reporter.agent, self.root),
             machine=self._machine,
-            author=f"{self.kind.kind}/{self.name}",
+            author=as_program(author) if self.kind.role in (Role.CONTROLLER, None) else author,
             session=self._keeper.session,
             wall=self._wall,
             random=self._random,

@@ -11,6 +11,7 @@ from kvagents.framework.tree.kv import Kv
 from kvagents.framework.tree.reads import reading_at, value_at
 from kvnode.client import ABSENT, Refused
 from kvnode.core.path import Path
+from kvnode.data.outcomes import unmarked
 from kvnode.data.sources import SOURCES, Source, Withdrawn, source_of
 
 
@@ -44,6 +45,6 @@ async def _withdrawal(kv: Kv, agent: str, path: Path, now: datetime) -> dict[Pat
     if found is None or found.agent != agent:  # the binding may have moved to another agent
         return {}
     reading = await reading_at(kv, path)
-    if reading is None or reading.author != agent or reading.lease is not None:
+    if reading is None or unmarked(reading.author) != agent or reading.lease is not None:
         return {source_of(path): ABSENT}
     return {} if isinstance(found, Withdrawn) else {source_of(path): Withdrawn(agent, now).value()}

@@ -29,7 +29,7 @@ from kvagents.framework import (
     read_output,
 )
 from kvagents.hass.adopted.parts import PARTS, AdoptedPart
-from kvnode.core.path import Path, Pattern
+from kvnode.core.path import Path
 from kvnode.data.sources import PartOf
 
 SCHEMA: Final = "agent-hass-adopted"
@@ -41,8 +41,6 @@ CALLS: Final = Path(("home", "hass", "call"))
 EVENTS: Final = Path(("home", "hass", "event"))
 TRIGGERS: Final = EVENTS / ("device",)
 """A device trigger sends an event at its name below this path."""
-_ALL_CALLS: Final = Pattern.below(CALLS)
-_ALL_EVENTS: Final = Pattern.below(EVENTS)
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,9 +71,6 @@ class ServiceCalls:
 
     server: Connection
     events: tuple[str, ...]
-    calls: Pattern = _ALL_CALLS
-    writes: Pattern = _ALL_EVENTS
-    """With `calls`, the paths that the agent needs rights for."""
     triggers: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
     """The device triggers to forward, by name."""
 

@@ -23,7 +23,9 @@ from kvagents.framework import (
     Machine,
     Output,
     Plan,
+    Role,
     Terms,
+    Tie,
     network_bus,
     plan_bindings,
     read_input,
@@ -57,6 +59,8 @@ class Dimmer(AgentKind[Lamp]):
 
     kind: ClassVar[str] = "dimmer"
     summary: ClassVar[str] = "lamps on a dimmer box"
+    role = Role.DRIVER
+    tie = Tie.DIALS
     # Two agents that set one lamp would undo each other's work.
     terms: ClassVar[Terms] = Terms(two_holders="unsafe")
 

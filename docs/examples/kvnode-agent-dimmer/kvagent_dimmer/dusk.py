@@ -8,9 +8,7 @@ from typing import Any, ClassVar
 
 import anyio
 
-from kvagents.framework.link import Link
-from kvagents.framework.planning.config import Config, Plan
-from kvagents.framework.running.agent import AgentKind
+from kvagents.framework import READS, WRITES, AgentKind, Config, Link, Plan, Role, Tie, Use
 from kvnode.core.path import Path
 
 LEASE_S = 60.0
@@ -30,6 +28,8 @@ class Dusk(AgentKind[Rule]):
 
     kind: ClassVar[str] = "dusk"
     summary: ClassVar[str] = "lamps that are on while it is dark"
+    role = Role.CONTROLLER
+    tie = Tie.NONE
 
     def plan(self, config: Config) -> Plan[Rule]:
         """Turn the configuration into bindings."""
@@ -37,6 +37,10 @@ class Dusk(AgentKind[Rule]):
         return Plan(
             {path: Rule(Path.parse(a["daylight"]), Path.parse(a["lamp"]), a["limit"]) for path, a in given.items()}
         )
+
+    def uses(self, path: Path, spec: Rule) -> list[Use]:
+        """Name the values for ``kv plan`` and ``kv uses``."""
+        return [Use(path, READS, spec.daylight, is_needed=True), Use(path, WRITES, spec.lamp, is_needed=True)]
 
     async def run(self, path: Path, spec: Rule, link: Link) -> None:
         """Set the lamp whenever the daylight changes, and often enough to renew the lease."""

@@ -1,0 +1,41 @@
+"""Keeps the author of a write truthful. Pure.
+
+An author is a label that a client chooses, such as ``kv`` or ``backup script``. People read it as a name, and outputs
+take it for a person's or a program's. So a node replaces a label that poses as someone else by the name of the user,
+and marks all that a program's user writes.
+"""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+from kvnode.data.holds import DEVICE, as_program, is_automatic
+from kvnode.data.outcomes import unmarked
+
+from .rights import WRITE, Rights
+from .statements import USER
+from .trustset import TrustSet
+
+_STATUS: Final = ("@", "status", "agent")
+
+
+def signed(author: str, user: str, rights: Rights, trust: TrustSet) -> str:
+    """Return the author to record for a write of `user` that claims to be by `author`."""
+    label = unmarked(author)
+    others = {name.casefold() for name in trust.names(USER) if name != user}
+    if _poses(label, others, rights):
+        author = user + author.removeprefix(label)
+    return as_program(author) if rights.is_program else author
+
+
+def _poses(label: str, others: set[str], rights: Rights) -> bool:
+    words = re.findall(r"[\w-]+", label.casefold())
+    if "/" not in label:
+        return label == DEVICE or any(word in others for word in words[:1])
+    if rights.operator or rights.may((*_STATUS, *re.split(r"[/.]", label)[:2]), WRITE):
+        return False  # its own name as an agent; a broker is an operator, and names its clients
+    if "-".join(words[:2]) in others:
+        return True
+    is_agent = any(rule.mode == WRITE and rule.pattern.prefix[:3] == _STATUS for rule in rights.rules)
+    return not is_agent and (is_automatic(label) or not others.isdisjoint(words))
