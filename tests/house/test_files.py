@@ -21,8 +21,9 @@ from kvhouse.hosts import Layout, lineup
 from kvhouse.renaming import Rename, with_keys
 from kvhouse.schema import house_schema
 from kvnode.cli.errors import CliError
-from kvnode.core.path import Path, Pattern
+from kvnode.core.path import Path
 from kvnode.data.applied import differs, hashes_in, record_of
+from kvnode.security.rights import Rights, rules_in
 from kvnode.service.install import Places
 
 FIXTURE = FilePath(__file__).parents[1] / "fixtures/house-1"
@@ -113,15 +114,19 @@ def test_a_record_of_format_1_still_matches_its_entries() -> None:
 
 
 def writes(rules: list, path: str) -> bool:
-    return any(Pattern(text).matches(P(path)) for texts, _, mode in rules if mode == "write" for text in texts)
+    return Rights(rules_in({"rules": rules})).may(P(path), "write")
 
 
-def test_an_agent_may_write_only_what_its_entries_name() -> None:
+def test_an_agent_may_write_what_its_role_and_its_entries_allow() -> None:
     rights = grants.wanted_grants(checked(TEXT))
     assert writes(rights["rules-house"], "home.hall.lamp.set")
-    assert not writes(rights["rules-house"], "home.pump.set")
+    assert writes(rights["rules-house"], "garden.pump.set")
+    assert writes(rights["knx-house"], "home.hall.lamp")
     assert not writes(rights["knx-house"], "home.pump")
     assert not writes(rights["series-house"], "home.pump")
+    for rules in rights.values():
+        for path in ("agent.job.house.x", "@.holds.home.pump.set.x", "@.types.x", "@.house", "web.board.home"):
+            assert not writes(rules, path)
 
 
 def test_the_hold_of_a_removed_safety_rule_is_found() -> None:

@@ -5,37 +5,39 @@ two methods: ``plan`` turns the entries of its configuration into specifications
 does the work of one binding and may fail. The framework does the rest: it follows the configuration, declares the
 points, keeps each binding running, and reports its status and errors. docs/how-to/write-an-agent.md has an example.
 
-Plug-ins import these names from here:
+Built-in agents and plug-ins import the same names from here. A first agent needs these:
 
 =============== ================================================================
 for             names
 =============== ================================================================
-the agent       ``AgentKind``, ``Option``, ``Terms``, ``Machine``
+a polled device ``PolledDriver``, ``PolledPoint``
+the agent       ``AgentKind``, ``Role``, ``Tie``, ``Use``, ``Option``, ``Terms``, ``Machine``
 its plan        ``Config``, ``Plan``, ``Problem``, ``AttributeProblem``, ``Checker``, ``plan_bindings``
 its points      ``Input``, ``Output``, ``Details``, ``read_input``, ``read_output``
 its connection  ``Connection``, ``network_bus``, ``local_bus``
 its work        ``Link``, ``Feed``, ``Failed``, ``Lost``
 =============== ================================================================
 
-Outputs use ``drive`` from ``driving.drive``. Commands and demos use ``cli.console`` and ``cli.demo``, and tests
-``testing.contract``.
+Outputs use ``drive`` from ``driving.drive``. :data:`MODULES` lists the other modules that are meant for agents, such as
+``cli.console`` and ``cli.demo`` for commands and demos, and ``testing.contract`` for tests.
 
-The folders follow the flow of data:
+Each folder imports only from those below it:
 
 =============== ================================================================
 folder          contents
 =============== ================================================================
-planning        from entries to a plan, with its points
-running         the agent as a process: its bindings and connections
-claims          which of several instances drives
-readings        from a device to the tree, and from the tree to a controller
-control         the parts of controllers: process image, PID, limiter chain
-driving         from a command to a device, and back as an outcome
-tree            the traffic with the node: following, writing, reporting
-past            queries of time series
-toolbox         optional parts: alarms, outgoing HTTP, TLS, a durable queue
-cli             ``kv agent``, and the parts of agents' commands, demos and pages
 testing         the contract that every agent must meet
+cli             ``kv agent``, and the parts of agents' commands, demos and pages
+running         the agent as a process, with its bindings; the survey of all agents
+toolbox, past   optional parts: polling, counters, outgoing HTTP, TLS; queries of time series
+kind, link      the base class of agents, and the interface of a running binding
+driving         from a command to a device, and back as an outcome
+readings        from a device to the tree, and from the tree to a controller
+claims          which of several instances drives
+tree            the traffic with the node: following, writing, reporting
+supervision     retries, supervised tasks and shared connections
+planning        from entries to a plan, with its points and uses
+control         the parts of controllers: process image, PID, limiter chain
 =============== ================================================================
 """
 
@@ -107,18 +109,28 @@ if TYPE_CHECKING:
     from kvagents.framework.readings.inputs import Inputs as Inputs
     from kvagents.framework.readings.inputs import Known as Known
     from kvagents.framework.readings.polling import Schedule as Schedule
+    from kvagents.framework.running.agent import ROOT as ROOT
+    from kvagents.framework.running.farewell import say_goodbye as say_goodbye
+    from kvagents.framework.running.health import report_health as report_health
+    from kvagents.framework.running.recent_log import LOG_CALL as LOG_CALL
     from kvagents.framework.supervision.connection import Connection as Connection
     from kvagents.framework.supervision.connection import Lost as Lost
     from kvagents.framework.supervision.retry import DEFAULT_POLICY as DEFAULT_POLICY
     from kvagents.framework.supervision.retry import RetryPolicy as RetryPolicy
     from kvagents.framework.supervision.supervise import first_error as first_error
+    from kvagents.framework.toolbox.polled import PolledDriver as PolledDriver
+    from kvagents.framework.toolbox.polled import PolledPoint as PolledPoint
+    from kvagents.framework.tree.follower import Follower as Follower
     from kvagents.framework.tree.kv import FullKv as FullKv
     from kvagents.framework.tree.kv import WatchItem as WatchItem
     from kvagents.framework.tree.questions import Question as Question
+    from kvagents.framework.tree.questions import Questions as Questions
     from kvagents.framework.tree.questions import ask as ask
     from kvagents.framework.tree.reads import reading_at as reading_at
     from kvagents.framework.tree.reads import value_at as value_at
     from kvagents.framework.tree.reads import values_below as values_below
+    from kvagents.framework.tree.reporter import STATUS_EVERY_S as STATUS_EVERY_S
+    from kvagents.framework.tree.reporter import Reporter as Reporter
     from kvagents.framework.tree.writer import AWAY as AWAY
 
 _PUBLIC: Final = {
@@ -160,15 +172,29 @@ _PUBLIC: Final = {
     "readings.feed": ("Feed",),
     "readings.inputs": ("Inputs", "Known"),
     "readings.polling": ("Schedule",),
+    "running.agent": ("ROOT",),
+    "running.farewell": ("say_goodbye",),
+    "running.health": ("report_health",),
+    "running.recent_log": ("LOG_CALL",),
     "supervision.connection": ("Connection", "Lost"),
     "supervision.retry": ("DEFAULT_POLICY", "RetryPolicy"),
     "supervision.supervise": ("first_error",),
+    "toolbox.polled": ("PolledDriver", "PolledPoint"),
     "tree.kv": ("FullKv", "WatchItem"),
-    "tree.questions": ("Question", "ask"),
+    "tree.questions": ("Question", "Questions", "ask"),
     "tree.reads": ("reading_at", "value_at", "values_below"),
+    "tree.follower": ("Follower",),
+    "tree.reporter": ("STATUS_EVERY_S", "Reporter"),
     "tree.writer": ("AWAY",),
 }
 """The names for plug-ins, by module. They are imported on first use, because ``kv`` must start quickly."""
+
+MODULES: Final = (
+    *("cli", "control", "past", "testing", "toolbox"),
+    *("driving.drive", "driving.fade", "planning.expression", "planning.moments", "planning.time_attributes"),
+    *("running.process", "running.registry", "running.run", "running.server", "running.survey"),
+)
+"""The folders and modules whose own names agents may import."""
 
 if not TYPE_CHECKING:
 

@@ -8,10 +8,9 @@ from typing import Any, Final
 
 import asyncclick as click
 
-from kvagents.framework import Config, reading_at, values_below
+from kvagents.framework import ROOT, Config, reading_at, values_below
 from kvagents.framework.cli.console import AgentGroup, Console, PathParam, command, console_of
 from kvagents.framework.cli.systemd import DRY_RUN, MODE, START
-from kvagents.framework.running.agent import ROOT
 from kvagents.hass.adopted.command import adopt
 from kvagents.hass.checks import problems_of
 from kvagents.hass.config import Spec, read_plan

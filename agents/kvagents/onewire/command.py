@@ -7,9 +7,8 @@ from typing import Any, Final
 
 import asyncclick as click
 
-from kvagents.framework import Config, reading_at, values_below
+from kvagents.framework import ROOT, Config, reading_at, values_below
 from kvagents.framework.cli.console import AgentGroup, PathParam, Unreachable, command, console_of
-from kvagents.framework.running.agent import ROOT
 from kvagents.onewire.agent import OneWire
 from kvagents.onewire.bus import DeviceError, OwserverSession, ServerError, open_session
 from kvagents.onewire.config import DEFAULT_PORT, DEFAULT_SERVER, parse_server

@@ -51,8 +51,7 @@ async def doctor(request: web.Request, visitor: Visitor) -> web.Response:
 
 async def agent_log(request: web.Request, visitor: Visitor) -> web.Response:
     """``GET log/KIND/NAME``: the last lines that a running agent has logged."""
-    from kvagents.framework import ask
-    from kvagents.framework.running.recent_log import LOG_CALL
+    from kvagents.framework import LOG_CALL, ask
 
     agent = request.match_info["path"]
     try:

@@ -18,12 +18,9 @@ import anyio.to_thread
 from aiohttp import web
 from anyio.abc import TaskStatus
 
-from kvagents.framework import CannotServe
-from kvagents.framework.running.farewell import say_goodbye
-from kvagents.framework.running.health import report_health
+from kvagents.framework import STATUS_EVERY_S, CannotServe, report_health, say_goodbye
 from kvagents.framework.running.process import until_signal
 from kvagents.framework.running.server import first_node, load_reporter, run_server
-from kvagents.framework.tree.reporter import STATUS_EVERY_S
 from kvagents.web.app import make_app
 from kvagents.web.assets import Assets, installed_pages
 from kvagents.web.certificate import CertificateError, context_of

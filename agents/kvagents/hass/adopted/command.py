@@ -8,10 +8,9 @@ from typing import Any, Final, NamedTuple
 
 import asyncclick as click
 
-from kvagents.framework import Config, Failed, Machine, default_data, values_below
+from kvagents.framework import ROOT, Config, Failed, Machine, default_data, values_below
 from kvagents.framework.cli.console import PathParam, command, console_of
 from kvagents.framework.cli.into import INTO, write_into
-from kvagents.framework.running.agent import ROOT
 from kvagents.hass.adopted.api import Login, connected, login_for
 from kvagents.hass.adopted.config import ADOPTED, TRIGGERS, read_plan
 from kvagents.hass.adopted.entries import Adoption, Entity, choose, entities_of, is_named, trigger_entries

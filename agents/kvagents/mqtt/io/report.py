@@ -10,12 +10,8 @@ from typing import Any, Final
 
 import anyio
 
-from kvagents.framework import Failed
-from kvagents.framework.running.farewell import say_goodbye
+from kvagents.framework import STATUS_EVERY_S, Failed, Follower, Questions, Reporter, say_goodbye
 from kvagents.framework.running.server import first_node, load_reporter
-from kvagents.framework.tree.follower import Follower
-from kvagents.framework.tree.questions import Questions
-from kvagents.framework.tree.reporter import STATUS_EVERY_S, Reporter
 from kvagents.mqtt.codec import Reason
 from kvagents.mqtt.session import Broker, Connection, Session
 from kvnode.client import Client

@@ -15,8 +15,7 @@ import anyio
 from anyio import to_thread
 from anyio.abc import TaskStatus
 
-from kvagents.framework import CannotServe
-from kvagents.framework.running.health import report_health
+from kvagents.framework import CannotServe, report_health
 from kvagents.mqtt.passwords import PasswordFileError
 from kvagents.mqtt.session import Broker, Limits, Message
 from kvagents.mqtt.tree import TreeUpstream, TreeView, TypedValues
