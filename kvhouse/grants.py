@@ -62,8 +62,8 @@ def grants_of(found: Survey, roots: Iterable[Path], uses: Iterable[Use]) -> dict
 
 def _rules_of(root: Path, kind: AgentKind[Any], uses: Iterable[Use]) -> Rules:
     rules = agent_rules(str(root[1]), str(root[2])) + [[["#"], _NOT_VALUES, mode] for mode in _ON_VALUES[kind.role]]
-    standing = Rights(rules_in({"rules": rules}))
-    reads: set[_Target] = set()
+    standing = rights_from(rules)
+    reads = {_target(Pattern(text)) for text in kind.reads}
     writes: set[_Target] = set()
     for use in uses:
         target = _target(use.target) if isinstance(use.target, Pattern) else (use.target, ".#" * use.below)
@@ -136,12 +136,13 @@ def differing(held: Mapping[str, Rules], wanted: Mapping[str, Rules]) -> list[st
 
 def orphaned(paths: Iterable[Path], held: Mapping[str, Rules], wanted: Mapping[str, Rules]) -> list[Path]:
     """Return the paths that an agent may write with the `held` rights, and none with the `wanted` ones."""
-    before, after = (
-        [Pattern(text) for rules in rights.values() for texts, _, mode in rules if mode == WRITE for text in texts]
-        for rights in (held, wanted)
-    )
-    covered = [path for path in paths if any(pattern.matches(path) for pattern in before)]
-    return [path for path in covered if not any(pattern.matches(path) for pattern in after)]
+    before, after = (rights_from([row for rules in all_.values() for row in rules]) for all_ in (held, wanted))
+    return [path for path in paths if before.may(path, WRITE) and not after.may(path, WRITE)]
+
+
+def rights_from(rules: Rules) -> Rights:
+    """Parse rules."""
+    return Rights(rules_in({"rules": rules}))
 
 
 def joined(held: Mapping[str, Rules], wanted: Mapping[str, Rules]) -> dict[str, Rules]:

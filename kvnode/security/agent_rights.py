@@ -30,7 +30,7 @@ def agent_rules(kind: str, name: str) -> list[list[Any]]:
     reads, marks = ["@.nodes.#"], []
     for declared in declared_kinds(kind):
         own += [pattern.format(name=Pattern.exact(Path((name,))).text) for pattern in declared.may_write]
-        reads += [*declared.may_read, *declared.reads]
+        reads += declared.may_read
         if declared.role is not Role.DRIVER:
             reads += _FRESHNESS
         if declared.role is Role.CONTROLLER:

@@ -66,7 +66,7 @@ class Hass(AgentKind[Binding]):
     summary: ClassVar[str] = "values of the tree in Home Assistant, and its devices in the tree"
     role = Role.RELAY
     tie = Tie.DIALS
-    may_read = ("@.sources.#", "@.about.#", "@.types.#", "mqtt.#")
+    may_read = ("@.sources.#", "@.about.#", "@.types.#")
     may_write = ("mqtt.homeassistant.#", "mqtt.kvnode.#")
     schema: ClassVar[str | None] = SCHEMA
     options: ClassVar = (
@@ -119,6 +119,7 @@ class Hass(AgentKind[Binding]):
         """The values that it shows and its discovery topics, or the calls and events that it forwards."""
         if isinstance(spec, Spec):
             yield from (Use(path, READS, pattern) for pattern in spec.patterns)
+            yield Use(path, READS, Pattern("mqtt.#"))  # Home Assistant announces itself there
             yield Use(path, WRITES, Path(("mqtt", *spec.prefix.split("/"))), below=True)
         elif isinstance(spec, adopted.ServiceCalls):
             yield Use(path, READS, Pattern.below(adopted.CALLS))

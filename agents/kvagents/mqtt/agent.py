@@ -44,6 +44,7 @@ from kvagents.mqtt.config import (
 )
 from kvagents.mqtt.fields import NOTHING, command_payload, is_available, message_of, value_in
 from kvagents.mqtt.own_events import OwnEvents
+from kvagents.mqtt.tree.paths import EXACT
 from kvagents.mqtt.tree.payloads import payload_of
 from kvnode.client import Change, EventItem, Uptodate
 from kvnode.core.path import Path
@@ -58,7 +59,7 @@ class Mqtt(AgentKind[Spec]):
     summary: ClassVar[str] = "values in MQTT messages, and bridges to other brokers"
     role = Role.DRIVER
     tie = Tie.DIALS
-    may_write = ("mqtt.#", "@.mqtt.bridges.#", "@.mqtt.discovered.{name}.#")
+    may_write = ("@.mqtt.bridges.#", "@.mqtt.discovered.{name}.#")
     schema: ClassVar[str] = "agent-mqtt"
 
     def __init__(self) -> None:
@@ -71,7 +72,7 @@ class Mqtt(AgentKind[Spec]):
         return replace(plan, bindings=with_discovery(config, through_bridges(plan.bindings)))
 
     def uses(self, path: Path, spec: Spec) -> Iterator[Use]:
-        """The topics of a value. The agent may use any topic, since devices announce their own."""
+        """The topics of a value. Bridges and the search for devices use any topic."""
         if isinstance(spec, TopicValue):
             yield from (Use(path, READS, topic) for topic in (spec.path, spec.available) if topic is not None)
             if spec.command is not None:
@@ -79,6 +80,8 @@ class Mqtt(AgentKind[Spec]):
         elif isinstance(spec, Adopted):
             yield from (Use(path, READS, topics) for topics in spec.reads)
             yield from (Use(path, WRITES, topics) for topics in spec.writes)
+        else:
+            yield Use(path, WRITES, Path((EXACT,)), below=True)
 
     def value_attribute(self, attributes: Mapping[str, Any], *, takes_commands: bool) -> Literal["dest", "state"]:
         """A value without a topic to read shows its last command."""

@@ -52,6 +52,7 @@ class Schedule(AgentKind[ScheduleSettings]):
     summary: ClassVar[str] = "Forecasts and a cost-optimal plan for an ems"
     role = Role.CONTROLLER
     tie = Tie.NONE
+    may_read = ("agent.ems.#",)
     schema: ClassVar[str] = "agent-schedule"
     reads: ClassVar[tuple[str, ...]] = ("agent.ems.#",)
 
