@@ -74,6 +74,11 @@ class Kind:
     hass: Hass | None = None
     knx: Knx | None = None
 
+    @property
+    def is_angle(self) -> bool:
+        """True for a direction in degrees, where 360 is 0. Its mean is that of vectors."""
+        return self.hass is not None and self.hass.state_class == "measurement_angle"
+
     def shown(self, value: Any) -> str:
         """Format `value` for display: rounded, with its unit, or as the name of its state."""
         if isinstance(value, bool):

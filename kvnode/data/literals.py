@@ -139,6 +139,9 @@ class Domain:
         return int(converted) if converted.is_integer() else converted
 
 
+ANYTHING: Final = Domain()
+
+
 def _misfit(expected: str, value: Any, hint: str = "") -> Misfit:
     if isinstance(value, str) and _FORMULA.search(value[:100]):
         hint = f"; to calculate it, write {{expr: {value[:100]}}}"

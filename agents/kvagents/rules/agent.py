@@ -27,7 +27,7 @@ from kvagents.framework import (
 from kvagents.framework.toolbox.binding_claim import binding_claim
 from kvagents.rules.checks import SCHEMA, read_plan
 from kvagents.rules.house import House
-from kvagents.rules.language import Rule, Send
+from kvagents.rules.rule import Rule, Send
 from kvnode.core.path import Path
 from kvnode.data.holds import HOLDS
 
@@ -45,7 +45,7 @@ class Rules(AgentKind[Rule]):
     may_write = ("@.rules.{name}.#",)
     options: ClassVar[tuple[Option, ...]] = (Option("zone", "ZONE", "the time zone, such as Europe/Berlin"),)
     schema: ClassVar[str | None] = SCHEMA
-    reads: ClassVar[tuple[str, ...]] = ("@.sources.#",)
+    reads: ClassVar[tuple[str, ...]] = ("@.sources.#", "@.about.#")
 
     def plan(self, config: Config) -> Plan[Rule]:
         """One binding for each valid rule."""

@@ -7,7 +7,8 @@ from itertools import combinations
 from typing import Any, Final
 
 from kvagents.framework import Config, Plan, Problem, checker_for, plan_bindings
-from kvagents.rules.language import INHERITED, Aggregate, Rule, Send, is_rule, read_rule
+from kvagents.rules.language import INHERITED, is_rule, read_rule
+from kvagents.rules.rule import Aggregate, Rule, Send
 from kvagents.rules.values import expressions_in
 from kvnode.core.path import Path
 
@@ -25,6 +26,7 @@ def read_plan(config: Config) -> Plan[Rule]:
     plan = plan_bindings(config, checker_for(SCHEMA), read_rule, HINT)
     problems = [*plan.problems, *_ignored(config, {problem.path for problem in plan.problems})]
     rules = dict(plan.bindings)
+    problems += dict.fromkeys(problem for rule in rules.values() for problem in rule.problems)
     for path, message in (*_equal_ranks(rules), *_loops(rules)):
         problems.append(Problem(path, message, None, "conflict"))
     bad = {problem.path for problem in problems if problem.code == "conflict"}
@@ -79,6 +81,8 @@ def _loops(rules: Mapping[Path, Rule]) -> Iterator[tuple[Path, str]]:
         if len(cycle) == 1 and cycle[0] not in after[cycle[0]]:
             continue
         members = [rules[path] for path in cycle]
+        if len(members) == 1 and members[0].repeat_s and not members[0].otherwise:
+            continue  # it works towards its own end, as when it dims a lamp
         written = {write.path for rule in members for write in rule.writes}
         sent = {act.path for rule in members for step in rule.do for act in step.acts if isinstance(act, Send)}
         echoes = all(rule.when in sent and rule.only_if is None for rule in members)
@@ -100,7 +104,7 @@ def _triggered_by(rule: Rule, users: Mapping[Path | Aggregate, list[Path]], aggr
 
 def _matches(trigger: Path | Aggregate, touched: set[Path]) -> bool:
     if isinstance(trigger, Aggregate):
-        return any(trigger.pattern.matches(path) for path in touched)
+        return any(trigger.matches(path) for path in touched)
     return trigger in touched
 
 

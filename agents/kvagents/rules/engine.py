@@ -22,8 +22,8 @@ from kvagents.rules.evaluation import SUSPENSION as SUSPENSION
 from kvagents.rules.evaluation import UNKNOWN_FOR as UNKNOWN_FOR
 from kvagents.rules.evaluation import Evaluator
 from kvagents.rules.facts import Fact, Facts
-from kvagents.rules.language import AUTHOR, Aggregate, Rule
 from kvagents.rules.outputs import Outputs
+from kvagents.rules.rule import AUTHOR, Aggregate, Rule
 from kvagents.rules.running import Running, Trigger, Trouble
 from kvagents.rules.state import State
 from kvagents.rules.steps import Act as Act
@@ -59,7 +59,7 @@ class Engine:
     def add(self, rule: Rule, state: State | None, now: datetime) -> None:
         """Add a rule, after its inputs have been passed to :meth:`hear`. `state` is None for a new rule."""
         running = Running(rule, State(done=now) if state is None else state, is_new=state is None)
-        running.adopt_schedule(now)
+        running.read_times(self.facts, now)
         for source in _followed_inputs(self._rules[rule.path].rule) if rule.path in self._rules else ():
             self._dependents[source].pop(rule.path, None)
         self._rules[rule.path] = running
@@ -187,7 +187,7 @@ class Engine:
             for dependent in (rule for source in sources for rule in self._dependents.get(source, ())):
                 running = self._rules[dependent]
                 is_following = running.rule.is_state or running.rule.computes
-                if is_following or running.steps:
+                if is_following or running.awaits_inputs:
                     running.mark_dirty(chain if is_following else ())
                     self._dirty[dependent] = None
 
@@ -269,8 +269,9 @@ def _followed_inputs(rule: Rule) -> tuple[Path | Aggregate, ...]:
     """Return the inputs that a rule must follow. One with ``when`` or ``at`` reads the others only as it runs."""
     if rule.is_state or rule.computes:
         return tuple(rule.inputs.values())
-    awaited = [rule.inputs[name] for test in rule.waits for name in test.used if name in rule.inputs]
-    return tuple(awaited) if rule.when is None else (rule.when, *awaited)
+    tests = (*rule.waits, rule.until, rule.only_if if rule.at else None)
+    awaited = [rule.inputs[name] for test in tests if test is not None for name in test.used if name in rule.inputs]
+    return (*awaited, *rule.time_inputs) if rule.when is None else (rule.when, *awaited)
 
 
 def _has_fields(value: Any, wanted: Mapping[str, Any]) -> bool:

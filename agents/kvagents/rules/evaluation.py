@@ -3,16 +3,21 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Any, Final
 
 from kvagents.rules.facts import NOT_SET, Facts, Undecided, Unknown
-from kvagents.rules.language import Send, Write
+from kvagents.rules.names import MISFIT
 from kvagents.rules.outputs import Outputs
+from kvagents.rules.rule import Send, Write
 from kvagents.rules.running import Running, Trigger, Trouble
+from kvagents.rules.state import PendingSteps
 from kvagents.rules.steps import Steps
 from kvnode.client import ABSENT
 from kvnode.data.clock import CLOCK
+from kvnode.data.literals import Misfit, time_of_day
+from kvnode.data.times import aware_time
 
 UNKNOWN_FOR: Final = timedelta(minutes=1)
 """The minimum time for which a rule stays active after its inputs become unknown."""
@@ -43,12 +48,14 @@ class Evaluator:
         if suspended_until := running.suspended_until(now):
             # Wake at each time of `at` to skip it. Otherwise it would count as missed when the pause ends.
             running.schedule_at = min(suspended_until, running.next_time(now) or suspended_until)
-            running.delay_ends_at = running.clock_at = None
+            running.delay_ends_at = running.clock_at = running.repeat_at = None
             running.reason = "it is paused"
             if state.done is not None:
                 state.done = now
             return
         running.schedule_at = None
+        running.clock_at = None
+        running.is_in_doubt = False
         if state.stopped is not None:
             state.stopped = running.trouble = None
         if running.trouble == WAITS_FOR_CLOCK:
@@ -63,6 +70,7 @@ class Evaluator:
             if not running.suspended_until(now):  # an earlier trigger may have hit a loop limit
                 self._evaluate_change(running, trigger, now)
         self._steps.advance(running, now)
+        self._repeat(running, now)
         if running.trouble == Trouble("input", NOT_SET):
             running.trouble = WAITS_FOR_CLOCK
         running.chain = ()
@@ -72,39 +80,47 @@ class Evaluator:
 
     def _evaluate_state(self, running: Running, now: datetime) -> None:
         rule, state = running.rule, running.state
-        try:
-            wanted, is_known = self._wanted(running, now), True
-            if running.trouble is None or running.trouble.code in ("input", "undecided"):
-                running.trouble = self._dead_inputs(running)
-        except Undecided as error:
-            running.trouble, running.reason = Trouble("undecided", str(error)), str(error)
-            wanted, is_known = state.active, False
-        except Unknown as error:
-            running.trouble = Trouble("input", str(error))
-            running.reason = str(error)
-            wanted, is_known = state.active and rule.keeps_when_stale, False
         running.delay_ends_at = None
-        if rule.waits_for_change and is_known and state.since is None:
+        try:
+            wanted = self._wanted(running, now)
+        except Unknown as error:
+            self._do_without_inputs(running, error, now)
+            return
+        state.lost = None
+        if running.trouble is None or running.trouble.code in ("input", "undecided"):
+            running.trouble = self._dead_inputs(running)
+        if rule.waits_for_change and state.since is None:
             state.active, state.since = wanted, now
-        if state.lapsed and is_known:
+        if state.lapsed:
             self._return(running, wanted, now)
         if wanted == state.active:
             state.waits = None
             return
         if state.waits is None:
             state.waits = running.condition_changed_at(self._facts, now)
-        delay = timedelta(seconds=rule.for_s if wanted else rule.linger_s)
-        if not is_known:
-            delay = max(delay, UNKNOWN_FOR)
-        if now < state.waits + delay:
-            running.delay_ends_at = state.waits + delay
-            return
-        if not self._may_run(running, now):
-            return
-        state.lapsed = not is_known
-        if is_known:
+        ends_at = state.waits + timedelta(seconds=rule.for_s if wanted else rule.linger_s)
+        if now < ends_at:
+            running.delay_ends_at = ends_at
+        elif self._may_run(running, now):
             self.flip(running, wanted, running.cause, now)
-        else:
+
+    def _do_without_inputs(self, running: Running, error: Unknown, now: datetime) -> None:
+        """Let ``for`` and ``linger`` run on, but start nothing. An active rule lapses if its inputs stay away."""
+        rule, state = running.rule, running.state
+        running.is_in_doubt = True
+        running.reason = str(error)
+        running.trouble = Trouble("undecided" if isinstance(error, Undecided) else "input", str(error))
+        if isinstance(error, Undecided):
+            state.lost = None  # an agent that is starting has not lost its devices
+        if isinstance(error, Undecided) or not state.active or rule.keeps_when_stale:
+            return
+        if state.lost is None:
+            state.lost = running.condition_changed_at(self._facts, now)
+        ends_at = (state.waits or state.lost) + max(timedelta(seconds=rule.linger_s), UNKNOWN_FOR)
+        if now < ends_at:
+            running.delay_ends_at = ends_at
+        elif self._may_run(running, now):
+            state.lapsed = True
             self.flip(running, False, running.reason, now, lambda act: isinstance(act, Write))
 
     def _dead_inputs(self, running: Running) -> Trouble | None:
@@ -134,7 +150,6 @@ class Evaluator:
     def _wanted(self, running: Running, now: datetime) -> bool:
         """Return whether the rule should be active. Raises Unknown."""
         rule, state = running.rule, running.state
-        running.clock_at = None
         if rule.during is not None:
             if now < self._facts.first_date:
                 raise Unknown(NOT_SET)
@@ -146,14 +161,14 @@ class Evaluator:
         is_running = state.active or state.lapsed
         if is_running and rule.until is not None:
             running.cause = f"until {rule.until.text}"
-            is_over = bool(self._facts.evaluate(rule, rule.until, now, {}))
+            is_over = self._facts.holds(rule, rule.until, now, {})
             running.reason = f"{rule.until.text} is {str(is_over).lower()}"
             return not is_over
         running.reason, running.cause = f"it is {rule.during_text}", f"during {rule.during_text}"
         for key, expression in (("while", rule.condition), ("if", None if is_running else rule.only_if)):
             if expression is not None:
                 running.cause = f"{key} {expression.text}" if key == "while" else running.cause
-                holds = bool(self._facts.evaluate(rule, expression, now, {}))
+                holds = self._facts.holds(rule, expression, now, {})
                 running.reason = f"{expression.text} is {str(holds).lower()}"
                 if not holds:
                     return False
@@ -171,6 +186,9 @@ class Evaluator:
         state = running.state
         ended = None if is_active else self._outputs.end(running, now, self._steps.commands)
         state.active, state.since, state.waits = is_active, now, None
+        state.repeat = None
+        if is_active:
+            self._prepare(running, now, {})
         running.is_dirty = True  # the opposite condition may already hold
         self._steps.start(running, "do" if is_active else "else", why, now, {}, ended or frozenset(), only=only)
 
@@ -182,11 +200,13 @@ class Evaluator:
         running.trouble, running.cause, running.reason = None, "compute", "its values are current"
         for write in running.rule.writes:
             try:
-                value = self._facts.evaluate(running.rule, write.value, now, {})
+                value = write.domain.fit(self._facts.evaluate(running.rule, write.value, now, {}))
             except Undecided:
                 continue
             except Unknown as error:
                 value, running.trouble, running.reason = ABSENT, Trouble("input", str(error)), str(error)
+            except Misfit as error:
+                value, running.trouble, running.reason = ABSENT, Trouble(MISFIT, f"{write.path}: {error}"), str(error)
             present = self._facts[write.path]
             if value != running.computed.get(write.path, ABSENT if present.value is None else present.value):
                 self._steps.commands(running)[write.path] = running.computed[write.path] = value
@@ -200,6 +220,7 @@ class Evaluator:
         if self._is_late(running, trigger, now) or not self._holds(running, given, now):
             return
         if self._may_run(running, now, is_counted=trigger.is_foreign):
+            self._prepare(running, now, given)
             self._steps.start(running, "do", running.cause, now, given)
 
     def _is_late(self, running: Running, trigger: Trigger, now: datetime) -> bool:
@@ -226,38 +247,102 @@ class Evaluator:
             return
         if state.done is not None and state.done < self._facts.first_date:
             state.done = now  # nothing is known to have been missed
-        times = [(time, text) for text, moment in rule.at if (time := moment.last(now, rule.place)) is not None]
+        if rule.time_inputs:
+            self._follow_time_inputs(running, now)
+        times = [(time, text) for text, moment in running.times if (time := moment.last(now, rule.place)) is not None]
         time, text = max(times, default=(None, ""))
         if time is not None and state.done is not None and time > state.done:
-            state.done = now
             running.cause = f"at {text}"
-            if now - time > timedelta(seconds=max(rule.late_s, ON_TIME_S)):
-                local = rule.place.local(time).strftime("%Y-%m-%d %H:%M")
-                running.trouble = Trouble("missed", f"the run at {local} was missed")
-            elif self._holds(running, {}, now) and self._may_run(running, now):
-                running.trouble = None
-                self._steps.start(running, "do", running.cause, now, {})
+            self._run_at(running, time, now)
         running.schedule_at = running.next_time(now)
 
-    def _holds(self, running: Running, given: Mapping[str, Any], now: datetime) -> bool:
-        """Return whether a triggered rule runs. If not, record the reason for the trace."""
+    def _follow_time_inputs(self, running: Running, now: datetime) -> None:
+        running.read_times(self._facts, now)
+        if running.trouble is not None and running.trouble.code == "no_time":
+            running.trouble = None
+        for path in running.rule.time_inputs:
+            value = self._facts[path].value
+            if time_of_day(value) is None and aware_time(value) is None:
+                running.trouble = Trouble("no_time", f"{path} has no time, such as 06:30")
+
+    def _run_at(self, running: Running, time: datetime, now: datetime) -> None:
+        """Handle a time that has come. While ``if`` is unknown, the time stays due."""
+        rule, state = running.rule, running.state
+        if now - time > timedelta(seconds=max(rule.late_s, ON_TIME_S)):
+            local = rule.place.local(time).strftime("%Y-%m-%d %H:%M")
+            running.trouble = Trouble("missed", f"the run at {local} was missed")
+        elif (holds := self._holds(running, {}, now)) is None:
+            running.is_in_doubt = True
+            return
+        elif holds and self._may_run(running, now):
+            running.trouble = None
+            self._prepare(running, now, {})
+            self._steps.start(running, "do", running.cause, now, {})
+        state.done = now
+
+    def _holds(self, running: Running, given: Mapping[str, Any], now: datetime) -> bool | None:
+        """Return whether a triggered rule runs, or None if that is unknown. Record for the trace why it does not."""
         expression = running.rule.only_if
         if running.trouble is not None and running.trouble.code == "input":
             running.trouble = None
-        holds, running.reason = True, "it ran"
-        if running.steps and not running.rule.restarts:
+        holds: bool | None = True
+        running.reason = "it ran"
+        if (running.steps or running.state.repeat) and not running.rule.restarts:
             holds, running.reason = False, "the previous run was still in progress"
         elif expression is not None:
             try:
-                holds = bool(self._facts.evaluate(running.rule, expression, now, given))
+                holds = self._facts.holds(running.rule, expression, now, given)
                 running.reason = f"{expression.text} is {str(holds).lower()}"
             except Unknown as error:
-                holds, running.reason, running.trouble = False, str(error), Trouble("input", str(error))
+                holds, running.reason, running.trouble = None, str(error), Trouble("input", str(error))
         if not holds:
             running.skipped = running.record("skipped", running.reason, self._facts, now, given)
         return holds
 
     # -- runs --------------------------------------------------------------------------------------------------
+
+    def _prepare(self, running: Running, now: datetime, given: Mapping[str, Any]) -> None:
+        """Note what ``restore`` and ``repeat`` need, before ``do`` begins."""
+        self._steps.remember(running)
+        if running.rule.repeat_s:
+            running.state.repeat = PendingSteps("do", (), now + timedelta(seconds=running.rule.repeat_s), given)
+
+    def _repeat(self, running: Running, now: datetime) -> None:
+        """Run ``do`` again when that is due. It waits while the condition is in doubt, or a run is in progress."""
+        rule, state = running.rule, running.state
+        running.repeat_at = None
+        if state.repeat is None and state.active and rule.repeat_s:  # an edit has added repeat
+            state.repeat = PendingSteps("do", (), now + timedelta(seconds=rule.repeat_s))
+        if state.repeat is not None and not self._repeats_on(running, state.repeat, now):
+            state.repeat = None
+        if state.repeat is None or running.is_in_doubt or state.waits is not None or running.steps:
+            return
+        if state.repeat.due <= now:
+            running.chain = (rule.name,)
+            self._steps.start(running, "do", "repeat", now, state.repeat.given)
+            interval = timedelta(seconds=rule.repeat_s)
+            due = state.repeat.due + interval
+            state.repeat = replace(state.repeat, due=due if due > now + interval / 2 else now + interval)
+        running.repeat_at = state.repeat.due
+
+    def _repeats_on(self, running: Running, repeat: PendingSteps, now: datetime) -> bool:
+        """Check ``until`` of a rule with ``when`` or ``at``. A long outage ends its repetitions, too."""
+        rule, state = running.rule, running.state
+        if rule.is_state or rule.until is None:
+            return rule.is_state and bool(rule.repeat_s)
+        running.watch_clock(now)
+        try:
+            is_over = self._facts.holds(rule, rule.until, now, repeat.given)
+        except Unknown as error:
+            running.trouble = Trouble("input", str(error))
+            running.is_in_doubt = True
+            state.lost = state.lost or now
+            return True
+        if state.lost is not None:
+            is_over |= now - state.lost > UNKNOWN_FOR
+            state.lost = running.trouble = None
+        was_down = running.is_first_evaluation and (now - repeat.due).total_seconds() > rule.late_s
+        return not is_over and not was_down
 
     def _may_run(self, running: Running, now: datetime, *, is_counted: bool = False) -> bool:
         """Count a run against the loop limits. If it exceeds one, suspend the rule and return False."""
@@ -277,7 +362,7 @@ class Evaluator:
         what = f"{chain} triggered one another" if is_chain else f"it ran {len(recent)} times in a minute"
         running.trouble = Trouble("loop", f"{what}: {running.rule.name} is suspended for 10 minutes")
         running.state.stopped = running.schedule_at = now + SUSPENSION
-        running.delay_ends_at = running.clock_at = None
+        running.delay_ends_at = running.clock_at = running.state.repeat = None
         self._steps.interrupt(running, now)
         running.chain = ()
         recent.clear()

@@ -2,19 +2,21 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from typing import Any, Final
 
 from kvagents.framework.planning.expression import Expression, ExpressionError, NoValue
 from kvagents.framework.planning.moments import DAYS
-from kvagents.rules.language import CONSTANTS, FIELD, Aggregate, Rule
+from kvagents.rules.catalogue import label_of
+from kvagents.rules.rule import CONSTANTS, FIELD, TIME_NAMES, Aggregate, Rule
 from kvnode.core.path import Path
 from kvnode.data.clock import SET_SINCE_S
+from kvnode.data.literals import ANYTHING, Domain, Misfit, is_true
 from kvnode.data.sources import Quality
 
-TIME_NAMES: Final = frozenset({"hour", "day_of_week", "sun"})
 NOT_SET: Final = "the clock has not been set"
 
 
@@ -61,14 +63,14 @@ class Facts:
         """Record the current value of a path."""
         if path not in self._held:
             for aggregate, members in self._members.items():
-                if aggregate.pattern.matches(path):
+                if aggregate.matches(path):
                     members[path] = None
         self._held[path] = fact
 
     def track(self, aggregate: Aggregate) -> None:
         """Start tracking the paths that match an aggregate's pattern."""
         if aggregate not in self._members:
-            self._members[aggregate] = {path: None for path in self._held if aggregate.pattern.matches(path)}
+            self._members[aggregate] = {path: None for path in self._held if aggregate.matches(path)}
 
     def aggregates(self, path: Path) -> Iterator[Aggregate]:
         """Yield the aggregates that include `path`."""
@@ -77,12 +79,13 @@ class Facts:
     def __getitem__(self, what: Path | Aggregate) -> Fact:
         if isinstance(what, Path):
             return self._held.get(what, MISSING)
-        members = (self._held[path] for path in self._members.get(what, ()))
-        return _combine(what.how, [fact for fact in members if fact.trouble != MISSING.trouble])
+        present = (path for path in self._members.get(what, ()) if self._held[path].trouble != MISSING.trouble)
+        return _combine(what, {path: _fitted(self._held[path], what.domain) for path in present})
 
     def of_names(self, rule: Rule, names: Iterable[str]) -> dict[str, Fact]:
         """The inputs of a rule that have these names."""
-        return {name: self[rule.inputs[name]] for name in names if name in rule.inputs}
+        inputs = ((name, rule.inputs[name]) for name in names if name in rule.inputs)
+        return {name: _fitted(self[what], rule.domains.get(what, ANYTHING)) for name, what in inputs}
 
     def evaluate(
         self, rule: Rule, expression: Expression, now: datetime, given: Mapping[str, Any], *, is_action: bool = False
@@ -104,10 +107,16 @@ class Facts:
         if now < self.first_date and TIME_NAMES.intersection(expression.used) - rule.inputs.keys():
             raise Unknown(NOT_SET)
         values: dict[str, Any] = {**CONSTANTS, **given}
+        if rule.when is not None and rule.when in rule.domains:
+            values |= {name: _fitted(Fact(value), rule.domains[rule.when]).value for name, value in given.items()}
         if "hour" in expression.used:
             values["hour"] = rule.place.hour(now)
         if "day_of_week" in expression.used:
             values["day_of_week"] = DAYS[rule.place.local(now).weekday()]
+        if "day_of_month" in expression.used:
+            values["day_of_month"] = rule.place.local(now).day
+        if "month_of_year" in expression.used:
+            values["month_of_year"] = rule.place.local(now).month
         if "sun" in expression.used:
             values["sun"] = rule.place.height(now)
         values.update(_fields(given.get("value"), expression.used))
@@ -117,6 +126,10 @@ class Facts:
             return expression.of({name: values[name] for name in known if name in values})
         except ExpressionError as error:
             raise (doubt if doubt and isinstance(error, NoValue) else Unknown(str(error))) from None
+
+    def holds(self, rule: Rule, condition: Expression, now: datetime, given: Mapping[str, Any]) -> bool:
+        """Evaluate a condition. Raises :class:`Unknown`."""
+        return is_true(self.evaluate(rule, condition, now, given))
 
     def doubt(self, rule: Rule, facts: Mapping[str, Fact]) -> Unknown | None:
         """Name those of a rule's inputs that cannot be trusted, if there are any."""
@@ -138,21 +151,62 @@ def _fields(event: Any, names: Iterable[str]) -> Iterator[tuple[str, Any]]:
             yield name, found
 
 
-def _combine(how: str, facts: list[Fact]) -> Fact:
+def _fitted(fact: Fact, domain: Domain) -> Fact:
+    """Read a text that a person has stored where a number, a boolean or an option belongs."""
+    if not isinstance(fact.value, str) or domain.type not in ("boolean", "number", "choice"):
+        return fact
+    try:
+        return replace(fact, value=domain.fit(fact.value))
+    except Misfit as error:
+        is_new_option = domain.type == "choice"
+        return fact if is_new_option or fact.trouble else replace(fact, trouble=Quality.FAULT, reason=str(error))
+
+
+def _combine(aggregate: Aggregate, facts: Mapping[Path, Fact]) -> Fact:
     """Combine several values. Untrusted ones are ignored if the others are enough for a result."""
-    good = [fact.value for fact in facts if not fact.trouble]
-    troubles = [fact.trouble for fact in facts if fact.trouble]
-    time = max((fact.time for fact in facts if fact.time is not None), default=None)
-    if how in ("any", "all"):
-        decides = [bool(value) for value in good if bool(value) is (how == "any")]
-        if decides:
-            return Fact(decides[0], time)
-        return Fact(how != "any", time) if good and not troubles else Fact(None, time, "", (troubles or ["missing"])[0])
+    how = aggregate.how
+    time = max((fact.time for fact in facts.values() if fact.time is not None), default=None)
+    troubles = [fact.trouble for fact in facts.values() if fact.trouble]
+    no_result = Fact(None, time, "", troubles[0] if troubles else MISSING.trouble)
+    good = [fact.value for fact in facts.values() if not fact.trouble]
+    try:
+        if how == "names":
+            return Fact(_names(aggregate, facts), time)
+        if how in ("min", "max", "mean"):
+            numbers = [value for value in good if isinstance(value, (int, float))]
+            numbers = [value for value in numbers if aggregate.where is None or _counts(aggregate, value)]
+            return Fact(_number_of(aggregate, numbers), time) if numbers else no_result
+        truths = [_counts(aggregate, value) for value in good]
+    except ExpressionError as error:
+        return Fact(None, time, "", Quality.FAULT, str(error))
     if how == "count":
-        return Fact(sum(map(bool, good)), time, "", troubles[0] if troubles else "")
-    numbers = [value for value in good if isinstance(value, (int, float))]
-    if not numbers:
-        return Fact(None, time, "", (troubles or ["missing"])[0])
-    if how == "mean":
-        return Fact(sum(numbers) / len(numbers), time)
-    return Fact(min(numbers) if how == "min" else max(numbers), time)
+        return Fact(sum(truths), time, "", troubles[0] if troubles else "")
+    decisive = how == "any"
+    if decisive in truths:
+        return Fact(decisive, time)
+    return Fact(not decisive, time) if truths and not troubles else no_result
+
+
+def _counts(aggregate: Aggregate, value: Any) -> bool:
+    return is_true(value if aggregate.where is None or value is None else aggregate.where(value))
+
+
+def _names(aggregate: Aggregate, facts: Mapping[Path, Fact]) -> str:
+    """List the values that count. One that cannot be trusted counts by its last value, and is marked."""
+    names = []
+    for path, fact in facts.items():
+        if _counts(aggregate, fact.value):
+            label = aggregate.labels.get(path) or label_of(path)
+            names.append(f"{label} ({fact.trouble})" if fact.trouble else label)
+    return ", ".join(sorted(names, key=str.casefold))
+
+
+def _number_of(aggregate: Aggregate, numbers: list[float]) -> float:
+    if aggregate.how != "mean":
+        return min(numbers) if aggregate.how == "min" else max(numbers)
+    kind = aggregate.domain.kind
+    if kind is None or not kind.is_angle:
+        return sum(numbers) / len(numbers)
+    east = sum(math.sin(math.radians(number)) for number in numbers)
+    north = sum(math.cos(math.radians(number)) for number in numbers)
+    return round(math.degrees(math.atan2(east, north)), 9) % 360

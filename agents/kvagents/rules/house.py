@@ -18,11 +18,12 @@ from anyio.abc import TaskGroup
 from kvagents.framework import Failed, Inputs, Known, Link, Question, WatchItem, as_path, values_below
 from kvagents.rules.engine import Engine
 from kvagents.rules.facts import MISSING, Fact
-from kvagents.rules.language import AUTHOR, Aggregate, Rule
 from kvagents.rules.outbox import EVENT_AGE_S as EVENT_AGE_S
 from kvagents.rules.outbox import RETRY_S as RETRY_S
 from kvagents.rules.outbox import WRITES_AT_ONCE as WRITES_AT_ONCE
 from kvagents.rules.outbox import Outbox, Pending
+from kvagents.rules.rule import AUTHOR, Aggregate, Rule
+from kvagents.rules.rule import MAX_MEMBERS as MAX_MEMBERS
 from kvagents.rules.running import Trouble
 from kvagents.rules.safety import Safety
 from kvagents.rules.state import STATES, State
@@ -43,8 +44,6 @@ STARTUP_S: Final = 5.0
 """The longest wait for all rules to load at startup, so that none acts before one of a higher rank is known."""
 FORGET_S: Final = 2.0
 """A rule's state is deleted this long after its entry."""
-MAX_MEMBERS: Final = 1000
-"""The most values that one pattern may match."""
 _NOT_REPORTED: Final = Trouble("new", "")
 
 
@@ -283,7 +282,7 @@ class House:
         members: set[Path] = set()
 
         def hear(item: WatchItem) -> None:
-            if isinstance(item, Change) and aggregate.pattern.matches(item.path) and item.path not in members:
+            if isinstance(item, Change) and aggregate.matches(item.path) and item.path not in members:
                 members.add(item.path)
                 if len(members) <= MAX_MEMBERS:
                     inputs.add(str(item.path), item.path)

@@ -10,7 +10,7 @@ from typing import Any, Final, NamedTuple
 import anyio
 
 from kvagents.framework import AWAY, Failed, Link
-from kvagents.rules.language import Rule
+from kvagents.rules.rule import Rule
 from kvagents.rules.running import Trouble
 from kvagents.rules.state import state_of
 from kvagents.rules.steps import Act

@@ -18,8 +18,8 @@ from typing import Any, Final
 
 from kvagents.framework import NOTHING
 from kvagents.rules.facts import Fact, Facts
-from kvagents.rules.language import AUTHOR, Write
 from kvagents.rules.listeners import Listeners
+from kvagents.rules.rule import AUTHOR, Write
 from kvagents.rules.running import Running
 from kvagents.rules.state import Want
 from kvnode.core.path import Path
@@ -246,7 +246,7 @@ class Outputs:
     def _write(self, running: Running, write: Write, want: Want, now: datetime, commands: Commands) -> None:
         if self._is_enforced(running, write.path):
             return
-        hand = None if want.is_hold else self._manual_at.get(write.command)
+        hand = None if want.is_hold else self._moved_at(running, write)
         self._postponed.pop(write.command, None)
         if running.rule.hands_s and hand is not None:
             until = hand + timedelta(seconds=running.rule.hands_s)
@@ -259,6 +259,13 @@ class Outputs:
         self._replaced[write.command] = self._facts[write.command].dot
         for path in (write.path, write.command):
             self.caused(path, running.chain, now, want.value)
+
+    def _moved_at(self, running: Running, write: Write) -> datetime | None:
+        """Return the time of the last manual change. Switching a lamp by hand also protects its brightness."""
+        if not running.rule.hands_s:
+            return None
+        family = (one for one in running.rule.writes if _device_of(one.path) == _device_of(write.path))
+        return max(filter(None, (self._manual_at.get(one.command) for one in family)), default=None)
 
     def _heir(self, path: Path, released: Want) -> Running | None:
         """Return the rule whose value replaces a released one."""
@@ -289,6 +296,11 @@ class Outputs:
 
 def _write_of(running: Running, path: Path) -> Write:
     return next(write for write in running.rule.writes if write.path == path)
+
+
+def _device_of(path: Path) -> Path:
+    """Return the lamp of which a path is a part. Any other path stands for itself."""
+    return path.parent if path[-1] in ("brightness", "colour_temp", "colour", "fade") else path
 
 
 def _is_moved(fact: Fact, before: Fact, command: Fact) -> bool:

@@ -9,7 +9,7 @@ from datetime import datetime, timedelta
 from typing import Any, Final
 
 from kvagents.framework.past import PastChange
-from kvagents.rules.language import Aggregate, Rule
+from kvagents.rules.rule import Aggregate, Rule
 from kvagents.rules.virtual import VirtualHouse
 from kvnode.core.path import Path, Pattern
 

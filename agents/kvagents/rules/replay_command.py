@@ -11,16 +11,18 @@ from typing import Any, Final
 
 import asyncclick as click
 
-from kvagents.framework import Config, Failed
+from kvagents.framework import Config, Failed, values_below
 from kvagents.framework.cli.console import Console, DurationParam, command, console_of
 from kvagents.framework.past import Past
+from kvagents.rules.catalogue import declarations
 from kvagents.rules.checks import read_plan
 from kvagents.rules.files import entries_of, merged
 from kvagents.rules.home_assistant import automations_in
-from kvagents.rules.importing import NAME, config_in_tree, read_file
-from kvagents.rules.language import Rule
+from kvagents.rules.importing import NAME, read_file
+from kvagents.rules.names import MISFIT
 from kvagents.rules.overview import RULES, find, read_rules
 from kvagents.rules.replay import Replay, ReplayLine, changes_per_day
+from kvagents.rules.rule import Rule
 from kvnode.client import Client
 from kvnode.core.path import Path
 from kvnode.data.value_text import to_data
@@ -43,10 +45,10 @@ async def _rules(client: Client, target: str, agent: str) -> list[Rule]:
     else:
         found = find(await read_rules(client), target)
         agent, new = str(found.path[2]), {found.path: {**found.entry, "enabled": True}}
-    old, sources = await config_in_tree(client, agent)
-    plan = read_plan(Config(RULES / (agent,), merged(old, new), sources))
+    old = await values_below(client, RULES / (agent,))
+    plan = read_plan(Config(RULES / (agent,), merged(old, new), await declarations(client)))
     for problem in plan.problems:
-        if any(path.is_below(problem.path) for path in new):
+        if any(path.is_below(problem.path) or (problem.code == MISFIT and path == problem.path.parent) for path in new):
             raise Failed(problem.code, str(problem))
     outputs = {write.path for path, rule in plan.bindings.items() if path in new for write in rule.writes}
     return [

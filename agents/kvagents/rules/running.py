@@ -8,9 +8,12 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from typing import Any, Final, NamedTuple
 
-from kvagents.rules.facts import TIME_NAMES, Facts
-from kvagents.rules.language import Rule, Step
+from kvagents.framework.planning.moments import Moment
+from kvagents.rules.every import Every
+from kvagents.rules.facts import Facts
+from kvagents.rules.rule import TIME_NAMES, Rule, Step
 from kvagents.rules.state import State, TracedRun, input_of
+from kvagents.rules.times import FromValue, Once
 from kvnode.core.path import Path
 
 REPEATS_AFTER: Final = timedelta(hours=2)
@@ -54,6 +57,11 @@ class Running:
     """When ``for`` or ``linger`` is over."""
     clock_at: datetime | None = None
     """When to reevaluate an expression that uses the clock or the sun."""
+    repeat_at: datetime | None = None
+    is_in_doubt: bool = False
+    """True if a condition had no result in the last evaluation."""
+    times: list[tuple[str, Moment | Every | Once]] = field(default_factory=list)
+    """The times of ``at``, with the present ones of those that come from values."""
     steps: deque[Step] = field(default_factory=deque)
     step_at: datetime | None = None
     given: Mapping[str, Any] = field(default_factory=dict)
@@ -93,19 +101,34 @@ class Running:
         """Return when the rule must be evaluated next."""
         if self.is_dirty:
             return now
-        times = [self.schedule_at, self.step_at, self.clock_at]
-        if self.state.waits is not None:
+        times = [self.schedule_at, self.step_at, self.clock_at, self.repeat_at]
+        if self.state.waits is not None or self.state.lost is not None:
             times.append(self.delay_ends_at)
         return min((time for time in times if time is not None), default=None)
 
     def next_time(self, now: datetime) -> datetime | None:
         """Return the next time of ``at``."""
-        return min(filter(None, (moment.next(now, self.rule.place) for _, moment in self.rule.at)), default=None)
+        return min(filter(None, (moment.next(now, self.rule.place) for _, moment in self.times)), default=None)
+
+    @property
+    def awaits_inputs(self) -> bool:
+        """True if a rule with ``when`` or ``at`` has to notice a change of its other inputs."""
+        return bool(self.steps or self.state.repeat or self.is_in_doubt or self.rule.time_inputs)
+
+    def read_times(self, facts: Facts, now: datetime) -> None:
+        """Update `times`. A value that cannot be trusted still gives its last time, so an alarm rings."""
+        self.times = []
+        for text, time in self.rule.at:
+            if not isinstance(time, FromValue):
+                self.times.append((text, time))
+            elif (found := time.resolve(facts[time.path].value, self.rule.place)) is not None:
+                self.times.append((f"{text} ({facts[time.path].value})", found))
+        self.adopt_schedule(now)
 
     def adopt_schedule(self, now: datetime) -> None:
         """Skip the past of the times that an edit has added to ``at``: they were not missed."""
         state, place = self.state, self.rule.place
-        schedule = {f"{text} {place.zone}": moment for text, moment in self.rule.at}
+        schedule = {f"{text} {place.zone}": moment for text, moment in self.times}
         added = (moment.last(now, place) for key, moment in schedule.items() if key not in state.schedule)
         self.forget_future(now)
         state.done = max(filter(None, (state.done, *added)), default=None)
@@ -121,13 +144,17 @@ class Running:
             if self.trouble is not None and self.trouble.code == "missed":
                 self.trouble = None
         state.waits = state.waits and min(state.waits, now)
+        state.lost = state.lost and min(state.lost, now)
+        if state.repeat is not None:
+            state.repeat = replace(state.repeat, due=min(state.repeat.due, now + timedelta(seconds=self.rule.repeat_s)))
 
     def shift(self, step: timedelta, now: datetime) -> None:
         """Keep the durations across a step of the clock."""
         state = self.state
-        self.step_at, state.waits, state.stopped = (
-            time and time + step for time in (self.step_at, state.waits, state.stopped)
+        self.step_at, state.waits, state.stopped, state.lost = (
+            time and time + step for time in (self.step_at, state.waits, state.stopped, state.lost)
         )
+        state.repeat = state.repeat and replace(state.repeat, due=state.repeat.due + step)
         state.progress = state.progress and replace(state.progress, due=state.progress.due + step)
         state.wants = {path: replace(want, time=want.time + step) for path, want in state.wants.items()}
         self.recent.clear()

@@ -9,7 +9,7 @@ from typing import Any, Final
 import anyio
 
 from kvagents.rules.engine import Engine
-from kvagents.rules.language import Rule
+from kvagents.rules.rule import Rule
 from kvagents.rules.running import Trouble
 from kvnode.client import ABSENT
 from kvnode.core.path import Path

@@ -137,15 +137,26 @@ class State:
     progress: PendingSteps | None = None
     lapsed: bool = False
     """True if the rule has ended only because its inputs were lost."""
+    lost: datetime | None = None
+    """Since when the condition has had no result."""
+    repeat: PendingSteps | None = None
+    """The next repetition of ``do``."""
+    earlier: dict[Path, Any] = field(default_factory=dict)
+    """The values that ``restore`` puts back."""
 
     def value(self) -> dict[str, Any]:
         """Return the form that is stored in the tree."""
-        times = {"since": self.since, "waits": self.waits, "done": self.done, "stopped": self.stopped}
+        times = {key: getattr(self, key) for key in _TIMES}
         wants = {str(path): want.entry() for path, want in self.wants.items()}
         finish = {str(path): value for path, value in self.finish.items()}
         runs = [run.final_value if at else run.value() for at, run in enumerate(self.runs)]
         more = {"schedule": self.schedule, "wants": wants, "finish": finish, "runs": runs}
-        rest = {"progress": self.progress and self.progress.entry(), "lapsed": self.lapsed}
+        rest = {
+            "progress": self.progress and self.progress.entry(),
+            "lapsed": self.lapsed,
+            "repeat": self.repeat and self.repeat.entry(),
+            "earlier": {str(path): value for path, value in self.earlier.items()},
+        }
         return {
             "active": self.active,
             **{key: value for key, value in {**times, **more, **rest}.items() if value},
@@ -169,12 +180,15 @@ class State:
                 runs=[TracedRun.from_value(run) for run in value.get("runs", ())][:MAX_RUNS],
                 progress=PendingSteps.from_entry(value["progress"]) if "progress" in value else None,
                 lapsed=bool(value.get("lapsed")),
+                lost=times["lost"],
+                repeat=PendingSteps.from_entry(value["repeat"]) if "repeat" in value else None,
+                earlier=_paths(value.get("earlier")),
             )
         except (KeyError, TypeError, ValueError, AttributeError, PathError):
             return None
 
 
-_TIMES: Final = ("since", "waits", "done", "stopped")
+_TIMES: Final = ("since", "waits", "done", "stopped", "lost")
 
 
 def _time(value: Any) -> datetime:

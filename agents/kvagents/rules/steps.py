@@ -14,12 +14,17 @@ from typing import Any, Final
 
 from kvagents.framework.planning.expression import Expression
 from kvagents.rules.facts import Facts, Unknown
-from kvagents.rules.language import Rule, Send, Write
+from kvagents.rules.names import MISFIT
 from kvagents.rules.outputs import Outputs
+from kvagents.rules.rule import Earlier, Rule, Send, Write
 from kvagents.rules.running import Running, Trouble
 from kvagents.rules.state import MAX_RUNS, PendingSteps
 from kvagents.rules.values import filled
 from kvnode.core.path import Path
+from kvnode.data.literals import Misfit
+
+_RIVAL_PARTS: Final = ("colour", "colour_temp")
+"""Setting one of these parts of a light cancels the other."""
 
 
 @dataclass(slots=True)
@@ -71,6 +76,8 @@ class Steps:
         own = {act.command for step in steps for act in step.acts if isinstance(act, Write)}
         before = {path: value for path, value in running.before.items() if running.steps}
         undone = dict(state.wants)
+        if running.trouble is not None and running.trouble.code == MISFIT:
+            running.trouble = None
         self.interrupt(running, now, except_for=own)
         if did == "do":
             state.wants = {path: want for path, want in state.wants.items() if want is not undone.get(path)}
@@ -82,6 +89,17 @@ class Steps:
         }
         self._note_progress(running, now)
         self.advance(running, now)
+
+    def remember(self, running: Running) -> None:
+        """Note the values that ``restore`` puts back. A run in progress has changed them, so its notes stay."""
+        if running.steps and running.state.earlier:
+            return
+        running.state.earlier = {}
+        for write in running.rule.writes:
+            if isinstance(write.value, Earlier):
+                reading, command = self._facts[write.path], self._facts[write.command]
+                is_on_its_way = command.time is not None and (reading.time is None or command.time > reading.time)
+                running.state.earlier[write.path] = command.value if is_on_its_way else reading.value
 
     def advance(self, running: Running, now: datetime) -> None:
         """Take the steps that are due."""
@@ -97,6 +115,8 @@ class Steps:
                     self._carry_out(running, act, now)
                 except Unknown as error:
                     running.trouble = Trouble("input", f"{act.path} is not set: {error}")
+                except Misfit as error:
+                    running.trouble = Trouble(MISFIT, f"{act.path} is not set: {error}")
             running.step_at = running.step_at + timedelta(seconds=running.steps[0].wait_s) if running.steps else None
             self._note_progress(running, now)
 
@@ -142,7 +162,7 @@ class Steps:
 
     def _holds(self, running: Running, test: Expression | None, now: datetime) -> bool:
         try:
-            return test is not None and bool(self._facts.evaluate(running.rule, test, now, running.given))
+            return test is not None and self._facts.holds(running.rule, test, now, running.given)
         except Unknown:
             return False
 
@@ -150,7 +170,9 @@ class Steps:
         return self._acts.setdefault(running, Act(running.rule))
 
     def _carry_out(self, running: Running, act: Write | Send, now: datetime) -> None:
-        value, run = self._value(running, act.value, now), running.state.runs[0]
+        if isinstance(act.value, Earlier) and not self._is_restored(running, act.path, act.value):
+            return
+        value, run = self._value(running, act, now), running.state.runs[0]
         if isinstance(act, Send):
             run.sent[act.path] = value
             self._act(running).events.append((act.path, value))
@@ -159,6 +181,15 @@ class Steps:
             run.wrote[act.path] = value
             running.before.setdefault(act.path, self._facts[act.path].value)
             self._outputs.set(running, act, value, now, self.commands, is_wish=running.is_delayed)
+
+    def _is_restored(self, running: Running, path: Path, part: Earlier) -> bool:
+        """Return False for a part that must be left alone, such as the brightness of a lamp that was off."""
+        if part.switch is None:
+            return True
+        earlier = running.state.earlier
+        if earlier.get(path) is None or not earlier.get(part.switch):
+            return False
+        return path[-1] not in _RIVAL_PARTS or earlier[path] != self._facts[path].value
 
     def _note_progress(self, running: Running, now: datetime) -> None:
         state, did = running.state, running.did
@@ -171,14 +202,21 @@ class Steps:
             )
         for act in (act for step in running.steps for act in step.acts):
             if isinstance(act, Write) and not act.is_action and act.path in running.before:
-                with suppress(Unknown):
-                    state.finish[act.command] = _undoing(self._value(running, act.value, now), running.before[act.path])
+                with suppress(Unknown, Misfit):
+                    state.finish[act.command] = _undoing(self._value(running, act, now), running.before[act.path])
 
-    def _value(self, running: Running, value: Any, now: datetime) -> Any:
+    def _value(self, running: Running, act: Write | Send, now: datetime) -> Any:
+        """Compute the value of an action. Raises Unknown and Misfit."""
+
         def evaluate(expression: Expression) -> Any:
             return self._facts.evaluate(running.rule, expression, now, running.given, is_action=True)
 
-        return filled(value, evaluate, Unknown)
+        if isinstance(act.value, Earlier):
+            if running.state.earlier.get(act.path) is None:
+                raise Misfit("it had no value to restore")
+            return running.state.earlier[act.path]
+        value = filled(act.value, evaluate, Unknown)
+        return act.domain.fit(value) if isinstance(act, Write) else value
 
 
 def _undoing(final: Any, before: Any) -> Any:

@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from kvagents.rules.engine import Act, Engine
 from kvagents.rules.facts import MISSING, Fact
-from kvagents.rules.language import Rule
+from kvagents.rules.rule import Rule
 from kvagents.rules.state import State
 from kvnode.client import ABSENT
 from kvnode.core.path import Path

@@ -25,9 +25,16 @@ def at(clock: str, day: int = 4) -> datetime:
     return datetime(2026, 6, day, hour, minute, *second, tzinfo=BERLIN)
 
 
-def plan(rules: Mapping[str, Any], house: Mapping[str, Any] = HOUSE, sources: Mapping[str, Source] = {}) -> Plan[Rule]:
-    """What the agent makes of them."""
+def plan(
+    rules: Mapping[str, Any],
+    house: Mapping[str, Any] = HOUSE,
+    sources: Mapping[str, Source] = {},
+    about: Mapping[str, Any] = {},
+) -> Plan[Rule]:
+    """What the agent makes of them. `about` has the annotations of paths, or just their kinds."""
     tree = {source_of(Path.parse(path)): source.value() for path, source in sources.items()}
+    for path, given in about.items():
+        tree[Path.parse(f"@.about.{path}")] = {"kind": given} if isinstance(given, str) else given
     return read_plan(Config(ROOT, {ROOT: dict(house), **{ROOT / (name,): rule for name, rule in rules.items()}}, tree))
 
 
@@ -39,8 +46,10 @@ def problems(rules: Mapping[str, Any], **given: Any) -> list[str]:
 class House(VirtualHouse):
     """With paths as text, and times of the day."""
 
-    def __init__(self, rules: Mapping[str, Any], now: str = "00:00", **values: Any) -> None:
-        found = plan(rules)
+    def __init__(
+        self, rules: Mapping[str, Any], now: str = "00:00", about: Mapping[str, Any] = {}, **values: Any
+    ) -> None:
+        found = plan(rules, about=about)
         assert not found.problems, found.problems
         super().__init__(at(now), {Path.parse(f"home.{name.replace('__', '.')}"): v for name, v in values.items()})
         self.begin(found.bindings.values())

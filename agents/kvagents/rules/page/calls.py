@@ -8,11 +8,11 @@ from typing import Any, Final
 
 import anyio.lowlevel
 
-from kvagents.framework import Config, Failed
+from kvagents.framework import Config, Failed, values_below
 from kvagents.framework.past import Past
+from kvagents.rules.catalogue import declarations
 from kvagents.rules.checks import read_plan
 from kvagents.rules.files import merged
-from kvagents.rules.importing import config_in_tree
 from kvagents.rules.overview import RULES
 from kvagents.rules.replay import Replay
 from kvnode.client import Client
@@ -34,13 +34,15 @@ async def replay(client: Client, arguments: dict[str, Any]) -> dict[str, Any]:
         raise Failed("bad_request", "path must be that of a rule, and entry its attributes")
     agent = str(path[len(RULES)])
     running = {key: value for key, value in entry.items() if key != "paused"} | {"enabled": True}
-    old, sources = await config_in_tree(client, agent)
-    plan = read_plan(Config(RULES / (agent,), merged(old, {path: running}), sources))
+    old = await values_below(client, RULES / (agent,))
+    plan = read_plan(Config(RULES / (agent,), merged(old, {path: running}), await declarations(client)))
     for problem in plan.problems:
         if path.is_below(problem.path):
             raise Failed(problem.code, problem.message)
     if path not in plan.bindings:
         raise Failed("bad_request", "the rule is empty")
+    if mistakes := plan.bindings[path].problems:
+        raise Failed(mistakes[0].code, mistakes[0].message)
     end = SYSTEM.now()
     run = Replay([plan.bindings[path]], end - WEEK)
     async with aclosing(Past(client).changes(run.patterns, end - WEEK, end)) as changes:

@@ -1,0 +1,165 @@
+"""Parses ``do``, ``else`` and ``compute`` into steps, and checks each value against its point. Pure."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping
+from dataclasses import replace
+from functools import partial
+from typing import Any, Final
+
+from kvagents.framework import AttributeProblem
+from kvagents.framework.planning.time_attributes import read_seconds
+from kvagents.rules.catalogue import is_selection, takes_states
+from kvagents.rules.names import UNMATCHED, Names
+from kvagents.rules.rule import TIME_NAMES, Earlier, Send, Step, Write
+from kvagents.rules.values import expressions_in, read_value
+from kvnode.client import Refused
+from kvnode.client.points import command_path
+from kvnode.core.path import Path
+from kvnode.data.literals import Misfit, word_of
+from kvnode.data.points import Point
+from kvnode.data.sources import ACTION
+
+MAX_STEPS: Final = 50
+ENDLESS_S: Final = 3650 * 86_400.0
+"""The time limit of a wait that has none."""
+_WAIT: Final = re.compile(r"(?:(?P<limit>[^']{1,50}?) or )?until (?P<test>.+)", re.DOTALL)
+_SWITCHES: Final = ("light", "fan")
+"""The kinds that turn a device on and off."""
+
+
+class Actions:
+    """Reads the attribute `key` of a rule."""
+
+    def __init__(self, names: Names, key: str) -> None:
+        self._names: Final = names
+        self._key: Final = key
+
+    def formulas(self, given: Mapping[str, Any]) -> tuple[Step, ...]:
+        """Parse ``compute``."""
+        writes = []
+        for name, text in given.items():
+            path = self._names.target(self._key, name)
+            if self._names.catalogue.point(path).source is not None:
+                raise AttributeProblem(self._key, f"{path} belongs to a device: compute a value of its own")
+            writes.append(Write(path, path, self._names.expression(self._key, text), domain=self._names.domain(path)))
+        return (Step(0.0, tuple(writes)),)
+
+    def steps(self, given: Any) -> tuple[Step, ...]:
+        """Parse a map of actions, or a list of such maps and delays."""
+        steps: list[Step] = []
+        waiting = Step()
+        for one in given if isinstance(given, list) else [given]:
+            if isinstance(one, dict):
+                steps.append(replace(waiting, acts=tuple(self._acts(one))))
+                waiting = Step()
+                continue
+            wait = self._wait(one)
+            if wait.until is None and waiting.until is None:
+                wait = Step(waiting.wait_s + wait.wait_s)
+            elif waiting != Step():
+                steps.append(waiting)
+            waiting = wait
+        if len(steps) > MAX_STEPS:
+            raise AttributeProblem(self._key, f"the list has {len(steps)} steps, the limit is {MAX_STEPS}")
+        if waiting != Step():
+            raise AttributeProblem(self._key, "the list must not end with a delay")
+        return tuple(steps)
+
+    def _wait(self, given: Any) -> Step:
+        """Parse ``20 min``, ``until full`` or ``20 min or until full``, as a step without actions."""
+        key = self._key
+        found = _WAIT.fullmatch(given) if isinstance(given, str) else None
+        limit = given if found is None else found["limit"]
+        try:
+            wait_s = ENDLESS_S if found and limit is None else read_seconds({key: limit}, key)
+        except AttributeProblem as error:
+            raise AttributeProblem(key, f"expected a map such as {{lamp: true}}, or a delay: {error}") from None
+        until = None if found is None else self._names.expression(key, found["test"])
+        if until is not None and (until.used & TIME_NAMES) - self._names.use.keys():
+            raise AttributeProblem(key, "a step cannot wait for the clock or the sun: write a rule with at")
+        return Step(wait_s, until=until)
+
+    def _acts(self, given: Mapping[Any, Any]) -> Iterator[Write | Send]:
+        for name, value in given.items():
+            if name == "event":
+                yield from self._events(value)
+            elif name == "restore" and self._names_devices(value):
+                for device in value if isinstance(value, list) else [value]:
+                    yield from self._restore(device)
+            elif value is None and str(name).isdigit():
+                self._names.report(self._key, f"YAML ends a value at the comma before {name}: write a decimal point")
+            else:
+                parsed = self._value(value)
+                for point in self._targets(name):
+                    yield from self._set(point, parsed)
+
+    def _names_devices(self, value: Any) -> bool:
+        """Tell the action ``restore`` from a command to a value of that name."""
+        return isinstance(value, (str, Path, list)) and word_of(value) is None and not self._names.is_known("restore")
+
+    def _value(self, given: Any) -> Any:
+        return read_value(given, partial(self._names.expression, self._key))
+
+    def _events(self, given: Any) -> Iterator[Send]:
+        if not isinstance(given, dict):
+            raise AttributeProblem(self._key, "event takes a map of paths, such as {home.notify: The fridge is open}")
+        for name, payload in given.items():
+            yield Send(self._names.target(self._key, name), self._value(payload))
+
+    def _targets(self, name: Any) -> list[Point]:
+        """Resolve a name, a path or a selection."""
+        names = self._names
+        if not isinstance(name, str) or not is_selection(name):
+            path = names.target(self._key, name)
+            if mistake := names.catalogue.missing_part(path):
+                names.report(self._key, mistake)
+            return [names.catalogue.point(path)]
+        selection = names.select(self._key, name)
+        points = list(filter(takes_states, selection.points))
+        kinds = sorted({point.kind_name or "no kind" for point in points})
+        if not points:
+            names.report(self._key, f"{name} matches no value that can be set", UNMATCHED)
+        elif len(kinds) > 1 and name.endswith(("+", "#")):  # off would also open a lock
+            example = f"{kinds[0]} in {selection.pattern.prefix}"
+            names.report(self._key, f"{name} matches several kinds ({', '.join(kinds)}): name one, as in {example}")
+            return []
+        return points
+
+    def _set(self, point: Point, value: Any) -> Iterator[Write]:
+        """Yield the write, unless its value is a literal that does not fit."""
+        write = self._write(point, value)
+        if not any(expressions_in(value)):
+            try:
+                write = replace(write, value=write.domain.fit(value))
+            except Misfit as error:
+                self._names.report(self._key, f"{point.path}: {error}")
+                return
+        if type(write.value) in (int, float) and point.source is not None:  # its agent decides what becomes of it
+            if point.min is not None and write.value < point.min:
+                self._names.report(self._key, f"{point.path}: expected at least {point.min:g}, not {value}")
+            if point.max is not None and write.value > point.max:
+                self._names.report(self._key, f"{point.path}: expected at most {point.max:g}, not {value}")
+        yield write
+
+    def _restore(self, name: Any) -> Iterator[Write]:
+        """Yield a write for each state of the named devices."""
+        catalogue = self._names.catalogue
+        for point in self._targets(name):
+            is_main = point.path[-1] == "switch" and point.kind_name in _SWITCHES
+            parts = catalogue.parts(point.path.parent if is_main else point.path)
+            states = [part for part in parts if takes_states(part) and part.kind_name != "move"]
+            if point not in states and (point.path in catalogue or not states):
+                states.insert(0, point)
+            switch = next((one.path for one in states if one.kind_name in _SWITCHES), None)
+            for one in states:
+                yield self._write(one, Earlier(None if one.path == switch else switch))
+
+    def _write(self, point: Point, value: Any) -> Write:
+        try:
+            command = command_path(point.path, point.source)
+        except Refused as error:
+            raise AttributeProblem(self._key, error.message) from None
+        is_action = point.source is not None and point.source.accepts == ACTION
+        return Write(point.path, command, value, is_action, self._names.domain(point.path))

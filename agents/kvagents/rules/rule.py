@@ -1,0 +1,181 @@
+"""A parsed rule and its parts. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from datetime import datetime
+from functools import cached_property
+from typing import Any, Final
+
+from kvagents.framework import Problem
+from kvagents.framework.planning.expression import Expression
+from kvagents.framework.planning.moments import Moment, Place, Span
+from kvagents.rules.every import Every
+from kvagents.rules.times import FromValue
+from kvagents.rules.values import expressions_in
+from kvnode.core.path import Path, Pattern
+from kvnode.data.literals import ANYTHING, Domain
+
+AUTHOR: Final = "rules/"
+"""The prefix of the author of a rule's writes. The names of the agent and the rule follow it."""
+DEFAULT_LATE_S: Final = 600.0
+CONSTANTS: Final = {"true": True, "false": False, "null": None}
+"""Literals that Python spells differently."""
+TIME_NAMES: Final = frozenset({"hour", "day_of_week", "day_of_month", "month_of_year", "sun"})
+OWN_NAMES: Final = ("value", "old", *sorted(TIME_NAMES), *CONSTANTS)
+"""Names that an expression may use without ``in`` or ``use``."""
+FIELD: Final = "value."
+"""In a rule with ``when``, a name with this prefix is a field of the event."""
+AGGREGATES: Final = ("any", "all", "count", "min", "max", "mean", "names")
+MAX_MEMBERS: Final = 1000
+"""The most values that one pattern may match."""
+NOWHERE: Final = Place()
+
+
+@dataclass(frozen=True, slots=True)
+class Aggregate:
+    """Combines all values that match a pattern, such as ``any home.people.+``, or only the `members` among them."""
+
+    how: str
+    pattern: Pattern
+    members: frozenset[Path] | None = None
+    where: Expression | None = None
+    labels: Mapping[Path, str] = field(default_factory=dict, hash=False)
+    """The texts that ``names`` shows."""
+    domain: Domain = field(default=ANYTHING, hash=False)
+    """The domain that all its values share."""
+    text: str = ""
+
+    def matches(self, path: Path) -> bool:
+        """Return True if it includes the value at `path`."""
+        return self.pattern.matches(path) if self.members is None else path in self.members
+
+    def __str__(self) -> str:
+        return self.text or f"{self.how} {self.pattern.text}"
+
+
+@dataclass(frozen=True, slots=True)
+class Earlier:
+    """Stands for the value that a path had when ``do`` began. `switch` turns on the device of which it is a part."""
+
+    switch: Path | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Write:
+    """Set the value at `path` by writing to `command`. An expression is evaluated when its step runs."""
+
+    path: Path
+    command: Path
+    value: Any
+    is_action: bool = False
+    """True for a command that is not a state, such as a press. It cannot be undone."""
+    domain: Domain = ANYTHING
+
+
+@dataclass(frozen=True, slots=True)
+class Send:
+    """Send an event."""
+
+    path: Path
+    value: Any
+
+
+@dataclass(frozen=True, slots=True)
+class Step:
+    """Actions that run together, `wait_s` seconds after the previous step, or as soon as `until` holds."""
+
+    wait_s: float = 0.0
+    acts: tuple[Write | Send, ...] = ()
+    until: Expression | None = None
+
+
+@dataclass(frozen=True)
+class Rule:
+    """One rule. A *state* has a condition or a span, a *change* has `when`, a *time* has `at`.
+
+    A rule that `computes` has one step in `do`, whose values it keeps current.
+    """
+
+    path: Path
+    name: str
+    inputs: Mapping[str, Path | Aggregate] = field(default_factory=dict)
+    condition: Expression | None = None
+    until: Expression | None = None
+    only_if: Expression | None = None
+    during: Span | None = None
+    during_text: str = ""
+    when: Path | None = None
+    at: tuple[tuple[str, Moment | Every | FromValue], ...] = ()
+    for_s: float = 0.0
+    linger_s: float = 0.0
+    do: tuple[Step, ...] = ()
+    otherwise: tuple[Step, ...] = ()
+    rank: int = 0
+    hands_s: float = 0.0
+    late_s: float = DEFAULT_LATE_S
+    keeps_when_stale: bool = False
+    alone: bool = False
+    waits_for_change: bool = False
+    """If True, a new rule ignores a condition that already holds."""
+    restarts: bool = True
+    """If True, a trigger restarts steps that are in progress; otherwise it is ignored."""
+    paused_until: datetime | None = None
+    place: Place = NOWHERE
+    is_safety: bool = False
+    """If True, ``do`` places safety holds."""
+    match: Mapping[str, Any] = field(default_factory=dict)
+    """The fields that an event must have to trigger the rule."""
+    computes: bool = False
+    repeat_s: float = 0.0
+    domains: Mapping[Path | Aggregate, Domain] = field(default_factory=dict)
+    """The domains of its inputs."""
+    problems: tuple[Problem, ...] = field(default=(), compare=False)
+    """Mistakes that leave the rest of the rule running."""
+
+    @property
+    def priority(self) -> tuple[bool, int]:
+        """Orders the rules that set one value."""
+        return self.is_safety, self.rank
+
+    @cached_property
+    def author(self) -> str:
+        """The author recorded with the rule's writes."""
+        return AUTHOR + ".".join(map(str, self.path[2:]))
+
+    @property
+    def is_state(self) -> bool:
+        """True for a rule that stays active for a period, false for one that acts on a trigger."""
+        return self.when is None and not self.at and not self.computes
+
+    @cached_property
+    def writes(self) -> tuple[Write, ...]:
+        """The writes in ``do`` and ``else``."""
+        return tuple(act for step in (*self.do, *self.otherwise) for act in step.acts if isinstance(act, Write))
+
+    @cached_property
+    def expressions(self) -> tuple[Expression, ...]:
+        """The expressions in the rule's conditions and actions."""
+        values = [act.value for step in (*self.do, *self.otherwise) for act in step.acts]
+        return tuple(expressions_in([self.condition, self.until, self.only_if, *self.waits, *values]))
+
+    @cached_property
+    def waits(self) -> tuple[Expression, ...]:
+        """The conditions that its steps wait for."""
+        return tuple(step.until for step in (*self.do, *self.otherwise) if step.until is not None)
+
+    @cached_property
+    def triggers(self) -> frozenset[Path | Aggregate]:
+        """The inputs whose changes trigger the rule."""
+        if self.computes:
+            return frozenset(self.inputs.values())
+        used = {name for one in (self.condition, self.until) if one is not None for name in one.used}
+        if self.is_state:
+            return frozenset(self.inputs[name] for name in used if name in self.inputs)
+        return frozenset(() if self.when is None else (self.when,))
+
+    @cached_property
+    def time_inputs(self) -> tuple[Path, ...]:
+        """The values from which ``at`` takes its times."""
+        return tuple(time.path for _, time in self.at if isinstance(time, FromValue))
