@@ -30,6 +30,8 @@ HIDDEN: Final = ("@", "moat")
 """The destination of moat-kv's hidden tree."""
 AGENTS: Final = (".moat", "kv")
 """The subtree in which moat-kv's agents keep their configuration."""
+AGENT_TREES: Final = (AGENTS, (".distkv",))
+"""That subtree, and the one from the time when moat-kv was called DistKV."""
 SECRET: Final = frozenset({"auth"})
 """The parts of the hidden tree that are not imported."""
 MAX_BUFFER_BYTES: Final = 64 << 20
@@ -153,7 +155,8 @@ _ABSENT: Final = object()
 def _path(whole: tuple[Any, ...]) -> Path:
     if not whole:
         raise _UnmappableError("the root cannot hold a value")
-    if whole[:-2] == (*AGENTS, "inventory", "net") and isinstance(whole[-1], bytes) and len(whole[-1]) == 16:
+    is_net = whole[:-4] in AGENT_TREES and whole[-4:-2] == ("inventory", "net")
+    if is_net and isinstance(whole[-1], bytes) and len(whole[-1]) == 16:
         whole = (*whole[:-1], str(IPv6Address(whole[-1])))
     if whole[0] is not None:
         if whole[0] == "@":

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import math
 import re
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from datetime import UTC, datetime
 from typing import Any, Final
@@ -74,9 +74,18 @@ def documents(text: str) -> Iterator[Any]:
     return map(_as_json, native_documents(text))
 
 
-def native_documents(text: str) -> Iterator[Any]:
-    """Parse each document with its times, bytes and keys as Python objects. Raises ValueError, RecursionError."""
-    with _parser(_Constructor) as parser:
+def native_documents(text: str, tags: Mapping[str, Callable[[str], Any]] | None = None) -> Iterator[Any]:
+    """Parse each document with its times, bytes and keys as Python objects. Raises ValueError, RecursionError.
+
+    `tags` make values from the scalars that have further tags.
+    """
+
+    class WithTags(_Constructor):
+        pass
+
+    for tag, make in (tags or {}).items():
+        WithTags.add_constructor(tag, lambda self, node, make=make: make(self.construct_scalar(node)))
+    with _parser(WithTags) as parser:
         for document in parser.load_all(text):
             _count(document, {})
             yield document

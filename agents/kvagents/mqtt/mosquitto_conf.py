@@ -39,7 +39,10 @@ _FIXED: Final = {
 }
 """The one value that this broker can reproduce for each of these settings, and the reason."""
 _BRIDGE_FILES: Final = {"bridge_cafile": "ca", "bridge_certfile": "certificate", "bridge_keyfile": "key"}
+_RESTRICTIONS: Final = frozenset({"bind_interface", "capath", "crlfile", "mount_point", "psk_hint"})
+"""Settings of a listener that this broker lacks. Without them, it would let more clients in, or let them see more."""
 _OPTIONS: Final = {"password_file": "--users", "acl_file": "--acl"}
+_PSK: Final = "bridge_psk"
 _LOGIN: Final = "login"
 """Holds a bridge's login during parsing, because its address may come later in the file."""
 
@@ -53,6 +56,11 @@ class Listener:
     websocket: bool = False
     tls: dict[str, str] = field(default_factory=dict)
     requires_certificate: bool = False
+    restrictions: set[str] = field(default_factory=set)
+
+    def unmet(self) -> list[str]:
+        """Return the restrictions that are in effect."""
+        return sorted(self.restrictions - (set() if self.requires_certificate else {"capath", "crlfile"}))
 
     def options(self) -> list[str]:
         """Return the equivalent ``kv mqtt serve`` options."""
@@ -142,6 +150,7 @@ def read_conf(data: bytes, folder: Folder | None = None) -> Imported:
                 listeners.append(listener)
         elif not _of_listener(listener, key, value) and not _of_broker(found, key, value):
             found.not_taken.append((number, label, _why(key)))
+    _leave_out_weakened(found, listeners)
     _admit_anonymous(found, listeners)
     found.serve = [word for listener in listeners for word in listener.options()] + found.serve
     for name in [name for name, entry in found.bridges.items() if "bridge" not in entry or not entry["topics"]]:
@@ -151,6 +160,16 @@ def read_conf(data: bytes, folder: Folder | None = None) -> Imported:
         if secret := entry.pop(_LOGIN, None):
             found.secrets[entry["bridge"]] = secret
     return found
+
+
+def _leave_out_weakened(found: Imported, listeners: list[Listener]) -> None:
+    """Remove the listeners and bridges that would be less protected here."""
+    for weakened in [one for one in listeners if one.unmet()]:
+        listeners.remove(weakened)
+        found.not_taken.append((0, f"listener {weakened.port}", f"it needs {', '.join(weakened.unmet())}"))
+    for name in [name for name, entry in found.bridges.items() if _PSK in entry]:
+        del found.bridges[name]
+        found.not_taken.append((0, f"connection {name}", _why("psk")))
 
 
 def _admit_anonymous(found: Imported, listeners: list[Listener]) -> None:
@@ -182,6 +201,10 @@ def _of_bridge(bridge: dict[str, Any], found: Imported, key: str, value: str) ->
     elif key in _BRIDGE_FILES:
         bridge["tls"] = True
         bridge.setdefault(_LOGIN, {})[_BRIDGE_FILES[key]] = value
+    elif key == _PSK:
+        bridge[_PSK] = True
+    elif key == "bridge_tls_use_os_certs":
+        bridge |= {"tls": True} if value == "true" else {}
     elif key == "bridge_capath":
         bridge["tls"] = True
         found.not_taken.append((0, key, "a bridge trusts the system's CAs, or the ca in the secrets file"))
@@ -198,6 +221,8 @@ def _of_listener(listener: Listener, key: str, value: str) -> bool:
         listener.tls[key] = value
     elif key == "require_certificate":
         listener.requires_certificate = value == "true"
+    elif key in _RESTRICTIONS:
+        listener.restrictions.add(key)
     else:
         return False
     return True

@@ -82,7 +82,8 @@ def _read(file: FilePath, *, partial: bool) -> MoatState:
     except OSError as exc:
         raise usage(f"{file}: {exc.strerror}") from None
     except MoatError as exc:
-        raise usage(f"{file}: {exc}") from None
+        hint = "; for YAML, use kv import yaml or kv modbus import" if file.suffix in (".yaml", ".cfg") else ""
+        raise usage(f"{file}: {exc}{hint}") from None
     if state.cut_at is not None and not partial:
         raise usage(f"{file}: truncated at byte {state.cut_at}; use --partial to import the intact part")
     if not (state.values or state.deleted or state.states or state.skipped):

@@ -10,7 +10,7 @@ from kvnode.core.path import Path
 from kvnode.data.host_port import join_host
 from kvnode.data.importing.moat_conversion import Attributes, Conversion, Key
 from kvnode.data.importing.moat_inventory import convert_inventory, label
-from kvnode.data.moat import AGENTS
+from kvnode.data.moat import AGENT_TREES, Skipped
 
 _EDGES: Final = {True: "rising", False: "falling", None: "both"}
 _MODES: Final = {"input": ("read", "count", "button"), "output": ("write", "oneshot", "pulse")}
@@ -86,7 +86,8 @@ def _knx(job: Conversion, key: Key) -> None:
             agent = ("agent", "knx", label(bus))
             if Path(agent) in job.new:
                 raise ValueError(f"a bus has one gateway here, and this one uses {job.new[Path(agent)]['host']}")
-            job.put(key, agent, host=_address({"host": old["host"], "port": old.get("port")}, 3671))
+            host = _address({"host": old["host"], "port": old.get("port")}, 3671)
+            job.put(key, agent, host=host, local_ip=old.get("local_ip"))
         case (bus, int(main), int(middle), int(sub)):
             binary = old["mode"] == "binary"
             new = {"address": f"{main}/{middle}/{sub}", "dpt": "1.001" if binary else old["mode"]}
@@ -203,11 +204,15 @@ _CONVERTERS: Final[dict[str, Callable[[Conversion, Key], None]]] = {
 
 def convert(tree: Mapping[Path, Any]) -> Iterator[Conversion]:
     """Return one conversion for each of MoaT's agents that has entries in `tree`."""
-    paths = sorted((path for path in tree if path[: len(AGENTS)] == AGENTS), key=lambda path: path.key)
+    roots = [Path(root) for root in AGENT_TREES]
+    paths = sorted((path for path in tree if any(map(path.is_below, roots))), key=lambda path: path.key)
     for kind in (*_CONVERTERS, "inventory"):
-        prefix = Path((*AGENTS, kind))
+        prefixes = [root / (kind,) for root in roots]
+        prefix, *older = [one for one in prefixes if any(path.is_below(one) for path in paths)] or prefixes[:1]
         entries = {tuple(path)[len(prefix) :]: tree[path] for path in paths if path.is_below(prefix)}
         job = Conversion(kind, prefix, {key: old for key, old in entries.items() if isinstance(old, dict)}, tree)
+        for other in older:
+            job.failed.append(Skipped(str(other), f"{prefix} takes its place"))
         for key in entries:
             if key not in job.old:
                 job.fail(key, "it is not a map of attributes")

@@ -10,7 +10,7 @@ from dataclasses import replace
 from typing import Any, Final
 
 from kvnode.core.path import Path
-from kvnode.data.importing.result import Imported, json_records
+from kvnode.data.importing.result import TEMPORARY, Imported, json_records
 from kvnode.data.moat import Skipped
 
 RETAINED: Final = Path(("mqtt",))
@@ -57,7 +57,13 @@ def _json(text: str, into: Imported) -> Iterator[Message]:
     for number, record in enumerate(json_records(text), 1):
         if isinstance(record, dict) and isinstance(record.get("topic"), str) and "payload" in record:
             has_messages = True
-            yield record["topic"], record["payload"], record.get("payloadlen")
+            properties = record.get("properties")
+            if isinstance(properties, dict) and "message-expiry-interval" in properties:
+                into.skipped.append(Skipped(record["topic"], TEMPORARY))
+            elif into.options.below == RETAINED and not record.get("retain", True):
+                into.skipped.append(Skipped(record["topic"], "it was not retained, and would be here"))
+            else:
+                yield record["topic"], record["payload"], record.get("payloadlen")
         else:
             malformed.append(Skipped(f"message {number}", f"lacks a topic or a payload; {_ADVICE}"))
     if malformed and not has_messages:

@@ -7,13 +7,15 @@ import re
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, Final
 
 from kvnode.codec.values import pack
 from kvnode.core.path import ROOT, Path, typed
 from kvnode.data import json_text
 from kvnode.data.encodings import encoding_of
 from kvnode.data.moat import Skipped
+
+TEMPORARY: Final = "it is temporary, and would never expire here"
 
 
 @dataclass(frozen=True, slots=True)

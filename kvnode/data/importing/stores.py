@@ -6,9 +6,8 @@ import base64
 from collections.abc import Callable, Iterator
 from typing import Any, Final
 
-from kvnode.data.importing.result import Imported, json_records
+from kvnode.data.importing.result import TEMPORARY, Imported, json_records
 
-_TEMPORARY: Final = "it is temporary, and would never expire here"
 _REDIS_TYPES: Final = ("string", "list", "set", "zset", "hash", "stream", "none", "ReJSON-RL")
 
 
@@ -53,7 +52,7 @@ def read_etcd(data: bytes, into: Imported) -> None:
                     continue
                 with into.entry(key.decode(errors="backslashreplace")):
                     if record.get("lease"):
-                        raise ValueError(_TEMPORARY)
+                        raise ValueError(TEMPORARY)
                     into.add(into.split(key.decode(), "/"), into.value(_base64(record.get("value"))))
 
 
@@ -69,7 +68,7 @@ def read_redis(data: bytes, into: Imported) -> None:
         for record in records:
             with into.entry(key := record["key"]):
                 if isinstance(ttl := record.get("ttl"), (int, float)) and ttl >= 0:
-                    raise ValueError(_TEMPORARY)
+                    raise ValueError(TEMPORARY)
                 database = [f"db{record['db']}"] if several else []
                 into.add([*database, *into.split(key, ":")], _redis_value(record, into))
 

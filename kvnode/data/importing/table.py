@@ -43,6 +43,7 @@ class _Layout(NamedTuple):
     path: int = 0
     value: int = 1
     width: int = 2
+    others: tuple[str, ...] = ()
 
 
 def read_csv(data: bytes, into: Imported) -> None:
@@ -51,6 +52,8 @@ def read_csv(data: bytes, into: Imported) -> None:
     csv.field_size_limit(max(csv.field_size_limit(), len(text)))
     lines = io.StringIO(text).readlines()
     layout = _layout(lines)
+    if layout.others:
+        into.notes.append(f"values are taken as they stand; these columns are ignored: {', '.join(layout.others)}")
     with into.records() as skip:
         rows = _rows(lines, layout, skip)
         separator = into.options.separator or _separator(rows)
@@ -75,7 +78,9 @@ def _layout(lines: list[str]) -> _Layout:
         cells = [title.lower() for title in titles]
         path = next((cells.index(name) for name in _PATH_HEADINGS if name in cells), None)
         if path is not None and "value" in cells:
-            return _Layout(delimiter, number, path, cells.index("value"), len(cells))
+            value = cells.index("value")
+            others = tuple(title for at, title in enumerate(titles) if title and at not in (path, value))
+            return _Layout(delimiter, number, path, value, len(cells), others)
         if len(cells) == 2 and all(cells):
             pairs.append((number, _HEADLESS_DELIMITERS.index(delimiter), cells[0]))
     if pairs:

@@ -7,6 +7,7 @@ from contextlib import suppress
 from typing import Any
 
 from kvnode.codec.values import from_json
+from kvnode.data.importing.moat_yaml import TAGS, Unmappable
 from kvnode.data.importing.result import Imported, json_documents
 
 
@@ -16,10 +17,10 @@ def read_json(data: bytes, into: Imported) -> None:
 
 
 def read_yaml(data: bytes, into: Imported) -> None:
-    """Read a YAML tree, from one document or several."""
+    """Read a YAML tree, from one document or several. It may have the tags of MoaT."""
     from kvnode.data.yaml_text import native_documents
 
-    _read(native_documents(into.decode(data)), into)
+    _read(native_documents(into.decode(data), TAGS), into)
 
 
 def _read(documents: Iterable[Any], into: Imported) -> None:
@@ -43,6 +44,13 @@ def _untagged(value: Any) -> Any:
     return {key: _untagged(item) for key, item in value.items()}
 
 
+def _require_mappable(value: Any) -> None:
+    if isinstance(value, Unmappable):
+        raise ValueError(value.why)
+    for item in value.values() if isinstance(value, dict) else value if isinstance(value, list) else ():
+        _require_mappable(item)
+
+
 def _walk(keys: tuple[Any, ...], value: Any, into: Imported) -> None:
     if isinstance(value, dict) and value and len(keys) != into.options.depth:
         for key, item in value.items():
@@ -51,6 +59,7 @@ def _walk(keys: tuple[Any, ...], value: Any, into: Imported) -> None:
     with into.entry("/".join(map(str, keys))):
         if odd := [key for key in keys if type(key) not in (str, int)]:
             raise ValueError(f"the key {odd[0]} is neither text nor an integer; put it in quotes")
+        _require_mappable(value)
         if separator := into.options.separator:
             keys = tuple(one for key in keys for one in (into.split(key, separator) if isinstance(key, str) else [key]))
         into.add(keys, value)

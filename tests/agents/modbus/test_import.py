@@ -1,4 +1,4 @@
-"""``kv modbus import``, on files in the forms of evcc and Home Assistant."""
+"""``kv modbus import``, on files in the forms of evcc, Home Assistant and MoaT."""
 
 from __future__ import annotations
 
@@ -136,3 +136,149 @@ def test_a_unit_that_is_a_secret_is_left_to_the_user():
     assert {path: point.get("unit_id") for path, point in draft.points.items()} == {"s0": None, "s1": None, "s3": 200}
     assert draft.line == {"connect_delay": 2}
     assert [line.split(":")[0] for line in draft.left_out] == ["the connection", "the unit ID", "s2"]
+
+
+def described(tmp_path, kv_here, platform: str, entity: str) -> str:
+    given, made = tmp_path / "given.yaml", tmp_path / "made.yaml"
+    given.write_text(f"- {platform}: [{{name: x, {entity}}}]", encoding="utf-8")
+    done = kv_here("modbus", "import", str(given), "--output", str(made))
+    assert done.code == 0, done.err
+    return str(made)
+
+
+@pytest.mark.parametrize(
+    ("keys", "command", "raw", "temperature"),
+    [
+        ("current_temp_scale: 0.1, target_temp_scale: 0.5", "21", 42, (70, "°C")),
+        ("scale: 0.1, target_temp_offset: 10", "21", 110, (70, "°C")),
+        ("scale: 0.1, temperature_unit: F, min_temp: 50, max_temp: 90", "68", 680, (70, "°F")),
+    ],
+)
+def test_a_setpoint_keeps_its_own_scale_and_unit(kv_here, tmp_path, keys, command, raw, temperature):
+    made = described(tmp_path, kv_here, "climates", f"address: 1, target_temp_register: 2, {keys}")
+    with Server(unit := Unit(holding={1: 700, 2: 0})) as server:
+        assert kv_here("modbus", "write", server.address, "x.setpoint", command, "--device", made).code == 0
+        rows = kv_here("modbus", "read", server.address, "--device", made, "--format", "jsonl").lines
+    assert unit.holding[2] == raw
+    assert [(row["value"], row["unit"]) for row in rows] == [temperature, (float(command), temperature[1])]
+
+
+@pytest.mark.parametrize(
+    ("platform", "keys", "table", "on", "off"),
+    [
+        ("switches", "command_on: 256, command_off: 512, verify: {state_on: 1, state_off: 0}", "holding", 256, 512),
+        ("switches", "write_type: coil, command_on: 0, command_off: 1, verify: {input_type: input}", "coil", 0, 1),
+        ("switches", "verify: {address: 2, input_type: discrete_input}", "holding", 1, 0),
+        ("covers", "state_open: 7", "holding", 7, 0),
+        ("covers", "input_type: coil, status_register: 2, state_open: 0, state_closed: 1", "coil", 0, 1),
+    ],
+)
+def test_commands_are_written_as_home_assistant_writes_them(kv_here, tmp_path, platform, keys, table, on, off):
+    made = described(tmp_path, kv_here, platform, f"address: 1, {keys}")
+    unit = Unit(holding={1: 0, 2: 0}, coil={1: 0}, input={1: 0}, discrete={2: 0})
+    with Server(unit) as server:
+        for command, code in (("true", on), ("false", off)):
+            kv_here("modbus", "write", server.address, "x", command, "--device", made)
+            assert getattr(unit, table)[1] == code
+
+
+def sensor(keys: str):
+    return convert(f"- sensors: [{{name: x, address: 1, {keys}}}, {{name: other, address: 9}}]", "file", {})
+
+
+@pytest.mark.parametrize(
+    ("keys", "missing"),
+    [
+        ('data_type: uint16, nan_value: "1000"', 1000),
+        ('data_type: uint16, nan_value: "FFFF"', 65535),
+        ('nan_value: "8000"', [8000, -8000]),
+        ("nan_value: 0x8000", -32768),
+        ("nan_value: 0xFFFF", None),
+        ("data_type: float32, nan_value: -9999", [-9999, 9999]),
+    ],
+)
+def test_nan_value_is_compared_with_the_decoded_number(keys, missing):
+    assert sensor(keys).points["x"].get("missing") == missing
+
+
+@pytest.mark.parametrize(
+    "keys", ["reverse_order: true", "swap: words", "data_type: int16, count: 2", "structure: '>f'"]
+)
+def test_a_point_goes_with_a_key_that_is_not_understood(keys):
+    draft = sensor(keys)
+    assert list(draft.points) == ["other"]
+    assert [line.partition(":")[0] for line in draft.left_out] == ["x"]
+
+
+def test_an_evcc_reading_goes_with_its_bit_mask():
+    power, soc = "{source: sunspec, value: '103:W'}", "{source: sunspec, value: '103:St', bitmask: 4}"
+    draft = convert(f'render: "{{type: custom, power: {power}, soc: {soc}}}"', "file", {})
+    assert (list(draft.points), draft.left_out) == (["power"], ["soc: its bitmask cannot be converted"])
+
+
+def test_yaml_means_what_it_means_to_home_assistant():
+    text = """
+    a: &a {scale: 2, offset: 3}
+    b: &b {scale: 4, data_type: uint16}
+    modbus:
+      sensors: {<<: *a, <<: *b, name: x, address: 5, address: 010}
+    """
+    (point,) = convert(text, "file", {}).points.values()
+    assert [point[key] for key in ("register", "type", "scale", "offset")] == [8, "u16", 4, 3]
+
+
+MOAT_METER = """\
+dev:
+  regs:
+    default: {reg_type: h}
+    power: {register: 0, type: sint, len: 2, scale: -1, factor: 2, unit: W}
+    alarm: {register: 2, reg_type: i, type: invbit}
+    ratio: {register: 3, type: int, scale_reg: 7}
+    cell:
+      repeat: {n: 2, start: 1, offset: 2, data: {volt: {register: 4, type: uint, offset: 10, unit: V}}}
+      2: {volt: {scale: 1}}
+"""
+MOAT_GATEWAY = """\
+inc: {meter: {include: meters/small.yaml}}
+slots: {fast: {read_delay: 2}}
+hosts:
+  cellar.lan:
+    7:
+      ref: !P inc.meter
+      dev: {regs: {power: {slot: fast, src: !P a.b, dest: !P a.c}}}
+    8: {ref: inc.meter}
+"""
+
+
+def test_a_description_of_moat_reads_a_device(kv_here, tmp_path):
+    unit = Unit(holding={0: 0xFF9C, 1: 0xFFFF, 2: 0, 3: 0, 4: 5, 5: 0, 6: 6}, input={2: 4})
+    values, told = read(kv_here, tmp_path, MOAT_METER, unit)
+    assert values == {"power": (-20, "W"), "alarm": (False, None), "cell.1.volt": (15, "V"), "cell.2.volt": (70, "V")}
+    assert told == ["left out: ratio: its scale_reg cannot be converted"]
+
+
+def test_a_unit_of_a_moat_gateway_has_the_registers_that_it_uses(kv_here, tmp_path):
+    gateway = tmp_path / "gateway.yaml"
+    gateway.write_text(MOAT_GATEWAY)
+    assert "includes meters/small.yaml, which is missing" in kv_here("modbus", "import", str(gateway)).err
+    (tmp_path / "meters").mkdir()
+    (tmp_path / "meters/small.yaml").write_text(MOAT_METER)
+    assert "it has cellar.lan/7, cellar.lan/8" in kv_here("modbus", "import", str(gateway)).err
+    (answer,) = kv_here("modbus", "import", str(gateway), "--set", "unit=cellar.lan/7", "--format", "jsonl").lines
+    made = answer["description"]
+    assert (made["line"], list(made["points"])) == ({"unit_id": 7}, ["power"])
+    assert (made["points"]["power"]["interval"], made["points"]["power"]["write"]) == (2, True)
+
+
+@pytest.mark.parametrize(
+    ("text", "message"),
+    [
+        ("a: {ref: b, x: {register: 1}}", "ref b: there is no such map"),
+        ("a: {b: {ref: a}, x: {register: 1}}", "contains itself"),
+        ("a: {repeat: {n: 1000000000, offset: 1, data: {register: 1}}}", "more than 100000 maps"),
+        ("a: {repeat: {n: 1001, offset: 1, data: {register: 1}}}", "--set below=PATH; it has a"),
+    ],
+)
+def test_a_faulty_description_of_moat_is_refused(text, message):
+    with pytest.raises(DescriptionError, match=message):
+        convert(text, "file", {})

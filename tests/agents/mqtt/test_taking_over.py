@@ -220,3 +220,18 @@ def test_the_empty_pattern_maps_one_topic() -> None:
     exchange = read_exchange('"" both 1 local/door remote/gate')
     assert (exchange.to_there("local/door"), exchange.to_here("remote/gate")) == ("remote/gate", "local/door")
     assert exchange.to_there("local/door/bell") is None
+
+
+@pytest.mark.parametrize(
+    "restriction", ["mount_point guests/", "bind_interface eth1", "psk_hint x", "require_certificate true\ncrlfile x"]
+)
+def test_a_listener_is_not_imported_without_its_restriction(restriction: str) -> None:
+    found = read_conf(f"listener 1883 127.0.0.1\nlistener 1884\n{restriction}".encode())
+    assert command_line(found) == "kv mqtt serve --listen 127.0.0.1:1883"
+    assert [key for _, key, _ in found.not_taken] == ["listener 1884"]
+
+
+def test_an_encrypted_bridge_does_not_become_a_plain_one() -> None:
+    bridges = "connection a\naddress a\ntopic #\nbridge_psk 00\nconnection b\naddress b\ntopic #\n"
+    found = read_conf(f"{bridges}bridge_tls_use_os_certs true".encode())
+    assert found.bridges == {"b": {"bridge": "b", "topics": ["#"], "tls": True}}

@@ -164,3 +164,39 @@ def test_a_malformed_record_does_not_sink_the_others(reader, text):
     found = Imported(Options())
     reader(text.encode(), found)
     assert (list(found.values.values()), len(found.skipped)) == ([1], 1)
+
+
+@pytest.mark.parametrize(
+    ("text", "elements"),
+    [
+        (":.moat.kv.knx", (".moat", "kv", "knx")),
+        ("knx:1:x1f.on_off:b11", ("knx", 1, 31, "on_off", 3)),
+        ("a:_b.12::30:e.1", ("a b", "12:30", "", "1")),
+        (":mold.a", ("a",)),
+        ("':'", ()),
+    ],
+)
+def test_paths_in_the_yaml_of_moat(text, elements):
+    assert values(read_yaml, f"prefix: !P {text}") == {("prefix",): Path(elements)}
+
+
+def test_a_tag_of_moat_without_an_equivalent_costs_only_its_entry():
+    found = read(read_yaml, "a: !P x:t\nb: [!env HOME]\nc: !P x..y\nd: !hex 01:ff")
+    assert found.values == {Path(("d",)): b"\x01\xff"}
+    assert [one.path for one in found.skipped] == ["a", "b", "c"]
+
+
+def test_only_lasting_messages_become_retained():
+    messages = [
+        {"topic": "lamp", "payload": "on", "retain": 1},
+        {"topic": "door/set", "payload": "open", "retain": 0},
+        {"topic": "offer", "payload": "1", "retain": 1, "properties": {"message-expiry-interval": 60}},
+    ]
+    found = read(read_mosquitto, json.dumps(messages), below=Path(("mqtt",)))
+    assert found.values == {Path(("mqtt", "lamp")): "on"}
+    assert [one.path for one in found.skipped] == ["door/set", "offer"]
+
+
+def test_ignored_columns_are_named():
+    (note,) = read(read_csv, "path,value,Unit\na.b,70,°F\n").notes
+    assert note.endswith("ignored: Unit")

@@ -159,3 +159,14 @@ def test_invalid_entries_are_reported_and_left_out(kind, key, value, why):
     (failed,) = report["not_converted"]
     assert (new, failed["path"]) == ({}, str(Path((".moat", "kv", kind, *key))))
     assert why in failed["why"]
+
+
+def test_the_agents_of_distkv_are_converted_unless_moat_has_replaced_them():
+    file = MoatFile()
+    for root, kind, host in (((".distkv",), "knx", "a"), ((".distkv",), "wago", "b"), ((".moat", "kv"), "wago", "c")):
+        key = ("bus", "gateway") if kind == "knx" else ("bus",)
+        file.entry(*root, kind, *key, value={"host": host, "server": {"host": host}})
+    values = read_state(io.BytesIO(file.data)).values
+    report = add_agents(values)
+    assert [values[Path(("agent", kind, "bus"))]["host"] for kind in ("knx", "wago")] == ["a:3671", "c:29995"]
+    assert [one["path"] for one in report["not_converted"]] == [":.distkv.wago"]

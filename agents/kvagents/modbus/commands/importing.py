@@ -1,8 +1,9 @@
-"""``kv modbus import``: convert a description of evcc or Home Assistant."""
+"""``kv modbus import``: convert a description of evcc, Home Assistant or MoaT."""
 
 from __future__ import annotations
 
 from pathlib import Path as FilePath
+from pathlib import PurePath
 from typing import Final
 
 import anyio
@@ -22,6 +23,16 @@ def _read(file: FilePath) -> str:
     return decode_export(data)
 
 
+def _included(name: str, by: PurePath) -> tuple[PurePath, str]:
+    """Read a file that a description of MoaT includes. Its name may start at any folder above, or at MoaT's own."""
+    folders = FilePath(by).absolute().parents
+    places = (folder / below / name for folder in folders for below in ("", "moat/modbus/dev/_data"))
+    found = next((place for place in places if place.is_file()), None)
+    if found is None:
+        raise click.UsageError(f"{by.name} includes {name}, which is missing; put it beside that file")
+    return found, _read(found)
+
+
 def _create(file: FilePath, text: str) -> None:
     with file.open("x", encoding="utf-8") as stream:
         stream.write(text)
@@ -35,7 +46,8 @@ async def _import(ctx: click.Context, file: str, output: str | None, choices: tu
         raise click.UsageError("--set: expected NAME=VALUE, such as usage=grid")
     try:
         text = await anyio.to_thread.run_sync(_read, FilePath(file))
-        draft = convert(text, FilePath(file).name, dict(choice.split("=", 1) for choice in choices))
+        chosen = dict(choice.split("=", 1) for choice in choices)
+        draft = await anyio.to_thread.run_sync(convert, text, file, chosen, _included)
         if output is not None:
             await anyio.to_thread.run_sync(_create, FilePath(output), draft.text())
     except OSError as error:
@@ -53,8 +65,8 @@ async def _import(ctx: click.Context, file: str, output: str | None, choices: tu
 import_: Final = command(
     "import",
     _import,
-    help="Convert an evcc meter template, or Home Assistant's modbus: section, into a device description. "
-    "Everything that cannot be converted is listed.",
+    help="Convert an evcc meter template, Home Assistant's modbus: section, or a description of MoaT into a device "
+    "description. Everything that cannot be converted is listed.",
     examples=(
         "kv modbus import deye-hybrid-3p.yaml --output deye.yaml",
         "kv modbus import configuration.yaml --set hub=pump --output pump.yaml",
@@ -66,7 +78,7 @@ import_: Final = command(
             ["--set", "choices"],
             metavar="NAME=VALUE",
             multiple=True,
-            help="A parameter of the template, such as usage=grid, or the hub to convert.",
+            help="A parameter of the template, such as usage=grid, or the hub or unit to convert.",
         ),
     ),
 )

@@ -3,16 +3,22 @@
 from __future__ import annotations
 
 import io
-from collections.abc import Mapping
+import re
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, Final
 
 from ruamel.yaml import YAML
 from ruamel.yaml.comments import CommentedMap
 from ruamel.yaml.constructor import SafeConstructor
+from ruamel.yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
 from kvagents.modbus.descriptions import DescriptionError, describe
 from kvnode.data import yaml_text
+
+MAX_POINTS: Final = 1000
+"""The most points that a description may have."""
+_MERGE: Final = "tag:yaml.org,2002:merge"
 
 
 class Unconvertible(ValueError):
@@ -31,9 +37,25 @@ class Tagged:
 
 
 class _Constructor(SafeConstructor):
-    pass
+    def flatten_mapping(self, node: MappingNode) -> None:
+        """Resolve merges and repeated keys as Home Assistant does. The last one wins, also of several ``<<``."""
+        merged: list[tuple[Node, Node]] = []
+        for key, item in node.value:
+            if key.tag == _MERGE:
+                for other in reversed(item.value) if isinstance(item, SequenceNode) else [item]:
+                    if not isinstance(other, MappingNode):
+                        raise ValueError("only maps can be merged")
+                    self.flatten_mapping(other)
+                    merged += other.value
+        own = [(key, item) for key, item in node.value if key.tag != _MERGE]
+        node.value = list({key.value: (key, item) for key, item in merged + own}.values())
+
+    def construct_integer(self, node: ScalarNode) -> Any:
+        """A leading zero makes an octal number, for both Home Assistant and evcc."""
+        return int(node.value, 8) if re.fullmatch("[-+]?0[0-7]+", node.value) else self.construct_yaml_int(node)
 
 
+_Constructor.add_constructor("tag:yaml.org,2002:int", _Constructor.construct_integer)
 _Constructor.add_multi_constructor(
     "!", lambda _, tag, node: Tagged(f"!{tag}", node.value if isinstance(node.value, str) else "")
 )
@@ -59,6 +81,25 @@ def number(given: Mapping[str, Any], key: str, default: float | None = None) -> 
     if isinstance(value, bool) or not isinstance(value, (int, float)):
         raise Unconvertible(f"{key} is missing" if value is None else f"{key} is not a plain number")
     return value
+
+
+def listed(given: Any) -> list[Any]:
+    """Return a list, for which a single item may stand."""
+    return given if isinstance(given, list) else [] if given is None else [given]
+
+
+def flag(given: Mapping[str, Any], key: str) -> bool:
+    """Read a boolean, which may be written as a word. Raises :class:`Unconvertible`."""
+    word = str(given.get(key, False)).lower()
+    if word not in ("true", "yes", "on", "enable", "1", "false", "no", "off", "disable", "0"):
+        raise Unconvertible(f"{key} is neither true nor false")
+    return word in ("true", "yes", "on", "enable", "1")
+
+
+def require_known(given: Mapping[str, Any], known: Collection[str]) -> None:
+    """Raise :class:`Unconvertible` for any other key, because it might change what a value means."""
+    if unknown := sorted(str(key) for key in given if key not in known):
+        raise Unconvertible(f"its {', '.join(unknown)} cannot be converted")
 
 
 @dataclass(slots=True)

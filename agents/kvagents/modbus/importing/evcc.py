@@ -12,7 +12,7 @@ from typing import Any, Final
 
 from kvagents.framework.planning.expression import Expression, ExpressionError
 from kvagents.modbus.descriptions import DescriptionError
-from kvagents.modbus.importing.draft import Draft, Unconvertible, load, number
+from kvagents.modbus.importing.draft import Draft, Unconvertible, load, number, require_known
 from kvagents.modbus.importing.go_template import render
 from kvagents.modbus.sunspec import parse_names
 
@@ -25,6 +25,8 @@ _DECODE: Final = re.compile(r"(u?int|float)(16|32|64)(s?)(nan)?(s?)")
 _TYPES: Final = {"int": "s", "uint": "u", "float": "f"}
 _DURATION: Final = re.compile(r"(\d+(?:\.\d+)?)(ms|s)")
 _TIMES: Final = {"timeout": "timeout", "delay": "pause", "connectdelay": "connect_delay"}
+_SOURCE: Final = {"source", "id", "scale", "register", "value", "subdevice", "block", *_TIMES}
+_CONNECTION: Final = {"uri", "rtu", "udp", "device", "baudrate", "comset"}
 
 
 def from_evcc(data: Mapping[str, Any], name: str, choices: Mapping[str, str]) -> Draft:
@@ -155,15 +157,17 @@ class _Usage:
             return term if scale == 1 else f"{term} * {scale}"
         if plugin != "calc":
             raise Unconvertible(f"the source {plugin} is not supported")
+        require_known(source, {"source", "add", "mul", "div", "abs"})
         for key, sign in (("add", " + "), ("mul", " * "), ("div", " / ")):
             if isinstance(source.get(key), list):
                 parts = [self._expression(part, read, is_term=key == "add") for part in source[key]]
                 return f"({sign.join(f'({part})' if key == 'div' else part for part in parts)})"
         if "abs" in source:
             return f"abs({self._expression(source['abs'], read, is_term=is_term)})"
-        raise Unconvertible("only add, mul, div and abs are supported in a calculation")
+        raise Unconvertible("its calculation is empty")
 
     def _register(self, source: Mapping[str, Any]) -> dict[str, Any]:
+        require_known(source, _SOURCE | _CONNECTION)
         line = self._draft.line
         line |= {key: max(time_s, line.get(key, 0)) for key, time_s in _times(source).items()}
         unit = number(source, "id", 1)
@@ -187,7 +191,8 @@ def _sunspec(source: Mapping[str, Any]) -> dict[str, Any]:
 def _modbus(register: Any) -> dict[str, Any]:
     if not isinstance(register, dict):
         raise Unconvertible("it has no register")
-    decode = str(register.get("decode", register.get("encoding"))).lower().replace("ieee754", "float32")
+    require_known(register, {"address", "type", "decode", "encoding"})
+    decode = str(register.get("encoding") or register.get("decode")).lower().replace("ieee754", "float32")
     match, table = _DECODE.fullmatch(decode), str(register.get("type")).lower()
     if match is None or table not in ("holding", "input"):
         raise Unconvertible(f"the register type {table} with {decode} is not supported")

@@ -1,14 +1,18 @@
-"""Converts one hub of Home Assistant's ``modbus:`` section."""
+"""Converts one hub of Home Assistant's ``modbus:`` section.
+
+An entity with a key that is not known here is left out, because the key might change what its registers mean.
+"""
 
 from __future__ import annotations
 
+import math
 import re
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from kvagents.modbus.descriptions import DescriptionError
-from kvagents.modbus.importing.draft import Draft, Tagged, Unconvertible, number
+from kvagents.modbus.importing.draft import Draft, Tagged, Unconvertible, flag, listed, number, require_known
 from kvagents.modbus.registers import Register, Table
 from kvnode.data.kinds import kinds
 from kvnode.data.units import unit_in_force
@@ -17,15 +21,25 @@ DEFAULT_INTERVAL_S: Final = 15
 MAX_COPIES: Final = 500
 _TYPES: Final = {
     **{f"{theirs}{bits}": f"{ours}{bits}" for theirs, ours in (("int", "s"), ("uint", "u")) for bits in (16, 32, 64)},
-    "float": "f32",
     "float32": "f32",
     "float64": "f64",
     "string": "text",
 }
-_STRUCTURES: Final = {"h": "s16", "H": "u16", "i": "s32", "l": "s32", "I": "u32", "L": "u32", "f": "f32", "d": "f64"}
+_STRUCTURES: Final = {
+    "h": "s16",
+    "i": "s32",
+    "l": "s32",
+    "q": "s64",
+    "f": "f32",
+    "H": "u16",
+    "I": "u32",
+    "L": "u32",
+    "Q": "u64",
+    "d": "f64",
+}
 _ORDERS: Final = {"byte": "badc", "word": "cdab", "word_byte": "dcba"}
 _TABLES: Final = {"holdings": "holding", "coils": "coil", "discrete_input": "discrete"}
-_CONNECTION: Final = frozenset({"name", "type", "host", "port", "method", "bytesize", "parity"})
+_CONNECTION: Final = {"name", "type", "host", "port", "method", "bytesize", "parity"}
 _LINE: Final = {
     "baudrate": "baud",
     "stopbits": "stop_bits",
@@ -38,29 +52,66 @@ _NUMBER: Final = {"input_type", "data_type", "structure", "count", "swap", "scal
 _COPIES: Final = {"slave_count", "virtual_count"}
 _LIMITS: Final = {"min_value", "max_value", "zero_suppress"}
 _SWITCH: Final = {"write_type", "command_on", "command_off", "verify"}
+_CLIMATE: Final = {
+    *("target_temp_register", "target_temp_write_registers", "min_temp", "max_temp", "temperature_unit"),
+    *("current_temp_scale", "current_temp_offset", "target_temp_scale", "target_temp_offset"),
+}
+_COVER: Final = {
+    *("input_type", "status_register", "status_register_type"),
+    *("state_open", "state_opening", "state_closed", "state_closing"),
+}
+_EXTRAS: Final = {
+    *("icon", "lazy_error_count", "temp_step", "brightness_address", "color_temp_address", "min_temp", "max_temp"),
+    *("hvac_mode_register", "hvac_action_register", "fan_mode_register", "swing_mode_register"),
+    *("hvac_onoff_register", "hvac_onoff_coil", "hvac_on_value", "hvac_off_value", "write_registers"),
+}
+"""Keys for further features of an entity. Its other points mean the same without them."""
 
 Entity = Mapping[str, Any]
 Points = Iterator[tuple[str, dict[str, Any]]]
 """Points by the suffix of their path."""
 
 
+class Origin(NamedTuple):
+    """The entity that a point comes from. `suffix` is that of a part, ``.setpoint``, or of a copy, ``_1``."""
+
+    platform: str
+    entity: Entity
+    suffix: str
+
+
 def from_home_assistant(data: Any, name: str, choices: Mapping[str, str]) -> Draft:
     """Convert the only hub, or the one that `choices` names. Raises :class:`DescriptionError`."""
     hub = _hub(data.get("modbus", data) if isinstance(data, dict) else data, name, choices)
-    draft = Draft(str(hub.get("name", name)), f"Home Assistant's configuration {name}")
+    draft, _ = from_hub(hub, name)
+    if problem := connection_problem(hub):
+        draft.left_out.insert(0, f"the connection: {problem}")
+    elif hub.get("type") == "rtuovertcp":
+        draft.left_out.insert(0, "the connection: it is RTU over TCP, so give --framing rtu")
+    return draft
+
+
+def from_hub(hub: Entity, name: str) -> tuple[Draft, dict[str, Origin]]:
+    """Convert a hub of the file `name`, and return the origin of each point too."""
+    draft, origins = Draft(str(hub.get("name", name)), f"Home Assistant's configuration {name}"), dict[str, Origin]()
     _add_line(draft, hub)
-    if hub.get("type") == "udp" or hub.get("method") == "ascii":
-        draft.left_out.append("the connection: Modbus over UDP and Modbus ASCII are not supported")
     for platform, entities in hub.items():
-        if platform in _PLATFORMS and isinstance(entities, list):
-            for entity in entities:
-                _add(draft, platform, entity)
-        elif isinstance(entities, Tagged) and platform in _PLATFORMS:
+        if platform in _PLATFORMS and isinstance(entities, Tagged):
             draft.left_out.append(f"{platform}: put the content of the {entities} in its place")
+        elif platform in _PLATFORMS:
+            for entity in listed(entities):
+                origins |= _add(draft, platform, entity)
         elif platform not in _CONNECTION | _LINE.keys():
             draft.left_out.append(f"{platform}: not supported")
     _settle_units(draft)
-    return draft
+    return draft, origins
+
+
+def connection_problem(hub: Entity) -> str | None:
+    """Return the reason why the agent cannot talk to a hub, if there is one."""
+    if hub.get("type") == "udp" or hub.get("method") == "ascii":
+        return "Modbus over UDP and Modbus ASCII are not supported"
+    return None if str(hub.get("bytesize", 8)) == "8" else "only a bytesize of 8 is supported"
 
 
 def _hub(section: Any, name: str, choices: Mapping[str, str]) -> Entity:
@@ -104,26 +155,36 @@ def _settle_units(draft: Draft) -> None:
             draft.left_out.append(f"{path}: its unit ID is another {point['unit_id']}")
 
 
-def _add(draft: Draft, platform: str, entity: Any) -> None:
+def _add(draft: Draft, platform: str, entity: Any) -> dict[str, Origin]:
+    """Add all points of an entity, or none."""
     if not isinstance(entity, dict):
-        draft.left_out.append(f"{platform}: an entry is not a map")
-        return
+        draft.left_out.append(f"{platform}: {entity if isinstance(entity, Tagged) else 'an entry'} is not a map")
+        return {}
     title = str(entity.get("name", entity.get("address")))
     path = re.sub(r"\W+", "_", title.lower()).strip("_") or "point"
     convert, known = _PLATFORMS[platform]
+    origins: dict[str, Origin] = {}
     try:
+        require_known(entity, known | _COMMON | _EXTRAS)
         shared = {"interval": number(entity, "scan_interval", DEFAULT_INTERVAL_S) or 86400}
         key = "slave" if "slave" in entity else "device_address"
         unit = entity[key] if isinstance(entity.get(key), Tagged) else number(entity, key, 1)
-        for suffix, point in list(convert(entity)):
+        for suffix, point in convert(entity):
             free = f"{path}_{len(draft.points)}{suffix}" if path + suffix in draft.points else path + suffix
             draft.add(free, point | shared)
             draft.points[free]["unit_id"] = unit
+            origins[free] = Origin(platform, entity, suffix)
     except Unconvertible as error:
+        for added in origins:
+            del draft.points[added]
         draft.left_out.append(f"{title}: {error}")
-        return
-    if rest := sorted(map(str, entity.keys() - known - _COMMON)):
-        draft.left_out.append(f"{title}: its {', '.join(rest)}")
+        return {}
+    rest = sorted(entity.keys() - known - _COMMON)
+    if isinstance(entity.get("verify"), dict) and entity["verify"].get("delay"):
+        rest.append("delay before verify")
+    if rest:
+        draft.left_out.append(f"{title}: only its {', '.join(rest)}")
+    return origins
 
 
 def _table(entity: Entity, key: str, default: str) -> str:
@@ -131,35 +192,52 @@ def _table(entity: Entity, key: str, default: str) -> str:
     return _TABLES.get(given, given)
 
 
-def _number(entity: Entity) -> dict[str, Any]:
-    """The attributes that decode and scale a value."""
-    given = str(entity.get("data_type", "int16"))
-    structure = str(entity.get("structure", ""))
-    type = _STRUCTURES.get(structure.removeprefix(">")) if given == "custom" else _TYPES.get(given)
-    if type is None or (given == "custom" and not structure.startswith(">")):
+def _type(entity: Entity) -> str:
+    given, structure = str(entity.get("data_type", "int16")), str(entity.get("structure", ""))
+    if given in ("int", "uint", "float"):  # older versions take the size from count
+        given += str(16 * number(entity, "count", 2 if given == "float" else 1))
+    type = _STRUCTURES.get(structure[1:]) if given == "custom" and structure[:1] in ">!" else _TYPES.get(given)
+    if type is None:
         raise Unconvertible(f"the data type {structure or given} is not supported")
+    size = Register(1, Table.HOLDING, 0, type).size
+    if type != "text" and (number(entity, "count", size) != size or (structure and given != "custom")):
+        raise Unconvertible(f"its count or structure does not fit the data type {given}")
+    return type
+
+
+def _number(entity: Entity, prefix: str = "") -> dict[str, Any]:
+    """The attributes that decode and scale a value. A scale or offset with the `prefix` comes first."""
+    type, swap = _type(entity), str(entity.get("swap", "none"))
     point = {"register": number(entity, "address"), "register_type": _table(entity, "input_type", "holding")}
     point["type"] = type
+    if swap in _ORDERS:
+        point["order"] = _ORDERS[swap]
+    elif swap != "none":
+        raise Unconvertible(f"the swap {swap} is not known")
     if type == "text":
-        point["length"] = number(entity, "count", 1)
-    if str(entity.get("swap")) in _ORDERS:
-        point["order"] = _ORDERS[entity["swap"]]
+        return point | {"length": number(entity, "count", 1)}
     for theirs, ours, neutral in (("scale", "scale", 1), ("offset", "offset", 0), ("precision", "digits", None)):
-        if theirs in entity and number(entity, theirs) != neutral and type != "text":
-            point[ours] = number(entity, theirs)
-    if "nan_value" in entity and (mark := _mark(entity["nan_value"], type)) is not None:
-        point["missing"] = mark
+        key = prefix + theirs if prefix + theirs in entity else theirs
+        if key in entity and number(entity, key) != neutral:
+            point[ours] = number(entity, key)
+    if "nan_value" in entity and (marks := _marks(entity["nan_value"], type)):
+        point["missing"] = marks[0] if len(marks) == 1 else marks
     return point
 
 
-def _mark(given: Any, type: str) -> Any:
-    """Decode the bit pattern that means "not available". A text is hexadecimal, with or without 0x."""
-    register = Register(1, Table.HOLDING, 0, type)
+def _marks(given: Any, type: str) -> list[int]:
+    """Return the raw values that mean "not available": the number and its negative, as far as the type holds them.
+
+    A text is decimal if it can be, and otherwise hexadecimal.
+    """
+    given = int(given) if isinstance(given, float) and math.isfinite(given) else given
     try:
-        bits = given if isinstance(given, int) else int(str(given), 16)
+        mark = int(str(given), 10 if re.fullmatch(r"[-+]?\d+", str(given)) else 16)
     except ValueError:
-        raise Unconvertible("nan_value is not a hexadecimal number") from None
-    return register.decode([bits >> 16 * index & 0xFFFF for index in reversed(range(register.size))])
+        raise Unconvertible("nan_value is not an integer") from None
+    bits = int(type[1:])
+    held = range(2**bits) if type[0] == "u" else range(-(2 ** (bits - 1)), 2 ** (bits - 1))
+    return [one for one in dict.fromkeys((mark, -mark)) if type[0] == "f" or one in held]
 
 
 def _copies(entity: Entity, point: dict[str, Any]) -> Points:
@@ -191,7 +269,7 @@ def _sensor(entity: Entity) -> Points:
     if "max_value" in entity:
         expr = f"min({expr}, {number(entity, 'max_value')})"
     if "zero_suppress" in entity:
-        expr = f"0 if abs(value) <= {number(entity, 'zero_suppress')} else {expr}"
+        expr = f"0 if abs({expr}) <= {number(entity, 'zero_suppress')} else {expr}"
     return _copies(entity, point | ({} if expr == "value" else {"expr": expr}) | _meaning(entity, "number"))
 
 
@@ -202,47 +280,83 @@ def _binary_sensor(entity: Entity) -> Points:
     return _copies(entity, point | _meaning(entity, "boolean"))
 
 
-def _target(entity: Entity, key: str) -> dict[str, Any]:
-    point = {"register": number(entity, "address"), "register_type": _table(entity, key, "holding")}
-    return point | ({"write_function": 16} if entity.get(key) in ("holdings", "coils") else {})
+def _two_states(table: str, on: list[int], off: list[int]) -> dict[str, Any]:
+    """The attributes that turn these codes into true and false."""
+    if table in ("coil", "discrete"):
+        on, off = [bool(code) for code in on], [bool(code) for code in off]
+    if not on or not off or set(on) & set(off):
+        raise Unconvertible("its two states need different codes")
+    if table in ("coil", "discrete"):
+        return {} if on[0] else {"expr": "not value", "inverse": "not value"}
+    if len(on) == len(off) == 1:
+        return {"table": {str(off[0]): False, str(on[0]): True}}
+    is_on, is_off = (" or ".join(f"value == {code}" for code in codes) for codes in (on, off))
+    return {"expr": f"True if {is_on} else False if {is_off} else None", "inverse": f"{on[0]} if value else {off[0]}"}
+
+
+def _commanded(
+    entity: Entity, key: str, codes: tuple[int, int], state: dict[str, Any] | None, on: list[int], off: list[int]
+) -> dict[str, Any]:
+    """A point that is set by writing one of the `codes`, and that reports `on` or `off` in the `state` register."""
+    target = {"register": number(entity, "address"), "register_type": _table(entity, key, "holding")}
+    how = {"write_function": 16} if entity.get(key) in ("holdings", "coils") else {}
+    written = _two_states(target["register_type"], [codes[0]], [codes[1]])
+    if state is None:
+        return target | how | written | {"write": "only"}
+    point = state | how | _two_states(state["register_type"], on, off) | {"write": True}
+    if state != target or codes != (on[0], off[0]):
+        if target["register_type"] == "coil":
+            codes = bool(codes[0]), bool(codes[1])
+        point["writes"] = [target | {"expr": f"{codes[0]} if value == {on[0]} else {codes[1]}"}]
+    return point
 
 
 def _switch(kind: str) -> Callable[[Entity], Points]:
     def convert(entity: Entity) -> Points:
-        point: dict[str, Any] = _target(entity, "write_type") | {"kind": kind}
-        on, off = number(entity, "command_on", 1), number(entity, "command_off", 0)
-        if point["register_type"] == "holding":
-            point["table"] = {str(off): False, str(on): True}
-        elif not on:
-            point |= {"expr": "not value", "inverse": "not value"}
+        codes = number(entity, "command_on", 1), number(entity, "command_off", 0)
         verify = entity.get("verify") or {}
         if not isinstance(verify, dict):
             raise Unconvertible("verify is not a map")
-        table = _table(verify, "input_type", point["register_type"])
-        state = {"register": number(verify, "address", point["register"]), "register_type": table}
-        codes = number(verify, "state_on", on), number(verify, "state_off", off)
-        is_same = state.items() <= point.items() and codes == (on, off)
-        yield "", point | {"write": True if "verify" in entity and is_same else "only"}
-        if not is_same:
-            yield "_state", state | {"expr": f"value == {codes[0]}", "kind": "running"}
+        require_known(verify, {"address", "input_type", "state_on", "state_off", "delay"})
+        table = _table(verify, "input_type", _table(entity, "write_type", "holding"))
+        state = {"register": number(verify, "address", number(entity, "address")), "register_type": table}
+        on, off = _codes(verify, "state_on", codes[0]), _codes(verify, "state_off", codes[1])
+        point = _commanded(entity, "write_type", codes, state if "verify" in entity else None, on, off)
+        yield "", point | {"kind": kind}
 
     return convert
 
 
+def _codes(given: Entity, key: str, default: int) -> list[int]:
+    return [number({key: code}, key) for code in listed(given.get(key, default))]
+
+
 def _climate(entity: Entity) -> Points:
-    measured = _number(entity)
-    yield ".temperature", measured | {"kind": "temperature"}
-    target = measured | {"register": number(entity, "target_temp_register"), "register_type": "holding"}
+    unit = {"unit": "°F"} if entity.get("temperature_unit") == "F" else {}
+    if str(entity.get("temperature_unit", "C")).upper().removeprefix("°") != "C" and not unit:
+        raise Unconvertible("its temperature_unit is neither C nor F")
+    yield ".temperature", _number(entity, "current_temp_") | {"kind": "temperature"} | unit
+    if isinstance(entity.get("target_temp_register"), list):
+        raise Unconvertible("it has a target_temp_register for each mode")
+    target = _number(entity, "target_temp_")
+    target |= {"register": number(entity, "target_temp_register"), "register_type": "holding"}
     target |= {"min": number(entity, "min_temp", 5), "max": number(entity, "max_temp", 35), "write": True}
-    target |= {"write_function": 16} if entity.get("target_temp_write_registers") else {}
-    yield ".setpoint", target | {"kind": "setpoint"}
+    target |= {"write_function": 16} if flag(entity, "target_temp_write_registers") else {}
+    yield ".setpoint", target | {"kind": "setpoint"} | unit
 
 
 def _cover(entity: Entity) -> Points:
-    point = _target(entity, "input_type") | {"kind": "open", "write": "only" if "status_register" in entity else True}
-    if point["register_type"] == "holding":
-        point["table"] = {str(number(entity, "state_closed", 0)): False, str(number(entity, "state_open", 1)): True}
-    yield "", point
+    """A cover is open until it has closed, also while it moves."""
+    state = {"register": number(entity, "address"), "register_type": _table(entity, "input_type", "holding")}
+    if "status_register" in entity:
+        table = _table(entity, "status_register_type", "holding")
+        state = {"register": number(entity, "status_register"), "register_type": table}
+    codes, moving = (1, 0), []
+    if state["register_type"] != "coil":
+        codes = number(entity, "state_open", 1), number(entity, "state_closed", 0)
+        moving = [number(entity, "state_opening", 2), number(entity, "state_closing", 3)]
+    on = [codes[0], *(code for code in moving if code not in codes)]
+    yield "", _commanded(entity, "input_type", codes, state, on, [codes[1]]) | {"kind": "open"}
 
 
 _PLATFORMS: Final[Mapping[str, tuple[Callable[[Entity], Points], set[str]]]] = {
@@ -251,7 +365,7 @@ _PLATFORMS: Final[Mapping[str, tuple[Callable[[Entity], Points], set[str]]]] = {
     "switches": (_switch("switch"), _SWITCH),
     "lights": (_switch("light"), _SWITCH),
     "fans": (_switch("fan"), _SWITCH),
-    "climates": (_climate, _NUMBER | {"target_temp_register", "target_temp_write_registers", "min_temp", "max_temp"}),
-    "covers": (_cover, {"input_type", "state_open", "state_closed"}),
+    "climates": (_climate, _NUMBER | _CLIMATE),
+    "covers": (_cover, _COVER),
 }
 """The converter of each platform, and the keys that it understands."""
