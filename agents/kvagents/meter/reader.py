@@ -17,6 +17,8 @@ class Reader:
     def __init__(self) -> None:
         self._buffers: Final = [b""] * len(_DIALECTS)
         self._needs_crc = False
+        self._layout: tuple[str, ...] | None = None
+        self._last_layout: tuple[str, ...] | None = None
         self.unread = 0
         """The number of bytes since the last telegram."""
         self.fault = ""
@@ -43,5 +45,9 @@ class Reader:
             raise Garbled("no CRC")
         if not telegram.registers and not telegram.others:
             raise Garbled("no registers")
+        before, self._last_layout = self._last_layout, telegram.layout
+        if not telegram.has_crc and before is not None and telegram.layout not in (self._layout, before):
+            raise Garbled("a field is missing or has the wrong width")  # a lasting change counts the second time
+        self._layout = telegram.layout
         self._needs_crc, self.unread, self.fault = telegram.has_crc, 0, ""
         return telegram

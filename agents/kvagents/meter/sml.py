@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any, Final, NamedTuple
 
-from kvagents.meter.telegram import Garbled, Obis, Telegram, crc16
+from kvagents.meter.telegram import Garbled, Obis, Telegram, crc16, obis_of
 
 ESCAPE: Final = b"\x1b" * 4
 START: Final = ESCAPE + b"\x01" * 4
@@ -15,6 +15,8 @@ MAX_DEPTH: Final = 16
 _TRAILER: Final = len(END) + 3
 """The end mark, the number of padding bytes, and the CRC."""
 _OCTETS, _BOOLEAN, _SIGNED, _UNSIGNED, _LIST = 0, 4, 5, 6, 7
+_PAST_PERIODS: Final = range(96, 101)
+"""In the last group of a name, these mark the consumption of the last day, week and so on."""
 _EXPORTING: Final = 1 << 11
 """The direction bit in the status word of the import register."""
 
@@ -64,7 +66,9 @@ def _registers(entries: list[Any], *, is_dzg: bool) -> Iterator[tuple[Obis, floa
     for entry in entries:
         match entry:
             case [bytes(name), status, _, _, scaler, _Integer(value, size), *_] if len(name) == 6 and name[0] == 1:
-                obis = name[2], name[3], name[4]
+                if name[5] in _PAST_PERIODS:
+                    continue
+                obis = obis_of(name[2], name[3], name[4])
                 if obis == (1, 8, 0) and isinstance(status, _Integer):
                     is_importing = not status.value & _EXPORTING
                 if is_dzg and is_importing and obis == (16, 7, 0) and value < 0 and size == 2:

@@ -14,6 +14,8 @@ KINDS: Final = {"exported": "energy"}
 """The kind of each part whose name is not its kind."""
 _PHASES: Final = {"l1": 20, "l2": 40, "l3": 60}
 """The offset of each phase's quantities."""
+_SINGLE_PHASE: Final = {"current.l1": 11, "voltage.l1": 12}
+_NOT_USED: Final = 255
 _TARIFFS: Final = range(1, 9)
 
 
@@ -29,10 +31,15 @@ class Telegram:
     registers: Mapping[Obis, float]
     others: Mapping[str, float] = field(default_factory=dict)
     has_crc: bool = True
+    layout: tuple[str, ...] = ()
+    """The names and formats of its fields. Without a CRC, a change in them is the only sign of damage."""
 
     def readings(self, *, is_grid: bool = True) -> dict[str, float]:
         """The parts of the device type ``meter``. Power without a sign is left out for a grid meter."""
         get, power = self.registers.get, self._power(0)
+        phases = [one for offset in _PHASES.values() if (one := self._power(offset)) is not None]
+        if power is None and len(phases) == len(_PHASES) and (15, 7, 0) not in self.registers:
+            power = sum(phases)
         found = {
             "power": get((15, 7, 0)) if power is None and not is_grid else power,
             "energy": self._total_kwh(1),
@@ -43,6 +50,9 @@ class Telegram:
             found[f"power.{phase}"] = None if power is None else self._power(offset)
             found[f"current.{phase}"] = get((offset + 11, 7, 0))
             found[f"voltage.{phase}"] = get((offset + 12, 7, 0))
+        for part, quantity in _SINGLE_PHASE.items():
+            if found[part] is None:
+                found[part] = get((quantity, 7, 0))
         return {name: round(value, 4) for name, value in {**found, **self.others}.items() if value is not None}
 
     def why_no_power(self) -> str:
@@ -68,6 +78,11 @@ class Telegram:
             return total / 1000
         tariffs = [self.registers[direction, 8, one] for one in _TARIFFS if (direction, 8, one) in self.registers]
         return sum(tariffs) / 1000 if tariffs else None
+
+
+def obis_of(quantity: int, measurement: int, tariff: int) -> Obis:
+    """The name of a register. For one without a tariff, makers write either 0 or 255."""
+    return quantity, measurement, 0 if tariff == _NOT_USED else tariff
 
 
 def kind_of(part: str) -> str:
