@@ -12,6 +12,7 @@ from typing import Any, Final
 from kvagents.framework import AttributeProblem, Config, Input, Output, read_input, read_output
 from kvagents.framework.planning.expression import Expression, ExpressionError
 from kvagents.modbus.cells import Cell
+from kvagents.modbus.plausible import is_screened, marks_of
 from kvagents.modbus.reads import DEFAULT_GAP, MAX_REGISTERS, Limits
 from kvagents.modbus.registers import LAST_ADDRESS, Register, Table
 from kvagents.modbus.sunspec import BASES, Name, parse_names
@@ -95,6 +96,8 @@ class ModbusPoint:
     is_optional: bool = False
     writes: tuple[tuple[Register, Expression], ...] = ()
     device_path: Path | None = None
+    is_screened: bool = True
+    """True if readings that are impossible for their kind are refused."""
 
     @property
     def cell(self) -> Cell:
@@ -123,6 +126,8 @@ def read_point(config: Config, path: Path) -> ModbusPoint | None:
         input, output = input and replace(input, details=details), replace(output, details=details)
     givers = [giver for key in ("unit_id", "device") if (giver := config.above(path, key)) is not None]
     factor = attributes.get("scale_register")
+    has_type_marks = output is None and "sunspec" not in attributes and is_screened(attributes)
+    marks = marks_of(register, input.kind) if input and has_type_marks else ()
     return ModbusPoint(
         path=path,
         line=line,
@@ -130,7 +135,7 @@ def read_point(config: Config, path: Path) -> ModbusPoint | None:
         unit_path=max([line_path, *givers], key=len),
         register=register,
         factor=None if factor is None else Register(register.unit, register.table, factor, "s16"),
-        missing=read_missing(attributes),
+        missing=read_missing(attributes) + marks,
         interval_s=float(attributes.get("interval", DEFAULT_INTERVAL_S)),
         limits=Limits(attributes.get("max_registers", MAX_REGISTERS), attributes.get("gap", DEFAULT_GAP)),
         input=input,
@@ -141,6 +146,7 @@ def read_point(config: Config, path: Path) -> ModbusPoint | None:
         expect=_read_expect(attributes["expect"], register) if "expect" in attributes else None,
         is_optional=attributes.get("optional", False),
         writes=_read_writes(attributes) if "writes" in attributes else (),
+        is_screened=is_screened(attributes),
     )
 
 

@@ -13,6 +13,7 @@ from typing import Any, Final
 from kvagents.framework import AttributeProblem, Config, Input, Output, read_input, read_output
 from kvagents.framework.planning.expression import Expression, ExpressionError
 from kvagents.modbus.config import ModbusLine, read_line, read_missing, read_register, read_sunspec
+from kvagents.modbus.plausible import is_screened, marks_of
 from kvagents.modbus.reads import DEFAULT_GAP, MAX_REGISTERS, Limits
 from kvagents.modbus.registers import Register
 from kvagents.modbus.sunspec import Name
@@ -78,6 +79,7 @@ def read_group(
     shared = {"unit_id": unit, "write_function": attributes.get("write_function")}
     reads, writes = given.get("read", {}), given.get("write", ())
     read = {name: read_register({**shared, **one}) for name, one in reads.items()}
+    marks = {name: marks_of(read[name]) if is_screened(one) else () for name, one in reads.items()}
     names: Collection[str] = (*read, *given.get("commands", {}))
     try:
         values = [(value(text, one), Expression(one["expr"], read)) for text, one in given.get("values", {}).items()]
@@ -92,7 +94,7 @@ def read_group(
             contested=value(given["contested"], {"kind": "problem"}) if "contested" in given else None,
             commands={name: output for name, output in commands.items() if output},
             write=tuple((read_register({**shared, **one}), Expression(str(one["expr"]), names)) for one in writes),
-            missing={name: read_missing(one) for name, one in reads.items()},
+            missing={name: read_missing(one) + marks[name] for name, one in reads.items()},
             sunspec={key: read_sunspec(one) for key, one in (*reads.items(), *enumerate(writes)) if "sunspec" in one},
             optional=frozenset(name for name, one in reads.items() if one.get("optional")),
         )

@@ -13,12 +13,14 @@ import anyio
 from kvagents.framework import Failed, Feed, Link, Lost, shown
 from kvagents.framework.control import finite
 from kvagents.framework.driving.drive import drive
+from kvagents.framework.planning.attributes import Input
 from kvagents.framework.planning.expression import Expression
 from kvagents.modbus.bus import Master
 from kvagents.modbus.cells import Cell
 from kvagents.modbus.group_config import Group
 from kvagents.modbus.layout import Layouts, WrongDevice
 from kvagents.modbus.once import read_cells, words_of
+from kvagents.modbus.plausible import check_plausible
 from kvagents.modbus.poll import GATHER_S, TRIES
 from kvagents.modbus.reads import Limits, Reads
 from kvagents.modbus.registers import Register, ValueProblem
@@ -99,17 +101,14 @@ class GroupDriver:
 
     async def _poll(self) -> None:
         group, link, failures = self._group, self._link, 0
-        feeds = [(Feed(link, input), expression) for input, expression in group.values]
+        feeds = [(Feed(link, input), input, expression) for input, expression in group.values]
         contested = group.contested and Feed(link, group.contested)
         while True:
             began = anyio.current_time()
             try:
                 values = await self._values()
-                for feed, expression in feeds:
-                    if (value := computed(expression, values)) is not None:
-                        feed.tell(value)
-                    else:
-                        feed.unavailable()
+                for feed, input, expression in feeds:
+                    self._publish(feed, input, computed(expression, values))
                 if contested:
                     contested.tell(began < self._overwritten_at + CONTESTED_FOR_S)
             except Lost:
@@ -122,6 +121,17 @@ class GroupDriver:
                 failures = 0
                 link.works(link.path)
             await anyio.sleep_until(began + group.interval_s * min(max(failures - TRIES, 1), 10))
+
+    def _publish(self, feed: Feed, input: Input, value: Any) -> None:
+        if value is None:
+            feed.unavailable()
+            return
+        try:
+            check_plausible(input, value)
+        except Failed as error:
+            self._link.failed(input.path, error.code, error.message)
+        else:
+            feed.tell(value)
 
     async def _read(self, registers: Iterable[Register], limits: Limits) -> dict[Register, Sequence[int]]:
         words: dict[Register, Sequence[int]] = {}

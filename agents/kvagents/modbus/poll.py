@@ -15,6 +15,7 @@ from kvagents.modbus.bus import Master, NoAnswer, Refused
 from kvagents.modbus.config import ModbusPoint
 from kvagents.modbus.flash import FlashBudget
 from kvagents.modbus.layout import Layouts
+from kvagents.modbus.plausible import check_plausible
 from kvagents.modbus.reads import Limits, ReadRequest, Reads
 from kvagents.modbus.registers import Register
 from kvagents.modbus.silence import Unit
@@ -82,6 +83,12 @@ class Reader:
         input = self.point.input
         if input is not None and input.converter.pairs:
             self._drop_if_unknown(input, value)
+        elif input is not None and self.point.is_screened:
+            try:
+                check_plausible(input, value)
+            except Failed as error:
+                self.link.failed(input.path, error.code, error.message)
+                return
         self.feed.tell(value)
 
     def _drop_if_unknown(self, input: Input, value: Any) -> None:

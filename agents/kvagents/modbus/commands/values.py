@@ -50,6 +50,7 @@ async def _point_rows(points: dict[str, ModbusPoint], master: Master, layouts: L
     from kvagents.framework import Failed
     from kvagents.modbus.layout import WrongDevice
     from kvagents.modbus.once import read_cells, words_of
+    from kvagents.modbus.plausible import check_plausible
 
     located = {}
     absent: WrongDevice | None = None
@@ -69,7 +70,10 @@ async def _point_rows(points: dict[str, ModbusPoint], master: Master, layouts: L
     for name, point in sorted(located.items(), key=lambda item: _place(item[1])):
         about = {"point": name, "register": point.register.address, "register_type": point.register.table.value}
         try:
-            rows.append(_row(about, point.input, point.cell.value(words_of(point.cell, answers))))
+            raw = point.cell.value(words_of(point.cell, answers))
+            if raw is not None and point.input is not None and point.is_screened:
+                check_plausible(point.input, raw)
+            rows.append(_row(about, point.input, raw))
         except Failed as error:
             rows.append(_failed_row(about, error))
     return rows

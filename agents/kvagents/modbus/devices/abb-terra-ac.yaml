@@ -8,11 +8,12 @@ defaults: {type: u32, gap: 0}
 points:
   state:
     register: 0x400C
+    missing: 0xFFFFFFFF
     expr: >-
       "no vehicle" if value // 256 % 128 == 0 else "vehicle" if value // 256 % 128 < 4 else "charging" if value // 256 % 128 == 4
       else "stopped"
     kind: text
-  connected: {register: 0x400C, expr: value // 256 % 128 != 0, kind: presence}
+  connected: {register: 0x400C, expr: value // 256 % 128 != 0, missing: 0xFFFFFFFF, kind: presence}
   current.allowed: {register: 0x400E, scale: 0.001, kind: current}
   current.l1: {register: 0x4010, scale: 0.001, kind: current}
   current.l2: {register: 0x4012, scale: 0.001, kind: current}

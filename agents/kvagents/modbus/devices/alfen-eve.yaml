@@ -8,7 +8,7 @@ notes: >
 defaults: {type: f32}
 points:
   state: {register: 1201, type: text, length: 5, kind: text}
-  connected: {register: 1201, type: u16, expr: 66 <= value // 256 <= 68, kind: presence}  # the letters B to D
+  connected: {register: 1201, type: u16, expr: 66 <= value // 256 <= 68, missing: 0xFFFF, kind: presence}  # the letters B to D
   voltage.l1: {register: 306, digits: 1, kind: voltage}
   voltage.l2: {register: 308, digits: 1, kind: voltage}
   voltage.l3: {register: 310, digits: 1, kind: voltage}
@@ -18,4 +18,4 @@ points:
   power: {register: 344, digits: 0, kind: power}
   energy: {register: 374, type: f64, scale: 0.001, digits: 3, kind: energy}
   limit: {register: 1210, digits: 1, kind: current, min: 0, max: 32, write: true, repeat: 25}
-  phases: {register: 1215, type: u16, kind: count, min: 1, max: 3, write: true}
+  phases: {register: 1215, type: u16, missing: 0xFFFF, kind: count, min: 1, max: 3, write: true}

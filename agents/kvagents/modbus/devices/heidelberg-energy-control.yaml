@@ -24,7 +24,7 @@ points:
       9: error E
       10: error F
       11: error
-  connected: {register: 5, expr: 4 <= value <= 8, missing: [9, 10, 11], kind: presence}
+  connected: {register: 5, expr: 4 <= value <= 8, missing: [9, 10, 11, 0xFFFF], kind: presence}
   current.l1: {register: 6, scale: 0.1, kind: current}
   current.l2: {register: 7, scale: 0.1, kind: current}
   current.l3: {register: 8, scale: 0.1, kind: current}

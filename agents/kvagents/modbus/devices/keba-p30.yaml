@@ -16,8 +16,8 @@ points:
     register: 1004
     kind: choice
     table: {0: none, 1: at the box, 3: locked at the box, 5: at the vehicle, 7: locked at the vehicle}
-  connected: {register: 1004, expr: value >= 5, kind: presence}
-  error: {register: 1006, kind: count}
+  connected: {register: 1004, expr: value >= 5, missing: 0xFFFFFFFF, kind: presence}
+  error: {register: 1006, missing: 0xFFFFFFFF, kind: count}
   current.l1: {register: 1008, scale: 0.001, kind: current}
   current.l2: {register: 1010, scale: 0.001, kind: current}
   current.l3: {register: 1012, scale: 0.001, kind: current}

@@ -5,7 +5,7 @@ revision: February 2025
 notes: >
   One client at a time. Write the solar surplus to surplus. The heat pump needs it refreshed,
   so the agent repeats it. A value of -300 degrees means that there is no sensor.
-defaults: {type: s16, missing: [-32768, -3000], gap: 5, write_function: 16}
+defaults: {type: s16, missing: [-32768, -30000, -3000], gap: 5, write_function: 16}
 points:
   outside.temperature: {register: 2, scale: 0.1, kind: temperature}
   outside.temperature.hour: {register: 3, scale: 0.1, kind: temperature}

@@ -15,7 +15,7 @@ points:
     type: u16
     kind: choice
     table: {0: starting, 1: no vehicle, 2: vehicle, 3: permitted, 4: ready, 5: charging, 6: error, 7: service}
-  connected: {register: 0x0100, type: u16, expr: 2 <= value <= 5, missing: [0, 6, 7], kind: presence}
+  connected: {register: 0x0100, type: u16, expr: 2 <= value <= 5, missing: [0, 6, 7, 0xFFFF], kind: presence}
   current.l1: {register: 0x0500, digits: 2, kind: current}
   current.l2: {register: 0x0502, digits: 2, kind: current}
   current.l3: {register: 0x0504, digits: 2, kind: current}

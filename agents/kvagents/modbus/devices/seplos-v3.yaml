@@ -6,7 +6,7 @@ notes: >
   The first battery of a stack has unit_id 0. With several, the first one is the master of their line and leaves no room for
   another. Current is positive while charging, and power while discharging.
 line: {baud: 19200, unit_id: 0}
-defaults: {register_type: input, max_registers: 26, gap: 10}
+defaults: {register_type: input, max_registers: 26, gap: 10, missing: 0xFFFF}
 points:
   voltage: {register: 0x1000, scale: 0.01, kind: voltage}
   current: {register: 0x1001, type: s16, scale: 0.01, kind: current}
@@ -30,10 +30,10 @@ repeat:
 groups:
   pack:
     read:
-      centivolts: {register: 0x1000, register_type: input}
-      centiamps: {register: 0x1001, register_type: input, type: s16}
-      discharge: {register: 0x100F, register_type: input}
-      charge: {register: 0x1010, register_type: input}
+      centivolts: {register: 0x1000, register_type: input, missing: 0xFFFF}
+      centiamps: {register: 0x1001, register_type: input, type: s16, missing: [0x7FFF, -0x8000]}
+      discharge: {register: 0x100F, register_type: input, missing: 0xFFFF}
+      charge: {register: 0x1010, register_type: input, missing: 0xFFFF}
     values:
       power: {expr: -centivolts * centiamps / 10000, digits: 0, kind: power}
       limit.charge: {expr: centivolts * charge / 100, digits: 0, kind: power}

@@ -30,5 +30,5 @@ points:
   meter.power.l1: {register: 40207, scale_register: 40210, scale: -1, kind: power, <<: *meter}
   meter.power.l2: {register: 40208, scale_register: 40210, scale: -1, kind: power, <<: *meter}
   meter.power.l3: {register: 40209, scale_register: 40210, scale: -1, kind: power, <<: *meter}
-  meter.energy.export: {register: 40226, type: u32, scale_register: 40242, scale: 0.001, kind: energy, <<: *meter}
-  meter.energy.import: {register: 40234, type: u32, scale_register: 40242, scale: 0.001, kind: energy, <<: *meter}
+  meter.energy.export: {register: 40226, type: u32, scale_register: 40242, scale: 0.001, missing: 0, kind: energy, <<: *meter}
+  meter.energy.import: {register: 40234, type: u32, scale_register: 40242, scale: 0.001, missing: 0, kind: energy, <<: *meter}

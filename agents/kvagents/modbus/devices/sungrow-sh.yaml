@@ -14,8 +14,8 @@ points:
   voltage.l2: {register: 5019, type: u16, scale: 0.1, kind: voltage}
   voltage.l3: {register: 5020, type: u16, scale: 0.1, kind: voltage}
   pv.energy: {register: 13002, scale: 0.1, kind: energy}
-  load.power: {register: 13007, type: s32, kind: power}
-  grid.power: {register: 13009, type: s32, scale: -1, kind: power}
+  load.power: {register: 13007, type: s32, missing: 0x7FFFFFFF, kind: power}
+  grid.power: {register: 13009, type: s32, scale: -1, missing: 0x7FFFFFFF, kind: power}
   battery.charging: {register: 13000, type: bit, order: abcd, bit: 1, kind: running}
   battery.voltage: {register: 13019, type: u16, scale: 0.1, kind: voltage}
   battery.current: {register: 13020, type: s16, scale: 0.1, kind: current}

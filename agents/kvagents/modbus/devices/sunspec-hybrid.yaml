@@ -19,11 +19,11 @@ groups:
     unit_id: 200
     read:
       model: {register: 40069}
-      watts: {register: 40087, type: s16}
-      sf: {register: 40091, type: s16}
+      watts: {register: 40087, type: s16, missing: -32768}
+      sf: {register: 40091, type: s16, missing: -32768}
     check: 201 <= model <= 204
     values:
-      grid.power: {expr: "None if -32768 == min(watts, sf) else watts * 10 ** sf", digits: 0, kind: power}
+      grid.power: {expr: watts * 10 ** sf, digits: 0, kind: power}
   trackers:
     # Two PV strings, then the battery as two more: charging and discharging. An idle tracker may say 65535.
     read:
@@ -41,8 +41,8 @@ groups:
   storage:
     read:
       model: {register: 40343}
-      most: {register: 40345}
-      most_sf: {register: 40361, type: s16}
+      most: {register: 40345, missing: 65535}
+      most_sf: {register: 40361, type: s16, missing: -32768}
       sf: {register: 40368, type: s16}
     check: model == 124
     values:

@@ -10,7 +10,7 @@ keep_alive:
   - {register: 6000, value: 1, every: 3}
 points:
   state: {register: 1001, kind: choice, table: {0: not charging, 1: charging}}
-  connected: {register: 1004, expr: value >= 2, kind: presence}
+  connected: {register: 1004, expr: value >= 2, missing: 0xFFFF, kind: presence}
   current.l1: {register: 1008, scale: 0.001, kind: current}
   current.l2: {register: 1010, scale: 0.001, kind: current}
   current.l3: {register: 1012, scale: 0.001, kind: current}

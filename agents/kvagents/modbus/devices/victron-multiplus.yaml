@@ -5,6 +5,7 @@ revision: "3.00"
 notes: >
   Modbus TCP has to be enabled at the GX device, which also lists the unit_id of each device; that of the inverter is often
   227, 228, 242 or 246. A setpoint falls back after a minute, so it is repeated. It counts only in external control, ESS mode 3.
+  The GX device sends 0 for a value that it lacks, so a charge of 0 % may mean that there is no battery monitor.
 line: {unit_id: 227}
 defaults: {type: s16}
 points:
@@ -20,7 +21,7 @@ points:
   output.power.l1: {register: 23, scale: 10, kind: power}
   output.power.l2: {register: 24, scale: 10, kind: power}
   output.power.l3: {register: 25, scale: 10, kind: power}
-  battery.voltage: {register: 26, type: u16, scale: 0.01, kind: voltage}
+  battery.voltage: {register: 26, type: u16, scale: 0.01, missing: 0, kind: voltage}
   battery.current: {register: 27, scale: 0.1, kind: current}
   battery.charge: {register: 30, type: u16, scale: 0.1, kind: battery}
   battery.soc: {register: 30, type: u16, scale: 0.1, kind: battery, heartbeat: 100, stale_after: 300}
@@ -41,9 +42,11 @@ points:
       9: inverting
       10: power assist
       11: power supply
+      244: sustain
       252: external control
   mode:
     register: 33
+    missing: 0
     type: u16
     kind: choice
     write: true

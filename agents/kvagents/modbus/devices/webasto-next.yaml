@@ -11,7 +11,7 @@ keep_alive:
   - {register: 6000, value: 1, every: 3}
 points:
   state: {register: 1000, kind: choice, table: {0: no vehicle, 1: vehicle, 3: charging, 4: paused, 7: error}}
-  connected: {register: 1000, expr: value != 0, missing: 7, kind: presence}
+  connected: {register: 1000, expr: value != 0, missing: [7, 0xFFFF], kind: presence}
   current.l1: {register: 1008, register_type: input, scale: 0.001, kind: current}
   current.l2: {register: 1010, register_type: input, scale: 0.001, kind: current}
   current.l3: {register: 1012, register_type: input, scale: 0.001, kind: current}
