@@ -11,7 +11,7 @@ import anyio
 
 from kvagents.energy.ems.controller import Decision, SiteController
 from kvagents.energy.ems.ledger import Ledger
-from kvagents.energy.ems.quarters import ENERGIES, PRICES
+from kvagents.energy.ems.quarters import ENERGIES, PRICES, THROTTLED
 from kvagents.energy.outputs import Conditions, Leases
 from kvagents.energy.site import SCHEMA, Site, read_site
 from kvagents.energy.times import QUARTER_S
@@ -113,8 +113,8 @@ class _Outputs:
         self.reasons: Final[dict[Path, str]] = {}
         """The reason for each setpoint."""
         self._conditions: Final = Conditions(link)
-        for name in (*ENERGIES, *PRICES):
-            unit = "kWh" if name in ENERGIES else None
+        units = {**dict.fromkeys(ENERGIES, "kWh"), **dict.fromkeys(PRICES), THROTTLED: "%"}
+        for name, unit in units.items():
             link.feeds(site.dest / ("quarter", name), link.path, QUARTER_STALE_S, unit=unit)
 
     async def write(self, decision: Decision, image: Image) -> None:

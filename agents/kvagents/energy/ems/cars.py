@@ -19,6 +19,9 @@ from kvagents.energy.times import HOUR_S, moment
 from kvagents.framework.control import Image, clamp, finite
 
 STOP_AFTER_S: Final = 180.0
+TRIAL_STOP_AFTER_S: Final = 30.0
+TRIAL_PAUSES_S: Final = (600.0, 1200.0, 2400.0)
+"""The pauses after starts on throttled PV that found too little sun."""
 RESTART_AFTER_S: Final = 60.0
 """The shortest pause after a limit has stopped a car."""
 SMALLEST_RISE_A: Final = 0.3
@@ -58,6 +61,9 @@ class CarControl:
         self._has_meter = False
         self._has_drawn = False
         self._on_surplus = False
+        self._is_on_trial = False
+        self._failed_trials = 0
+        self._next_trial_at = -math.inf
         self._are_phases_unknown = False
         self._surplus_timer = Timer()
         self._phases_timer = Timer()
@@ -126,7 +132,8 @@ class CarControl:
             return self._pause(obstacle)
         wish, reason = self._wish(now, budget.surplus)
         lost = budget.blind or now.blind or self._lost_reading(now)
-        if self._switches_phases(now, 0 if lost else wish, budget):
+        is_at_most = wish > 0 and self._current >= self.part.max_current  # only more phases can find more sun
+        if self._switches_phases(now, 0 if lost else wish + (now.hidden.power if is_at_most else 0), budget):
             return self._pause("switching phases")
         if not wish:
             return self._pause(lost or reason)
@@ -224,7 +231,7 @@ class CarControl:
         if self._is_target_reached:
             return 0, "target reached"
         if car.mode == "min+pv":
-            return max(surplus, SOME_W), "mode min+pv"
+            return max(surplus + now.hidden.car_step, SOME_W), "mode min+pv"
         return self._wish_on_surplus(now, surplus)
 
     @property
@@ -256,16 +263,25 @@ class CarControl:
         if not is_on:
             return 0, "waiting for PV surplus"
         is_on_battery = surplus <= 0 and now.battery_keeps_car
-        return max(surplus, SOME_W), "on the house battery" if is_on_battery else "PV surplus"
+        reason = "trying throttled PV" if self._is_on_trial else "PV surplus"
+        return max(surplus + now.hidden.car_step, SOME_W), "on the house battery" if is_on_battery else reason
 
     def _follow_surplus(self, now: Situation, surplus: float) -> bool:
         fewest_phases = self.vehicle.phases_on(1 if self.part.switch_phases else self.part.phases)
         lowest, _ = self.part.power_range(fewest_phases)
         has_battery = now.battery_keeps_car if self._on_surplus else now.battery_starts_car
-        is_enough = surplus >= lowest or has_battery
-        delay_s = STOP_AFTER_S if self._on_surplus else START_AFTER_S
+        is_certain = surplus >= lowest or has_battery
+        is_enough = is_certain or (surplus + now.hidden.power >= lowest and now.now >= self._next_trial_at)
+        if is_certain:
+            self._is_on_trial, self._failed_trials = False, 0
+        stop_after_s = TRIAL_STOP_AFTER_S if self._is_on_trial else STOP_AFTER_S
+        delay_s = stop_after_s if self._on_surplus else START_AFTER_S
         if self._surplus_timer.held_s(is_enough != self._on_surplus, now.now) >= delay_s:
             self._on_surplus, self._surplus_timer = is_enough, Timer()
+            if self._is_on_trial and not is_enough:
+                self._next_trial_at = now.now + TRIAL_PAUSES_S[min(self._failed_trials, len(TRIAL_PAUSES_S) - 1)]
+                self._failed_trials += 1
+            self._is_on_trial = is_enough and not is_certain
         return self._on_surplus
 
     def _switches_phases(self, now: Situation, wish: float, budget: Budget) -> bool:

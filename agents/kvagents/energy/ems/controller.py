@@ -11,9 +11,10 @@ from kvagents.energy.ems.cars import CarControl
 from kvagents.energy.ems.circuits import IMPORT_LIMIT, Budget, CircuitControl, Room
 from kvagents.energy.ems.estimate import MAX_METER_PERIOD_S, DrawSpan, Rest, reading_age_s
 from kvagents.energy.ems.loads import UNSEEN_S, LoadControl, Need
-from kvagents.energy.ems.quarters import Quarters
-from kvagents.energy.ems.situation import Order, Situation, fault_of
+from kvagents.energy.ems.quarters import THROTTLED, Quarters
+from kvagents.energy.ems.situation import HiddenSun, Order, Situation, fault_of
 from kvagents.energy.ems.storage import StorageControl
+from kvagents.energy.ems.throttling import PROBE_W, Throttling
 from kvagents.energy.plan import Advice, EnergyPlan, Slot
 from kvagents.energy.site import Car, Circuit, HeatPump, Load, Pv, Site, Storage
 from kvagents.energy.times import moment
@@ -26,8 +27,6 @@ BALANCED_W: Final = 50.0
 STUCK_S: Final = 60.0
 STUCK_W: Final = 500.0
 """A meter is stuck if it repeats a reading that is not near 0 for STUCK_S while battery and PV move by this much."""
-PROBE_W: Final = 200.0
-"""Curtailment hides the surplus. This much is let through, so that a battery with room starts to charge."""
 CLIPPING_STEP: Final = 0.25
 """While PV is being clipped, the batteries try this share of their power on top."""
 CLIPPING_S: Final = 60.0
@@ -69,6 +68,7 @@ class SiteController:
         self._supply = DrawSpan.exactly(0)
         self._is_dimmed = False
         self._clipped_at = -math.inf
+        self._throttling: Final = Throttling(sum(array.peak for array in self._arrays))
         self.accounts: Final = Accounts(site, image.last("ongoing"))
         self._quarters: Final = Quarters()
         self._clocks: tuple[float, float] | None = None
@@ -107,7 +107,8 @@ class SiteController:
         needs = {one.part.name: one.need for one in self._cars} | {one.part.name: one.need for one in self._loads}
         slot = self._plan.slot_at(wall) if self._plan else None
         prices = {"buy": slot.buy, "sell": slot.sell} if slot else {}
-        return Decision(orders, why, needs, self._quarters.add(wall, situation.dt_s, {**flows, **prices}))
+        measured = {**flows, **prices, THROTTLED: 100.0 if situation.hidden.power else 0.0}
+        return Decision(orders, why, needs, self._quarters.add(wall, situation.dt_s, measured))
 
     def _situation(self, image: Image, now: float, wall: float) -> Situation:
         site, meter = self._site, self._site.grid
@@ -132,12 +133,18 @@ class SiteController:
         if (dimmed := image.last(meter.key("dimmed"))) in (0, 1):
             self._is_dimmed = bool(dimmed)
         feed_limit = min(meter.feed_max, self._operator_limit(image, "limit.feed", meter.feed_fallback))
+        feed_wanted = 0 if slot and slot.sell < 0 else feed_limit
+        dt_s = min(now - before, 3 * site.cycle_s)
+        hidden = HiddenSun()
+        if grid is not None and not blind:
+            room = self._charge_room(image)
+            hidden = self._throttling.step(now, dt_s, pv=pv, unsold=grid + feed_wanted, battery=battery, room=room)
         levels = [(one.part, _soc(one.part, image)) for one in self._batteries]
         return Situation(
             image=image,
             now=now,
             wall=wall,
-            dt_s=min(now - before, 3 * site.cycle_s),
+            dt_s=dt_s,
             mode=mode if mode in MODES else "self",
             grid=grid,
             demand=demand,
@@ -150,14 +157,18 @@ class SiteController:
             advice_reason=reason,
             battery=battery,
             slack_s=slack_s,
-            clipped=self._clipped(demand, grid, pv, 0 if slot and slot.sell < 0 else feed_limit, now),
+            clipped=self._clipped(demand, grid, pv, feed_wanted, now),
             buy=self._price(image, "buy", priced.buy if priced else None),
             sell=self._price(image, "sell", priced.sell if priced else None),
             is_dimmed=self._is_dimmed,
             jump_s=jump_s if has_jumped else 0.0,
             battery_keeps_car=not blind and any(soc >= part.buffer_soc for part, soc in levels),
             battery_starts_car=not blind and any(soc >= part.start_soc for part, soc in levels),
+            hidden=hidden,
         )
+
+    def _charge_room(self, image: Image) -> float:
+        return sum(one.charge_room(image) for one in self._batteries)
 
     def _read_grid(self, image: Image, sources: float, now: float) -> tuple[float | None, str]:
         """The grid power, and the fault of the first lost reading that the balance needs."""
@@ -320,9 +331,7 @@ class SiteController:
         else:
             battery, sources = now.battery, DrawSpan.total((self._supply, DrawSpan.exactly(now.pv)))
             house = self._house.update(now.grid, sources.times(-1), now.now, self._window_s(now.image, now.slack_s))
-            room = sum(one.headroom(now.image, -1) for one in self._batteries) + battery
-            is_full = (self._site.soc(now.image) or 0) >= 99
-            spare = house - now.pv + feed + max(-battery, 0) + (0 if is_full else clamp(room, 0, PROBE_W))
+            spare = house - now.pv + feed + max(-battery, 0) + min(self._charge_room(now.image), PROBE_W)
         orders, peak = [], sum(array.peak for array in self._arrays)
         for array, power in zip(self._arrays, powers, strict=True):
             watts = int(clamp((power or 0) + spare * array.peak / peak, 0, array.peak))

@@ -74,7 +74,7 @@ class LoadControl:
         self.need = need = self._need(now)
         if need is None or need.started is not None:
             return self._order("idle", "no request" if need is None else "done")
-        reason = self._reason_to_start(now, need, budget.surplus)
+        reason = self._reason_to_start(now, need, budget.surplus + now.hidden.power)
         if not reason:
             return self._order("waiting", "planned for later" if now.slot else "waiting for PV surplus")
         if obstacle := self._obstacle(now, budget, is_another_starting):

@@ -10,6 +10,8 @@ from kvagents.energy.times import QUARTER_S
 
 PRICES: Final = ("buy", "sell")
 ENERGIES: Final = ("import", "export", "pv", "battery", "load", "flexible")
+THROTTLED: Final = "throttled"
+"""The percentage of the time in which PV was held back."""
 KWH_PER_WATT: Final = 0.25 / 1000
 COVERAGE: Final = 0.5
 """The share of a quarter hour that must have been measured. With less, its total is unknown."""
@@ -28,7 +30,7 @@ class Quarters:
         quarter, totals = int(wall // QUARTER_S), {}
         if quarter != self._quarter:
             if self._quarter == quarter - 1:
-                totals = {name: self._total(name) for name in (*ENERGIES, *PRICES)}
+                totals = {name: self._total(name) for name in (*ENERGIES, *PRICES, THROTTLED)}
             self._quarter = quarter
             self._sums.clear()
             self._seconds.clear()
@@ -41,4 +43,4 @@ class Quarters:
     def _total(self, name: str) -> float | None:
         if self._seconds[name] < COVERAGE * QUARTER_S:
             return None
-        return round(self._sums[name] / self._seconds[name] * (1 if name in PRICES else KWH_PER_WATT), 4)
+        return round(self._sums[name] / self._seconds[name] * (KWH_PER_WATT if name in ENERGIES else 1), 4)

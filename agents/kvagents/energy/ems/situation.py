@@ -14,6 +14,15 @@ from kvnode.core.path import Path
 
 
 @dataclass(frozen=True, slots=True)
+class HiddenSun:
+    """An estimate of the PV `power` that is being throttled, and what running consumers should try on top, in W."""
+
+    power: float = 0.0
+    car_step: float = 0.0
+    battery_step: float = 0.0
+
+
+@dataclass(frozen=True, slots=True)
 class Situation:
     """The inputs of one cycle. `now` is monotonic time and `wall` Unix time, both in seconds.
 
@@ -46,6 +55,7 @@ class Situation:
     """How far the wall clock has jumped since the last cycle."""
     battery_keeps_car: bool = False
     battery_starts_car: bool = False
+    hidden: HiddenSun = field(default_factory=HiddenSun)
 
 
 @dataclass(frozen=True, slots=True)

@@ -25,6 +25,8 @@ PV_RELIABLE: Final = 0.4
 PV_MEMORY_S: Final = 600.0
 TOP_UP_FROM: Final = 98.0
 """A counted state of charge stops short of 100 %, so the end of a full charge cannot be planned."""
+FULL_FROM: Final = 99.0
+"""Some batteries never report more."""
 STANDING: Final = frozenset({"bms", "rating", "full", "reserve", "phases", "plan", "car"})
 """The rules that are passed as limits to an inverter with its own control loop."""
 
@@ -70,6 +72,16 @@ class StorageControl:
         wish = math.copysign(self.part.max_power, direction)
         return abs(limit(wish, [self._bms(image), *self._soc_limits(image)]).value)
 
+    def charge_room(self, image: Image) -> float:
+        """The charge power that it could take on top of the present one.
+
+        The ``battery`` agent's count waits at 99 % for the end of the charge, however much is still missing.
+        """
+        is_counted = self.part.key("full_charge") in image
+        if (self._soc(image) or 0) >= (100 if is_counted else FULL_FROM):
+            return 0.0
+        return max(self.headroom(image, -1) + (self.power(image) or 0), 0)
+
     def decide(self, now: Situation, share: float, spared: float) -> Order:
         """Choose setpoints. `share` is its fraction of all battery power; `spared` is car power it must not supply."""
         last, self._last = self._last, None
@@ -99,8 +111,10 @@ class StorageControl:
         wanted = wish = now.demand * share
         if last is None:
             last = self.power(now.image) or 0.0
+        if self.part.control != "limits":  # an inverter that throttles PV by itself leaves no export to follow
+            wish -= now.hidden.battery_step * share
         if self.part.control == "power":
-            wish = last + LOOP_GAIN * (wanted - last)
+            wish = last + LOOP_GAIN * (wish - last)
         advice, advice_reason = self._advice(now)
         planned = Limit("plan", low=advice.low * share, high=advice.high * share)
         limits = [*self._limits(now, wanted, share, last), planned]

@@ -22,7 +22,7 @@ KEPT_DAYS: Final = 32
 LOAD_DAYS: Final = 28
 PV_DAYS: Final = 28
 PRICE_DAYS: Final = 7
-RECORDED: Final = ("pv", "load", "buy", "sell", "import")
+RECORDED: Final = ("pv", "load", "buy", "sell", "import", "throttled")
 DEFAULT_LOAD: Final = 0.4
 DEFAULT_CLEARNESS: Final = 0.5
 PV_ERROR: Final = 0.2
@@ -124,7 +124,7 @@ class Forecaster:
         self._clear_day: Final = lru_cache(2 * KEPT_DAYS)(self._compute_clear)
 
     def record(self, name: str, quarter: int, value: float) -> None:
-        """Remember a mean power in kW, or a price."""
+        """Remember a mean power in kW, a price, or a percentage."""
         days, day = self._days[name], quarter // DAY
         if day not in days:
             days[day] = _UNKNOWN_DAY.copy()
@@ -180,7 +180,7 @@ class Forecaster:
         if not self._peak:
             return np.zeros(HORIZON)
         start = now - PV_DAYS * DAY
-        past = self.past("pv", start, now)
+        past = self._unthrottled(start, now)
         was_clear, clear = self.clear(start, now), self.clear(now, now + HORIZON)
         local, peak = self.local(now, now + HORIZON), self._peak
         midnight, days_ahead = len(past) - local[0] % DAY, local // DAY - local[0] // DAY
@@ -196,6 +196,16 @@ class Forecaster:
         lasting, passing = _pv_correction(past / peak, assumed / peak, was_clear / peak, day_error)
         reach = carried * is_offline if is_offline[0] else days_ahead == 0
         return np.asarray(np.clip(expected + clear * (lasting * reach + passing), 0, 1.2 * peak))
+
+    def _unthrottled(self, start: int, end: int) -> Array:
+        """The PV power there would have been. A throttled yield is only a lower bound for it.
+
+        The weather forecast stands in for it, or else the middle between the yield and the clear sky.
+        """
+        actual, weather = self.past("pv", start, end), self.past("weather", start, end)
+        likely = np.where(np.isnan(weather), (actual + self.clear(start, end)) / 2, weather)
+        share = np.nan_to_num(self.past("throttled", start, end)) / 100
+        return np.asarray(actual + share * np.maximum(likely - actual, 0))
 
     def pv_error(self, now: int) -> Array:
         """The standard deviation of :meth:`pv`."""

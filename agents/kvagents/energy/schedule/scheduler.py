@@ -10,7 +10,7 @@ from typing import Any, Final
 import numpy as np
 
 from kvagents.energy.ems.loads import Need
-from kvagents.energy.ems.quarters import PRICES
+from kvagents.energy.ems.quarters import ENERGIES
 from kvagents.energy.plan import VALID_S, EnergyPlan, Slot
 from kvagents.energy.schedule.config import DEFAULTS, ScheduleSettings
 from kvagents.energy.schedule.curves import by_quarter
@@ -40,7 +40,7 @@ class Scheduler:
         """Learn from a quarter hour, as ``ems`` reports it."""
         for name in RECORDED:
             if (total := finite(totals.get(name))) is not None:
-                self._planner.forecaster.record(name, quarter, total if name in PRICES else total * 4)
+                self._planner.forecaster.record(name, quarter, total * 4 if name in ENERGIES else total)
 
     def plan(self, image: Image, wall: float) -> dict[str, Any]:
         """Make a plan, in the form in which the tree stores it. Raises :class:`Failed`."""

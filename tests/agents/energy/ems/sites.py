@@ -16,6 +16,7 @@ class Second(NamedTuple):
     time: int
     grid: float
     offers: dict
+    pv: float
 
 
 def car(name="car", **attributes):
@@ -59,7 +60,8 @@ class Loop:
                 self._heard[name] = value, self.time
             if self.time % self.site.cycle_s == 0:
                 self._cycle()
-            self.log.append(Second(self.time, self.plant.grid, {name: self.offer(name) for name in self.plant.cars}))
+            offers = {name: self.offer(name) for name in self.plant.cars}
+            self.log.append(Second(self.time, self.plant.grid, offers, self.plant.pv))
             self.time += 1
         return self.log[-seconds:]
 

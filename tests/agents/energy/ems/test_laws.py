@@ -2,6 +2,7 @@
 
 from itertools import groupby, pairwise
 from random import Random
+from statistics import fmean
 
 import pytest
 
@@ -70,6 +71,28 @@ def test_surplus_is_used(seed):
     loop.run(600)
     assert loop.plant.grid < 100
     assert loop.plant.grid > -300 or loop.offer() == 16
+
+
+@pytest.mark.parametrize("taker", ["car", "battery"])
+def test_no_sun_is_thrown_away_while_something_wants_it(seed, taker):
+    dice = Random(seed)
+    feed_max, sun = dice.choice([0, 0, 300, 2000]), dice.uniform(5400, 10_000)
+    if taker == "car":
+        loop = random_site(dice, ["pv", "min+pv"], count=1, feed_max=feed_max)
+        loop.plant.soc = 100
+    else:
+        control = dice.choice(["limits", "grid", "power"])
+        timings = {"grid": ReadTiming(dice.randint(1, 10), dice.randint(0, 3))}
+        loop = Loop(timings=timings, grid={"feed_max": feed_max}, battery={"control": control})
+    if seed % 2:  # the inverter keeps the limit by itself, too
+        loop.plant.feed_max = feed_max
+    loop.weather(pv=sun)
+    loop.run(900)
+    log = loop.run(300)
+    most = 16 * 230 * loop.plant.cars["car"].phases if taker == "car" else 5000
+    assert fmean(one.pv for one in log) > min(sun, 500 + most) - 400
+    assert fmean(max(one.grid, 0) for one in log) < 250
+    assert fmean(one.grid for one in log) > -feed_max - 200
 
 
 def test_a_lost_reading_starts_and_raises_nothing(seed):

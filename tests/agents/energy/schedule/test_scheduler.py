@@ -18,6 +18,7 @@ from kvagents.energy.schedule.config import ScheduleSettings
 from kvagents.energy.schedule.milp import Model, Result, Solver
 from kvagents.energy.schedule.scheduler import Scheduler
 from kvagents.energy.simulated.scenario import CAR, PLACE, ZONE, home_site
+from kvagents.energy.sun import clear_sky
 from kvagents.framework.control import Image, Sample
 from kvagents.framework.errors import Failed
 from kvnode.core.path import Path
@@ -89,6 +90,23 @@ def test_a_heat_pump_keeps_its_minimum_power_and_run_time():
     runs = [list(run) for is_on, run in groupby([*heat, 800, 800, 800], bool) if is_on]
     assert all(len(run) >= 3 and min(run) >= 800 for run in runs)
     assert sum(heat[slot] for slot in CHEAP) > sum(heat) / 2
+
+
+def test_throttled_sun_is_not_taken_for_cloud():
+    site = home_site(grid={"feed_max": 0}, pump=ALL_DEVICES["pump"] | {"heat_loss": 100})
+
+    def plan_after_a_week(throttled):
+        scheduler, now = Scheduler(ScheduleSettings(site, PLACE, timetables=NIGHT, time_limit_s=60)), int(NOW // 900)
+        for quarter in range(now - 7 * 96, now):
+            sun = 10 * clear_sky((quarter + 0.5) * 900, PLACE, 30, 180)
+            scheduler.record(quarter, {"pv": min(sun, 0.4) / 4, "throttled": throttled * (sun > 0.4)})
+        slots = scheduler.plan(Image({"battery/soc": Sample(50)}), NOW)["slots"]
+        heat_kwh = sum(slot["heat"] * slot["step"] for slot in slots if slot["pv"] > 2000) / 3.6e6
+        return heat_kwh, sum(max(slot["grid"], 0) * slot["step"] for slot in slots) / 3.6e6
+
+    (_, bought_for_cloud), (heat_on_sun, bought) = plan_after_a_week(0), plan_after_a_week(100)
+    assert heat_on_sun > 5
+    assert bought < bought_for_cloud / 3
 
 
 def test_a_demand_charge_flattens_the_import():
