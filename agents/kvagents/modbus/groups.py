@@ -10,10 +10,9 @@ from typing import Any, Final
 
 import anyio
 
-from kvagents.framework import Failed, Feed, Link, Lost, shown
+from kvagents.framework import Failed, Feed, Input, Link, Lost, shown
 from kvagents.framework.control import finite
 from kvagents.framework.driving.drive import drive
-from kvagents.framework.planning.attributes import Input
 from kvagents.framework.planning.expression import Expression
 from kvagents.modbus.bus import Master
 from kvagents.modbus.cells import Cell

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, Final
 
-from kvagents.framework.planning.attributes import Input
+from kvagents.framework import Input
 from kvagents.modbus.registers import Register, ValueProblem
 from kvnode.data.kinds import kinds
 
