@@ -56,15 +56,21 @@ class OwnEvents:
 
 
 def _without_reverts(hear: Hear) -> Hear:
-    """Leave out a retained message that is back because the node has lost a newer one in a crash."""
-    stamp, is_after_gap = 0, False
+    """Leave out a retained message that is back because the node has lost a newer one in a crash.
+
+    Only an operator's watch reports that as a gap, so an earlier write of the same node also counts.
+    """
+    last: Change | None = None
+    is_after_gap = False
 
     def filtered(item: WatchItem) -> None:
-        nonlocal stamp, is_after_gap
+        nonlocal last, is_after_gap
         if isinstance(item, Change):
-            before, stamp = stamp, item.stamp
-            if is_after_gap and stamp < before and not item.deleted:
-                return
+            before, last = last, item
+            if before is not None and not item.deleted:
+                is_earlier_write = item.dot.inc == before.dot.inc and item.dot.tick < before.dot.tick
+                if is_earlier_write or (is_after_gap and item.stamp < before.stamp):
+                    return
         elif isinstance(item, (Gap, Uptodate)):
             is_after_gap = isinstance(item, Gap)
         hear(item)
