@@ -195,3 +195,56 @@ def test_a_plug_in_brings_its_own_device_and_is_held_to_the_laws() -> None:
         expect home.level = 8
     """
     play(text, kinds={"gauge": GaugeAgent}, devices=[Gauge])
+
+
+class Trespasser(AgentKind[None]):
+    """Writes into the configuration of another agent."""
+
+    kind = "trespasser"
+
+    def plan(self, config: Config) -> Plan[None]:
+        return Plan({config.root: None})
+
+    async def run(self, path: Path, spec: None, link: Link) -> None:
+        await link.put(Path.parse("agent.rules.house.planted"), {})
+        await anyio.sleep_forever()
+
+
+def test_an_agent_has_only_its_derived_rights() -> None:
+    play(
+        "hosts pi\nagent trespasser one on pi\nwithin 5 s expect error denied at trespasser",
+        kinds={"trespasser": Trespasser},
+    )
+
+
+TWO_HOSTS = """
+hosts:
+  attic: {rules: {}}
+  cellar: {node: {peer: attic}}
+values:
+  home.motion: {kind: motion}
+  home.lamp: {kind: light}
+rules:
+  hall: {in: home, while: motion, do: {lamp: true}, else: {lamp: false}}
+"""
+
+
+def test_a_house_starts_from_a_file_and_follows_its_edits() -> None:
+    async def lamp_after(house: House, motion: bool) -> Any:
+        async with house.client("cellar") as kv:
+            await kv.set("home.motion", motion)
+            await anyio.sleep(10)
+            assert await kv.trust.get() is not None
+            return (await kv.get("home.lamp")).value
+
+    async def story(house: House) -> None:
+        await house.apply(TWO_HOSTS)
+        assert list(house.programs) == ["node@attic", "node@cellar", "rules/house@attic"]
+        assert await lamp_after(house, True) is True
+        with pytest.raises(ValueError, match="line 9: hall: whlie: "):
+            await house.apply(TWO_HOSTS.replace("while", "whlie"))
+        assert await lamp_after(house, False) is False
+        await house.apply(TWO_HOSTS.replace("hall:", "other:").replace("lamp: true", "lamp: false"))
+        assert await lamp_after(house, True) is False
+
+    run_house(story)

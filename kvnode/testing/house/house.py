@@ -17,22 +17,24 @@ from anyio.abc import TaskGroup
 
 from kvagents.framework.kind import AgentKind
 from kvagents.framework.running import registry
-from kvnode.client import Client, Put, connect
+from kvnode.client import Client, Del, Put, connect
 from kvnode.client.errors import unavailable
 from kvnode.core.path import Path
 from kvnode.store.base import StoreFull
 
 from .devices import Device, Gpio, Knx, Modbus
+from .files import checked_house, derived_rights, installed
 from .loop import VirtualLoop
 from .mqtt import Mqtt
 from .programs import AgentProgram, NodeProgram, Place, Program
+from .trust import OWNER, Authority
 from .wiring import Channel, Role
 
 T = TypeVar("T")
 
 NOON: Final = datetime(2027, 3, 1, 12, tzinfo=UTC)
 """The default time at which a house starts. It is a Monday."""
-USER: Final = "user"
+USER: Final = OWNER
 DEVICES: Final[dict[str, type[Device]]] = {device.kind: device for device in (Gpio, Modbus, Knx, Mqtt)}
 
 
@@ -77,7 +79,7 @@ def run_house(story: Callable[[House], Awaitable[T]], *, seed: int = 0, start: d
 
 
 class House:
-    """A running house. Unknown names raise LookupError.
+    """A running house, secured as by ``kv up``. Unknown names raise LookupError.
 
     A *place* is a host or a device. The programs are named ``node@HOST``, ``KIND/NAME@HOST``, and like their device.
     """
@@ -97,6 +99,11 @@ class House:
         self._folder: Final = folder
         self._seed: Final = seed
         self._epoch_s: Final = start.timestamp()
+        self._authority: Final = Authority()
+        self._kinds: Final[dict[str, Callable[[], AgentKind[Any]]]] = {}
+        self._agents: Final[set[Path]] = set()
+        self._entries: Final[dict[Path, Any]] = {}
+        self._applied: set[Path] = set()
 
     @property
     def now(self) -> datetime:
@@ -110,13 +117,34 @@ class House:
 
     # -- building ----------------------------------------------------------------------------------------------
 
+    async def apply(self, text: str, host: str | None = None) -> None:
+        """Apply a house file in place of the last one, and add its hosts and agents. Raises ValueError for mistakes.
+
+        The options of its programs are ignored. If it names no host, its agents run on `host`, or the first one.
+        """
+        others = {path: value for path, value in self._entries.items() if path not in self._applied}
+        with installed(self._kinds):
+            files = checked_house({"house.yaml": text}, others)
+        hosts = files.hosts
+        if self.nodes and hosts.keys() == {"house"}:
+            hosts = {host or next(iter(self.nodes)): hosts["house"]}
+        for name in [name for name in hosts if name not in self.nodes]:
+            await self.add_host(name)
+        await self._write(files.entries, self._applied - files.entries.keys(), host)
+        self._applied = set(files.entries)
+        for name, own in hosts.items():
+            for _, kind, agent in own.agents:
+                if f"{kind}/{agent}@{name}" not in self.programs:
+                    await self.add_agent(self._kinds.get(str(kind), str(kind)), str(agent), name)
+
     async def add_host(self, name: str) -> None:
         """Add a host with a node, linked to all others."""
 
         def peers() -> tuple[str, ...]:
             return tuple(node.place.address for host, node in self.nodes.items() if host != name)
 
-        self.nodes[name] = NodeProgram(self._add_place(name), peers, self._rng(name))
+        place, identity = self._add_place(name), self._authority.admit_node(name, self._folder / f"node-{name}")
+        self.nodes[name] = NodeProgram(place, peers, self._rng(name), identity)
         await self.add(self.nodes[name])
 
     async def add_agent(
@@ -126,6 +154,11 @@ class House:
         make = _installed(kind) if isinstance(kind, str) else kind
         number = str(len(self.programs))
         agent = AgentProgram(make, name, self._node(host).place, self._folder / number, options, self._rng(number))
+        kind_name = make().kind
+        self._kinds[kind_name] = make
+        self._agents.add(Path(("agent", kind_name, name)))
+        self._derive_rights()
+        self._authority.admit_agent(f"{kind_name}-{name}", agent.data)
         await self.add(agent)
         return agent
 
@@ -179,9 +212,21 @@ class House:
                 yield kv
 
     async def load(self, entries: Mapping[str, Any], host: str | None = None) -> None:
-        """Write entries, by their paths."""
+        """Write entries, by their paths. Agents get the rights that a house file with these entries gives them."""
+        await self._write({Path.parse(path): value for path, value in entries.items()}, set(), host)
+
+    async def _write(self, entries: Mapping[Path, Any], gone: set[Path], host: str | None) -> None:
         async with self.client(host) as kv:
-            await kv.batch([Put(path, value) for path, value in entries.items()])
+            self._entries.update(entries)
+            for path in gone:
+                del self._entries[path]
+            if any(path[:3] in self._agents for path in (*entries, *gone)):
+                self._derive_rights()
+            await kv.batch([*(Put(path, value) for path, value in entries.items()), *map(Del, sorted(gone, key=str))])
+
+    def _derive_rights(self) -> None:
+        with installed(self._kinds):
+            self._authority.grant(derived_rights(self._agents, self._entries))
 
     async def turn(self, path: str, value: Any) -> None:
         """Change an input, or operate the wall switch of an output."""

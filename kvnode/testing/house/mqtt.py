@@ -36,9 +36,8 @@ class BrokerProgram(Program):
         """Run the broker."""
         from kvagents.mqtt.io import listeners, serve
 
-        await serve.serve(
-            serve.Options([listeners.ListenAddress(self.address)], [self.place.address], name=self._broker_name)
-        )
+        places = [listeners.ListenAddress(self.address)]
+        await serve.serve(serve.Options(places, [self.place.address], insecure=True, name=self._broker_name))
 
 
 class Mqtt(Device):

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import random
 import shutil
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Awaitable, Callable, Iterator, Mapping
 from contextlib import closing, contextmanager
 from functools import partial
 from pathlib import Path as FilePath
@@ -23,8 +23,11 @@ from kvnode.node.clock import NodeClock
 from kvnode.node.config.model import NodeConfig
 from kvnode.node.service import Node
 from kvnode.node.startup import listening, load_replica
+from kvnode.security.identity import Identity
 from kvnode.store.memory import MemoryDisk, MemoryStore
+from kvnode.transport.base import Listener
 
+from . import trust
 from .loop import VirtualLoop
 from .network import HOST, OWNER, Owner
 
@@ -122,12 +125,27 @@ class Program:
         """Copy what is stored, for the next run. The dying run goes on with the original."""
 
 
-class NodeProgram(Program):
-    """A node, with its store on a disk in memory."""
+class _OwnersListener:
+    """A TCP listener that also stands in for the local socket: a caller without a key is the owner."""
 
-    def __init__(self, place: Place, peers: Callable[[], tuple[str, ...]], rng: random.Random) -> None:
+    def __init__(self, inner: Listener) -> None:
+        self.address: Final = inner.address
+        self.aclose: Final = inner.aclose
+        self._inner: Final = inner
+
+    async def serve(self, handler: Callable[..., Awaitable[None]], **limits: int) -> None:
+        await self._inner.serve(partial(handler, user=trust.OWNER), **limits)
+
+
+class NodeProgram(Program):
+    """A node, with its store on a disk in memory. With an `identity`, it belongs to a secured cluster."""
+
+    def __init__(
+        self, place: Place, peers: Callable[[], tuple[str, ...]], rng: random.Random, identity: Identity | None = None
+    ) -> None:
         super().__init__(f"node@{place.name}", place)
         self.disk = MemoryDisk()
+        self._identity: Final = identity
         self._peers: Final = peers
         self._rng: Final = rng
         self._stop = anyio.Event()
@@ -138,8 +156,9 @@ class NodeProgram(Program):
         config = NodeConfig(self.place.name, store="memory", listen=address, peers=self._peers(), socket="none")
         with closing(MemoryStore(self.disk)) as store:
             replica = load_replica(config, store, NodeClock().now(), self._rng.getrandbits)
-            async with listening(config) as listeners:
-                node = Node(config, store, replica, listeners, advertise=[address], discover=False, rng=self._rng)
+            async with listening(config) as (listener,):
+                options: dict[str, Any] = {"advertise": [address], "identity": self._identity, "rng": self._rng}
+                node = Node(config, store, replica, [_OwnersListener(listener)], discover=False, **options)
                 await node.run(self._stop, lambda address: None)
 
     def _ask_to_stop(self) -> None:

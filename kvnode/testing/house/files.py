@@ -1,0 +1,53 @@
+"""The files of a house, and the rights that ``kv apply`` derives from them."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterator, Mapping
+from contextlib import contextmanager
+from typing import Any
+from unittest.mock import patch
+
+from kvagents.framework.cli.into import flow_text, section_text
+from kvagents.framework.kind import AgentKind
+from kvagents.framework.running import registry
+from kvhouse.checks import check
+from kvhouse.compiling import House, compile_house
+from kvhouse.errors import Invalid
+from kvhouse.folder import merge
+from kvhouse.grants import wanted_grants
+from kvnode.core.path import Path
+
+Kinds = Mapping[str, Callable[[], AgentKind[Any]]]
+
+
+@contextmanager
+def installed(kinds: Kinds) -> Iterator[None]:
+    """Within the block, these kinds count as installed plug-ins."""
+    known, load = registry.known(), registry.load
+    with (
+        patch.object(registry, "known", lambda: dict.fromkeys(kinds) | known),
+        patch.object(registry, "load", lambda name: kinds[name]() if name in kinds else load(name)),
+    ):
+        yield
+
+
+def checked_house(texts: Mapping[str, str], others: Mapping[Path, Any]) -> House:
+    """Compile and check files, given the `others` entries of the tree. Raises ValueError, which lists all mistakes."""
+    try:
+        house = compile_house(merge(texts))
+        check(house, {path: value for path, value in others.items() if path not in house.entries}, is_complete=False)
+    except Invalid as error:
+        raise ValueError("\n".join(error.lines)) from None
+    return house
+
+
+def derived_rights(agents: Collection[Path], entries: Mapping[Path, Any]) -> dict[str, Any]:
+    """Return the rules of each agent's user, for a house file with these entries.
+
+    Unlike ``kv apply``, this accepts mistakes, so that a test can build its house step by step, or misconfigure it.
+    """
+    own = {path: value for path, value in entries.items() if path[:3] in agents}
+    host = flow_text({"house": {str(Path(root[1:])): {} for root in agents}})
+    house = compile_house(merge({"house.yaml": f"hosts: {host}\n{section_text('entries', own)}"}))
+    tolerated = {root: dict[str, Any]() for root in agents} | own  # mistakes in these entries are only warnings
+    return wanted_grants(check(house, tolerated, is_complete=False))

@@ -1,0 +1,51 @@
+"""The keys of a secured house. Whatever is signed reaches all nodes at once, even across a cut."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from pathlib import Path as FilePath
+from typing import Any, Final
+
+from kvnode.cli.admission import issue_key, new_cluster
+from kvnode.security.identity import Identity
+from kvnode.security.keys import PrivateKey
+from kvnode.security.statements import GRANT, NODE, USER
+
+GROUP: Final = "house-"
+OWNER: Final = "user"
+"""The operator who lives in the house."""
+
+
+class Authority:
+    """The admin of a cluster."""
+
+    def __init__(self) -> None:
+        self._key, self._trust = new_cluster(b"the recovery code of a test")
+        self._nodes: Final[list[Identity]] = []
+        self._agents: Final[dict[str, PrivateKey]] = {}
+        self._trust.sign(self._key, USER, OWNER, {"operator": True}, 0)
+
+    def admit_node(self, name: str, folder: FilePath) -> Identity:
+        """Give a node its key."""
+        key = issue_key(self._trust, self._key, NODE, name, {})
+        self._publish()
+        self._nodes.append(Identity.create(folder, key, self._trust.copy()))
+        return self._nodes[-1]
+
+    def admit_agent(self, user: str, folder: FilePath) -> None:
+        """Put the key of an agent's user into its data folder. All instances of the agent share it."""
+        if user not in self._agents:
+            self._agents[user] = issue_key(self._trust, self._key, USER, user, {"groups": [GROUP + user]})
+        self._publish()
+        Identity.create(folder, self._agents[user], self._trust)
+
+    def grant(self, rights: Mapping[str, Any]) -> None:
+        """Replace the rules of these users."""
+        for user, rules in rights.items():
+            if self._trust.value(GRANT, GROUP + user) != {"rules": rules}:
+                self._trust.sign(self._key, GRANT, GROUP + user, {"rules": rules}, 0)
+        self._publish()
+
+    def _publish(self) -> None:
+        for node in self._nodes:
+            node.take(self._trust)
