@@ -29,7 +29,7 @@ PATH = os.pathsep.join([str(ROOT / "build/conda/bin"), os.environ["PATH"], str(N
 NOT_FROM_DEBIAN = {"node", "nodejs", "npm", "npx", "tsc", "micropython"}
 PROBES = {
     "unshare": ["--net", "true"],  # takes root, and some containers forbid it
-    "node": ["-e", "process.exit(parseInt(process.versions.node) < 18 ? 1 : 0)"],
+    "node": ["-e", "process.exit(parseInt(process.versions.node) < 22 ? 1 : 0)"],
     "micropython": ["-c", "import sys; sys.exit(int(sys.implementation.version < (1, 25)))"],
 }
 """Arguments with which a program succeeds only if it is usable."""
