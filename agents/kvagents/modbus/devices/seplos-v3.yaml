@@ -26,7 +26,7 @@ repeat:
   - count: 4
     step: 1
     points:
-      temperature.{n}: {register: 0x1110, scale: 0.1, offset: -273.15, digits: 1, kind: temperature}
+      temperature.{n}: {register: 0x1110, scale: 0.1, offset: -273.15, digits: 1, missing: [0, 0xFFFF], kind: temperature}
 groups:
   pack:
     read:
