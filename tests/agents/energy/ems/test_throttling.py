@@ -77,6 +77,13 @@ def test_a_battery_whose_count_waits_at_99_percent_is_charged_on():
     assert loop.plant.battery < -500
 
 
+def test_a_battery_finds_the_sun_that_the_inverter_throttles_by_itself():
+    loop = Loop(pv=4000, grid=NO_EXPORT, battery={"control": "power"})
+    loop.plant.feed_max = 0
+    loop.run(240)
+    assert loop.plant.pv == pytest.approx(4000)
+
+
 def test_a_battery_does_not_probe_at_night():
     loop = Loop(pv=0, grid=NO_EXPORT, battery={"control": "grid"})
     loop.run(2700)
