@@ -27,13 +27,15 @@ from kvagents.rules.home_assistant.needs import Needs, Usage, needs_of
 from kvagents.rules.overview import RULES
 from kvnode.client import ABSENT, Client, Put, Refused
 from kvnode.client.points import visible
+from kvnode.core.limits import Limits
 from kvnode.core.path import Path, PathError
 from kvnode.data.plural import counted
 from kvnode.data.sources import SOURCES, STATUS, Source
 from kvnode.data.value_text import to_data
 from kvnode.data.yamlout import to_yaml
 
-BATCH: Final = 200
+BATCH: Final = Limits().max_batch_changes
+"""The most entries of one import, which is written whole or not at all."""
 NAME: Final = click.Option(["--name"], metavar="NAME", default="house", show_default=True, help="Name of the agent.")
 
 
@@ -64,14 +66,6 @@ def _read_input(file: str) -> Any:
         return read_document(data, name)
     except Failed as error:
         raise click.ClickException(error.message) from None
-
-
-def _definitions(document: Any, file: str, config: str | None) -> Definitions:
-    place = None if file == "-" else FilePath(file)
-    definitions, warnings = definitions_around(document, place, FilePath(config) if config else None)
-    for warning in warnings:
-        click.echo(f"warning: {warning}", err=True)
-    return definitions
 
 
 async def _tree(client: Client, sources: Mapping[Path, Any], degrees: str | None) -> tuple[TreeFacts, dict[Path, Any]]:
@@ -176,7 +170,10 @@ async def _import(ctx: click.Context, file: str, name: str, dry_run: bool, print
     console, root = console_of(ctx), RULES / (name,)
     document, paths = _read_input(file), _entity_map(options["map"])
     automations = automations_in(document)
-    definitions = _definitions(document, file, options["config"]) if automations else Definitions()
+    place, main = (None if one in (None, "-") else FilePath(one) for one in (file, options["config"]))
+    definitions, warnings = definitions_around(document, place, main) if automations else (Definitions(), [])
+    for warning in warnings:
+        click.echo(f"warning: {warning}", err=True)
     if options["turned_off"]:
         definitions.turned_off.clear()
     try:
@@ -205,8 +202,9 @@ async def _import(ctx: click.Context, file: str, name: str, dry_run: bool, print
         if not (problems or dry_run or prints or options["into"]):
             writes = [Put(path, value) for path, value in needs.values.items()]
             writes += [Put(path, after[path]) for path in changed]
-            for at in range(0, len(writes), BATCH):
-                await session.client.batch(writes[at : at + BATCH], timeout=console.timeout_s)
+            if len(writes) > BATCH:
+                raise click.ClickException(f"nothing was written: one import can change at most {BATCH} entries")
+            await session.client.batch(writes, timeout=console.timeout_s)
     if problems:
         found = [(str(one.path), f"{one.key}: {one.message}" if one.key else one.message) for one in problems]
         console.show(("RULE", "PROBLEM"), [(cells, {"path": cells[0], "message": cells[1]}) for cells in found])

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
+from kvagents.rules.home_assistant.blueprints import expanded
 from kvagents.rules.home_assistant.conditions import all_hold
 from kvagents.rules.home_assistant.devices import service_block
 from kvagents.rules.home_assistant.entities import HOME, Entities, entity_ids
@@ -103,11 +104,13 @@ def sequence(actions: Any, scope: Scope, *, is_last: bool = False, is_outermost:
         if block.keys() & {"condition", "and", "or", "not"}:  # it ends this list, but not the ones around it
             return [*items, *_branch([(block, found[index + 1 :])], [], scope, is_last)]
         if "variables" in block:
-            if scope.variables.keys() & mapping(block["variables"]).keys():
-                raise Unsupported("changing a variable is not supported")
             scope = with_variables(block["variables"], scope)
             continue
-        new = _action(block, scope, is_last and index == len(found) - 1)
+        # Releases differ in how far such a variable reaches. A loop may also read what its last round has set.
+        unclear = {name: Unsupported(f"{name} is set in a branch, and used outside it") for name in _assigned(block)}
+        after = replace(scope, variables={**scope.variables, **unclear})
+        new = _action(block, after if "repeat" in block else scope, is_last and index == len(found) - 1)
+        scope = after
         if waits(new):
             scope = scope.after_delay()
         items += new
@@ -116,6 +119,14 @@ def sequence(actions: Any, scope: Scope, *, is_last: bool = False, is_outermost:
                 raise Unsupported("continue_on_timeout: false is not supported inside a script or a branch")
             return [*items, *_branch([(block["wait_template"], found[index + 1 :])], [], scope, is_last)]
     return items
+
+
+def _assigned(actions: Any) -> Iterator[str]:
+    """Yield the names of the variables that actions set, at any depth."""
+    for block in (one for one in listed(actions) if isinstance(one, dict)):
+        yield from mapping(block.get("variables"))
+        for key in ("sequence", "then", "else", "choose", "default", "repeat", "parallel"):
+            yield from _assigned(block.get(key))
 
 
 def _action(block: Mapping[str, Any], scope: Scope, is_last: bool) -> Sequence[Item]:
@@ -144,7 +155,21 @@ def _action(block: Mapping[str, Any], scope: Scope, is_last: bool) -> Sequence[I
         return [Stop()]
     if "scene" in block:
         return steps_of("scene.turn_on", {"entity_id": block["scene"]}, scope)
-    return _call(service_block(block, scope.entities) if "device_id" in block else block, scope, is_last)
+    return _by_cases(service_block(block, scope.entities) if "device_id" in block else block, scope, is_last)
+
+
+def _by_cases(block: Mapping[str, Any], scope: Scope, is_last: bool) -> Sequence[Item]:
+    """Translate a call. If its templates choose what a rule cannot, such as the service, each case is a branch."""
+    scope = replace(scope, choices=[])
+    try:
+        return _call(block, scope, is_last)
+    except Unsupported:
+        if not scope.choices or len(scope.assumed) >= MAX_NESTING:
+            raise
+    test = scope.choices[0]
+    first, second = (replace(scope, assumed={**scope.assumed, test: holds}) for holds in (True, False))
+    cases = ((test, first), (unless(test, scope.entities), second))
+    return [Branch(tuple((own, tuple(_by_cases(block, inner, is_last))) for own, inner in cases))]
 
 
 def _wait_template(block: Mapping[str, Any], scope: Scope) -> list[Item]:
@@ -215,22 +240,29 @@ def _call(block: Mapping[str, Any], scope: Scope, is_last: bool) -> Sequence[Ite
         return [remote_call(service, data, scope)]
 
 
+def script_definition(name: str, entities: Entities) -> dict[str, Any]:
+    """Return a script that the files define, with its blueprint filled in."""
+    script = expanded("script", mapping(entities.definitions.scripts[name]), entities.definitions)
+    require_readable(script)
+    only(script, name, "sequence", "variables", "fields", "icon", "mode", "max", "max_exceeded", "trace")
+    if "sequence" not in script:
+        raise Unsupported(f"{name} has no sequence")
+    return script
+
+
 def _script(name: str, variables: Any, scope: Scope, *, may_detach: bool, may_wait: bool) -> Sequence[Item]:
     """Expand a script. One with delays becomes rules of its own if it can, so that all callers share its mode."""
-    script = scope.entities.definitions.scripts.get(name)
-    if script is None:
+    if name not in scope.entities.definitions.scripts:
         if scope.entities.is_bound(name) and may_detach and not variables:
             return [{str(scope.entities.path(name)): True}]
         raise Unsupported(f"{name} is not defined in the files")
     if scope.depth >= MAX_NESTING:
         raise Unsupported(f"{name} calls itself")
-    require_readable(script)
+    script = script_definition(name, scope.entities)
     given = with_variables(variables, scope).variables
-    inner = replace(scope, variables={key: given[key] for key in mapping(variables)}, depth=scope.depth + 1)
-    defaults = {
-        key: one for key, one in mapping(mapping(script).get("variables")).items() if key not in inner.variables
-    }
-    items = sequence(mapping(script).get("sequence"), with_variables(defaults, inner))
+    inner = replace(scope, variables={key: given[key] for key in mapping(variables)}, depth=scope.depth + 1, assumed={})
+    defaults = {key: one for key, one in mapping(script.get("variables")).items() if key not in inner.variables}
+    items = sequence(script["sequence"], with_variables(defaults, inner))
     if not waits(items):
         return items
     delays = _time_taken(items, scope.mode) if may_wait else []

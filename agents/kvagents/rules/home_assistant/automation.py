@@ -15,19 +15,20 @@ from kvagents.rules.home_assistant.actions import (
     Stop,
     flattened,
     merged,
+    script_definition,
     sequence,
     targets,
     waits,
 )
+from kvagents.rules.home_assistant.blueprints import blueprint_path, expanded
 from kvagents.rules.home_assistant.conditions import all_hold
 from kvagents.rules.home_assistant.definitions import sections
 from kvagents.rules.home_assistant.entities import Entities, entity_ids, slug, words_in
 from kvagents.rules.home_assistant.logic import FALSE, TRUE, all_of, words_of
-from kvagents.rules.home_assistant.scope import RELAYS, Extras, Scope
+from kvagents.rules.home_assistant.scope import RELAYS, Computed, Extras, Scope
 from kvagents.rules.home_assistant.syntax import (
     Unreadable,
     Unsupported,
-    blocks,
     duration,
     is_on,
     listed,
@@ -36,8 +37,8 @@ from kvagents.rules.home_assistant.syntax import (
     require_readable,
     seconds,
 )
-from kvagents.rules.home_assistant.templates import PRESENT, with_variables
-from kvagents.rules.home_assistant.triggers import Cause, causes
+from kvagents.rules.home_assistant.templates import PRESENT, constant, with_variables
+from kvagents.rules.home_assistant.triggers import START, Cause, causes
 from kvagents.rules.values import read_value
 from kvnode.core.path import Path, PathError
 
@@ -45,11 +46,12 @@ MAX_RULES: Final = 100
 """The most rules that one automation may become."""
 MAX_NAME: Final = 60
 LEAD_S: Final = 1.0
-_RICH: Final = ("climate", "cover", "device_tracker", "fan", "light", "media_player", "person", "vacuum", "weather")
+_RICH: Final = ("climate", "device_tracker", "fan", "light", "media_player", "person", "vacuum", "weather")
 """Domains whose attributes often change while the state stays."""
+_MOTION_LIGHT: Final = "automation/homeassistant/motion_light.yaml"
 _KEYS: Final = (
     *("trigger", "triggers", "condition", "conditions", "action", "actions", "use_blueprint", "variables"),
-    *("mode", "max", "max_exceeded", "initial_state", "trace", "hide_entity"),
+    *("mode", "max", "max_exceeded", "initial_state", "trace", "hide_entity", "trigger_variables", "icon"),
 )
 
 
@@ -106,6 +108,10 @@ def translate(automations: Sequence[Any], entities: Entities) -> list[Translatio
             require_readable(given)
             if str(block.get("id")) in entities.definitions.turned_off:
                 raise Unsupported("it is turned off in Home Assistant; --turned-off imports it anyway")
+            path = blueprint_path("automation", block)
+            if path != _MOTION_LIGHT or path in entities.definitions.blueprints:
+                block = expanded("automation", block, entities.definitions)
+                require_readable(block)
             own = _Automation(block, name, scope, held).rules()
             rules = {_unique(name, names) if n else name: one for n, one in enumerate(own)} | _shared_rules(scope)
         except (Unsupported, PathError) as error:
@@ -138,7 +144,7 @@ def _shared_rules(scope: Scope) -> dict[str, dict[str, Any]]:
     while script := next((one for one in scope.extras.scripts if one not in done), None):
         done.add(script)
         name = script.replace(".", "__")
-        found = _Automation(scope.entities.definitions.scripts[script], name, scope, set()).script(script)
+        found = _Automation(script_definition(script, scope.entities), name, scope, set()).script(script)
         rules |= {f"{name}__{number + 1}" if number else name: rule for number, rule in enumerate(found)}
     return rules | {f"flag__{name}": rule for name, rule in scope.extras.rules.items()}
 
@@ -191,7 +197,10 @@ class _Automation:
         if "use_blueprint" in self._block:
             self._blueprint(mapping(self._block["use_blueprint"]))
         else:
-            self._connect([way for cause, scope in self._causes() for way in self._ways(cause, scope, "action")])
+            ways = [way for cause, scope in self._causes() for way in self._ways(cause, scope, "action")]
+            if ways and all(cause.attributes == START and not _written(do) for cause, _, do in ways):
+                raise Unsupported("it only announces Home Assistant's start")
+            self._connect(ways)
             self._check_attributes()
         if not self._rules:
             raise Unsupported("it never does anything")
@@ -205,19 +214,29 @@ class _Automation:
     def _part(self, key: str) -> Any:
         return self._block.get(f"{key}s", self._block.get(key))
 
+    def _triggers(self, scope: Scope) -> Iterator[dict[str, Any]]:
+        """Yield the triggers that are enabled, each with its id."""
+        given = [mapping(one) for one in listed(self._part("trigger"))]
+        flat = [one for item in given for one in (listed(item["triggers"]) if item.keys() == {"triggers"} else [item])]
+        for index, trigger in enumerate(map(mapping, flat)):
+            if is_on(constant(trigger.get("enabled", True), scope)) and trigger.get("entity_id") != []:
+                yield {"id": index, **trigger}
+
     def _causes(self) -> Iterator[tuple[Cause, Scope]]:
-        for index, given in enumerate(listed(self._part("trigger"))):
-            for trigger in (one for block in blocks(given) for one in self._by_state(block)):
-                is_timed = "for" in trigger or "offset" in trigger
-                for cause in causes(trigger, self._scope.entities, self._scope.extras):
-                    variables = {
-                        "trigger": PRESENT,
-                        "trigger.id": str(trigger.get("id", index)),
-                        "trigger.platform": _kind(trigger),
-                        **cause.variables,
-                    }
-                    lead_s, at = LEAD_S if is_timed else 0.0, cause.attributes.get("at")
-                    yield cause, replace(self._scope, variables=variables, lead_s=lead_s, at=at)
+        scope = with_variables(self._block.get("trigger_variables"), self._scope)
+        for trigger in (one for block in self._triggers(scope) for one in self._by_state(block)):
+            own = trigger.pop("variables", None)
+            lead_s = LEAD_S if "for" in trigger or "offset" in trigger else 0.0
+            for cause in causes(trigger, scope.entities, scope.extras, scope.variables):
+                variables = {
+                    **scope.variables,
+                    "trigger": PRESENT,
+                    "trigger.id": str(trigger["id"]),
+                    "trigger.platform": _kind(trigger),
+                    **cause.variables,
+                }
+                inner = replace(scope, variables=variables, lead_s=lead_s, at=cause.attributes.get("at"))
+                yield cause, with_variables(own, inner)
 
     def _by_state(self, trigger: dict[str, Any]) -> list[dict[str, Any]]:
         """Split a trigger on any change of a switch in two, if templates use the new state. It is then a constant."""
@@ -231,7 +250,7 @@ class _Automation:
     def _check_attributes(self) -> None:
         """A state trigger without ``to`` and ``from`` also fires when only an attribute changes. A rule does not."""
         extras = self._scope.extras
-        for trigger in blocks(self._part("trigger")):
+        for trigger in self._triggers(with_variables(self._block.get("trigger_variables"), self._scope)):
             if _kind(trigger) != "state" or trigger.keys() & {"to", "from", "not_to", "not_from", "attribute"}:
                 continue
             for entity in map(str, listed(trigger.get("entity_id"))):
@@ -243,9 +262,13 @@ class _Automation:
     def _ways(self, cause: Cause, scope: Scope, key: str) -> list[tuple[Cause, str, list[Any]]]:
         """Return the test and the steps of each way through the actions."""
         scope = with_variables(self._block.get("variables"), replace(scope, mode=self._mode))
-        guard = all_hold(self._part("condition"), scope)
+        ran = str(RELAYS / (self._name, "ran"))
+        own = {"this.entity_id": f"automation.{self._name}", "this.attributes.last_triggered": Computed(ran, "moment")}
+        guard = all_hold(self._part("condition"), replace(scope, variables=own | dict(scope.variables)))
         is_last = self._mode != "restart"
         items = [] if guard == FALSE else sequence(self._part(key), scope, is_last=is_last, is_outermost=True)
+        if "last_triggered" in str(self._part("condition")):
+            items.insert(0, {"event": {ran: True}})
         return [(cause, test, do) for test, do in self._branches(items, guard)]
 
     def _branches(self, items: Sequence[Item], guard: str) -> list[tuple[str, list[Any]]]:
@@ -379,8 +402,7 @@ class _Automation:
         self._rules.append(rule)
 
     def _blueprint(self, blueprint: Mapping[str, Any]) -> None:
-        if blueprint.get("path") != "homeassistant/motion_light.yaml":
-            raise Unsupported(f"the blueprint {blueprint.get('path')} is not supported")
+        """Stand in for the blueprint that comes with Home Assistant, whose file people seldom keep."""
         inputs = mapping(blueprint.get("input"))
         motion = self._scope.entities.name(entity_ids(inputs.get("motion_entity"))[0])
         lights = [str(self._scope.entities.path(one)) for one in targets(mapping(inputs.get("light_target")))]

@@ -10,7 +10,8 @@ from typing import Any, Final
 
 from kvagents.rules.home_assistant.syntax import Unreadable, is_number, is_on, listed, number
 
-HELPERS: Final = ("input_boolean", "input_number", "input_select", "input_text", "input_button", "counter", "timer")
+_INPUTS: Final = ("input_boolean", "input_number", "input_select", "input_text", "input_button", "input_datetime")
+HELPERS: Final = (*_INPUTS, "counter", "timer")
 _GROUPED: Final = ("light", "switch", "binary_sensor", "fan")
 
 
@@ -33,6 +34,8 @@ class Definitions:
     """The units in which entities are shown."""
     registry: dict[str, str] = field(default_factory=dict)
     """Entity ids by their id in the registry."""
+    blueprints: dict[str, Any] = field(default_factory=dict)
+    """The blueprints in use, by their path below ``blueprints``."""
     location: dict[str, Any] = field(default_factory=dict)
     """The house's ``zone`` and ``place``, as far as they are known."""
 
@@ -73,6 +76,10 @@ class Definitions:
             if isinstance(given, dict) and isinstance(given.get("friendly_name"), str):
                 self.titles[entity.lower()] = given["friendly_name"]
 
+    def has_date(self, helper: str) -> bool:
+        """Return True for an ``input_datetime`` that is more than a time of day."""
+        return is_on(self.helpers.get(helper, {}).get("has_date", False))
+
     def initial(self, helper: str) -> Any:
         """Return the value that a helper has when Home Assistant starts, or None if that is not known."""
         domain, given = helper.partition(".")[0], self.helpers.get(helper, {})
@@ -81,6 +88,10 @@ class Definitions:
             value = self.restored.get(helper, value)
         if isinstance(value, Unreadable | list | dict) or domain == "input_button":
             return None
+        if domain == "input_datetime":
+            is_plain = helper in self.helpers and not self.has_date(helper)
+            found = re.fullmatch(r"\d\d:\d\d(:\d\d)?", str(value or "00:00").zfill(5)) if is_plain else None
+            return found and (found[0][:5] if found[1] == ":00" else found[0])
         if domain == "timer":
             return "idle"
         if domain == "input_boolean":

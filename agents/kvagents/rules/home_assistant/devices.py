@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, Final
 
-from kvagents.rules.home_assistant.entities import Entities
+from kvagents.rules.home_assistant.entities import Entities, slug
 from kvagents.rules.home_assistant.scope import TRIGGERS
 from kvagents.rules.home_assistant.syntax import Unsupported, only
 
@@ -40,7 +40,10 @@ def device_event(trigger: Mapping[str, Any], entities: Entities) -> str:
         if all(str(adopted.get(key)) == value for key, value in wanted.items()):
             only(trigger, "a device trigger", *adopted, "discovery_id")
             return str(TRIGGERS / (name,))
-    raise Unsupported(f"the device's trigger is not adopted: kv hass adopt --device {wanted['device_id']}")
+    if "device_id" not in trigger:
+        raise Unsupported("the device's trigger is not adopted: kv hass adopt --device")
+    only(trigger, "a device trigger", *wanted, "discovery_id")
+    return str(TRIGGERS / tuple(slug(str(trigger[key])) for key in ("device_id", "type", "subtype") if key in trigger))
 
 
 def _parts(block: Mapping[str, Any], entities: Entities) -> tuple[str, str, str, dict[str, Any]]:
@@ -50,7 +53,7 @@ def _parts(block: Mapping[str, Any], entities: Entities) -> tuple[str, str, str,
         raise Unsupported(f"the device's {domain} {type} belongs to no entity")
     entity = entities.tree.registry.get(given, given)
     if "." not in entity:
-        raise Unsupported(f"the {domain} with the id {given} is not adopted: kv hass adopt")
+        entity = f"{domain}.{given}"  # without the registry, its id is all that is known of it
     return domain, type, entity, {key: value for key, value in block.items() if key not in _OWN_KEYS}
 
 

@@ -256,11 +256,8 @@ class Entities:
             self.paths.setdefault(whole, main)
             if main / (part,) in self.tree.sources:
                 return main / (part,)
-        if domain == "scene" and not attribute:
-            return HOME / (domain, name)
-        if domain in ("group", "automation", "script", "scene", "sun") or (
-            domain == "timer" and entity not in self.definitions.helpers
-        ):
+        is_inlined = whole in self.definitions.scenes or domain in ("group", "automation", "script", "sun")
+        if is_inlined or (domain == "timer" and entity not in self.definitions.helpers):
             raise Unsupported(f"{whole} is neither adopted nor defined in a way that can be imported")
         return self._match(entity) or HOME / tuple(entity.split("."))
 

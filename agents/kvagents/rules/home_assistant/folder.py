@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import os
 from dataclasses import dataclass
 from pathlib import Path as FilePath
 from typing import Any, Final
 
+from kvagents.rules.home_assistant.automation import automations_in
+from kvagents.rules.home_assistant.blueprints import blueprint_path
 from kvagents.rules.home_assistant.definitions import Definitions
 from kvagents.rules.home_assistant.loading import load_file
 from kvagents.rules.home_assistant.storage import add_stored
@@ -49,4 +52,11 @@ def definitions_around(document: Any, file: FilePath | None, main: FilePath | No
             warnings.append(found.reason)
         definitions.add(found)
     definitions.add(document)
+    homes = [main.parent] if main else places
+    used = {blueprint_path("automation", one) for one in automations_in(document) or ()}
+    used |= {blueprint_path("script", one) for one in definitions.scripts.values()}
+    for path in filter(None, used):
+        files = [home / "blueprints" / path for home in homes if ".." not in FilePath(path).parts]
+        if found := next(filter(os.path.isfile, files), None):
+            definitions.blueprints[path] = load_file(found)
     return definitions, warnings

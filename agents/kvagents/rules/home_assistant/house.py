@@ -23,6 +23,7 @@ _HELPER_KINDS: Final = {
     "input_select": "choice",
     "input_text": "text",
     "input_button": "button",
+    "input_datetime": "time_of_day",
     "counter": "count",
     "timer": "text",
 }
@@ -55,13 +56,14 @@ def house_of(
     """
     definitions = folder.definitions
     parts = {entity: dict(points) for entity, points in adopted.items()}
-    entities = Entities({}, (), TreeFacts(sources, parts, dict(definitions.registry)), definitions)
+    scenes = {f"activate {scene}": HOME / tuple(scene.split(".")) for scene in definitions.scenes}
+    entities = Entities(scenes, (), TreeFacts(sources, parts, dict(definitions.registry)), definitions)
     house = ImportedHouse(settings={**definitions.location, **location})
     automations = automations_in(folder.config) or []
-    scenes = [_scene_automation(scene) for scene in definitions.scenes]
+    given = [*automations, *map(_scene_automation, definitions.scenes)]
     declared = {SOURCES / path: source.value() for path, source in sources.items()}
     own = {ROOT: house.settings}
-    translations = accepted(translate([*automations, *scenes], entities), Config(ROOT, {}, declared), own)
+    translations = accepted(translate(given, entities), Config(ROOT, {}, declared), own)
     house.automations, house.scenes = translations[: len(automations)], translations[len(automations) :]
     house.rules = {name: rule for one in translations for name, rule in one.rules.items()}
     house.left = [(one.title, one.problem) for one in translations if one.problem]
@@ -75,20 +77,22 @@ def house_of(
                 house.values[str(entities.path(helper))] = _helper_value(helper, entities)
         except Unsupported as error:
             house.left.append((helper, str(error)))
-    for scene, translation in zip(definitions.scenes, house.scenes, strict=True):
-        if translation.rules:
-            house.values[str(HOME / tuple(scene.split(".")))] = {"kind": "button"}
+    buttons = [path for path, scene in zip(scenes.values(), house.scenes, strict=True) if scene.rules]
+    house.values |= {str(path): {"kind": "button"} for path in buttons}
     return house
 
 
 def _scene_automation(scene: str) -> dict[str, Any]:
     """Return an automation that activates a scene on an event at the scene's path."""
-    return {"alias": scene, "triggers": {"trigger": "state", "entity_id": scene}, "actions": {"scene": scene}}
+    trigger = {"trigger": "event", "event_type": f"activate {scene}"}
+    return {"alias": scene, "triggers": trigger, "actions": {"scene": scene}}
 
 
 def _helper_value(helper: str, entities: Entities) -> dict[str, Any]:
     given = entities.definitions.helpers[helper]
     require_readable(given)
+    if entities.definitions.has_date(helper):
+        raise Unsupported("a helper with a date is not supported")
     value = {
         "kind": _HELPER_KINDS.get(helper.partition(".")[0]),
         "name": str(given.get("name") or "") or None,

@@ -14,7 +14,7 @@ from typing import Any, Final
 from ruamel.yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
 from kvagents.rules.files import MAX_BYTES
-from kvagents.rules.home_assistant.syntax import Secret, Unreadable, listed
+from kvagents.rules.home_assistant.syntax import Input, Secret, Unreadable, listed
 from kvnode.data.encodings import LONGEST_MARK, encoding_of
 from kvnode.data.scalars import plain_scalar
 from kvnode.data.yaml_text import YamlTextError, compose_all
@@ -26,6 +26,13 @@ _PLAIN: Final = {_STANDARD + name for name in ("null", "bool", "int", "float")}
 _IRRELEVANT: Final = ("lovelace", "frontend", "sensor", "template", "recorder", "logbook", "history", "customize")
 """Top-level keys of a configuration whose includes are not worth reading."""
 _DURATIONS: Final = ("delay", "for", "timeout", "duration", "offset", "after_offset", "before_offset")
+_DATA: Final = ("variables", "trigger_variables", "input", "data", "data_template", "event_data")
+"""Keys below which no schema says what a word means, so that it matters how YAML 1.1 reads it."""
+_BOOLEANS: Final = {
+    spelling: word in ("on", "yes")
+    for word in ("on", "off", "yes", "no")
+    for spelling in (word, word.title(), word.upper())
+}
 _SEXAGESIMAL: Final = re.compile(r"([+-]?)([1-9]\d{0,5}):([0-5]?\d)")
 
 
@@ -90,23 +97,16 @@ class _Loader:
         self._open.pop()
         return documents[0] if len(documents) == 1 else [item for one in documents for item in listed(one)]
 
-    def _value(self, node: Node, folder: FilePath, *, is_top: bool = False) -> Any:
+    def _value(self, node: Node, folder: FilePath, *, is_top: bool = False, is_data: bool = False) -> Any:
         self._items += 1
         if self._items > MAX_ITEMS:
             raise _TooLarge
         if isinstance(node, SequenceNode):
-            return [self._value(item, folder) for item in node.value]
+            return [self._value(item, folder, is_data=is_data) for item in node.value]
         if isinstance(node, MappingNode):
-            found: dict[str, Any] = {}
-            for key, item in node.value:
-                if key.value == "<<":
-                    for merged in listed(self._value(item, folder)):
-                        found = merged | found if isinstance(merged, dict) else found | {"<<": merged}
-                elif key.value in _DURATIONS and (length_s := _sexagesimal(item)) is not None:
-                    found[key.value] = length_s
-                elif not (is_top and key.value in _IRRELEVANT):
-                    found[str(key.value)] = self._value(item, folder)
-            return found
+            return self._map(node, folder, is_top=is_top, is_data=is_data)
+        if is_data and isinstance(node, ScalarNode) and not node.style and node.value in _BOOLEANS:
+            return _BOOLEANS[node.value]
         tag, text = str(node.tag), str(node.value)
         if tag.startswith("!"):
             return self._tagged(tag, text, folder)
@@ -115,17 +115,33 @@ class _Loader:
         except ValueError:
             return text
 
+    def _map(self, node: MappingNode, folder: FilePath, *, is_top: bool, is_data: bool) -> dict[str, Any]:
+        """A map's own keys win over merged ones. Of several ``<<`` the last wins, and in a list the first."""
+        inherited: dict[str, Any] = {}
+        own: dict[str, Any] = {}
+        for key, item in node.value:
+            if key.value == "<<":
+                for merged in reversed(listed(self._value(item, folder, is_data=is_data))):
+                    inherited |= merged if isinstance(merged, dict) else {"<<": merged}
+            elif key.value in _DURATIONS and (length_s := _sexagesimal(item)) is not None:
+                own[key.value] = length_s
+            elif not (is_top and key.value in _IRRELEVANT):
+                own[str(key.value)] = self._value(item, folder, is_data=is_data or key.value in _DATA)
+        return inherited | own
+
     def _tagged(self, tag: str, name: str, folder: FilePath) -> Any:
         if tag == "!include":
             return self.file(folder / name)
+        if tag == "!input":
+            return Input(f"the blueprint's input {name} has no value", name)
         if tag == "!secret":
             return Secret(f"{tag} {name} is not supported; the tree holds no secrets", name)
         if not tag.startswith("!include_dir_"):
             return Unreadable(f"{tag} {name} is not supported")
-        if not (folder / name).is_dir():
-            return Unreadable(f"{folder / name} is not a folder")
-        files = [one for one in sorted((folder / name).rglob("*.yaml")) if one.name != "secrets.yaml"]
-        found = [(file.stem, self.file(file)) for file in files if not file.name.startswith(".")]
+        top = folder / name
+        files = [one for one in sorted(top.rglob("*.yaml")) if one.name != "secrets.yaml"]
+        visible = [one for one in files if not any(part.startswith(".") for part in one.relative_to(top).parts)]
+        found = [(file.stem, self.file(file)) for file in visible]
         if tag.endswith("_merge_named"):
             maps = (one if isinstance(one, dict) else {stem: one} for stem, one in found if one)
             return {key: value for one in maps for key, value in one.items()}

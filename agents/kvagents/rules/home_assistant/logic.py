@@ -166,7 +166,7 @@ def _has_state(name: str, entity: str, state: Any, entities: Entities) -> str:
     domain, text = entity.partition(".")[0], str(literal(state))
     if entity == "sun.sun":
         return BELOW_HORIZON if text == "below_horizon" else negated(BELOW_HORIZON)
-    if text in UNKNOWN:
+    if text in UNKNOWN or domain == "input_datetime":
         raise Unsupported(f"the state {text} of {entity} has no equivalent")
     if text.startswith("input_") and "." in text:
         raise Unsupported(f"comparing with the state of {text} is not supported")

@@ -9,12 +9,13 @@ from typing import Any, Final
 from kvagents.rules.home_assistant.definitions import HELPERS
 from kvagents.rules.home_assistant.entities import HOME, entity_ids
 from kvagents.rules.home_assistant.scope import CALLS, Scope, Step
-from kvagents.rules.home_assistant.syntax import Unsupported, is_on, listed, only
+from kvagents.rules.home_assistant.syntax import RECIPIENTS, Secret, Unsupported, is_on, listed, only
 from kvagents.rules.home_assistant.templates import constant, rendered
 from kvagents.rules.home_assistant.texts import as_data, as_text
 from kvnode.core.path import Path, PathError
 
 NOTIFY: Final = HOME / ("notify",)
+TELEGRAM: Final = "telegram_bot.send_message"
 _PHONE_COMMANDS: Final = ("clear_notification", "clear_badge", "TTS", "request_location_update", "command_*")
 _IMPORTED: Final = ("automation", *HELPERS)
 """Domains whose entities in Home Assistant are not those that the rules use."""
@@ -28,6 +29,8 @@ def is_allowed(service: str, scope: Scope) -> bool:
 def remote_call(service: str, data: Mapping[str, Any], scope: Scope) -> Step:
     """Build the event that has the hass agent call a service."""
     for name in (service, *map(str, listed(constant(data.get("entity_id"), scope)))):
+        if name == "input_datetime.set_datetime" or scope.entities.definitions.has_date(name):
+            continue  # a helper with a date stays in Home Assistant
         if name.partition(".")[0] in _IMPORTED and (name == service or not scope.entities.is_bound(name)):
             raise Unsupported(f"the action {service} is not supported")
     return {"event": {str(CALLS / tuple(service.split("."))): as_data(rendered(data, scope), scope.entities)}}
@@ -36,8 +39,8 @@ def remote_call(service: str, data: Mapping[str, Any], scope: Scope) -> Step:
 def notification(service: str, data: dict[str, Any], scope: Scope) -> list[Step]:
     """Build an event for each target, at a path of its own."""
     names = entity_ids(constant(data.pop("entity_id", None), scope)) if service == "notify.send_message" else [service]
-    only(data, service, "message", "title", "data", "notification_id", "target")
-    targets = [str(one) for one in listed(constant(data.get("target"), scope))]
+    only(data, service, "message", "title", "data", "notification_id", *RECIPIENTS)
+    targets = [name for key in RECIPIENTS for one in listed(data.get(key)) for name in _recipients(one, scope)]
     texts = {key: as_text(rendered(data.get(key, ""), scope), scope.entities) for key in ("title", "message")}
     if any(fnmatchcase(str(texts["message"]), command) for command in _PHONE_COMMANDS):
         raise Unsupported(f"{texts['message']} needs Home Assistant: kv agent run hass --allow {service}")
@@ -51,10 +54,16 @@ def notification(service: str, data: dict[str, Any], scope: Scope) -> list[Step]
     made = []
     for name in names:
         is_default = name in ("notify.notify", "persistent_notification.create")
-        path = scope.entities.given.get(name, NOTIFY if is_default else NOTIFY / (name.partition(".")[2],))
+        channel = "telegram" if name == TELEGRAM else name.partition(".")[2]
+        path = scope.entities.given.get(name, NOTIFY if is_default else NOTIFY / (channel,))
         for place in [path / (target,) for target in targets] or [path]:
             made.append({"event": {str(place): event if len(event) > 1 else event["message"]}})
     return made
+
+
+def _recipients(given: Any, scope: Scope) -> list[str]:
+    """A secret, such as the id of a chat, goes by its name. The channel that delivers the message has the id."""
+    return [given.name] if isinstance(given, Secret) else [str(one) for one in listed(constant(given, scope))]
 
 
 def _priority(data: Any) -> str | None:

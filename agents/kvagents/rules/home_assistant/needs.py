@@ -11,7 +11,7 @@ from kvagents.rules.home_assistant.automation import Translation
 from kvagents.rules.home_assistant.definitions import HELPERS
 from kvagents.rules.home_assistant.entities import Entities
 from kvagents.rules.home_assistant.messages import NOTIFY
-from kvagents.rules.home_assistant.scope import EVENTS, RELAYS
+from kvagents.rules.home_assistant.scope import EVENTS, RELAYS, TRIGGERS
 from kvagents.rules.home_assistant.syntax import listed
 from kvagents.rules.language import Rule, Send
 from kvnode.core.path import Path, PathError, Pattern
@@ -63,7 +63,7 @@ def needs_of(
     needs.values = {path: value for one in translations for path, value in one.values.items() if path not in present}
     for entity, path in needs.paths.items():
         is_helper = entity.partition(".")[0] in HELPERS and entity.count(".") == 1
-        if entity.startswith(("input_button.", "scene.")) and path in usage.read:
+        if entity.startswith("input_button.") and path in usage.read:
             continue  # people press it
         advice = f"adopt {'.'.join(entity.split('.')[:2])}, or name its path with --map"
         if path in entities.tree.sources or entity in entities.tree.adopted or path in present:
@@ -83,6 +83,9 @@ def needs_of(
     for path in sorted(usage.read, key=str):
         if path[:-1] == EVENTS and path[-1] not in forwarded:
             needs.unconnected[path] = f"nothing sends it: kv hass adopt --event {path[-1]}"
+        elif path.is_below(TRIGGERS) and len(path) > len(TRIGGERS) + 1:
+            device = path[len(TRIGGERS)]
+            needs.unconnected[path] = f"nothing sends it: kv hass adopt --device {device}, and import again"
     delivered = list(_patterns(_values_of("notify", "events", agents)))
     for path in sorted(usage.sent, key=str):
         if path != NOTIFY and path.is_below(NOTIFY) and not any(pattern.matches(path) for pattern in delivered):

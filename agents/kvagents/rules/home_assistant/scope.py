@@ -8,8 +8,8 @@ from dataclasses import dataclass, field, replace
 from hashlib import blake2s
 from typing import Any, Final
 
-from kvagents.rules.home_assistant.entities import HOME, Entities
-from kvagents.rules.home_assistant.syntax import Unsupported
+from kvagents.rules.home_assistant.entities import HOME, Entities, slug
+from kvagents.rules.home_assistant.syntax import Unsupported, duration
 from kvnode.core.path import Path
 
 RELAYS: Final = HOME / ("automation",)
@@ -30,7 +30,8 @@ class Computed:
     """A value that is known only when the rule runs: an `expression` of this `type`, or the state of an `entity`.
 
     Beside ``number``, ``boolean`` and ``text``, the types are ``field`` for a field of an event, ``template`` for text
-    with expressions in it, and ``previous`` for the old state of the entity that `expression` names.
+    with expressions in it, and ``previous`` for the old state of the entity that `expression` names. A
+    ``moment`` is the last change at the path `expression`, and an ``age`` is the time from then until ``now``.
     """
 
     expression: str = ""
@@ -76,6 +77,10 @@ class Scope:
     """That of the automation."""
     at: Any = None
     """The present time, if it is that of a trigger, such as ``sunset``."""
+    choices: list[str] = field(default_factory=list)
+    """Collects the tests by which the templates of an action choose."""
+    assumed: Mapping[str, bool] = field(default_factory=dict)
+    """The results of those tests in the branch that is being translated."""
 
     def after_delay(self) -> Scope:
         """Return the scope after a delay, when variables no longer equal the values that they were computed from."""
@@ -92,6 +97,13 @@ class Scope:
         path = RELAYS / (name,)
         self.extras.rules[name] = {**cause, "do": {str(path): True}, "else": {str(path): False}}
         return self.boolean(path)
+
+    def recent(self, path: str, length_s: float) -> str:
+        """Add a value that is true for some time after each change or event at a path, and return its name."""
+        name = f"{slug(path.rpartition('.')[2])}_recent_{digest([path, length_s])}"
+        flag = RELAYS / (name,)
+        self.extras.rules[name] = {"when": path, "do": [{str(flag): True}, duration(length_s), {str(flag): False}]}
+        return self.boolean(flag)
 
     def boolean(self, path: Path) -> str:
         """Add a value that is false at first, and return its name."""

@@ -8,10 +8,19 @@ from typing import Any, Final
 from kvagents.rules.home_assistant.entities import Entities, entity_ids
 from kvagents.rules.home_assistant.lights import light_values
 from kvagents.rules.home_assistant.logic import is_group, members
-from kvagents.rules.home_assistant.messages import is_allowed, notification, publication, remote_call
+from kvagents.rules.home_assistant.messages import TELEGRAM, is_allowed, notification, publication, remote_call
 from kvagents.rules.home_assistant.scope import Scope, Step
 from kvagents.rules.home_assistant.settings import setting
-from kvagents.rules.home_assistant.syntax import Unsupported, is_on, listed, mapping, number, only, require_readable
+from kvagents.rules.home_assistant.syntax import (
+    Unsupported,
+    is_on,
+    listed,
+    mapping,
+    number,
+    only,
+    require_readable,
+    time_of_day,
+)
 from kvagents.rules.home_assistant.targets import addressed
 from kvagents.rules.home_assistant.templates import constant, rendered
 from kvagents.rules.home_assistant.timers import timer_step
@@ -47,9 +56,12 @@ _SETTERS: Final = {
     **{f"{domain}.select_option": {"option": ""} for domain in ("select", "input_select")},
 }
 """For each key of the data, the attribute of the entity that it sets."""
+_UNSETTABLE: Final = ("preset_mode", "humidity", "rgbw_color", "rgbww_color")
+"""Attributes that a scene restores, and that no step can set."""
 _STEPPERS: Final = {f"{domain}.{way}" for domain in ("counter", "input_number") for way in ("increment", "decrement")}
 _PRESSES: Final = ("button.press", "input_button.press")
-_OTHERS: Final = ("counter.reset", "media_player.volume_set", "timer.start", "timer.cancel")
+_SET_TIME: Final = "input_datetime.set_datetime"
+_OTHERS: Final = ("counter.reset", "media_player.volume_set", "timer.start", "timer.cancel", _SET_TIME)
 
 
 def service_of(block: Mapping[str, Any], scope: Scope) -> tuple[str, dict[str, Any]]:
@@ -65,7 +77,7 @@ def service_of(block: Mapping[str, Any], scope: Scope) -> tuple[str, dict[str, A
 
 def steps_of(service: str, data: Mapping[str, Any], scope: Scope) -> list[Step]:
     """Translate a call. One that the tree cannot express goes to Home Assistant, if the hass agent allows that."""
-    is_notification = service.startswith("notify.") and service not in scope.entities.given
+    is_notification = service.startswith(("notify.", TELEGRAM)) and service not in scope.entities.given
     is_adopted = any(scope.entities.is_bound(str(entity)) for entity in listed(data.get("entity_id")))
     is_elsewhere = service.startswith(("media_player.", "vacuum.", "remote.")) and not is_adopted
     if (is_notification or is_elsewhere) and is_allowed(service, scope):
@@ -79,7 +91,7 @@ def steps_of(service: str, data: Mapping[str, Any], scope: Scope) -> list[Step]:
 
 
 def _steps(service: str, data: dict[str, Any], scope: Scope) -> list[Step]:
-    if service.startswith("notify.") or service == "persistent_notification.create":
+    if service.startswith("notify.") or service in ("persistent_notification.create", TELEGRAM):
         return notification(service, data, scope)
     if service in ("logbook.log", "system_log.write"):
         scope.extras.notes[f"{service} is left out; kv rules trace shows the runs"] = None
@@ -136,6 +148,10 @@ def _values(service: str, entity: str, data: Mapping[str, Any], entities: Entiti
             raise Unsupported(f"{service} has no value")
         given = {attribute: (key, data[key]) for key, attribute in _SETTERS[service].items() if key in data}
         return {attribute: setting(entity + attribute, *one, entities) for attribute, one in given.items()}
+    if service == _SET_TIME and not entities.definitions.has_date(entity):
+        only(data, service, "time")
+        hour, minute, second = time_of_day(data.get("time"))
+        return {"": f"{hour:02}:{minute:02}" + (f":{second:02}" if second else "")}
     if service == "fan.turn_on" and data:
         return {"": True, **_values("fan.set_percentage", entity, data, entities)}
     if service == "media_player.volume_set":
@@ -176,8 +192,10 @@ def _stepped(service: str, entity: str, entities: Entities) -> Any:
 def _scene(scene: str, options: Mapping[str, Any], scope: Scope) -> Step:
     entities = scope.entities
     if entities.is_bound(scene) or scene not in entities.definitions.scenes:
-        if options:
+        if options and is_allowed("scene.turn_on", scope):
             raise _needs_home_assistant("scene.turn_on")
+        if options:
+            scope.extras.notes[f"{scene} changes without its transition; --allow scene.turn_on keeps it"] = None
         return {str(entities.path(scene)): True}
     require_readable(entities.definitions.scenes[scene])
     step: Step = {}
@@ -185,6 +203,8 @@ def _scene(scene: str, options: Mapping[str, Any], scope: Scope) -> Step:
         for entity in members(entity_ids(name)[0], entities):
             for service, data in _reproduced(entity, given if isinstance(given, dict) else {"state": given}):
                 step |= _step(service, entity, {**data, **options} if entity.startswith("light.") else data, scope)
+    if not step:
+        raise Unsupported(f"{scene} lists no entities")
     return step
 
 
@@ -213,4 +233,5 @@ def _reproduced(entity: str, saved: Mapping[str, Any]) -> list[tuple[str, dict[s
     is_white = saved.get("color_mode") in ("color_temp", "brightness", "onoff")
     colours = ("color_temp_kelvin", "color_temp") if is_white else ("rgb_color", "hs_color", "xy_color", "color_name")
     keys += [key for key in (*colours, "color_temp_kelvin", "color_temp", "kelvin") if key in saved][:1]
+    keys += [key for key in _UNSETTABLE if key in saved]
     return [(".turn_on", {key: saved[key] for key in keys if key in saved})]

@@ -12,6 +12,7 @@ from kvagents.framework import shown
 _UNITS_S: Final = {"days": 86_400, "hours": 3_600, "minutes": 60, "seconds": 1, "milliseconds": 0.001}
 _CLOCK: Final = re.compile(r"([+-]?)(\d{1,6}):(\d\d?)(?::(\d\d?(?:\.\d+)?))?")
 _NUMBER: Final = re.compile(r"[+-]?\d{1,15}(\.\d+)?")
+RECIPIENTS: Final = ("target", "chat_id")
 _WITHOUT_EFFECT: Final = {"alias", "id", "enabled", "metadata", "description", "note", "continue_on_error"}
 
 
@@ -33,12 +34,23 @@ class Secret(Unreadable):
     name: str
 
 
+@dataclass(frozen=True, slots=True)
+class Input(Unreadable):
+    """Stands for ``!input name`` in a blueprint."""
+
+    name: str
+
+
 def require_readable(value: Any) -> None:
-    """Refuse a definition that has an unreadable part."""
+    """Refuse a definition that has an unreadable part. A message's recipient may be a secret: its name is enough."""
     if isinstance(value, Unreadable):
         raise Unsupported(value.reason)
-    for item in value.values() if isinstance(value, dict) else value if isinstance(value, list) else ():
-        require_readable(item)
+    if isinstance(value, dict):
+        for key, item in value.items():
+            require_readable([one for one in listed(item) if not (key in RECIPIENTS and isinstance(one, Secret))])
+    elif isinstance(value, list):
+        for item in value:
+            require_readable(item)
 
 
 def is_template(value: Any) -> bool:
@@ -53,6 +65,8 @@ def listed(value: Any) -> list[Any]:
 
 def mapping(value: Any) -> dict[str, Any]:
     """A map, which may be left out."""
+    if isinstance(value, Unreadable):
+        raise Unsupported(value.reason)
     if not isinstance(literal(value), dict | None):
         raise Unsupported(f"expected a map, not {shown(value)}")
     return value or {}

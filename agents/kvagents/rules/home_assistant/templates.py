@@ -31,27 +31,50 @@ from kvagents.rules.home_assistant.logic import (
     words_of,
 )
 from kvagents.rules.home_assistant.scope import Computed, Scope
-from kvagents.rules.home_assistant.syntax import Unsupported, is_number, is_template, mapping, number
+from kvagents.rules.home_assistant.syntax import (
+    Unsupported,
+    is_number,
+    is_template,
+    mapping,
+    number,
+    require_readable,
+    seconds,
+)
 from kvagents.rules.home_assistant.texts import joined
 
 MAX_TEXT: Final = 10_000
 _SIGNS: Final = {"eq": "==", "ne": "!=", "lt": "<", "lteq": "<=", "gt": ">", "gteq": ">="}
-_CLOCK: Final = {"hour": "int(hour)", "minute": "int(hour * 60 + 0.001) % 60"}
+_CLOCK: Final = {
+    "hour": "int(hour)",
+    "minute": "int(hour * 60 + 0.001) % 60",
+    "day": "day_of_month",
+    "month": "month_of_year",
+}
 _TEXT_FILTERS: Final[dict[str, Callable[[str], Any]]] = {
     "string": str,
     "trim": str.strip,
     "lower": str.lower,
     "upper": str.upper,
-    "length": len,
+    "title": str.title,
+    "capitalize": str.capitalize,
 }
+_CONSTANT_FILTERS: Final[dict[str, Callable[[Any], Any]]] = {"length": len, "count": len, "list": list}
+_CONSTANT_TESTS: Final = ("string", "number", "boolean", "true", "false", "mapping", "iterable", "sequence")
+_AS_SECONDS: Final = ("timestamp", "total_seconds")
+_TIMES: Final = ("now", "moment", "age")
+_JINJA: Final = Environment(autoescape=False)  # noqa: S701  # nothing is rendered
 _TEXT_METHODS: Final = ("split", "replace", "startswith", "endswith", "join", "strip", "lower", "upper", "title")
 _TRUTHS: Final = {
     **dict.fromkeys(("true", "yes", "on", "enable", "1"), True),
     **dict.fromkeys(("false", "no", "off", "disable", "0"), False),
 }
-_WEEKDAY: Final = Computed(type="weekday")
+_WEEKDAYS: Final = {"now().weekday": Computed("0", "weekday"), "now().isoweekday": Computed("1", "weekday")}
+"""With the number of Monday."""
 PRESENT: Final = Computed(type="object")
 """An object such as ``trigger.to_state``. Only its existence can be tested."""
+_NOW: Final = Computed(type="now")
+_ABSTRACT: Final = ("object", "weekday", "now", "moment", "age")
+"""Types that a template may test, but not yield."""
 _UNDEFINED: Final = object()
 
 
@@ -71,10 +94,11 @@ def rendered(value: Any, scope: Scope) -> Any:
     if isinstance(value, list):
         return [rendered(item, scope) for item in value]
     if not is_template(value):
+        require_readable(value)
         return value
     try:
         found = _Translator(scope).block(_parsed(value).body)
-        if any(one in (PRESENT, _WEEKDAY) for one in _leaves(found)):
+        if any(_type(one) in _ABSTRACT for one in _leaves(found)):
             raise _TooComplex
         if len(found.expression if isinstance(found, Computed) else str(found)) > MAX_TEXT:
             raise _TooComplex
@@ -135,13 +159,13 @@ def with_variables(variables: Any, scope: Scope) -> Scope:
 
 @lru_cache(1024)
 def _parsed(text: str) -> nodes.Template:
-    return Environment(autoescape=False).parse(text)  # noqa: S701  # nothing is rendered
+    return _JINJA.parse(text)
 
 
 class _Translator:
     def __init__(self, scope: Scope) -> None:
         self._entities: Final = scope.entities
-        self._extras: Final = scope.extras
+        self._scope: Final = scope
         self._variables: Mapping[str, Any] = scope.variables
 
     def block(self, body: Sequence[nodes.Node]) -> Any:
@@ -153,7 +177,7 @@ class _Translator:
         return replace(text, expression=text.expression.strip()) if isinstance(text, Computed) else text.strip()
 
     def _joined(self, pieces: Sequence[Any]) -> Any:
-        if any(piece in (PRESENT, _WEEKDAY) for piece in pieces):
+        if any(_type(piece) in _ABSTRACT for piece in pieces):
             raise _TooComplex
         texts = [piece if isinstance(piece, Computed) else self._text(piece) for piece in pieces]
         return (
@@ -166,7 +190,7 @@ class _Translator:
         pieces = []
         for node in body:
             if isinstance(node, nodes.Output):
-                pieces += [self._value(one) for one in node.nodes]
+                pieces += [self._or_empty(one) for one in node.nodes]
             elif isinstance(node, nodes.Assign) and isinstance(node.target, nodes.Name):
                 self._variables = {**self._variables, node.target.name: self._value(node.node)}
             elif isinstance(node, nodes.If):
@@ -178,7 +202,7 @@ class _Translator:
     def _if(self, branches: Sequence[nodes.If], otherwise: Sequence[nodes.Node]) -> list[Any]:
         if not branches:
             return self._pieces(otherwise)
-        test = self._test(self._value(branches[0].test))
+        test = self._decision(branches[0].test)
         if test in (TRUE, FALSE):
             return self._pieces(branches[0].body) if test == TRUE else self._if(branches[1:], otherwise)
         variables = self._variables
@@ -187,6 +211,23 @@ class _Translator:
         if self._variables is not variables or any(len(side) != 1 for side in values):
             raise _TooComplex
         return [self._choice(test, *(_native(side[0]) for side in values))]
+
+    def _decision(self, node: nodes.Node) -> str:
+        """Return the test by which a template chooses. It is constant in a branch that assumes its result."""
+        test = self._test(self._or_empty(node))
+        if test in self._scope.assumed:
+            return TRUE if self._scope.assumed[test] else FALSE
+        if test not in (TRUE, FALSE):
+            self._scope.choices.append(test)
+        return test
+
+    def _conditional(self, condition: nodes.Node, first: nodes.Node, second: nodes.Node | None = None) -> Any:
+        test = self._decision(condition)
+        return self._choice(
+            test,
+            None if test == FALSE else self._value(first),
+            "" if test == TRUE or second is None else self._value(second),
+        )
 
     def _choice(self, test: str, first: Any, second: Any) -> Any:
         if test in (TRUE, FALSE):
@@ -204,6 +245,11 @@ class _Translator:
             raise _TooComplex
         return found
 
+    def _or_empty(self, node: nodes.Node) -> Any:
+        """A variable that was not given, such as an optional field of a script, is false and shows as nothing."""
+        is_absent = isinstance(node, nodes.Name) and self._maybe(node) is _UNDEFINED
+        return "" if is_absent else self._value(node)
+
     def _maybe(self, node: nodes.Node) -> Any:
         if isinstance(node, nodes.Const | nodes.TemplateData):
             return node.value if isinstance(node, nodes.Const) else node.data
@@ -217,16 +263,18 @@ class _Translator:
             return _item(self._value(node.node), self._value(node.arg))
         if isinstance(node, nodes.Concat):
             return self._joined([self._value(one) for one in node.nodes])
-        if isinstance(node, nodes.CondExpr) and node.expr2 is not None:
-            return self._choice(self._test(self._value(node.test)), self._value(node.expr1), self._value(node.expr2))
+        if isinstance(node, nodes.CondExpr):
+            return self._conditional(node.test, node.expr1, node.expr2)
         if isinstance(node, nodes.Compare):
-            sides = [self._value(node.expr), *(self._value(one.expr) for one in node.ops)]
+            sides = [self._value(node.expr), *(self._or_empty(one.expr) for one in node.ops)]
             links = zip(sides, (one.op for one in node.ops), sides[1:], strict=False)
             return _boolean(all_of(self._test(self._compare(*link)) for link in links))
         if isinstance(node, nodes.Call | nodes.Filter):
             return self._call(node)
         if isinstance(node, nodes.Test) and node.name in ("defined", "none"):
             return self._has(node.name, self._maybe(node.node))
+        if isinstance(node, nodes.Test) and node.name in _CONSTANT_TESTS:
+            return _JINJA.call_test(node.name, self._constant(self._value(node.node)))
         return self._operation(node)
 
     def _has(self, test: str, value: Any) -> Any:
@@ -243,8 +291,8 @@ class _Translator:
 
     def _operation(self, node: nodes.Node) -> Any:
         if isinstance(node, nodes.And | nodes.Or):
-            left = self._value(node.left)
-            if not isinstance(left, Computed):
+            left = self._or_empty(node.left)
+            if not isinstance(left, Computed) or left == PRESENT:
                 return self._value(node.right) if bool(left) == isinstance(node, nodes.And) else left
             sides = [left, self._value(node.right)]
             if any(_type(side) != "boolean" for side in sides):
@@ -253,7 +301,12 @@ class _Translator:
         if isinstance(node, nodes.Not):
             return _boolean(unless(self._test(self._value(node.node)), self._entities))
         if isinstance(node, nodes.BinExpr):
-            return _calculated(f"({{}} {node.operator} {{}})", self._value(node.left), self._value(node.right))
+            left, right = self._value(node.left), self._value(node.right)
+            if node.operator == "-" and left == _NOW and _type(right) == "moment":
+                return replace(right, type="age")
+            if node.operator == "+" and "text" in (_type(left), _type(right)):
+                return self._joined([left, right])
+            return _calculated(f"({{}} {node.operator} {{}})", left, right)
         if isinstance(node, nodes.Neg):
             return _calculated("(-{})", self._value(node.node))
         raise _TooComplex
@@ -270,6 +323,10 @@ class _Translator:
             return Computed(f"({_CLOCK[rest[0]]})", "number")
         if first == "states" and rest[2:] == ["state"]:
             return self._of_entity("states", ".".join(rest[:2]))
+        if first == "states" and rest[2:] == ["last_changed"]:
+            return self._last_change(".".join(rest[:2]))
+        if rest[:-1] == ["to_state", "attributes"] and f"{first}.to_state" in self._variables:
+            return self._of_entity("state_attr", self._variables["trigger.entity_id"], rest[2])
         if first == "states" and len(rest) == 4 and rest[2] == "attributes":
             return self._of_entity("state_attr", ".".join(rest[:2]), rest[3])
         parent, _, key = name.rpartition(".")
@@ -277,32 +334,58 @@ class _Translator:
             return Computed(name.replace("trigger.event.data", "value", 1), "field")
         if isinstance(self._variables.get(parent), dict):
             return self._variables[parent].get(key, _UNDEFINED)
-        if rest or first in ("trigger", "this", "states", "wait", "repeat", "context"):
+        if rest or first in ("trigger", "this", "states", "wait", "repeat", "context", "pi", "e", "tau"):
             raise _TooComplex
         return _UNDEFINED
 
+    def _last_change(self, entity: str) -> Computed:
+        """A rule that the change itself triggers would still see the change before."""
+        is_cause = self._variables.get("trigger.entity_id") == entity and not self._scope.lead_s
+        if is_cause or entity.startswith(("cover.", "person.", "device_tracker.")):
+            raise _TooComplex
+        return Computed(str(self._entities.path(entity_ids(entity)[0])), "moment")
+
     def _call(self, node: nodes.Call | nodes.Filter) -> Any:
+        if isinstance(node, nodes.Call) and isinstance(node.node, nodes.Name) and node.node.name == "timedelta":
+            return seconds({one.key: self._constant(self._value(one.value)) for one in node.kwargs} or None)
+        method = node.node if isinstance(node, nodes.Call) and isinstance(node.node, nodes.Getattr) else None
+        if method is not None and method.attr in _AS_SECONDS:
+            return self._function("as_timestamp", [self._value(method.node)], has_default=False)
         if node.node is None or node.dyn_args or node.dyn_kwargs or any(one.key != "default" for one in node.kwargs):
             raise _TooComplex
         given = [*node.args, *(one.value for one in node.kwargs)]
-        if isinstance(node.node, nodes.Getattr) and isinstance(node, nodes.Call) and node.node.attr in _TEXT_METHODS:
-            return self._method(node.node.attr, self._value(node.node.node), *map(self._value, given))
+        if method is not None and method.attr in _TEXT_METHODS:
+            return self._method(method.attr, self._value(method.node), *map(self._value, given))
         name = node.name if isinstance(node, nodes.Filter) else _dotted(node.node)
-        if name == "now().weekday" and not given:
-            return _WEEKDAY
+        operands = [node.node, *given] if isinstance(node, nodes.Filter) else given
+        if name in _WEEKDAYS and not given:
+            return _WEEKDAYS[name]
+        if name == "now" and not given:
+            return _NOW
+        if name == "iif" and len(operands) == 3:
+            return self._conditional(*operands)
         if name == "default" and isinstance(node, nodes.Filter) and len(given) in (1, 2):
             found, if_empty = self._maybe(node.node), len(given) == 2 and self._value(given[1])
             if isinstance(found, Computed) and (if_empty or found.type == "field"):
                 raise _TooComplex
             return self._value(given[0]) if found is _UNDEFINED or (if_empty and not found) else found
-        arguments = [self._value(one) for one in ([node.node, *given] if isinstance(node, nodes.Filter) else given)]
+        arguments = [self._value(one) for one in operands]
+        return self._function(name, arguments, has_default=bool(node.kwargs))
+
+    def _function(self, name: str, arguments: list[Any], *, has_default: bool) -> Any:
+        if arguments and _type(arguments[0]) in _TIMES and name in ("as_timestamp", "int", "float"):
+            return arguments[0]
+        if name == "state_attr" and arguments == [self._variables.get("this.entity_id"), "last_triggered"]:
+            return self._named("this.attributes.last_triggered")
+        if name in _CONSTANT_FILTERS and len(arguments) == 1 and isinstance(arguments[0], list | dict | str):
+            return _CONSTANT_FILTERS[name](self._constant(arguments[0]))
         if arguments and name in ("states", "is_state", "state_attr", "is_state_attr", "has_value"):
             return self._of_entity(name, *arguments)
-        if name in ("float", "int") and len(arguments) in (1, 2) and not (node.kwargs and len(arguments) == 1):
+        if name in ("float", "int") and len(arguments) in (1, 2) and not (has_default and len(arguments) == 1):
             return self._number(name, *arguments)
         if name in _TEXT_FILTERS and len(arguments) == 1 and not isinstance(arguments[0], list | dict):
             return _TEXT_FILTERS[name](self._text(arguments[0]))
-        if name == "replace" and isinstance(node, nodes.Filter):
+        if name == "replace" and arguments:
             return self._method(name, self._text(arguments[0]), *arguments[1:])
         if name == "bool" and arguments and _type(arguments[0]) == "boolean":
             return arguments[0]
@@ -312,7 +395,7 @@ class _Translator:
             arguments[0] = self._number("float", arguments[0])
         if name in ("min", "max") and len(arguments) == 1 and isinstance(arguments[0], list):
             arguments = arguments[0]
-        if name in ("abs", "round", "min", "max") and arguments and not node.kwargs:
+        if name in ("abs", "round", "min", "max") and arguments and not has_default:
             return _calculated(f"{name}({', '.join('{}' for _ in arguments)})", *arguments)
         raise _TooComplex
 
@@ -337,7 +420,7 @@ class _Translator:
                 raise title
             return title
         if has_attribute:
-            self._extras.attributes.add(entity)
+            self._scope.extras.attributes.add(entity)
         (subject,) = subjects({"entity_id": entity, "attribute": more[0] if has_attribute else None})
         if function == "has_value":
             return _boolean(f"known({name_of(subject, self._entities)})")
@@ -360,8 +443,21 @@ class _Translator:
         return value if function == "float" and _type(value) == "number" else _calculated("int({})", value)
 
     def _compare(self, left: Any, operator: str, right: Any) -> Any:
-        if left is _WEEKDAY:
-            tests = {day: self._test(self._compare(index, operator, right)) for index, day in enumerate(DAYS)}
+        if _type(left) == "age" and isinstance(right, int | float) and operator in ("lt", "lteq", "gt", "gteq"):
+            recent = self._scope.recent(left.expression, max(right - self._scope.lead_s, 1))
+            return _boolean(recent if operator.startswith("lt") else f"not {recent}")
+        if operator in ("eq", "ne") and {_type(left), _type(right)} == {"previous", "state"}:
+            if (left.entity or left.expression) != (right.entity or right.expression):
+                raise _TooComplex
+            return operator == "ne"  # only a change triggers a rule
+        if operator in ("eq", "ne") and right is None and isinstance(left, Computed):
+            is_none = self._test(self._has("none", left))
+            return _boolean(is_none if operator == "eq" else unless(is_none, self._entities))
+        if operator in ("in", "notin") and isinstance(right, dict | str) and not isinstance(left, Computed):
+            return (self._text(left) in right) == (operator == "in")
+        if _type(left) == "weekday":
+            days = enumerate(DAYS, int(left.expression))
+            tests = {day: self._test(self._compare(index, operator, right)) for index, day in days}
             return _boolean(any_of(all_of([f"day_of_week == {day!r}", test]) for day, test in tests.items()))
         if operator in ("eq", "ne") and isinstance(right, Computed) and right.entity is not None:
             left, right = right, left
@@ -405,14 +501,19 @@ class _Translator:
     def _test(self, value: Any) -> str:
         if not isinstance(value, Computed):
             return TRUE if value else FALSE
+        if value.type == "object":
+            return TRUE
         if value.type != "boolean":
             raise _TooComplex
         return value.expression
 
     def _text(self, value: Any) -> str:
+        return str(self._constant(value))
+
+    def _constant(self, value: Any) -> Any:
         if any(isinstance(one, Computed) for one in _leaves(value)) or len(str(value)) > MAX_TEXT:
             raise _TooComplex
-        return str(value)
+        return value
 
 
 def _dotted(node: nodes.Node) -> str:

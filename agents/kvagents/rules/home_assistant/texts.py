@@ -12,7 +12,7 @@ from kvagents.rules.home_assistant.syntax import Unsupported
 from kvagents.rules.values import UNAVAILABLE
 
 _DETAILS: Final = {"cover": "status", "person": "zone", "device_tracker": "zone"}
-_TIMES: Final = ("button", "input_button", "event", "scene", "script", "automation", "sun")
+_TIMES: Final = ("button", "input_button", "input_datetime", "event", "scene", "script", "automation", "sun")
 """Domains whose state in Home Assistant is not the value in the tree."""
 
 

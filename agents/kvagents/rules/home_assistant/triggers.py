@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from kvagents.rules.home_assistant.conditions import computed_in_range, solar_time
 from kvagents.rules.home_assistant.devices import device_event, state_block
-from kvagents.rules.home_assistant.entities import Entities, slug
+from kvagents.rules.home_assistant.entities import Entities, entity_ids, slug
 from kvagents.rules.home_assistant.logic import (
     TRUE,
     UNKNOWN,
@@ -41,9 +41,13 @@ from kvagents.rules.home_assistant.timers import timer_finished
 
 MAX_TIMES: Final = 100
 """The most times of day that a pattern may be spelled out as."""
+START: Final = {"while": TRUE, "for": "30 s"}
+"""The cause that stands for Home Assistant's start. The delay lets the devices report first."""
 _DAY_S: Final = 86_400
-_PRESSED: Final = ("button", "input_button", "event", "scene")
-_INTERNAL: Final = ("state_changed", "call_service", "homeassistant_start", "homeassistant_started")
+_SUN_SENSORS: Final = {"sensor.sun_next_rising": "sunrise", "sensor.sun_next_setting": "sunset"}
+_FILTERS: Final = ("to", "from", "not_to", "not_from")
+_PRESSED: Final = ("button", "input_button", "event")
+_INTERNAL: Final = ("state_changed", "call_service")
 """Events of Home Assistant's own workings, which say nothing about kvnode's."""
 
 
@@ -56,9 +60,14 @@ class Cause:
     variables: Mapping[str, Any] = field(default_factory=dict)
 
 
-def causes(trigger: Mapping[str, Any], entities: Entities, extras: Extras | None = None) -> Iterator[Cause]:
-    """One cause for each entity of the trigger. `extras` gets the rules that these causes rely on."""
-    scope = Scope(entities, extras or Extras())
+def causes(
+    trigger: Mapping[str, Any], entities: Entities, extras: Extras | None = None, known: Mapping[str, Any] | None = None
+) -> Iterator[Cause]:
+    """One cause for each entity of the trigger. `extras` gets the rules that these causes rely on.
+
+    `known` are the variables that its templates may use.
+    """
+    scope = Scope(entities, extras or Extras(), known or {})
     kind = trigger.get("trigger", trigger.get("platform"))
     block = {key: value for key, value in trigger.items() if key not in ("trigger", "platform", "options")}
     block |= mapping(trigger.get("options"))
@@ -70,7 +79,7 @@ def causes(trigger: Mapping[str, Any], entities: Entities, extras: Extras | None
         kind, block = state_block(block, scope.entities, "to")
     hold_s = seconds(constant(block.get("for", 0), scope))
     if kind == "time":
-        yield _time(block)
+        yield _time({**block, "at": constant(block.get("at"), scope)}, entities)
     elif kind == "time_pattern":
         yield _pattern(block)
     elif kind == "sun":
@@ -87,11 +96,13 @@ def causes(trigger: Mapping[str, Any], entities: Entities, extras: Extras | None
             for cause in (_state if kind == "state" else _numeric)(block, entity, hold_s, scope):
                 is_change = "when" in cause.attributes and not hold_s
                 variables = _state_variables(block, entity, entities, is_change=is_change)
-                yield replace(cause, variables={} if "attribute" in block else variables)
+                if "attribute" in block:
+                    variables = _state_variables({}, entity.rpartition(".")[0], entities, is_change=False)
+                yield replace(cause, variables=variables)
     elif kind == "mqtt":
         yield _message(block, scope)
     elif kind == "homeassistant":
-        raise Unsupported("rules do not start and stop with Home Assistant; a rule with while acts at its own start")
+        yield _start(block, scope)
     else:
         raise Unsupported(f"{kind} triggers are not supported")
 
@@ -106,9 +117,19 @@ def _state_variables(block: Mapping[str, Any], entity: str, entities: Entities, 
         if isinstance(block.get(side), str):
             found[f"{prefix}.state"] = block[side]
     found.setdefault("trigger.to_state.state", Computed(entity=entity))
+    if is_change and entity.startswith("event."):
+        found["trigger.to_state.attributes.event_type"] = Computed("value", "text")
     if is_change and entity.partition(".")[0] not in ("cover", "person", "device_tracker", *_PRESSED):
         found.setdefault("trigger.from_state.state", Computed(entity, "previous"))
     return found
+
+
+def _start(block: Mapping[str, Any], scope: Scope) -> Cause:
+    only(block, "a homeassistant trigger", "event")
+    if block.get("event") != "start":
+        raise Unsupported("rules do not stop with Home Assistant")
+    scope.extras.notes["the start triggers it once, when it is new: values and timers survive a restart"] = None
+    return Cause(START, variables={"trigger.event": "start"})
 
 
 def _message(block: Mapping[str, Any], scope: Scope) -> Cause:
@@ -121,18 +142,34 @@ def _message(block: Mapping[str, Any], scope: Scope) -> Cause:
 
 
 def _edge(test: str, hold_s: float) -> Cause:
-    return Cause({"while": strict(test), **({"for": duration(hold_s)} if hold_s else {}), "initially": "wait"})
+    return _begins(strict(test), hold_s)
+
+
+def _begins(test: str, hold_s: float) -> Cause:
+    return Cause({"while": test, **({"for": duration(hold_s)} if hold_s else {}), "initially": "wait"})
 
 
 def _clock(hour: int, minute: int, second: int) -> str:
     return f"{hour:02}:{minute:02}:{second:02}".removesuffix(":00")
 
 
-def _time(block: Mapping[str, Any]) -> Cause:
+def _time(block: Mapping[str, Any], entities: Entities) -> Cause:
     only(block, "a time trigger", "at", "weekday")
     days = ",".join(map(str, listed(block.get("weekday"))))
-    times = [f"{_clock(*time_of_day(one))} {days}".strip() for one in listed(block.get("at"))]
+    times = [f"{_moment(one, entities)} {days}".strip() for one in listed(block.get("at"))]
     return Cause({"at": times[0] if len(times) == 1 else times})
+
+
+def _moment(given: Any, entities: Entities) -> str:
+    """Translate a time of day, or an entity that holds a time, with its offset."""
+    if not isinstance(given, dict) and not str(given).startswith(("input_datetime.", "sensor.", "time.")):
+        return _clock(*time_of_day(given))
+    block = given if isinstance(given, dict) else {"entity_id": given}
+    only(block, "a time trigger", "entity_id", "offset")
+    entity = entity_ids(block.get("entity_id"))[0]
+    if entities.definitions.has_date(entity):
+        raise Unsupported(f"{entity} has a date; only helpers with a time of day are supported")
+    return solar_time(_SUN_SENSORS.get(entity) or entities.path(entity), seconds(block.get("offset", 0)))
 
 
 def _pattern(block: Mapping[str, Any]) -> Cause:
@@ -162,6 +199,9 @@ def _events(block: Mapping[str, Any], scope: Scope) -> Iterator[Cause]:
         if event_type == "timer.finished" and match.keys() == {"entity_id"}:
             yield Cause({"when": timer_finished(str(match["entity_id"]), scope)})
             continue
+        if event_type in ("homeassistant_start", "homeassistant_started"):
+            yield _start({"event": "start"}, scope)
+            continue
         if event_type in _INTERNAL or event_type.startswith("timer."):
             raise Unsupported(f"the event {event_type} is not supported")
         path = scope.entities.given.get(event_type.lower(), EVENTS / (event_type,))
@@ -175,6 +215,14 @@ def _state(block: Mapping[str, Any], entity: str, hold_s: float, scope: Scope) -
     entities = scope.entities
     if entity == "sun.sun" or is_group(entity, entities):
         yield from _two_states(block, entity, hold_s, scope)
+        return
+    if any(one in UNKNOWN for key in ("to", "from") for one in listed(block.get(key))):
+        yield from _outages(block, entity, hold_s, scope)
+        return
+    if entity.startswith("cover.") and not hold_s and not block.keys() & {*_FILTERS, "attribute"}:
+        yield Cause({"when": str(entities.path(entity))})  # its position is an attribute, whose changes count too
+        if (status := detailed(entity, [], entities)) != entity:
+            yield Cause({"when": str(entities.path(status))}, has_state("value", status, ["opening", "closing"]))
         return
     states = [*listed(block.get("to")), *listed(block.get("from"))]
     entity = detailed(entity, [*states, *listed(block.get("not_to")), *listed(block.get("not_from"))], entities)
@@ -197,6 +245,20 @@ def _state(block: Mapping[str, Any], entity: str, hold_s: float, scope: Scope) -
         raise Unsupported("for on a cover needs a state in to or from")
     else:
         yield _lasting_change(entity, all_of([new, old]), block, hold_s, scope)
+
+
+def _outages(block: Mapping[str, Any], entity: str, hold_s: float, scope: Scope) -> Iterator[Cause]:
+    """Build the causes for a trigger that names ``unavailable`` or ``unknown``, which are one state in the tree."""
+    old, new = ([one for one in listed(block.get(key)) if one not in UNKNOWN] for key in ("from", "to"))
+    is_lost, is_back = len(new) < len(listed(block.get("to"))), len(old) < len(listed(block.get("from")))
+    if (is_lost and "from" in block) or (is_back and not old) or block.keys() & {"not_to", "not_from", "attribute"}:
+        raise Unsupported(f"this trigger on an outage of {entity} has no equivalent")
+    if is_lost:
+        yield _begins(f"not known({scope.entities.name(entity)})", hold_s)
+    else:
+        scope.extras.notes[f"{entity} does not trigger it by returning from an outage with its old state"] = None
+    if new or old:
+        yield from _state({**block, "from": old or None, "to": new or None}, entity, hold_s, scope)
 
 
 def _lasting_change(entity: str, test: str, block: Mapping[str, Any], hold_s: float, scope: Scope) -> Cause:

@@ -12,6 +12,8 @@ counter:
   visits: {initial: 1, step: 2, maximum: 9}
 input_number:
   real_level: {min: 0, max: 2, step: 0.5, initial: 1}
+input_datetime:
+  wake: {has_time: true, initial: "06:40"}
 timer:
   porch: {duration: "00:06:00"}
 scene:
@@ -254,3 +256,36 @@ automation:
   - alias: numeric_state with a template
     triggers: {trigger: numeric_state, entity_id: sensor.depth, value_template: "{{ state.state | float + 1 }}", above: 10}
     actions: {action: notify.desk, data: {message: Deep, target: [ada, bo]}}
+  - alias: a time from a helper
+    triggers: {trigger: time, at: [input_datetime.wake, {entity_id: input_datetime.wake, offset: "-00:20:00"}]}
+    actions: *mark
+  - alias: a pause after each run
+    triggers: {trigger: state, entity_id: sensor.depth}
+    conditions: "{{ now().timestamp() - as_timestamp(this.attributes.last_triggered, 0) > 600 }}"
+    actions: *mark
+  - alias: the time since a change
+    triggers: {trigger: state, entity_id: sensor.depth}
+    conditions: "{{ now() - states.switch.a.last_changed < timedelta(minutes=9) }}"
+    actions: *mark
+  - alias: a template chooses the service and the text
+    triggers: {trigger: state, entity_id: sensor.depth}
+    actions:
+      - {action: "light.turn_{{ iif(is_state('switch.a', 'on'), 'on', 'off') }}", entity_id: light.a}
+      - action: notify.desk
+        data: {message: "Depth{% if is_state('switch.a', 'on') %} {{ states('sensor.depth') }} m{% endif %}!"}
+  - alias: variables that are constant, absent or set again
+    trigger_variables: {base: remote, is_used: no}
+    triggers:
+      - {trigger: mqtt, topic: "{{ base }}/a", payload: up, variables: {way: Up}}
+      - {trigger: mqtt, topic: "{{ base }}/b", payload: down, enabled: "{{ is_used }}"}
+    actions:
+      - variables: {base: {a: 1}}
+      - {action: notify.desk, data: {message: "{{ way }}{{ absent }} {{ 'a' in base }} {{ base is mapping }}"}}
+  - alias: days of the calendar
+    triggers: {trigger: state, entity_id: switch.a, to: "on"}
+    conditions: "{{ now().month == 6 and now().day <= 3 and now().isoweekday() != 2 }}"
+    actions: *mark
+  - alias: a real change
+    triggers: {trigger: state, entity_id: sensor.depth}
+    conditions: "{{ trigger.from_state.state != trigger.to_state.state }}"
+    actions: *mark
