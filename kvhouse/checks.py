@@ -5,7 +5,6 @@ Entries that are only in the tree take part, because they provide values too. Th
 
 from __future__ import annotations
 
-import ast
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
@@ -110,30 +109,12 @@ def _unit_of(house: House, found: Survey, path: object) -> str | None:
 
 
 def _units(house: House, found: Survey) -> Iterator[Problem]:
-    """Find inputs that a controller cannot convert, and expressions that mix units."""
+    """Find inputs that a controller cannot convert."""
     for use in found.uses:
         if use.unit is not None:
             wanted, unit = use.unit, _unit_of(house, found, use.target)
             if unit not in (None, wanted) and conversion(unit, wanted) is None:
                 yield Problem(use.entry, f"{use.target} is in {unit}, which cannot be converted to {wanted}")
-    for root, result in found.plans.items():
-        for path, rule in result.plan.bindings.items() if root.is_below(RULES) else ():
-            units = {name: _unit_of(house, found, one) for name, one in rule.inputs.items()}
-            if len({unit for unit in units.values() if unit}) < 2:
-                continue
-            for left, right in (pair for one in rule.expressions for pair in _compared(one.text)):
-                if units.get(left) and units.get(right) and units[left] != units[right]:
-                    yield Problem(path, f"{left} is in {units[left]}, but {right} is in {units[right]}")
-
-
-def _compared(text: str) -> Iterator[tuple[str, str]]:
-    """Yield the pairs of names that an expression compares, adds or subtracts directly."""
-    for node in ast.walk(ast.parse(text.strip(), mode="eval")):
-        match node:
-            case ast.Compare(left=ast.Name(left), comparators=[ast.Name(right), *_]):
-                yield left, right
-            case ast.BinOp(left=ast.Name(left), op=ast.Add() | ast.Sub(), right=ast.Name(right)):
-                yield left, right
 
 
 def _rival_controllers(found: Survey) -> Iterator[Problem]:

@@ -22,6 +22,8 @@ from .times import DurationError, parse_duration
 from .units import conversion
 
 WORDS: Final = {"true": True, "on": True, "yes": True, "false": False, "off": False, "no": False}
+MISFIT: Final = "value"
+"""The error code of a value or comparison that does not fit its point."""
 TIME_OF_DAY: Final = "time_of_day"
 _QUANTITY: Final = re.compile(r"([-+]?[0-9]{1,18})(?:(?:\.|,(?![0-9]{3}))([0-9]{1,18}))? *([^-+\s\d.,]\S*)?")
 """A comma before three digits is not read, because it may separate thousands."""

@@ -54,7 +54,8 @@ def read_pin(config: Config, path: Path) -> Pin | None:
     mode = attributes.get("mode", "read")
     is_output = mode in OUTPUTS
     input = None if is_output else read_input(config, path, speaks=True)
-    output = read_output(config, path, is_action=mode == "oneshot") if is_output or mode == "count" else None
+    takes_commands = is_output or mode == "count"
+    output = read_output(config, path, is_action=mode == "oneshot", takes_text=False) if takes_commands else None
     if is_output and output is None:
         raise AttributeProblem("mode", f"{mode} needs src, the path that commands come from")
     if not is_output and input is None:

@@ -62,6 +62,7 @@ DEVICES: Final[Mapping[str, Mapping[str, Mapping[str, Any]]]] = {
 STATE: Final = "_state"
 BUTTON_TYPES: Final = ("1", "2", "3", "17", "18")
 """Main types that buttons send: switching, forcing, dimming steps and scenes."""
+SCENE_TYPES: Final = ("17", "18")
 ACTION_TYPES: Final = frozenset({"1.007", "1.008", "1.015", "1.016", "1.017", "3", "17", "18"})
 """Types and main types that set something off: step, up and down, reset, acknowledge, trigger, dimming, scenes."""
 
@@ -196,7 +197,8 @@ def read_point(config: Config, path: Path) -> KnxPoint | None:
     state = _read_address(own, "state_address") if own.get("state_address") is not None else address
     main_type = datapoint.number.partition(".")[0]
     is_action = main_type in ACTION_TYPES or datapoint.number in ACTION_TYPES
-    input, output = read_input(config, path, speaks=True), read_output(config, path, is_action=is_action)
+    input = read_input(config, path, speaks=True)
+    output = read_output(config, path, is_action=is_action, takes_text=main_type not in ("1", "5"))
     if input is None and output is None:
         raise AttributeProblem("address", "an address needs dest or src")
     device = _device_of(config, path)
@@ -207,7 +209,8 @@ def read_point(config: Config, path: Path) -> KnxPoint | None:
             filter = Filter(filter.delta, heartbeat_s=0.0)
         name = meaning if input.kind is None and input.unit is None else input.kind
         details = _as_part(input.details, input.dest, path, device)
-        input = replace(input, filter=filter, kind=name, is_event=name == "button", details=details)
+        is_key = is_action and state == address and (output is None or main_type in SCENE_TYPES)
+        input = replace(input, filter=filter, kind=name, is_event=is_key or name == "button", details=details)
     elif output is not None and output.state is not None:
         details = _as_part(output.details, output.state, path, device)
         output = replace(output, kind=meaning if output.unit is None else output.kind, details=details)

@@ -117,7 +117,8 @@ def read_point(config: Config, path: Path) -> ModbusPoint | None:
     line_path, line = config.read_once(read_line, path if has_line else config.parent(path))
     register = read_register(attributes)
     is_writable = register.table.is_writable or "writes" in attributes
-    input, output = read_input(config, path), read_output(config, path) if is_writable else None
+    input = read_input(config, path)
+    output = read_output(config, path, takes_text=register.type == "text") if is_writable else None
     if input is None and output is None:
         raise AttributeProblem("register", "a register needs dest or src")
     low, high = attributes.get("min"), attributes.get("max")

@@ -290,7 +290,8 @@ class _Planner:
         kind, unit = read_meaning(attributes) if is_meant else (None, None)
         output, details = None, read_details(attributes)
         if src is not None and quantity.writable:
-            both_ways, rules = read_converter(attributes, both_ways=True), read_rules(attributes)
+            both_ways = read_converter(attributes, both_ways=True, takes_text=False)
+            rules = read_rules(attributes, takes_text=False)
             meaning = kind or (quantity.kind if both_ways == IDENTITY else None)
             output = Output(here, src, state, both_ways, rules, read_turn(attributes), meaning, unit, details)
         if dest is None and output is None and (has_name or src is None):

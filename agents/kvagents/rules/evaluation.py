@@ -8,7 +8,6 @@ from datetime import datetime, timedelta
 from typing import Any, Final
 
 from kvagents.rules.facts import NOT_SET, Facts, Undecided, Unknown
-from kvagents.rules.names import MISFIT
 from kvagents.rules.outputs import Outputs
 from kvagents.rules.rule import Send, Write
 from kvagents.rules.running import Running, Trigger, Trouble
@@ -16,7 +15,7 @@ from kvagents.rules.state import PendingSteps
 from kvagents.rules.steps import Steps
 from kvnode.client import ABSENT
 from kvnode.data.clock import CLOCK
-from kvnode.data.literals import Misfit, time_of_day
+from kvnode.data.literals import MISFIT, Misfit, time_of_day
 from kvnode.data.times import aware_time
 
 UNKNOWN_FOR: Final = timedelta(minutes=1)

@@ -2,19 +2,20 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection, Mapping
 from typing import Any, Final
 
 from kvagents.framework import AttributeProblem, Config, Problem, as_path, attribute_path, read_path
 from kvagents.framework.planning.expression import Expression, ExpressionError, names_in
+from kvagents.framework.planning.moments import DAYS
 from kvagents.rules.catalogue import Catalogue, Selection
 from kvagents.rules.rule import AGGREGATES, FIELD, MAX_MEMBERS, OWN_NAMES, Aggregate
 from kvnode.core.path import Path, PathError
-from kvnode.data.literals import ANYTHING, Domain
+from kvnode.data.literals import ANYTHING, MISFIT, WORDS, Domain
 
-MISFIT: Final = "value"
-"""The code of a value or comparison that does not fit its point."""
 UNMATCHED: Final = "unmatched"
 """The code of a selection that finds no point."""
+_OWN_DOMAINS: Final = {"hour": Domain(unit="h"), "sun": Domain(unit="°"), "day_of_week": Domain(options=DAYS)}
 _DATE_NAMES: Final = ("day_of_month", "month_of_year")
 """A declared value of such a name takes precedence."""
 
@@ -76,10 +77,7 @@ class Names:
             self.report("use", f"{selected} matches no value", UNMATCHED)
         domains = {Domain.of(point) for point in points}
         domain = domains.pop() if len(domains) == 1 else ANYTHING
-        try:
-            where = Expression(condition) if condition else None
-        except ExpressionError as error:
-            raise AttributeProblem("use", str(error)) from None
+        where = self._parsed("use", condition, ("value",), {"value": domain} if points else {}) if condition else None
         return Aggregate(
             how,
             selection.pattern,
@@ -116,15 +114,39 @@ class Names:
     def expression(self, key: str, given: Any) -> Expression:
         """Parse an expression, and add its names to `inputs`."""
         text = str(given).lower() if isinstance(given, bool) else str(given)
-        try:
-            found = Expression(text, sorted(names_in(text)) or ("value",))
-        except ExpressionError as error:
-            raise AttributeProblem(key, str(error)) from None
+        names = sorted(names_in(text)) or ["value"]
+        domains = {name: domain for name in names if (domain := self._domain_of(key, name)) is not None}
+        found = self._parsed(key, text, names, domains)
         for name in sorted(found.used):
             if name.startswith(FIELD) and self.when is not None:
                 continue
-            if name in self.use or name not in OWN_NAMES or (name in _DATE_NAMES and self.is_known(name)):
+            if self._is_input(name):
                 self.inputs[name] = self._find(key, name)
             elif name in ("value", "old") and self.when is None:
                 raise AttributeProblem(key, f"{name} is available only in a rule with `when`")
+        return found
+
+    def _is_input(self, name: str) -> bool:
+        return name in self.use or name not in OWN_NAMES or (name in _DATE_NAMES and self.is_known(name))
+
+    def _domain_of(self, key: str, name: str) -> Domain | None:
+        """Return None for a name that nothing declares."""
+        if self._is_input(name):
+            found = self._find(key, name) if "." in name or self.is_known(name) else None
+        elif name in ("value", "old"):
+            found = self.when
+        else:
+            return _OWN_DOMAINS.get(name)
+        if found is None:
+            return None
+        is_declared = found in self.catalogue if isinstance(found, Path) else found.domain != ANYTHING
+        return self.domain(found) if is_declared or name in WORDS else None
+
+    def _parsed(self, key: str, text: str, names: Collection[str], domains: Mapping[str, Domain]) -> Expression:
+        try:
+            found = Expression(text, names, domains)
+        except ExpressionError as error:
+            raise AttributeProblem(key, str(error)) from None
+        for misfit in found.misfits:
+            self.report(key, misfit)
         return found

@@ -19,12 +19,12 @@ from kvagents.rules.checks import read_plan
 from kvagents.rules.files import entries_of, merged
 from kvagents.rules.home_assistant import automations_in
 from kvagents.rules.importing import NAME, read_file
-from kvagents.rules.names import MISFIT
 from kvagents.rules.overview import RULES, find, read_rules
 from kvagents.rules.replay import Replay, ReplayLine, changes_per_day
 from kvagents.rules.rule import Rule
 from kvnode.client import Client
 from kvnode.core.path import Path
+from kvnode.data.literals import MISFIT
 from kvnode.data.value_text import to_data
 
 MAX_SINCE_S: Final = 3660 * 86_400

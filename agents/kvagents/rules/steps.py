@@ -14,14 +14,13 @@ from typing import Any, Final
 
 from kvagents.framework.planning.expression import Expression
 from kvagents.rules.facts import Facts, Unknown
-from kvagents.rules.names import MISFIT
 from kvagents.rules.outputs import Outputs
 from kvagents.rules.rule import Earlier, Rule, Send, Write
 from kvagents.rules.running import Running, Trouble
 from kvagents.rules.state import MAX_RUNS, PendingSteps
 from kvagents.rules.values import filled
 from kvnode.core.path import Path
-from kvnode.data.literals import Misfit
+from kvnode.data.literals import MISFIT, Misfit
 
 _RIVAL_PARTS: Final = ("colour", "colour_temp")
 """Setting one of these parts of a light cancels the other."""

@@ -101,7 +101,7 @@ def _read_job(config: Config, path: Path) -> LevelInput | Metering | Switching:
     attributes = config.inherited(path)
     mode, input = attributes.get("mode", "read"), read_input(config, path, speaks=True)
     if mode in OUTPUT_MODES:
-        output = read_output(config, path, is_action=mode == "oneshot")
+        output = read_output(config, path, is_action=mode == "oneshot", takes_text=False)
         if output is None:
             raise AttributeProblem("mode", f"{mode} needs src, the path that commands come from")
         return Switching(mode, output, input, attributes.get("t_on", 1.0), attributes.get("t_off", 1.0))

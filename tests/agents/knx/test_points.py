@@ -79,6 +79,12 @@ async def test_every_press_is_written_but_not_the_answer_to_a_read(wire: Wire, d
     assert [written for path, written in kv.writes if str(path) == "v"] == [value, value]
 
 
+@pytest.mark.parametrize(("dpt", "is_event"), [("17.001", True), ("18.001", True), ("3.007", True), ("5.010", False)])
+async def test_a_scene_key_is_declared_as_an_event(wire: Wire, dpt: str, is_event: bool):
+    async with running(kv := point(dpt, dest="v")):
+        assert kv.at("@.sources.v").get("event", False) is is_event
+
+
 async def test_invert_applies_in_both_directions(wire: Wire):
     async with running(kv := point("1.001", dest="v", src="set", invert=True, read=False)):
         await command(kv, True)

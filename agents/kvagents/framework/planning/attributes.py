@@ -17,12 +17,12 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 from functools import lru_cache
 from typing import Any, Final, TypeVar
 
 from kvagents.framework.planning.config import Config, Plan, Problem
-from kvagents.framework.planning.convert import AttributeProblem, Converter, read_converter
+from kvagents.framework.planning.convert import AttributeProblem, Converter, domain_of, read_converter
 from kvagents.framework.planning.deadband import Filter
 from kvagents.framework.planning.output_rules import (
     DEFAULT_COMMAND_AGE_S,
@@ -34,6 +34,7 @@ from kvagents.framework.planning.schema_check import Checker
 from kvnode.core.path import Path, PathError, Pattern
 from kvnode.data.kinds import KindError
 from kvnode.data.kinds import kind as find_kind
+from kvnode.data.literals import Misfit, word_of
 from kvnode.data.sources import PartOf
 from kvnode.data.units import unit_in_force
 
@@ -94,6 +95,7 @@ class Output:
     unit: str | None = None
     details: Details = NO_DETAILS
     """With `kind` and `unit`, describes the value at `state` if no input reads the device."""
+    takes_text: bool = field(default=True, compare=False)
 
 
 def read_input(config: Config, path: Path, *, speaks: bool = False) -> Input | None:
@@ -115,10 +117,11 @@ def read_input(config: Config, path: Path, *, speaks: bool = False) -> Input | N
     )
 
 
-def read_output(config: Config, path: Path, *, is_action: bool = False) -> Output | None:
+def read_output(config: Config, path: Path, *, is_action: bool = False, takes_text: bool = True) -> Output | None:
     """Parse the output configured at `path`, or return None if it has no ``src``.
 
-    `is_action` is the default of the attribute ``action``. Raises :class:`AttributeProblem`.
+    `is_action` is the default of the attribute ``action``. Unless the device `takes_text`, ``off`` means false even
+    without a kind. Raises :class:`AttributeProblem`.
     """
     src, state = read_src(config, path), read_path(config, path, "state")
     if src is None:
@@ -126,15 +129,17 @@ def read_output(config: Config, path: Path, *, is_action: bool = False) -> Outpu
     if src in (state, read_path(config, path, "dest")):
         raise AttributeProblem("src", f"{src} is also written by this binding: it would answer its own commands")
     attributes = config.inherited(path)
-    converter, rules = read_converter(attributes, both_ways=True), read_rules(attributes, is_action=is_action)
+    converter = read_converter(attributes, both_ways=True, takes_text=takes_text)
+    rules = read_rules(attributes, is_action=is_action, takes_text=takes_text)
     kind, unit = read_meaning(attributes)
-    return Output(path, src, state, converter, rules, read_turn(attributes), kind, unit, read_details(attributes))
+    details = read_details(attributes)
+    return Output(path, src, state, converter, rules, read_turn(attributes), kind, unit, details, takes_text)
 
 
 def read_src(config: Config, path: Path) -> Path | None:
     """Resolve the command path of the binding at `path`. Raises :class:`AttributeProblem`."""
-    given = config.attribute(path, "src")
-    if not isinstance(given, bool):
+    given = word_of(config.attribute(path, "src"))
+    if given is None:
         return read_path(config, path, "src")
     return src_below(read_path(config, path, "dest") or read_path(config, path, "state")) if given else None
 
@@ -180,19 +185,30 @@ def read_meaning(attributes: dict[str, Any]) -> tuple[str | None, str | None]:
     return name, usual and unit_in_force(usual, attributes.get("unit"))
 
 
-def read_rules(attributes: dict[str, Any], *, is_action: bool = False) -> OutputRules:
+def read_rules(attributes: dict[str, Any], *, is_action: bool = False, takes_text: bool = True) -> OutputRules:
     """Parse the rules for commands. An action is neither restored nor repeated, whatever it inherits."""
     age_s = attributes.get("command_age", DEFAULT_COMMAND_AGE_S)
     is_action = attributes.get("action", is_action or attributes.get("kind") == "button")
     return OutputRules(
         command_age_s=math.inf if age_s is None else age_s,
-        fail_safe=attributes.get("fail_safe", NOTHING),
+        fail_safe=_read_fail_safe(attributes, takes_text) if "fail_safe" in attributes else NOTHING,
         fail_safe_after_s=attributes.get("fail_safe_after", DEFAULT_FAIL_SAFE_AFTER_S),
         restore=attributes.get("restore", False) and not is_action,
         renew_within_s=attributes.get("renew_within"),
         repeat_s=None if is_action else attributes.get("repeat"),
         is_action=is_action,
     )
+
+
+def _read_fail_safe(attributes: dict[str, Any], takes_text: bool) -> Any:
+    given = attributes["fail_safe"]
+    domain = replace(domain_of(attributes), options=read_converter(attributes, both_ways=False).options)
+    if domain.type is None and not takes_text and word_of(given) is not None:
+        return word_of(given)
+    try:
+        return domain.fit(given) if isinstance(given, str) or domain.options else given
+    except Misfit:  # the plan reports it, and the output still takes commands
+        return given
 
 
 def read_turn(attributes: dict[str, Any]) -> Path | None:

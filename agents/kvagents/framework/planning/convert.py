@@ -13,13 +13,18 @@ the first and the last::
 from __future__ import annotations
 
 import math
+import re
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from itertools import pairwise
 from typing import Any, Final
 
 from kvagents.framework.errors import Failed, shown
 from kvagents.framework.planning.expression import Expression, ExpressionError
+from kvnode.data.kinds import kinds
+from kvnode.data.literals import Domain, Misfit, word_of
+from kvnode.data.units import unit_in_force
 
 KEYS: Final = ("table", "scale", "offset", "expr", "digits", "inverse")
 """The attributes that this module reads."""
@@ -77,8 +82,20 @@ class Converter:
         if self.curve:
             raw = _interpolate(tuple(sorted((y, x) for x, y in self.curve)), _number(raw))
         if self.pairs:
-            raw = _typed(_look_up({_key(y): x for x, y in self.pairs}, _key(raw)))
+            table = {_key(y): x for x, y in self.pairs}
+            is_word = _key(raw) not in table and _key(word_of(raw)) in table.keys() & {"true", "false"}
+            raw = _typed(_look_up(table, _key(word_of(raw) if is_word else raw)))
         return raw
+
+    @property
+    def results(self) -> tuple[Any, ...]:
+        """The values that a lookup table gives the tree. Empty if they are converted further."""
+        return () if self.is_linear or self.expr is not None else tuple(value for _, value in self.pairs)
+
+    @property
+    def options(self) -> tuple[str, ...]:
+        """The texts of a table that yields nothing but texts."""
+        return tuple(dict.fromkeys(self.results)) if all(isinstance(one, str) for one in self.results) else ()
 
     @property
     def is_linear(self) -> bool:
@@ -90,9 +107,10 @@ IDENTITY: Final = Converter()
 _ATTRIBUTES: Final = frozenset({"table", "scale", "offset", "expr", "inverse", "digits"})
 
 
-def read_converter(attributes: Mapping[str, Any], *, both_ways: bool) -> Converter:
+def read_converter(attributes: Mapping[str, Any], *, both_ways: bool, takes_text: bool = True) -> Converter:
     """Build the converter for these attributes. With `both_ways`, it must be invertible.
 
+    Unless the device `takes_text`, a table's keys such as ``0xFF`` and ``on`` are sent as what they mean.
     The schema has already checked the types. Raises :class:`AttributeProblem` for other mistakes.
     """
     if _ATTRIBUTES.isdisjoint(attributes):
@@ -101,10 +119,30 @@ def read_converter(attributes: Mapping[str, Any], *, both_ways: bool) -> Convert
     if scale == 0.0:
         raise AttributeProblem("scale", "0 would make all values equal")
     pairs, curve = _read_table(attributes.get("table"), both_ways)
+    domain = domain_of(attributes)
+    if domain.type in ("boolean", "number") and attributes.keys().isdisjoint({"scale", "offset", "expr"}):
+        with suppress(Misfit):  # the plan reports it
+            pairs = tuple((key, domain.fit(value) if isinstance(value, str) else value) for key, value in pairs)
+    keys = {key for key, _ in pairs}
+    meant = tuple((_meant(key), value) for key, value in pairs if _meant(key) not in keys)
+    pairs = meant + pairs if takes_text else pairs + meant  # a command takes the last key that has its value
     expr, inverse = _read_expression(attributes, "expr"), _read_expression(attributes, "inverse")
     if both_ways and expr is not None and inverse is None:
         raise AttributeProblem("inverse", "values also go to the device, so expr needs an inverse")
     return Converter(pairs, curve, scale, float(attributes.get("offset", 0.0)), expr, attributes.get("digits"), inverse)
+
+
+def domain_of(attributes: Mapping[str, Any]) -> Domain:
+    """Return the values that the attributes ``kind`` and ``unit`` allow."""
+    kind = kinds().get(attributes.get("kind", ""))
+    return Domain(kind, unit_in_force(kind.unit if kind else None, attributes.get("unit")))
+
+
+def _meant(key: str) -> str:
+    """Return the key for the number or boolean that a key such as ``0xFF`` or ``on`` stands for."""
+    if re.fullmatch(r"0x[0-9a-f]{1,16}|0b[01]{1,64}", key, re.IGNORECASE):
+        return str(int(key, 0))
+    return key if word_of(key) is None else _key(word_of(key))
 
 
 def _read_expression(attributes: Mapping[str, Any], key: str) -> Expression | None:

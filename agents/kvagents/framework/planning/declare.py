@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
+from dataclasses import replace
 
 from kvagents.framework.planning.attributes import Input, Output
-from kvagents.framework.planning.convert import Converter
+from kvagents.framework.planning.config import Problem
+from kvagents.framework.planning.output_rules import NOTHING
 from kvnode.core.path import Path
+from kvnode.data.kinds import kinds
+from kvnode.data.literals import MISFIT, Domain, Misfit
 from kvnode.data.sources import ACTION, LEVEL, Source
 
 
@@ -39,15 +43,30 @@ def _source(agent: str, flow: Input | Output, output: Output | None) -> Source:
         accepts=None if output is None else ACTION if output.rules.is_action else LEVEL,
         min=details.min,
         max=details.max,
-        options=_options(flow.converter) if flow.converter.pairs else (),
+        options=flow.converter.options if flow.converter.pairs else (),
         event=isinstance(flow, Input) and flow.is_event,
         device=details.device,
         category=details.category,
     )
 
 
-def _options(converter: Converter) -> tuple[str, ...]:
-    """Return the texts of a table that yields nothing but texts."""
-    values = [value for _, value in converter.pairs]
-    is_choice = converter.expr is None and all(isinstance(value, str) for value in values)
-    return tuple(dict.fromkeys(values)) if is_choice else ()
+def misfits(flows: Iterable[Input | Output | None]) -> Iterator[Problem]:
+    """Find the values in ``table`` and ``fail_safe`` that do not fit their point.
+
+    Each is reported below its entry, because the binding runs all the same.
+    """
+    for flow in flows:
+        if flow is None:
+            continue
+        domain = Domain(kinds().get(flow.kind or ""), flow.unit)
+        checks = [("table", domain, value) for value in flow.converter.results]
+        if isinstance(flow, Output) and flow.rules.fail_safe is not NOTHING:
+            wanted = replace(domain, options=flow.converter.options)
+            if wanted.type is None and not flow.takes_text and isinstance(flow.rules.fail_safe, str):
+                yield Problem(flow.path / "fail_safe", "expected on, off or a number, not a text", code=MISFIT)
+            checks.append(("fail_safe", wanted, flow.rules.fail_safe))
+        for key, wanted, value in checks:
+            try:
+                wanted.fit(value)
+            except Misfit as error:
+                yield Problem(flow.path / key, str(error), code=MISFIT)

@@ -6,7 +6,7 @@ must fit in 64 bits. Each node thus takes constant time, and there are at most :
 
 A name may contain dots. One without a value is *unknown*: ``true or unknown`` is true, ``false and unknown`` is false,
 and anything else that needs it has no result. ``known(x)`` is true if ``x`` has a result, and ``holds(x)`` if that
-result is true; both are false for an unknown.
+result is true; both are false for an unknown. The texts ``off``, ``no`` and ``false`` count as false.
 """
 
 from __future__ import annotations
@@ -23,19 +23,42 @@ from typing import Any, Final
 from simpleeval import NameNotDefined, SimpleEval
 
 from kvagents.framework.errors import shown
+from kvagents.framework.planning.comparisons import QUANTITY, fit_literals
+from kvnode.data.literals import Domain, Misfit, is_true, word_of
 
 MAX_CHARS: Final = 1024
 MAX_NODES: Final = 100
 MAX_INT: Final = 2**63
 
-_WORD: Final = re.compile(r"""'(?:\\.|[^'\\])*'|"(?:\\.|[^"\\])*"|(?<![\w.])(?P<name>[^\W\d]\w*(?:\.\w+)*)""")
-"""A text in quotes, or a name."""
+_WORD: Final = re.compile(
+    r"""
+    '(?:\\.|[^'\\])*' | "(?:\\.|[^"\\])*"
+    | (?P<operator> && | \|\| | !(?!=) | \b(?:AND|OR|NOT)\b )
+    | (?<![\w.]) (?!0[xob]) (?P<number> \d+(?:\.\d+)? ) \s* (?P<unit>
+        %(?=\s*(?:$|[),<>=!&|]|(?:and|or|if|else)\b))
+        | (?!(?i:and|or|not|if|else|in|is)\b|[eE][-+]?\d) [°µA-Za-z]+[²³]?(?:/[a-z]+[²³]?)? (?!\w)
+    )
+    | (?<![\w.]) (?P<name> [^\W\d]\w*(?:\.\w+)* )
+    """,
+    re.VERBOSE,
+)
+"""A text in quotes, another spelling of an operator, a number with a unit, or a name."""
+_SPELLINGS: Final = {"&&": "and", "||": "or", "!": "not", "AND": "and", "OR": "or", "NOT": "not"}
+_ADVICE: Final = {
+    r"\{\{": "write it without {{ }}",
+    r"(?<![<>=!])=(?!=)|\bis\b": "compare with ==, !=, <= or >=",
+    r"\d:\d\d": "hour is a number, such as 22.5; or use during",
+    r"\d,\d": "write a decimal point, as in 21.5",
+    r"[,&|]": "join conditions with and, or",
+    r"\^": "write ** for a power",
+}
+"""Advice for an invalid expression, by what it has outside quotes."""
 _DOT: Final = "\N{MIDDLE DOT}"
 """Stands for a dot while a name is parsed, because Python allows it in names."""
 _NODES: Final = (
     *(ast.Expr, ast.Constant, ast.Name, ast.Load, ast.BinOp, ast.UnaryOp, ast.BoolOp, ast.Compare, ast.IfExp, ast.Call),
     *(ast.Add, ast.Sub, ast.Mult, ast.Div, ast.FloorDiv, ast.Mod, ast.Pow, ast.USub, ast.UAdd, ast.Not),
-    *(ast.And, ast.Or, ast.Eq, ast.NotEq, ast.Lt, ast.LtE, ast.Gt, ast.GtE),
+    *(ast.And, ast.Or, ast.Eq, ast.NotEq, ast.Lt, ast.LtE, ast.Gt, ast.GtE, ast.In, ast.NotIn),
 )
 
 
@@ -81,6 +104,27 @@ def _clamp(value: float, low: float, high: float) -> float:
     return max(low, min(high, value))
 
 
+def _equal(one: Any, other: Any) -> bool:
+    """Compare, with a word such as ``on`` equal to the boolean that it means."""
+    has_boolean = isinstance(one, bool) or isinstance(other, bool)
+    return bool(one == other) or (has_boolean and word_of(one) is word_of(other))
+
+
+def _is_in(value: Any, among: Any) -> bool:
+    if isinstance(among, tuple):
+        return any(_equal(value, one) for one in among)
+    if not isinstance(value, str) or not isinstance(among, str):
+        raise TypeError("in takes a list such as ('eco', 'away'), or two texts")
+    return value in among
+
+
+def _next(value: Any, *options: Any) -> Any:
+    """Return the option after `value`. The first one follows the last, and any other value."""
+    if not options:
+        raise TypeError("next needs a choice with options")
+    return options[(options.index(value) + 1) % len(options)] if value in options else options[0]
+
+
 _OPERATORS: Final = {
     ast.Add: _arithmetic(operator.add),
     ast.Sub: _arithmetic(operator.sub),
@@ -91,9 +135,11 @@ _OPERATORS: Final = {
     ast.Pow: _arithmetic(_power),
     ast.USub: _arithmetic(operator.neg),
     ast.UAdd: _arithmetic(operator.pos),
-    ast.Not: operator.not_,
-    ast.Eq: operator.eq,
-    ast.NotEq: operator.ne,
+    ast.Not: lambda value: not is_true(value),
+    ast.Eq: _equal,
+    ast.NotEq: lambda one, other: not _equal(one, other),
+    ast.In: _is_in,
+    ast.NotIn: lambda value, among: not _is_in(value, among),
     ast.Lt: _arithmetic(operator.lt),
     ast.LtE: _arithmetic(operator.le),
     ast.Gt: _arithmetic(operator.gt),
@@ -106,7 +152,8 @@ FUNCTIONS: Final = {
     **{f.__name__: _arithmetic(f) for f in (math.sin, math.sqrt, math.tan)},
     "clamp": _arithmetic(_clamp),
     "round": _arithmetic(_round),
-    "holds": bool,
+    "next": _next,
+    "holds": is_true,
     "known": lambda value: True,
 }
 """The functions that an expression may call; ``clamp(value, low, high)`` limits a number."""
@@ -114,16 +161,42 @@ _TOLERANT: Final = ("holds", "known")
 
 
 class Expression:
-    """A parsed expression in the variable ``value``, or in the given `names`. Raises :class:`ExpressionError`."""
+    """A parsed expression in the variable ``value``, or in the given `names`. Raises :class:`ExpressionError`.
 
-    def __init__(self, text: str, names: Collection[str] = ("value",)) -> None:
+    Its literals are fitted to the `domains` of its names. `misfits` describes those that do not fit.
+    """
+
+    def __init__(
+        self, text: str, names: Collection[str] = ("value",), domains: Mapping[str, Domain] | None = None
+    ) -> None:
         self.text: Final = text
         self.names: Final = tuple(names)
         self._node: Final = _parse(text, self.names)
+        try:
+            self.misfits: Final = fit_literals(self._node, domains or {})
+        except Misfit as error:
+            raise ExpressionError(f"{text!r}: {error}") from None
+        _check(self._node, text, self.names)
         self._evaluator: Final = SimpleEval(operators=_OPERATORS, functions=FUNCTIONS, names={})
         self._evaluator.nodes[ast.BoolOp] = self._and_or
+        self._evaluator.nodes[ast.IfExp] = self._if_else
+        self._evaluator.nodes[ast.Tuple] = self._evaluator.nodes[ast.List] = self._list
         self._plain_call: Final = self._evaluator.nodes[ast.Call]
         self._evaluator.nodes[ast.Call] = self._call
+
+    def _part(self, node: ast.AST) -> Any:
+        return self._evaluator.eval(self.text, previously_parsed=node)
+
+    def _if_else(self, node: ast.IfExp) -> Any:
+        return self._part(node.body if is_true(self._part(node.test)) else node.orelse)
+
+    def _list(self, node: ast.Tuple | ast.List) -> tuple[Any, ...]:
+        return tuple(map(self._part, node.elts))
+
+    @cached_property
+    def meaning(self) -> str:
+        """The expression as it was read."""
+        return ast.unparse(self._node)
 
     def _call(self, node: ast.Call) -> Any:
         try:
@@ -143,11 +216,11 @@ class Expression:
         result, unknown = None, None
         for operand in node.values:
             try:
-                result = self._evaluator.eval(self.text, previously_parsed=operand)
+                result = self._part(operand)
             except NameNotDefined as error:
                 unknown = error
                 continue
-            if bool(result) is isinstance(node.op, ast.Or):
+            if is_true(result) is isinstance(node.op, ast.Or):
                 return result
         if unknown is not None:
             raise unknown
@@ -181,7 +254,11 @@ class Expression:
         return result
 
     def __eq__(self, other: object) -> bool:
-        return isinstance(other, Expression) and (other.text, other.names) == (self.text, self.names)
+        return isinstance(other, Expression) and (other.text, other.names, other.meaning) == (
+            self.text,
+            self.names,
+            self.meaning,
+        )
 
     def __hash__(self) -> int:
         return hash((self.text, self.names))
@@ -196,37 +273,60 @@ def names_in(text: str) -> set[str]:
     return {found["name"] for found in words if not text[found.end() :].lstrip().startswith("(")}
 
 
-def _joined(names: Collection[str], found: re.Match[str]) -> str:
+def with_names(text: str, new_name: Callable[[str], str]) -> str:
+    """Replace each name in the text of an expression."""
+    return _WORD.sub(lambda found: new_name(found["name"]) if found["name"] else found[0], text)
+
+
+def _as_python(names: Collection[str], found: re.Match[str]) -> str:
+    if found["operator"]:
+        return f" {_SPELLINGS[found['operator']]} "
+    if found["unit"]:
+        return f"{QUANTITY}'{found['number']} {found['unit']}'"
     return found["name"].replace(".", _DOT) if found["name"] in names else found[0]
 
 
 def _parse(text: str, names: Collection[str]) -> ast.AST:
-    """Parse the expression, rejecting disallowed syntax."""
+    """Parse the expression, within the limits of its size."""
     if len(text) > MAX_CHARS:
         raise ExpressionError(f"the expression is longer than {MAX_CHARS} characters")
     try:
         with warnings.catch_warnings():
             warnings.simplefilter("error")  # reject what Python only warns about, such as 1if
-            node: ast.AST = ast.parse(_WORD.sub(partial(_joined, names), text.strip()), mode="eval").body
-    except (SyntaxError, ValueError, RecursionError, MemoryError) as error:
-        what = error.msg if isinstance(error, SyntaxError) else str(error)
-        raise ExpressionError(f"{text!r} is not a valid expression: {what}") from None
+            node: ast.AST = ast.parse(_WORD.sub(partial(_as_python, names), text).strip(), mode="eval").body
+    except (SyntaxError, ValueError, RecursionError, MemoryError):
+        raise _invalid(text, "check its operators, quotes and parentheses") from None
     nodes = list(ast.walk(node))
     if len(nodes) > MAX_NODES:
         raise ExpressionError(f"the expression has more than {MAX_NODES} parts")
-    called = {id(part.func) for part in nodes if isinstance(part, ast.Call)}
     for part in nodes:
         if isinstance(part, ast.Name):
             part.id = part.id.replace(_DOT, ".")
-    for part in nodes:
-        if id(part) not in called:
-            _check(part, text, names)
     return node
 
 
-def _check(node: ast.AST, text: str, names: Collection[str]) -> None:
+def _invalid(text: str, otherwise: str) -> ExpressionError:
+    unquoted = _WORD.sub(lambda found: "" if found[0][0] in "'\"" or found["operator"] else found[0], text)
+    advice = next((advice for sign, advice in _ADVICE.items() if re.search(sign, unquoted)), otherwise)
+    return ExpressionError(f"{text!r} is not a valid expression: {advice}")
+
+
+def _check(root: ast.AST, text: str, names: Collection[str]) -> None:
+    """Reject disallowed syntax. A function may only be called, and a list may only follow ``in``."""
+    nodes = list(ast.walk(root))
+    placed = {node.func for node in nodes if isinstance(node, ast.Call)}
+    for node in nodes:
+        if isinstance(node, ast.Compare) and isinstance(node.ops[-1], (ast.In, ast.NotIn)):
+            last = node.comparators[-1]
+            if isinstance(last, (ast.Tuple, ast.List)):
+                placed.add(last)
+        if node not in placed:
+            _check_part(node, text, names)
+
+
+def _check_part(node: ast.AST, text: str, names: Collection[str]) -> None:
     if not isinstance(node, _NODES):
-        raise ExpressionError(f"{text!r}: {type(node).__name__} is not allowed in an expression")
+        raise _invalid(text, "use only the names, operators and functions that the guide to rules lists")
     if isinstance(node, ast.Call):
         if node.keywords or not isinstance(node.func, ast.Name):
             raise ExpressionError(f"{text!r}: functions take plain arguments only")

@@ -5,7 +5,7 @@ from __future__ import annotations
 import gc
 import logging
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Final, Generic
 
@@ -19,7 +19,7 @@ from kvagents.framework.claims.unclaimed import Unclaimed
 from kvagents.framework.kind import AgentKind, Spec
 from kvagents.framework.link import Link, Services
 from kvagents.framework.planning.config import Config, Plan, Problem
-from kvagents.framework.planning.declare import sources_of
+from kvagents.framework.planning.declare import misfits, sources_of
 from kvagents.framework.running.passive import PassiveBindings, PassiveGroup
 from kvagents.framework.supervision.connection import Connections, OpenConnection
 from kvagents.framework.supervision.supervise import Run, Supervisor, describe
@@ -59,8 +59,10 @@ def planned(kind: AgentKind[Spec], config: Config) -> Planned[Spec]:
         buses = frozenset(bus for bus in map(kind.bus, specs) if bus is not None)
         connections = frozenset(found.path for found in map(kind.connection, specs) if found is not None)
         agent = "/".join(map(str, config.root[1:]))
-        points = {path: sources_of(agent, kind.flows(spec)) for path, spec in plan.bindings.items()}
-        return Planned(plan, buses, connections, points)
+        flows = {path: list(kind.flows(spec)) for path, spec in plan.bindings.items()}
+        points = {path: sources_of(agent, own) for path, own in flows.items()}
+        problems = dict.fromkeys(problem for own in flows.values() for problem in misfits(own))
+        return Planned(replace(plan, problems=(*plan.problems, *problems)), buses, connections, points)
     except Exception as error:
         code, message, _ = describe(error)
         return Planned(Plan({}, (Problem(config.root, message, code=code),)))

@@ -124,5 +124,5 @@ def test_a_mistake_is_told_once_where_it_is_and_the_others_go_on():
     bindings, problems = plan(entries)
     assert bindings == {"c": "x"}
     assert len(problems) == 2
-    assert "agent.toy.t.up: expr: 'value +' is not a valid expression: invalid syntax" in problems
+    assert problems[1].startswith("agent.toy.t.up: expr: 'value +' is not a valid expression: check its operators")
     assert plan(config()) == ({}, ['agent.toy.t: nothing is configured; for example: {"dest": "home"}'])
