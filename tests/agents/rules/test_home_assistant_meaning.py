@@ -174,10 +174,12 @@ def test_maps_are_merged_and_folders_included_as_in_home_assistant(tmp_path: Fil
     b: &b {x: 2, z: 2}
     twice: {y: 3, <<: *a, <<: *b}
     listed: {<<: [*a, *b]}
+    octal: 010
     absent: !include_dir_merge_list nowhere
     """
     found = load_data(text.encode(), tmp_path / "a.yaml")
     assert (found["twice"], found["listed"]["x"], found["absent"]) == ({"x": 2, "y": 3, "z": 2}, 1, [])
+    assert found["octal"] == 8
 
 
 def test_a_large_import_is_one_write(kv: Kv, fake: FakeClient, tmp_path: FilePath, monkeypatch: pytest.MonkeyPatch):

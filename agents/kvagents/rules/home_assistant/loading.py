@@ -110,6 +110,8 @@ class _Loader:
         tag, text = str(node.tag), str(node.value)
         if tag.startswith("!"):
             return self._tagged(tag, text, folder)
+        if tag in _PLAIN and re.fullmatch(r"0[0-7]{1,20}", text):
+            return int(text, 8)
         try:
             return plain_scalar(text) if tag in _PLAIN else text
         except ValueError:
@@ -125,7 +127,9 @@ class _Loader:
                     inherited |= merged if isinstance(merged, dict) else {"<<": merged}
             elif key.value in _DURATIONS and (length_s := _sexagesimal(item)) is not None:
                 own[key.value] = length_s
-            elif not (is_top and key.value in _IRRELEVANT):
+            elif is_top and key.value in _IRRELEVANT:
+                own[key.value] = Unreadable(f"the section {key.value} is not read")
+            else:
                 own[str(key.value)] = self._value(item, folder, is_data=is_data or key.value in _DATA)
         return inherited | own
 

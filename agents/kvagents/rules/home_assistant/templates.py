@@ -55,8 +55,6 @@ _TEXT_FILTERS: Final[dict[str, Callable[[str], Any]]] = {
     "trim": str.strip,
     "lower": str.lower,
     "upper": str.upper,
-    "title": str.title,
-    "capitalize": str.capitalize,
 }
 _CONSTANT_FILTERS: Final[dict[str, Callable[[Any], Any]]] = {"length": len, "count": len, "list": list}
 _CONSTANT_TESTS: Final = ("string", "number", "boolean", "true", "false", "mapping", "iterable", "sequence")
@@ -292,7 +290,7 @@ class _Translator:
     def _operation(self, node: nodes.Node) -> Any:
         if isinstance(node, nodes.And | nodes.Or):
             left = self._or_empty(node.left)
-            if not isinstance(left, Computed) or left == PRESENT:
+            if not isinstance(left, Computed):
                 return self._value(node.right) if bool(left) == isinstance(node, nodes.And) else left
             sides = [left, self._value(node.right)]
             if any(_type(side) != "boolean" for side in sides):
@@ -450,9 +448,6 @@ class _Translator:
             if (left.entity or left.expression) != (right.entity or right.expression):
                 raise _TooComplex
             return operator == "ne"  # only a change triggers a rule
-        if operator in ("eq", "ne") and right is None and isinstance(left, Computed):
-            is_none = self._test(self._has("none", left))
-            return _boolean(is_none if operator == "eq" else unless(is_none, self._entities))
         if operator in ("in", "notin") and isinstance(right, dict | str) and not isinstance(left, Computed):
             return (self._text(left) in right) == (operator == "in")
         if _type(left) == "weekday":
@@ -501,8 +496,6 @@ class _Translator:
     def _test(self, value: Any) -> str:
         if not isinstance(value, Computed):
             return TRUE if value else FALSE
-        if value.type == "object":
-            return TRUE
         if value.type != "boolean":
             raise _TooComplex
         return value.expression

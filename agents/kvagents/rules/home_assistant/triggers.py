@@ -47,7 +47,7 @@ _DAY_S: Final = 86_400
 _SUN_SENSORS: Final = {"sensor.sun_next_rising": "sunrise", "sensor.sun_next_setting": "sunset"}
 _FILTERS: Final = ("to", "from", "not_to", "not_from")
 _PRESSED: Final = ("button", "input_button", "event")
-_INTERNAL: Final = ("state_changed", "call_service")
+_INTERNAL: Final = ("state_changed", "call_service", "homeassistant_start", "homeassistant_started")
 """Events of Home Assistant's own workings, which say nothing about kvnode's."""
 
 
@@ -198,9 +198,6 @@ def _events(block: Mapping[str, Any], scope: Scope) -> Iterator[Cause]:
     for event_type in map(str, listed(constant(block.get("event_type"), scope))):
         if event_type == "timer.finished" and match.keys() == {"entity_id"}:
             yield Cause({"when": timer_finished(str(match["entity_id"]), scope)})
-            continue
-        if event_type in ("homeassistant_start", "homeassistant_started"):
-            yield _start({"event": "start"}, scope)
             continue
         if event_type in _INTERNAL or event_type.startswith("timer."):
             raise Unsupported(f"the event {event_type} is not supported")

@@ -277,7 +277,7 @@ automation:
     trigger_variables: {base: remote, is_used: no}
     triggers:
       - {trigger: mqtt, topic: "{{ base }}/a", payload: up, variables: {way: Up}}
-      - {trigger: mqtt, topic: "{{ base }}/b", payload: down, enabled: "{{ is_used }}"}
+      - {trigger: mqtt, topic: remote/a, payload: up, enabled: "{{ is_used }}"}
     actions:
       - variables: {base: {a: 1}}
       - {action: notify.desk, data: {message: "{{ way }}{{ absent }} {{ 'a' in base }} {{ base is mapping }}"}}
