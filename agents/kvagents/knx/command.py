@@ -179,7 +179,7 @@ async def _import(
 ) -> None:
     from kvagents.framework import Config
     from kvagents.knx.ets import EtsError, read_file
-    from kvagents.knx.ets_entries import addresses, as_before, changes, entries, labels, lamps
+    from kvagents.knx.ets_entries import addresses, as_before, changes, commands, entries, labels, lamps
 
     console, root = console_of(ctx), Path(("agent", "knx", agent))
 
@@ -218,9 +218,12 @@ async def _import(
         type = entry.get("dpt") or next((key for key, value in entry.items() if isinstance(value, dict)), "-")
         guessed = [guess for address in addresses(entry) for guess in guesses.get(address, ())]
         cells = str(path), " ".join(addresses(entry)), str(type), str(label.get("area", "-"))
-        more = {key: value for key, value in (("about", label), ("guessed", guessed)) if value}
-        rows.append((cells, {"path": str(path), "value": entry, **more}))
-    console.show(("ENTRY", "ADDRESS", "DPT", "ROOM"), rows, empty="nothing has changed")
+        taken = commands(entry)
+        more = {key: value for key, value in (("about", label), ("guessed", guessed), ("commands", taken)) if value}
+        rows.append(
+            ((*cells, ", ".join(map(_command_text, taken)) or "-"), {"path": str(path), "value": entry, **more})
+        )
+    console.show(("ENTRY", "ADDRESS", "DPT", "ROOM", "COMMANDS"), rows, empty="nothing has changed")
     if console.format == "human":
         verb = "would be written" if dry_run else "written"
         _tell_doubts(console, groups, found)
@@ -228,8 +231,15 @@ async def _import(
         rest = f"; {len(untyped)} addresses have no data point type and are left out" if untyped else ""
         names = f" and {len(labelled)} names" if labelled else ""
         click.echo(f"{len(found)} of {len(wanted)} entries{names} {verb}{rest}", err=True)
+        if src is None and (count := sum(group.is_set for group in groups)):
+            click.echo(f"with --src, {count} addresses would take commands", err=True)
         if not any(isinstance(entry, dict) and "dest" in entry for entry in after.values()):
             click.echo(f"{root} has no dest yet: add one, then import again to get names and rooms", err=True)
+
+
+def _command_text(taken: dict[str, str | None]) -> str:
+    status = "no status" if taken["status"] is None else f"status {taken['status']}"
+    return f"{taken['part'] or ''} {taken['address']} ({status})".lstrip()
 
 
 def _tell_doubts(console: Console, groups: list[Group], found: dict[Path, Any]) -> None:

@@ -50,6 +50,20 @@ def addresses(entry: Any) -> list[str]:
     return [str(one) for type in DEVICES if isinstance(entry.get(type), Mapping) for one in entry[type].values()]
 
 
+def commands(entry: Mapping[str, Any]) -> list[dict[str, str | None]]:
+    """Return the addresses of an entry that take commands, each with its part and its status address."""
+    if not entry.get("src"):
+        return []
+    if "address" in entry:
+        return [{"part": None, "address": entry["address"], "status": entry.get("state_address")}]
+    return [
+        {"part": part, "address": entry[type][part], "status": entry[type].get(part + STATE)}
+        for type, parts in DEVICES.items()
+        for part in parts
+        if isinstance(entry.get(type), Mapping) and part in entry[type]
+    ]
+
+
 def as_before(groups: list[Group], there: Mapping[Path, Any]) -> list[Group]:
     """Dissolve the devices of which an address already has its own entry, so that no value moves."""
     single = {str(entry["address"]) for entry in there.values() if isinstance(entry, dict) and "address" in entry}

@@ -63,6 +63,7 @@ class Group:
     part: str | None = None
     """Its purpose, such as ``brightness``."""
     is_status: bool = False
+    is_sensor: bool = False
     device: Member | None = None
     guesses: tuple[str, ...] = ()
     """The conclusions that the file does not state, for the user to check."""
@@ -75,7 +76,9 @@ class Group:
     @property
     def is_set(self) -> bool:
         """True if the address accepts commands."""
-        if self.dpt is None or self.is_status or self.listens is False or self.part in ("temperature", "valve"):
+        if self.dpt is None or self.is_status or self.is_sensor or self.part in ("temperature", "valve"):
+            return False
+        if self.listens is False and not (self.function and self.function.role and self.part):
             return False
         if self.part == "setpoint":
             return True

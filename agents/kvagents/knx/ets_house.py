@@ -26,7 +26,8 @@ _DEVICES: Final = {
     **dict.fromkeys(("move", "stop", "position", "tilt"), "cover"),
     **dict.fromkeys(("temperature", "setpoint", "mode", "valve"), "climate"),
 }
-_NEEDS: Final = {"light": "switch", "cover": "move", "climate": "setpoint"}
+_MAIN: Final = {"light": ("switch",), "cover": ("move", "position"), "climate": ("setpoint", "mode")}
+"""A device needs one of these parts as a command."""
 BY_NAME: Final = "by name"
 
 
@@ -70,8 +71,8 @@ def _whole_name(group: Group) -> Hashable:
 
 
 def _in_any_order(found: tuple[str, ...]) -> Hashable:
-    """Words may move, but "Room 1 lamp 2" is not "Room 2 lamp 1"."""
-    return tuple(sorted(word for word in found if not word.isdecimal())), tuple(filter(str.isdecimal, found))
+    """Words may move or repeat, but "Room 1 lamp 2" is not "Room 2 lamp 1"."""
+    return frozenset(word for word in found if not word.isdecimal()), tuple(filter(str.isdecimal, found))
 
 
 def _paired(groups: list[Group]) -> list[Group]:
@@ -144,12 +145,13 @@ def _with_devices(groups: list[Group]) -> list[Group]:
     members: dict[int, Group] = {}
     paths: set[Path] = set()
     for key, how in ((_function, None), (_whole_name, BY_NAME), (_channel, "by actuator channel")):
-        for parts in _by_key(free.values(), key, _device_type).values():
-            type = _DEVICES[parts[0].part or ""]
-            counts = Counter(part.part for part in parts)
-            main = next((part for part in parts if part.part == _NEEDS[type] and part.is_set), None)
-            if main is None or len(counts) < 2 or max(counts.values()) > 1:
+        for candidates in _by_key(free.values(), key, _device_type).values():
+            type = _DEVICES[candidates[0].part or ""]
+            parts = _unrivalled(candidates)
+            mains = [one for name in _MAIN[type] for one in candidates if one.part == name and one.is_set]
+            if not mains or mains[0] not in parts or len(parts) < 2:
                 continue
+            main = mains[0]
             device = Member(type, _unique(_device_names(main, parts), main.address, paths))
             room = main.room or next((part.room for part in parts if part.room), None)
             for part in parts:
@@ -158,6 +160,13 @@ def _with_devices(groups: list[Group]) -> list[Group]:
                 members[part.address] = replace(part, device=device, room=room, guesses=part.guesses + guess)
                 del free[part.address]
     return [members.get(group.address, group) for group in groups]
+
+
+def _unrivalled(candidates: list[Group]) -> list[Group]:
+    """Keep each address that is the only one for its part, or else the only command for it."""
+    counts = Counter(one.part for one in candidates)
+    commands = Counter(one.part for one in candidates if one.is_set)
+    return [one for one in candidates if counts[one.part] == 1 or (one.is_set and commands[one.part] == 1)]
 
 
 def _device_names(main: Group, parts: list[Group]) -> tuple[str, ...]:

@@ -10,7 +10,7 @@ from dataclasses import replace
 from typing import Final
 
 from kvagents.knx.ets_group import Group
-from kvagents.knx.ets_words import STATUS, is_special, purposes, trade, words
+from kvagents.knx.ets_words import STATUS, is_sensor, is_setting, is_special, purposes, trade, words
 
 TYPES: Final = {
     "switch": "1.001",
@@ -117,7 +117,24 @@ def with_purpose(group: Group) -> Group:
         # The older dimmer function sets its brightness through the role that is the status in the newer one.
         is_old_value = (group.function.type, group.function.role) == ("FT-2", "ActualDimmingValue")
         is_status = is_status if is_old_value else role[1] or STATUS in words(group.names[-1])
-    return replace(group, dpt=dpt, part=part, is_status=is_status, guesses=tuple(guesses))
+    found = replace(group, dpt=dpt, part=part, is_status=is_status, guesses=tuple(guesses))
+    if role is None and found.is_set and main_type(found) == "1" and part in (None, "switch") and _is_sensor(group):
+        return replace(found, part=None, is_sensor=True, guesses=(*guesses, "it is a sensor, and takes no commands"))
+    return found
+
+
+def _is_sensor(group: Group) -> bool:
+    """Flags cannot tell, because actuators and displays listen to sensors.
+
+    A detector often switches a light directly. Then the address is the light's, and its name or its actuator says so.
+    """
+    own = group.names[-1]
+    if is_setting(own) or trade([own]) in ("light", "other"):
+        return False
+    if any(one.listens and not one.sends and "switch" in purposes(one.text) for one in group.objects):
+        return is_sensor(own) and "switch" not in purposes(own)
+    by_group = any(map(is_sensor, group.names[:-1])) and not any(map(is_setting, group.names[:-1]))
+    return is_sensor(own) or by_group or any(one.sends and is_sensor(one.text) for one in group.objects)
 
 
 def _is_status(group: Group, part: str | None) -> bool:

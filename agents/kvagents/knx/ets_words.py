@@ -1,8 +1,9 @@
-"""The German and English words with which electricians name group addresses. Pure."""
+"""The words with which electricians name group addresses: German and English, and more languages for sensors. Pure."""
 
 from __future__ import annotations
 
 import re
+import unicodedata
 from collections.abc import Iterable
 from difflib import get_close_matches
 from functools import lru_cache
@@ -12,11 +13,11 @@ STATUS: Final = "status"
 SHORT_WORD: Final = 6
 _SPELLING: Final = str.maketrans({"ä": "ae", "ö": "oe", "ü": "ue", "ß": "ss"})
 _LONG: Final = "(?:status(?:meldung|objekt)?|rueckmeld(?:ung(?:en)?|e)|zustand)"
-_STATUS: Final = re.compile(f"{_LONG}|states?|stat|rm|rueckm|feedbacks?|fb|info")
+_STATUS: Final = re.compile(f"{_LONG}|states?|stat|staus|rm|rueckm|feedbacks?|fb|info")
 _COMPOUND: Final = re.compile(f"{_LONG}(.{{3,}})|(.{{3,}}?)s?{_LONG}")
 _PHRASES: Final = {
     "schalten": r"(?:ein|an|on)\W?(?:aus|off)|e/a|i/o",
-    "fahren": r"auf\W?(?:ab|zu)|up\W?down|hoch\W?runter",
+    "fahren": r"au[fs]\W?(?:ab|zu)|up\W?down|hoch\W?runter",
     "dimmen": r"heller\W?dunkler",
     "helligkeit": r"(?:dimm?(?:en|ing)?\W?abs\w*|abs\w*\W?dimm?(?:en|ing)?)",
     "farbtemperatur": r"colou?r\W?temp\w*",
@@ -24,19 +25,19 @@ _PHRASES: Final = {
 }
 _PHRASE: Final = re.compile("|".join(rf"\b(?P<{word}>{pattern})\b" for word, pattern in _PHRASES.items()))
 _PURPOSES: Final = {
-    "switch": "schalten|schalt|switch|switching|sw|ea",
+    "switch": "schalten|schalt|sch|switch|switching|sw|ea",
     "dim": "dimmen|dimm|dim|dimming",
     "brightness": "helligkeit|helligkeitswert|dimmwert|brightness",
     "value": "werte?|values?",
     "colour_temp": "farbtemperatur",
     "colour": "farbe|colou?r|rgb",
-    "move": "fahren|fahrt|move|movement|langzeit\\w*|lz|long",
+    "move": "fahren|fahrt|bewegen|move|movement|langzeit\\w*|lz|long",
     "stop": "stopp?|step|schritt|kurzzeit\\w*|kz|short",
     "position": "position(?:en)?|pos|hoehe|height|behanghoehe",
     "tilt": "lamelle\\w*|slats?|tilt|angle|winkel",
-    "temperature": "(?:ist|raum)?temp(?:eratur|erature|eraturen)?|istwert",
+    "temperature": "(?:ist|raum)?temp(?:eratur|erature|eraturen|eraturmesswert)?|istwert",
     "setpoint": "(?:basis)?soll(?:wert|temperatur|temp)?|setpoint|target",
-    "mode": "betriebsart|betriebsmodus|modus|mode|hvac",
+    "mode": "betriebsart(?:vorwahl)?|betriebsmodus|modus|mode|hvac",
     "valve": "stellwert|stellgroesse|ventil|valve|variable",
     "actual": "ist|aktuell\\w*|actual|current",
     "filler": "absolute?|abs|relative?|rel|operation|operating|setzen|set|cmd|command|befehl|control|anfahren",
@@ -44,8 +45,8 @@ _PURPOSES: Final = {
 _PURPOSE: Final = re.compile("|".join(f"(?P<{name}>{pattern})" for name, pattern in _PURPOSES.items()))
 _TRADES: Final = {
     "other": "steckdose|socket|outlet|luefter|lueftung|ventilat|^fans?$|pump",
-    "light": "licht|leucht|lamp|light|^spots?$|^leds?$|strahler|dimmer",
-    "cover": "jalousie|roll+aden|rollo|raffstore|markise|beschattung|behang|sonnenschutz|blind|shutter|shad|awning",
+    "light": "licht|leucht|lamp|light|^spots?$|^leds?$|strahler|dimm",
+    "cover": "jalousie|roll+aden|rollo|raffstore|markise|beschattung|behang|sonnenschutz|blind|shutter|shad|awning|curtain",
     "climate": "heiz|heat|klima|climate|thermostat|^rtr$|^fbh$",
 }
 _TRADE: Final = {name: re.compile(pattern) for name, pattern in _TRADES.items()}
@@ -53,12 +54,21 @@ _SPECIAL: Final = re.compile(
     "sperr|^(?:b?lock|inhibit|disabl|enabl|forc)|zwang|freigabe|alarm|stoerung|fehler|error|fault|szene|scene|"
     "verschiebung|shift|offset|kontakt|contact|praesenz|presence|motion|melder|^tag$|nacht$|^night$"
 )
+_SENSOR: Final = re.compile(
+    "^bewegung|praesenz|anwesen|melder$|^melden|^bwm$|^pm$|^pir$|kontakt|^reed|sen[sz]or|fuehler|alarm$|leckage|^regen$|"
+    "motion|presen[cz]|occupan|detect|contact|^leak|^smoke|^rain$|"
+    "beweging|aanwezig|movimiento|rilevator|pritomnost|pohyb|obecnos|czujnik|bevegelse|roerelse|naervaro"
+)
+_SETTING: Final = re.compile("sperr|^(?:b?lock|inhibit|disabl|enabl|forc)|zwang|freigabe|reset|quitt|^leds?$|test")
+_ROOM: Final = re.compile(r"(?i)(?<=\+)rm|(?<![^\W_])rm(?=\d)")
+"""In the reference designations of electrical plans, +RM2 is room 2. Elsewhere, RM is short for Rückmeldung."""
 
 
 @lru_cache(4096)
 def words(name: str) -> tuple[str, ...]:
     """Split a name into words in one spelling. Every way to say "status" becomes :data:`STATUS`."""
-    text = re.sub(r"(?<=[a-zäöü])(?=[A-ZÄÖÜ])|_", " ", name).lower().translate(_SPELLING)
+    text = re.sub(r"(?<=[a-zäöü])(?=[A-ZÄÖÜ])|_", " ", _ROOM.sub("raum", name)).lower().translate(_SPELLING)
+    text = "".join(letter for letter in unicodedata.normalize("NFD", text) if not unicodedata.combining(letter))
     found: list[str] = []
     for word in re.findall(r"[^\W\d]+|\d+", _PHRASE.sub(lambda match: match.lastgroup or "", text)):
         if _STATUS.fullmatch(word):
@@ -92,7 +102,8 @@ def subject(name: str, below: str = "") -> tuple[str, ...]:
 
 def title(name: str) -> str:
     """Like :func:`subject`, in the spelling of the name."""
-    return re.sub(r"[\s_-]*([^\s_-]+)", lambda piece: piece[0] if subject(piece[1]) else "", name).strip(" _-")
+    pieces = r"[\s_.:-]*(\([^()]*\)|[^\s_.:-]+)"
+    return re.sub(pieces, lambda piece: piece[0] if subject(piece[1]) else "", name).strip(" _.:-")
 
 
 def trade(names: Iterable[str]) -> str | None:
@@ -102,6 +113,16 @@ def trade(names: Iterable[str]) -> str | None:
             if any(pattern.search(word) for word in words(name)):
                 return found
     return None
+
+
+def is_sensor(name: str) -> bool:
+    """Return True for a name such as "Hall motion" or "Window contacts"."""
+    return any(_SENSOR.search(word) for word in words(name))
+
+
+def is_setting(name: str) -> bool:
+    """Return True for the inputs that even a sensor has, such as its lock."""
+    return any(_SETTING.search(word) for word in words(name))
 
 
 def is_special(name: str) -> bool:

@@ -154,3 +154,50 @@ def test_an_import_into_the_folder_of_a_house(tmp_path: FilePath, kv, fake):
     assert '"agent.knx.house.lamp": {"address": "1/0/1"' in written
     assert '"@.about.home.lamp": {"name": "Lamp"}' in written
     assert not fake.entries
+
+
+def test_a_room_designator_is_not_a_status():
+    found = imported(
+        named(
+            "Licht|Schalten|=EG +RM2 H1 Schalten|1.001",
+            "Licht|Rückmeldungen|=EG +RM2 H1 Schalten RM|1.001",
+            "Licht|Dimmen|=EG +RM2 H1 Dimmen absolut|5.001",
+            "Beschattung|EG|RM3 Bad:(Jalousie Auf/Ab)|1.008",
+            "Beschattung|EG|RM3 Bad:(Jalousie Stop)|1.007",
+        )
+    )
+    assert [entry.get("light") or entry["cover"] for entry in found.values()] == [
+        {"switch": "0/0/1", "switch_state": "0/0/2", "brightness": "0/0/3"},
+        {"move": "0/0/4", "stop": "0/0/5"},
+    ]
+
+
+def test_an_ambiguous_part_costs_only_itself():
+    rows = ("Rollo Auf/Ab|1.008", "Rollo Stop|1.007", "Rollo Position|5.001", "Rollo Höhe|5.001")
+    covers = [entry["cover"] for entry in imported(named(*rows)).values() if "cover" in entry]
+    assert covers == [{"move": "0/0/1", "stop": "0/0/2"}]
+
+
+@pytest.mark.parametrize(
+    ("row", "takes_commands"),
+    [
+        ("EG|Flur|Bewegungsmelder|1.001", False),
+        ("Ground|Hall|Motion|1.001", False),
+        ("Melden|Fenster|Küche|1.001", False),
+        ("Přítomnost|Chodba|1.001", False),
+        ("Wetter|Windalarm|1.001", False),
+        ("EG|Flur|Bewegungsmelder sperren|1.001", True),
+        ("EG|Flur|Licht über BWM|1.001", True),
+        ("EG|Flur|Decke|1.001", True),
+    ],
+)
+def test_a_sensor_takes_no_commands(row: str, takes_commands: bool):
+    (entry,) = imported(named(row)).values()
+    assert ("src" in entry) is takes_commands
+
+
+@pytest.mark.parametrize(("listener", "takes_commands"), [("Anzeige", False), ("Kanal A Schalten", True)])
+def test_a_detector_is_a_sensor_unless_it_switches_an_actuator(listener: str, takes_commands: bool):
+    objects = (Linked("1", "Ausgang Präsenz", "1 Bit", False, True), Linked("2", listener, "1 Bit", True, False))
+    (entry,) = imported([Group(1, ("Flur",), "1.001", listens=True, objects=objects)]).values()
+    assert ("src" in entry) is takes_commands

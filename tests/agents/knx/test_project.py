@@ -123,3 +123,14 @@ def test_a_large_import_takes_few_writes(tmp_path: FilePath, kv: Kv, fake: FakeC
     assert kv("knx", "import", str(file), "house").code == 0
     assert len(fake.entries) == 250
     assert len(fake.calls) < 10
+
+
+def test_the_dry_run_shows_what_takes_commands(tmp_path: FilePath, kv: Kv):
+    file = tmp_path / "addresses.csv"
+    rows = ("Lamp;1/0/1;DPST-1-1", "Lamp status;1/0/2;DPST-1-1", "Lamp value;1/0/3;DPST-5-1", "Motion;1/0/4;DPST-1-1")
+    file.write_text("\n".join(rows))
+    command = ("knx", "import", str(file), "house", "--dry-run", "--into", str(tmp_path))
+    assert "with --src, 2 addresses would take commands" in kv(*command).err
+    lamp, motion = kv(*command, "--src", "home.set").out.splitlines()[-2:]
+    assert lamp.endswith("switch 1/0/1 (status 1/0/2), brightness 1/0/3 (no status)")
+    assert motion.split()[-1] == "-"
