@@ -85,7 +85,7 @@ class Mqtt(AgentKind[Spec]):
 
     def value_attribute(self, attributes: Mapping[str, Any], *, takes_commands: bool) -> Literal["dest", "state"]:
         """A value without a topic to read shows its last command."""
-        return "state" if takes_commands and "topic" not in attributes else "dest"
+        return "state" if takes_commands and attributes.keys().isdisjoint(("topic", "entity")) else "dest"
 
     async def run(self, path: Path, spec: Spec, link: Link) -> None:
         """Serve one value, one bridge, or the search for devices."""

@@ -102,6 +102,14 @@ def require_known(given: Mapping[str, Any], known: Collection[str]) -> None:
         raise Unconvertible(f"its {', '.join(unknown)} cannot be converted")
 
 
+def require_valid(point: dict[str, Any]) -> None:
+    """Raise :class:`Unconvertible` if a description could not have this point."""
+    try:
+        describe({"title": "-", "manual": "-", "revision": "-", "points": {"point": point}}, "file")
+    except DescriptionError as error:
+        raise Unconvertible(str(error).removeprefix("file: point: ")) from None
+
+
 @dataclass(slots=True)
 class Draft:
     """The parts of a description. `left_out` names all that was not converted, with the reason."""
@@ -116,10 +124,7 @@ class Draft:
 
     def add(self, path: str, point: dict[str, Any]) -> None:
         """Add a point. Raises :class:`Unconvertible` if it is not valid."""
-        try:
-            describe({"title": "-", "manual": "-", "revision": "-", "points": {path: point}}, "point")
-        except DescriptionError as error:
-            raise Unconvertible(str(error).removeprefix(f"point: {path}: ")) from None
+        require_valid(point)
         self.points[path] = point
 
     def description(self) -> dict[str, Any]:

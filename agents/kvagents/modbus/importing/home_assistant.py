@@ -12,7 +12,16 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import Any, Final, NamedTuple
 
 from kvagents.modbus.descriptions import DescriptionError
-from kvagents.modbus.importing.draft import Draft, Tagged, Unconvertible, flag, listed, number, require_known
+from kvagents.modbus.importing.draft import (
+    Draft,
+    Tagged,
+    Unconvertible,
+    flag,
+    listed,
+    number,
+    require_known,
+    require_valid,
+)
 from kvagents.modbus.registers import Register, Table
 from kvnode.data.kinds import kinds
 from kvnode.data.units import unit_in_force
@@ -49,7 +58,6 @@ _LINE: Final = {
 }
 _COMMON: Final = {"name", "address", "slave", "device_address", "scan_interval", "unique_id", "device_class"}
 _NUMBER: Final = {"input_type", "data_type", "structure", "count", "swap", "scale", "offset", "precision", "nan_value"}
-_COPIES: Final = {"slave_count", "virtual_count"}
 _LIMITS: Final = {"min_value", "max_value", "zero_suppress"}
 _SWITCH: Final = {"write_type", "command_on", "command_off", "verify"}
 _CLIMATE: Final = {
@@ -72,39 +80,20 @@ Points = Iterator[tuple[str, dict[str, Any]]]
 """Points by the suffix of their path."""
 
 
-class Origin(NamedTuple):
-    """The entity that a point comes from. `suffix` is that of a part, ``.setpoint``, or of a copy, ``_1``."""
-
-    platform: str
-    entity: Entity
-    suffix: str
-
-
 def from_home_assistant(data: Any, name: str, choices: Mapping[str, str]) -> Draft:
     """Convert the only hub, or the one that `choices` names. Raises :class:`DescriptionError`."""
     hub = _hub(data.get("modbus", data) if isinstance(data, dict) else data, name, choices)
-    draft, _ = from_hub(hub, name)
+    draft = Draft(str(hub.get("name", name)), f"Home Assistant's configuration {name}")
+    draft.line, draft.left_out = line_of(hub)
     if problem := connection_problem(hub):
-        draft.left_out.insert(0, f"the connection: {problem}")
+        draft.left_out.append(f"the connection: {problem}")
     elif hub.get("type") == "rtuovertcp":
-        draft.left_out.insert(0, "the connection: it is RTU over TCP, so give --framing rtu")
-    return draft
-
-
-def from_hub(hub: Entity, name: str) -> tuple[Draft, dict[str, Origin]]:
-    """Convert a hub of the file `name`, and return the origin of each point too."""
-    draft, origins = Draft(str(hub.get("name", name)), f"Home Assistant's configuration {name}"), dict[str, Origin]()
-    _add_line(draft, hub)
-    for platform, entities in hub.items():
-        if platform in _PLATFORMS and isinstance(entities, Tagged):
-            draft.left_out.append(f"{platform}: put the content of the {entities} in its place")
-        elif platform in _PLATFORMS:
-            for entity in listed(entities):
-                origins |= _add(draft, platform, entity)
-        elif platform not in _CONNECTION | _LINE.keys():
-            draft.left_out.append(f"{platform}: not supported")
+        draft.left_out.append("the connection: it is RTU over TCP, so give --framing rtu")
+    for platform in PLATFORMS:
+        for entity in with_copies(platform, hub.get(platform)):
+            _add(draft, platform, entity)
     _settle_units(draft)
-    return draft, origins
+    return draft
 
 
 def connection_problem(hub: Entity) -> str | None:
@@ -127,16 +116,20 @@ def _hub(section: Any, name: str, choices: Mapping[str, str]) -> Entity:
     return chosen[0]
 
 
-def _add_line(draft: Draft, hub: Entity) -> None:
+def line_of(hub: Entity) -> tuple[dict[str, Any], list[str]]:
+    """Return the settings of a hub's connection, except for its address, and the keys that were left out."""
+    line: dict[str, Any] = {}
+    left_out = [f"{key}: not supported" for key in hub if key not in {*_CONNECTION, *_LINE, *PLATFORMS}]
     for theirs, ours in _LINE.items():
         try:
             if theirs in hub:
                 given = number(hub, theirs)
-                draft.line[ours] = given / 1000 if theirs.endswith("milliseconds") else given
+                line[ours] = given / 1000 if theirs.endswith("milliseconds") else given
         except Unconvertible as error:
-            draft.left_out.append(f"the connection: {error}")
+            left_out.append(f"the connection: {error}")
     if isinstance(hub.get("parity"), str):
-        draft.line["parity"] = hub["parity"]
+        line["parity"] = hub["parity"]
+    return line, left_out
 
 
 def _settle_units(draft: Draft) -> None:
@@ -155,36 +148,60 @@ def _settle_units(draft: Draft) -> None:
             draft.left_out.append(f"{path}: its unit ID is another {point['unit_id']}")
 
 
-def _add(draft: Draft, platform: str, entity: Any) -> dict[str, Origin]:
+def _add(draft: Draft, platform: str, entity: Any) -> None:
     """Add all points of an entity, or none."""
     if not isinstance(entity, dict):
-        draft.left_out.append(f"{platform}: {entity if isinstance(entity, Tagged) else 'an entry'} is not a map")
-        return {}
+        why = f"put the content of the {entity} in its place" if isinstance(entity, Tagged) else "expected a map"
+        draft.left_out.append(f"{platform}: {why}")
+        return
     title = str(entity.get("name", entity.get("address")))
     path = re.sub(r"\W+", "_", title.lower()).strip("_") or "point"
-    convert, known = _PLATFORMS[platform]
-    origins: dict[str, Origin] = {}
     try:
-        require_known(entity, known | _COMMON | _EXTRAS)
-        shared = {"interval": number(entity, "scan_interval", DEFAULT_INTERVAL_S) or 86400}
-        key = "slave" if "slave" in entity else "device_address"
-        unit = entity[key] if isinstance(entity.get(key), Tagged) else number(entity, key, 1)
-        for suffix, point in convert(entity):
-            free = f"{path}_{len(draft.points)}{suffix}" if path + suffix in draft.points else path + suffix
-            draft.add(free, point | shared)
-            draft.points[free]["unit_id"] = unit
-            origins[free] = Origin(platform, entity, suffix)
+        points, lacking = points_of(platform, entity)
+        for point in points.values():
+            require_valid(point | {"unit_id": 1} if isinstance(point["unit_id"], Tagged) else point)
     except Unconvertible as error:
-        for added in origins:
-            del draft.points[added]
         draft.left_out.append(f"{title}: {error}")
-        return {}
-    rest = sorted(entity.keys() - known - _COMMON)
+        return
+    while any(path + suffix in draft.points for suffix in points):
+        path += f"_{len(draft.points)}"
+    draft.points |= {path + suffix: point for suffix, point in points.items()}
+    if lacking:
+        draft.left_out.append(f"{title}: only its {', '.join(lacking)}")
+
+
+def with_copies(platform: str, entities: Any) -> Iterator[Any]:
+    """Yield each entity, and the copies that read the registers after it. One with a faulty count keeps that key."""
+    for entity in listed(entities):
+        try:
+            count = int(number(entity, "virtual_count" if "virtual_count" in entity else "slave_count"))
+            size = 1 if platform == "binary_sensors" else Register(1, Table.HOLDING, 0, _type(entity)).size
+            address = number(entity, "address")
+        except (Unconvertible, TypeError, AttributeError):
+            count = -1
+        if not 0 <= count <= MAX_COPIES:
+            yield entity
+            continue
+        first = {key: value for key, value in entity.items() if key not in ("virtual_count", "slave_count")}
+        yield first
+        for index in range(1, count + 1):
+            copy = first | {"name": f"{first.get('name')} {index}", "address": address + index * size}
+            yield copy | ({"unique_id": f"{first['unique_id']}_{index}"} if "unique_id" in first else {})
+
+
+def points_of(platform: str, entity: Entity) -> tuple[dict[str, dict[str, Any]], list[str]]:
+    """Return an entity's points by suffix, and the keys of the features that they lack. Raises Unconvertible."""
+    convert, known = PLATFORMS[platform].convert, PLATFORMS[platform].keys | _COMMON
+    require_known(entity, known | _EXTRAS)
+    key = "slave" if "slave" in entity else "device_address"
+    shared = {
+        "interval": number(entity, "scan_interval", DEFAULT_INTERVAL_S) or 86400,
+        "unit_id": entity[key] if isinstance(entity.get(key), Tagged) else number(entity, key, 1),
+    }
+    lacking = sorted(entity.keys() - known)
     if isinstance(entity.get("verify"), dict) and entity["verify"].get("delay"):
-        rest.append("delay before verify")
-    if rest:
-        draft.left_out.append(f"{title}: only its {', '.join(rest)}")
-    return origins
+        lacking.append("delay before verify")
+    return {suffix: point | shared for suffix, point in convert(entity)}, lacking
 
 
 def _table(entity: Entity, key: str, default: str) -> str:
@@ -240,16 +257,6 @@ def _marks(given: Any, type: str) -> list[int]:
     return [one for one in dict.fromkeys((mark, -mark)) if type[0] == "f" or one in held]
 
 
-def _copies(entity: Entity, point: dict[str, Any]) -> Points:
-    """The point, and those that follow it directly."""
-    count = int(number(entity, "virtual_count" if "virtual_count" in entity else "slave_count", 0))
-    if count > MAX_COPIES:
-        raise Unconvertible(f"it has more than {MAX_COPIES} copies")
-    size = Register(1, Table.HOLDING, 0, point.get("type", "bit")).size
-    for index in range(count + 1):
-        yield f"_{index}" if index else "", point | {"register": point["register"] + index * size}
-
-
 def _meaning(entity: Entity, type: str) -> dict[str, Any]:
     """The kind that has this device class, if the unit fits it, and the unit."""
     unit = entity.get("unit_of_measurement")
@@ -270,14 +277,14 @@ def _sensor(entity: Entity) -> Points:
         expr = f"min({expr}, {number(entity, 'max_value')})"
     if "zero_suppress" in entity:
         expr = f"0 if abs({expr}) <= {number(entity, 'zero_suppress')} else {expr}"
-    return _copies(entity, point | ({} if expr == "value" else {"expr": expr}) | _meaning(entity, "number"))
+    yield "", point | ({} if expr == "value" else {"expr": expr}) | _meaning(entity, "number")
 
 
 def _binary_sensor(entity: Entity) -> Points:
     point = {"register": number(entity, "address"), "register_type": _table(entity, "input_type", "coil")}
     if point["register_type"] in ("holding", "input"):
         point["bit"] = 0
-    return _copies(entity, point | _meaning(entity, "boolean"))
+    yield "", point | _meaning(entity, "boolean")
 
 
 def _two_states(table: str, on: list[int], off: list[int]) -> dict[str, Any]:
@@ -359,13 +366,20 @@ def _cover(entity: Entity) -> Points:
     yield "", _commanded(entity, "input_type", codes, state, on, [codes[1]]) | {"kind": "open"}
 
 
-_PLATFORMS: Final[Mapping[str, tuple[Callable[[Entity], Points], set[str]]]] = {
-    "sensors": (_sensor, _NUMBER | _COPIES | _LIMITS | {"unit_of_measurement", "state_class"}),
-    "binary_sensors": (_binary_sensor, _COPIES | {"input_type"}),
-    "switches": (_switch("switch"), _SWITCH),
-    "lights": (_switch("light"), _SWITCH),
-    "fans": (_switch("fan"), _SWITCH),
-    "climates": (_climate, _NUMBER | _CLIMATE),
-    "covers": (_cover, _COVER),
+class Platform(NamedTuple):
+    """A list of a hub: the domain of its entities, their converter, and the keys that it understands."""
+
+    domain: str
+    convert: Callable[[Entity], Points]
+    keys: set[str]
+
+
+PLATFORMS: Final = {
+    "sensors": Platform("sensor", _sensor, _NUMBER | _LIMITS | {"unit_of_measurement", "state_class"}),
+    "binary_sensors": Platform("binary_sensor", _binary_sensor, {"input_type"}),
+    "switches": Platform("switch", _switch("switch"), _SWITCH),
+    "lights": Platform("light", _switch("light"), _SWITCH),
+    "fans": Platform("fan", _switch("fan"), _SWITCH),
+    "climates": Platform("climate", _climate, _NUMBER | _CLIMATE),
+    "covers": Platform("cover", _cover, _COVER),
 }
-"""The converter of each platform, and the keys that it understands."""
