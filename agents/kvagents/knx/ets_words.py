@@ -46,7 +46,8 @@ _PURPOSE: Final = re.compile("|".join(f"(?P<{name}>{pattern})" for name, pattern
 _TRADES: Final = {
     "other": "steckdose|socket|outlet|luefter|lueftung|ventilat|^fans?$|pump",
     "light": "licht|leucht|lamp|light|^spots?$|^leds?$|strahler|dimm",
-    "cover": "jalousie|roll+aden|rollo|raffstore|markise|beschattung|behang|sonnenschutz|blind|shutter|shad|awning|curtain",
+    "cover": "jalousie|roll+aden|rollo|raffstore|markise|beschattung|behang|sonnenschutz|"
+    "blind|shutter|shad|awning|curtain",
     "climate": "heiz|heat|klima|climate|thermostat|^rtr$|^fbh$",
 }
 _TRADE: Final = {name: re.compile(pattern) for name, pattern in _TRADES.items()}
@@ -55,7 +56,8 @@ _SPECIAL: Final = re.compile(
     "verschiebung|shift|offset|kontakt|contact|praesenz|presence|motion|melder|^tag$|nacht$|^night$"
 )
 _SENSOR: Final = re.compile(
-    "^bewegung|praesenz|anwesen|melder$|^melden|^bwm$|^pm$|^pir$|kontakt|^reed|sen[sz]or|fuehler|alarm$|leckage|^regen$|"
+    "^bewegung|praesenz|anwesen|melder$|^melden|^bwm$|^pm$|^pir$|kontakt|^reed|sen[sz]or|"
+    "fuehler|alarm$|leckage|^regen$|"
     "motion|presen[cz]|occupan|detect|contact|^leak|^smoke|^rain$|"
     "beweging|aanwezig|movimiento|rilevator|pritomnost|pohyb|obecnos|czujnik|bevegelse|roerelse|naervaro"
 )
