@@ -5,7 +5,7 @@ Entries that are only in the tree take part, because they provide values too. Th
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
@@ -14,13 +14,14 @@ from kvagents.framework.planning.attributes import Output
 from kvagents.framework.planning.config import Config, Problem
 from kvagents.framework.planning.output_rules import NOTHING
 from kvagents.framework.running import registry
-from kvagents.framework.running.survey import BOARDS, Survey, survey
+from kvagents.framework.running.survey import BOARDS, Survey, Use, survey
 from kvhouse.compiling import House
 from kvhouse.errors import Invalid
 from kvhouse.options import check_options
 from kvnode.core.path import Path
 from kvnode.data.holds import far_rules
 from kvnode.data.kinds import kinds
+from kvnode.data.literals import FORMULA, UNMATCHED, word_of
 from kvnode.data.sources import SOURCES
 from kvnode.data.units import conversion
 
@@ -37,31 +38,50 @@ class Checked:
     warnings: list[str]
 
 
-def check(house: House, foreign: Mapping[Path, Any] | None = None, *, is_complete: bool = True) -> Checked:
-    """Check a house together with the `foreign` entries of the tree. Raises Invalid.
+def check(
+    house: House,
+    foreign: Mapping[Path, Any] | None = None,
+    *,
+    is_complete: bool = True,
+    declared: Collection[Path] = (),
+) -> Checked:
+    """Check a house together with the `foreign` entries and the `declared` points of the tree. Raises Invalid.
 
     Unless it `is_complete`, the tree may have more entries, so paths that nothing provides are not mistakes.
     """
     foreign = foreign or {}
     entries = {**foreign, **house.entries}
+
+    def is_foreign(path: Path) -> bool:
+        return (path if path in entries else path[:-1]) in foreign
+
+    def lacks(use: Use, message: str) -> Problem:
+        return Problem(
+            use.entry, f"nothing provides {use.target}{message}", _key_with(entries.get(use.entry), use.target)
+        )
+
     found = survey(entries, house.agents)
-    problems = [*found.problems, *_shared_buses(house, found), *_across_rules(entries, found), *_units(house, found)]
-    if is_complete and not any(problem.path not in foreign for problem in found.problems):
-        # A faulty binding provides nothing, which would repeat its mistake in each rule.
+    doubts = [problem for problem in found.problems if problem.code == UNMATCHED]
+    problems = [problem for problem in found.problems if problem.code != UNMATCHED]
+    # A faulty binding provides nothing, which would repeat its mistake in each rule.
+    if is_complete and all(is_foreign(problem.path) for problem in problems):
         for use, hint in found.unprovided(house.values):
-            message = f"nothing provides {use.target}{hint or '; if people or rules set it, list it under values'}"
-            problems.append(Problem(use.entry, message, _key_with(entries.get(use.entry), use.target)))
+            problems.append(lacks(use, hint or "; if people or rules set it, list it under values"))
+        for use, hint in found.awaited([*house.values, *declared]):
+            doubts.append(lacks(use, f" so far{hint or '; that is right if its device is still to be found'}"))
+    problems += [*_shared_buses(house, found), *_across_rules(entries, found), *_units(house, found)]
     errors, warnings = check_options(house), list[str]()
     for problem in problems:
         where = house.place_of(problem.path, problem.key)
-        if where is None or problem.path in foreign:
+        if where is None or is_foreign(problem.path):
             warnings.append(str(problem))
         else:
             errors.append(where.says(problem.message))
     if errors:
         raise Invalid(list(dict.fromkeys(errors)))
-    for problem in (*_rival_controllers(found), *_far_rules(house, found), *_empty_tiles(house, found)):
-        where = house.place_of(problem.path)
+    doubts += [*_rival_controllers(found), *_far_rules(house, found), *_empty_tiles(house, found)]
+    for problem in (*doubts, *_formulas_as_text(house, found)):
+        where = None if is_foreign(problem.path) else house.place_of(problem.path, problem.key)
         warnings.append(str(problem) if where is None else where.says(problem.message))
     return Checked(house, found, foreign, warnings)
 
@@ -115,6 +135,17 @@ def _units(house: House, found: Survey) -> Iterator[Problem]:
             wanted, unit = use.unit, _unit_of(house, found, use.target)
             if unit not in (None, wanted) and conversion(unit, wanted) is None:
                 yield Problem(use.entry, f"{use.target} is in {unit}, which cannot be converted to {wanted}")
+
+
+def _formulas_as_text(house: House, found: Survey) -> Iterator[Problem]:
+    """Find words and formulas that a rule writes to a value without a kind, which takes them as they are."""
+    for root, result in found.plans.items():
+        for path, rule in result.plan.bindings.items() if root.is_below(RULES) else ():
+            for write in rule.writes:
+                is_text = isinstance(write.value, str) and write.domain.type is None
+                is_declared = write.path in found.points or write.path in house.values
+                if is_text and is_declared and (word_of(write.value) is not None or FORMULA.search(write.value)):
+                    yield Problem(path, f"{write.path} has no kind, so it gets the text {write.value!r}: give it one")
 
 
 def _rival_controllers(found: Survey) -> Iterator[Problem]:

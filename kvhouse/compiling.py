@@ -13,16 +13,18 @@ from functools import cache
 from typing import Any, Final, NamedTuple
 from zoneinfo import ZoneInfo, available_timezones
 
-from kvagents.framework import AgentKind, AttributeProblem
+from kvagents.framework import AgentKind, AttributeProblem, checker_for
 from kvagents.framework.running import registry
 from kvhouse.errors import Invalid, Where
 from kvhouse.folder import Item, Sections
 from kvnode.codec.values import ValueCodecError, from_json
 from kvnode.core.path import Path, PathError
-from kvnode.data.about import ABOUT
+from kvnode.data.about import ABOUT, About
 from kvnode.data.applied import RECORD
 from kvnode.data.kinds import KindError
 from kvnode.data.kinds import kind as find_kind
+from kvnode.data.literals import WORDS, Domain, Misfit, word_of
+from kvnode.data.points import describe
 from kvnode.data.schemas import read_schema
 from kvnode.data.spelling import did_you_mean
 from kvnode.data.units import conversion
@@ -31,7 +33,7 @@ DEFAULT_NAME: Final = "house"
 SERVERS: Final = ("node", "broker", "web")
 LABELS: Final[Mapping[str, type]] = {"name": str, "area": str, "options": list, "hass": bool, "id": str}
 """The keys of a value that go to ``@.about``, with their types."""
-_OWN: Final[Mapping[str, type]] = {**LABELS, "kind": str, "unit": str}
+_OWN: Final[Mapping[str, type]] = {**LABELS, "kind": str, "unit": str, "initial": object}
 _EXPECTED: Final = {str: "text", list: "a list", bool: "true or false"}
 _DERIVED: Final = ("dest", "src", "state")
 _NAME: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9_-]{0,39}")
@@ -77,6 +79,8 @@ class House:
     values: dict[Path, Item] = field(default_factory=dict)
     agents: dict[Path, Where] = field(default_factory=dict)
     hosts: dict[str, Host] = field(default_factory=dict)
+    reworded: dict[Path, dict[str, Any]] = field(default_factory=dict)
+    """The attributes of each entry that were typed as texts, with the booleans and numbers that they stand for."""
 
     def place_of(self, path: Path, key: str | None = None) -> Where | None:
         """Return the place of an entry's key, or of the nearest entry above it. None if it is not from the files."""
@@ -172,6 +176,11 @@ class _Compiler:
             raise Mistake(f"{first.key} in {first.file}, line {first.line}, defines {path} too")
         if path[0] == "agent" and len(path) > 2 and path[:3] not in self._house.agents:
             self._add_agent(Path(path[:3]), item.where)
+        kind = self._kind(str(path[1])) if path[0] == "agent" and len(path) > 2 else None
+        schema = None if kind is None else kind.schema
+        if schema is not None and isinstance(value, dict) and (reworded := checker_for(schema).reworded(value)):
+            self._house.reworded[path] = reworded
+            value = value | reworded
         self._house.entries[path] = _plain(value)
         self._house.origins[path] = Origin(item, binding)
 
@@ -195,6 +204,7 @@ class _Compiler:
 
     def _value(self, text: str, item: Item) -> None:
         path, given = _path(text), _attributes(item.value)
+        given = given | {key: word for key in ("set", "hass") if (word := word_of(given.get(key))) is not None}
         if "set" in path:
             raise Mistake("a value cannot have an element 'set', which is for commands")
         if path[0] in ("@", "agent"):
@@ -210,6 +220,10 @@ class _Compiler:
         if not keys and given.get("set"):
             raise Mistake("only a value with an agent takes commands; any other can simply be written", "set")
         about = {key: given[key] for key in (LABELS if keys else _OWN) if key in given}
+        if "initial" in given:
+            if keys:
+                raise Mistake("a value with an agent gets its first value from its device", "initial")
+            about["initial"] = _initial(path, about)
         if keys:
             binding = _binding(text if ":" not in text else str(path), given, keys[0], self._kind(str(places[0][1])))
             self._add(places[0] / "-".join(map(str, path)), binding, item, keys[0])
@@ -299,6 +313,8 @@ def _check_own(given: Mapping[str, Any]) -> None:
             raise Mistake(f"expected {_EXPECTED[_OWN[key]]}", key)
     if not isinstance(given.get("set", False), (bool, str)):
         raise Mistake("expected true, or the path that takes the commands", "set")
+    if isinstance(given.get("set"), str) and (hint := did_you_mean(given["set"], WORDS)):
+        raise Mistake(f"expected true, or the path that takes the commands{hint}", "set")
     if "kind" not in given:
         return
     try:
@@ -308,6 +324,13 @@ def _check_own(given: Mapping[str, Any]) -> None:
     unit = given.get("unit", usual)
     if usual is not None and unit != usual and conversion(unit, usual) is None:
         raise Mistake(f"{unit} is not a unit of {given['kind']}, such as {usual}", "unit")
+
+
+def _initial(path: Path, about: Mapping[str, Any]) -> Any:
+    try:
+        return Domain.of(describe(path, None, About.from_value(about))).fit(about["initial"])
+    except Misfit as error:
+        raise Mistake(str(error), "initial") from None
 
 
 def _binding(text: str, given: Mapping[str, Any], key: str, kind: AgentKind[Any] | None) -> dict[str, Any]:

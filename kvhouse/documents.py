@@ -74,6 +74,15 @@ def parse(file: str, text: str) -> list[Any]:
         raise Invalid([Where(file, line).says(f"not valid YAML: {error.reason}")]) from None
 
 
+def _scalar(event: Any) -> Any:
+    if event.style:
+        return event.value
+    value = plain_scalar(event.value)
+    if event.tag == "!" and isinstance(value, str):
+        return f"! {value}"  # YAML takes the negation for a tag, which a text has no need of
+    return event.value if event.tag else value
+
+
 class _Builder:
     """Builds values from events."""
 
@@ -97,10 +106,13 @@ class _Builder:
         if sort is yaml.AliasEvent:
             return self._alias(event)
         if event.tag is not None and event.tag not in _TEXT_TAGS:
-            raise self._invalid(event, f"the tag {event.tag} is not supported; all *.yaml files are merged anyway")
+            advice = "all *.yaml files are merged anyway"
+            if sort is yaml.ScalarEvent and event.value.partition(" ")[0] in ("", "and", "or", "&&", "||"):
+                advice = f"to negate it, write not {event.tag[1:]}"
+            raise self._invalid(event, f"the tag {event.tag} is not supported; {advice}")
         if sort is yaml.ScalarEvent:
             try:
-                value: Any = event.value if event.style or event.tag else plain_scalar(event.value)
+                value: Any = _scalar(event)
             except ScalarError as error:
                 raise self._invalid(event, str(error)) from None
         elif depth > MAX_DEPTH:

@@ -83,7 +83,9 @@ def plan_move(
     loose = {rename.path(path): rename.value(value) for path, value in old_loose.items()}
     shown = [path for path in moved if path not in commands]
     try:
-        new_texts, house = _complete(rename, {file: rename.file(text) for file, text in texts.items()}, loose, shown)
+        new_texts, house = _complete(
+            rename, {file: rename.file(text) for file, text in texts.items()}, loose, shown, before
+        )
         after = survey(loose | house.entries)
         _check(rename, before, after)
         kept = {path: row for path, row in tree.rows.items() if path not in old_loose or path in loose}
@@ -119,13 +121,14 @@ def _counts_pulses(entry: Any) -> bool:
 
 
 def _complete(
-    rename: Rename, texts: dict[str, str], loose: dict[Path, Any], moved: Sequence[Path]
+    rename: Rename, texts: dict[str, str], loose: dict[Path, Any], moved: Sequence[Path], before: Survey
 ) -> tuple[dict[str, str], House]:
     """Add what rewriting cannot do: names for rules, paths that were inherited, and IDs. Changes `loose` in place."""
     house = compile_house(merge(texts)) if texts else House()
     found = survey(loose | house.entries)
     more: dict[Path, dict[str, Any]] = {}
-    for use in found.uses:
+    by_short_name = [use for use in before.uses if use.target == rename.old and use.name == rename.old[-1]]
+    for use in (*found.uses, *by_short_name):  # `at` no longer knows such a name, so its rule has no uses now
         if not isinstance(use.target, Path) or not use.names(rename.old):
             continue
         if use.entry[1] == "rules" and use.name != "command":

@@ -13,6 +13,8 @@ from typing import Any, Final
 import yaml
 
 from kvagents.framework.cli.into import flow_text
+from kvagents.framework.planning.expression import with_names
+from kvagents.rules.values import PLACEHOLDER
 from kvhouse.documents import LOADER
 from kvnode.core.path import Path, PathError, Pattern
 from kvnode.data.about import ABOUT
@@ -20,15 +22,18 @@ from kvnode.data.scalars import plain_scalar
 
 _NOT_PATHS: Final = frozenset({
     "hosts", "zone", "name", "title", "area", "id", "kind", "unit", "options", "host", "server", "url", "topic",
-    "command_topic", "available", "bridge", "topics", "field", "command_field", "table", "program", "args", "expr",
-    "while", "until", "if", "to", "from", "entity", "entity_id",
+    "command_topic", "available", "bridge", "topics", "field", "command_field", "table", "program", "args",
+    "to", "from", "entity", "entity_id",
 })  # fmt: skip
 """Keys whose values may look like a path without being one."""
 _ONLY_PATHS: Final = frozenset({"in", "at", "dest", "src", "state", "set", "path", "pattern", "input", "output"})
 """Keys whose values are paths even without a dot."""
-_ACTIONS: Final = frozenset({"do", "else"})
+_ACTIONS: Final = frozenset({"do", "else", "compute"})
 """Below these, keys are paths and values are data."""
-_LEAD: Final = re.compile(r"(?:(?:any|all|count|min|max|mean) +|@\.about\.)?")
+_EXPRESSIONS: Final = frozenset({"while", "until", "if", "do", "else"})
+"""Attributes whose texts have names in them. In ``do`` and ``else``, these are the steps that wait."""
+_LEAD: Final = re.compile(r"(?:(?:any|all|count|min|max|mean|names) +)?(?:\w+ in +)?(?:@\.about\.)?")
+_NAME: Final = re.compile(r"[^\W\d]\w*(\.\w+)+")
 _PLAIN: Final = re.compile(r"\w[\w.+#/-]*( [\w.+/-][\w.+#/-]*)?")
 
 Keys = tuple[str, ...]
@@ -55,16 +60,24 @@ class Rename:
         lead = _LEAD.match(text)
         start, old = lead.end() if lead else 0, str(self.old)
         rest = text[start + len(old) :]
-        if text.startswith(old, start) and (not rest or rest.startswith(".")):
+        if text.startswith(old, start) and (not rest or rest.startswith((".", " where "))):
             return f"{text[:start]}{self.new}{rest}"
         return text
+
+    def expression(self, text: str) -> str:
+        """Rewrite the full paths in an expression, unless it could not name the new one."""
+        return with_names(text, lambda name: new if "." in name and _NAME.fullmatch(new := self.text(name)) else name)
 
     def scalar(self, text: str, keys: Keys, *, is_key: bool = False) -> str:
         """Rewrite a key or value that lies below these nested keys, if it is a path."""
         if is_key:
             is_path = keys in (("values",), ("entries",)) or ("." in text and not _ACTIONS.isdisjoint(keys))
-        elif "use" in keys[-2:-1]:
+        elif "use" in keys[-2:-1] or keys[3:] == ("restore",):
             is_path = True
+        elif keys[-1:] == ("template",):
+            return PLACEHOLDER.sub(lambda found: "{{" + self.expression(found[1]) + "}}", text)
+        elif _has_names(text, keys):
+            return self.expression(text)
         else:
             is_data = not _NOT_PATHS.isdisjoint(keys[:1] + keys[2:]) or not _ACTIONS.isdisjoint(keys[2:])
             is_path = not is_data and ("." in text or not _ONLY_PATHS.isdisjoint(keys[-1:]))
@@ -103,10 +116,11 @@ class Rename:
         elif (new := self.scalar(node.value, keys, is_key=is_key)) != node.value:
             start, end = node.start_mark.index, node.end_mark.index
             at = text.rfind(node.value, start, end)
-            if at >= 0 and (_is_plain(new) or (node.style and flow_text(new)[1:-1] == new and "'" not in new)):
+            needs_no_quotes = _is_plain(new) or _NAME.fullmatch(str(self.new))
+            if at >= 0 and (needs_no_quotes or (node.style and flow_text(new)[1:-1] == new and "'" not in new)):
                 yield at, at + len(node.value), new
-            else:
-                yield start, end, flow_text(new)
+            else:  # a scalar of several lines ends after its line break
+                yield start, start + len(text[start:end].rstrip()), flow_text(f"! {new}" if text[start] == "!" else new)
 
     def patterns(self, texts: Sequence[str], paths: Sequence[Path]) -> list[str]:
         """Rewrite the patterns of a grant, so that they cover the new place of each of `paths` that they covered."""
@@ -120,6 +134,13 @@ class Rename:
             if any(one.matches(path) for one in before) and not any(one.matches(new) for one in after):
                 found.append(Pattern.exact(new).text)
         return found
+
+
+def _has_names(text: str, keys: Keys) -> bool:
+    """Return True for an expression, a step that waits, and the time in a value with an offset or days."""
+    if len(keys) == 3:
+        return keys[2] in _EXPRESSIONS or (keys[2] == "at" and " " in text)
+    return keys[-1:] == ("expr",) or keys[2:3] == ("compute",)
 
 
 def _is_plain(text: str) -> bool:

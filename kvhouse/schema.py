@@ -7,7 +7,7 @@ import re
 from contextlib import suppress
 from typing import Any
 
-from kvagents.framework.planning.schema_check import resolved
+from kvagents.framework.planning.schema_check import checker_for, resolved
 from kvagents.framework.running import registry
 from kvnode.data.kinds import kinds
 from kvnode.data.schemas import read_schema
@@ -21,6 +21,12 @@ def house_schema() -> dict[str, Any]:
     for name in known:
         with suppress(FileNotFoundError):
             properties = resolved(read_schema(f"agent-{name}"))["properties"]
+            for sample in ("no", "1 s"):  # a file may have such texts for booleans and durations
+                for key in checker_for(f"agent-{name}").reworded(dict.fromkeys(properties, sample)):
+                    properties[key] = {
+                        "description": properties[key].get("description", ""),
+                        "anyOf": [properties[key], {"type": "string"}],
+                    }
             definitions[name] |= {"properties": properties, "additionalProperties": False}
     schema["$defs"] = definitions
     sections = schema["properties"]

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from kvnode.client import Client
 
 KEYS: Final[Mapping[str, tuple[str, ...]]] = {
-    "about": ("name", "kind", "unit", "digits", "area", "hass", "id", "options"),
+    "about": ("name", "kind", "unit", "digits", "area", "hass", "id", "options", "initial"),
     "history": ("pattern", "versions", "days"),
     "policy": ("pattern", "policy"),
     "volatile": ("pattern",),

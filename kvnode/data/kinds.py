@@ -11,11 +11,14 @@ Ranges are for plots and sliders; a value outside them is still valid.
 
 from __future__ import annotations
 
+import cmath
 import json
-from collections.abc import Mapping
+import math
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from difflib import get_close_matches
 from functools import cache
+from operator import mul
 from types import MappingProxyType
 from typing import Any, Final
 
@@ -74,11 +77,6 @@ class Kind:
     hass: Hass | None = None
     knx: Knx | None = None
 
-    @property
-    def is_angle(self) -> bool:
-        """True for a direction in degrees, where 360 is 0. Its mean is that of vectors."""
-        return self.hass is not None and self.hass.state_class == "measurement_angle"
-
     def shown(self, value: Any) -> str:
         """Format `value` for display: rounded, with its unit, or as the name of its state."""
         if isinstance(value, bool):
@@ -123,6 +121,14 @@ def kind(name: str) -> Kind:
     if found is None:
         raise KindError(f"there is no kind {name!r}{_hint(name)}")
     return found
+
+
+def weighted_mean(kind: str | None, values: Sequence[float], weights: Sequence[float]) -> float:
+    """Average values of a kind. Directions are averaged as vectors, so the mean of 350° and 10° is north."""
+    if kind != "wind_direction":
+        return sum(map(mul, values, weights)) / sum(weights)
+    vector = sum(map(cmath.rect, weights, map(math.radians, values)))
+    return round(math.degrees(cmath.phase(vector)), 9) % 360
 
 
 def _kind(name: str, entry: Mapping[str, Any]) -> Kind:

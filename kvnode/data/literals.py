@@ -9,6 +9,7 @@ Rules, bindings and house files all use this check, both when they are planned a
 
 from __future__ import annotations
 
+import json
 import re
 from dataclasses import dataclass
 from datetime import time
@@ -24,11 +25,13 @@ from .units import conversion
 WORDS: Final = {"true": True, "on": True, "yes": True, "false": False, "off": False, "no": False}
 MISFIT: Final = "value"
 """The error code of a value or comparison that does not fit its point."""
+UNMATCHED: Final = "unmatched"
+"""The error code of a selection, such as ``light in home``, that finds no point."""
 TIME_OF_DAY: Final = "time_of_day"
 _QUANTITY: Final = re.compile(r"([-+]?[0-9]{1,18})(?:(?:\.|,(?![0-9]{3}))([0-9]{1,18}))? *([^-+\s\d.,]\S*)?")
 """A comma before three digits is not read, because it may separate thousands."""
 _CLOCK: Final = re.compile(r"([01]?[0-9]|2[0-3]):([0-5][0-9])(?::([0-5][0-9]))?")
-_FORMULA: Final = re.compile(r"[a-z_]\w*\s*[-+*/(<>]|[-+*/<>]\s*[a-z_]|^(not |!)")
+FORMULA: Final = re.compile(r"[a-z_]\w*\s*[-+*/(<>]|[-+*/<>]\s*[a-z_]|^(not |!)")
 
 
 class Misfit(ValueError):
@@ -45,6 +48,11 @@ def word_of(value: Any) -> bool | None:
 def is_true(value: Any) -> bool:
     """Return the truth of a value in a condition."""
     return bool(value) and word_of(value) is not False
+
+
+def literal_text(value: Any) -> str:
+    """Format a value so that a text cannot be taken for a boolean or a number."""
+    return json.dumps(value, ensure_ascii=False, default=lambda other: getattr(other, "text", "..."))
 
 
 def time_of_day(value: Any) -> time | None:
@@ -145,7 +153,7 @@ ANYTHING: Final = Domain()
 
 
 def _misfit(expected: str, value: Any, hint: str = "") -> Misfit:
-    if isinstance(value, str) and _FORMULA.search(value[:100]):
+    if isinstance(value, str) and FORMULA.search(value[:100]):
         hint = f"; to calculate it, write {{expr: {value[:100]}}}"
     if isinstance(value, (dict, list)):
         return Misfit(f"expected {expected}, not a {'map' if isinstance(value, dict) else 'list'}")

@@ -14,9 +14,11 @@ from kvagents.framework.link import Link
 from kvagents.framework.machine import Machine
 from kvagents.framework.planning.attributes import Input, Output
 from kvagents.framework.planning.config import Config, Plan, Problem
+from kvagents.framework.planning.output_rules import NOTHING
 from kvagents.framework.planning.use import Role, Tie, Use, mentioned
 from kvagents.framework.supervision.connection import Connection
 from kvnode.core.path import Path
+from kvnode.data.literals import literal_text
 
 Spec = TypeVar("Spec")
 
@@ -107,6 +109,11 @@ class AgentKind(ABC, Generic[Spec]):
         Raises :class:`~.planning.convert.AttributeProblem`.
         """
         return "dest"
+
+    def meaning(self, spec: Spec) -> list[str]:
+        """The lines in which ``kv plan`` shows how it has read a new binding."""
+        values = [flow.rules.fail_safe for flow in self.flows(spec) if isinstance(flow, Output)]
+        return [f"fail_safe = {literal_text(value)}" for value in values if value is not NOTHING]
 
     def review(self, path: Path, entries: dict[Path, Any], tree: dict[Path, Any]) -> list[str]:
         """Say why the entry at `path` would be rejected or ignored. `tree` has the entries that `reads` names."""

@@ -11,13 +11,13 @@ from typing import Any, Final
 from kvagents.framework import AttributeProblem
 from kvagents.framework.planning.time_attributes import read_seconds
 from kvagents.rules.catalogue import is_selection, takes_states
-from kvagents.rules.names import UNMATCHED, Names
+from kvagents.rules.names import Names
 from kvagents.rules.rule import TIME_NAMES, Earlier, Send, Step, Write
 from kvagents.rules.values import expressions_in, read_value
 from kvnode.client import Refused
 from kvnode.client.points import command_path
 from kvnode.core.path import Path
-from kvnode.data.literals import Misfit, word_of
+from kvnode.data.literals import UNMATCHED, Misfit, word_of
 from kvnode.data.points import Point
 from kvnode.data.sources import ACTION
 

@@ -27,6 +27,7 @@ from kvagents.framework import (
 from kvagents.framework.toolbox.binding_claim import binding_claim
 from kvagents.rules.checks import SCHEMA, read_plan
 from kvagents.rules.house import House
+from kvagents.rules.meaning import meaning_of
 from kvagents.rules.rule import Rule, Send
 from kvnode.core.path import Path
 from kvnode.data.holds import HOLDS
@@ -75,6 +76,10 @@ class Rules(AgentKind[Rule]):
             yield Use(path, WRITES, write.command, is_needed=True, name="command")
             if spec.is_safety:
                 yield Use(path, WRITES, HOLDS / write.command, below=True)
+
+    def meaning(self, spec: Rule) -> list[str]:
+        """The rule with full paths, and with each value as it is written to the tree."""
+        return list(meaning_of(spec))
 
     async def run(self, path: Path, spec: Rule, link: Link) -> None:
         """Run one rule. With ``alone``, run it only while this instance holds its claim."""

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import math
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
@@ -14,6 +13,7 @@ from kvagents.rules.catalogue import label_of
 from kvagents.rules.rule import CONSTANTS, FIELD, TIME_NAMES, Aggregate, Rule
 from kvnode.core.path import Path
 from kvnode.data.clock import SET_SINCE_S
+from kvnode.data.kinds import weighted_mean
 from kvnode.data.literals import ANYTHING, Domain, Misfit, is_true
 from kvnode.data.sources import Quality
 
@@ -205,8 +205,4 @@ def _number_of(aggregate: Aggregate, numbers: list[float]) -> float:
     if aggregate.how != "mean":
         return min(numbers) if aggregate.how == "min" else max(numbers)
     kind = aggregate.domain.kind
-    if kind is None or not kind.is_angle:
-        return sum(numbers) / len(numbers)
-    east = sum(math.sin(math.radians(number)) for number in numbers)
-    north = sum(math.cos(math.radians(number)) for number in numbers)
-    return round(math.degrees(math.atan2(east, north)), 9) % 360
+    return weighted_mean(kind.name if kind else None, numbers, [1] * len(numbers))

@@ -11,10 +11,8 @@ from kvagents.framework.planning.moments import DAYS
 from kvagents.rules.catalogue import Catalogue, Selection
 from kvagents.rules.rule import AGGREGATES, FIELD, MAX_MEMBERS, OWN_NAMES, Aggregate
 from kvnode.core.path import Path, PathError
-from kvnode.data.literals import ANYTHING, MISFIT, WORDS, Domain
+from kvnode.data.literals import ANYTHING, MISFIT, UNMATCHED, WORDS, Domain
 
-UNMATCHED: Final = "unmatched"
-"""The code of a selection that finds no point."""
 _OWN_DOMAINS: Final = {"hour": Domain(unit="h"), "sun": Domain(unit="°"), "day_of_week": Domain(options=DAYS)}
 _DATE_NAMES: Final = ("day_of_month", "month_of_year")
 """A declared value of such a name takes precedence."""

@@ -19,6 +19,7 @@ class Template:
     """Text with expressions between its pieces: ``It is {{ temp }} °C``."""
 
     pieces: tuple[str | Expression, ...]
+    text: str = ""
 
 
 def read_value(given: Any, parse: Callable[[Any], Expression]) -> Any:
@@ -31,7 +32,9 @@ def read_value(given: Any, parse: Callable[[Any], Expression]) -> Any:
         return parse(given["expr"])
     if given.keys() == {"template"} and isinstance(given["template"], str) and PLACEHOLDER.search(given["template"]):
         pieces = enumerate(PLACEHOLDER.split(given["template"]))
-        return Template(tuple(parse(piece.strip()) if index % 2 else piece for index, piece in pieces))
+        return Template(
+            tuple(parse(piece.strip()) if index % 2 else piece for index, piece in pieces), given["template"]
+        )
     return {key: read_value(item, parse) for key, item in given.items()}
 
 

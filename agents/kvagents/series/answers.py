@@ -76,7 +76,7 @@ class Answers:
             if start < end and await self._archive.is_coarse(path, start, end):
                 first = edges_of(start, start, "hour")[0]
                 edges = [*range(first, end, -((first - end) // (HOUR * query.most)) * HOUR), end]
-                spans = gathered(await self._archive.hours(path, start, end), edges)
+                spans = gathered(await self._archive.hours(path, start, end), edges, about.kind)
                 points = points_of_spans([spans[0]._replace(start=start), *spans[1:]], *meaning)
             else:
                 track = await self._archive.read(path, start, end)
@@ -90,7 +90,7 @@ class Answers:
             raise Failed("limit", "the period is too long")
         edges = edges_of(query.start, query.end, query.by)
         for path, about in known.items():
-            spans = gathered(await self._archive.hours(path, edges[0], edges[-1]), edges)
+            spans = gathered(await self._archive.hours(path, edges[0], edges[-1]), edges, about.kind)
             yield {"path": path, "spans": wire.from_spans(spans), "unit": about.unit, "record": about.record}
 
     async def tracks(self, question: Question) -> AsyncIterator[Any]:
@@ -125,11 +125,11 @@ class Answers:
         return query, await self._archive.known(await question.permitted(query.paths))
 
 
-def gathered(hours: Sequence[Span], edges: Sequence[int]) -> list[Span]:
+def gathered(hours: Sequence[Span], edges: Sequence[int], kind: str | None = None) -> list[Span]:
     """Combine hourly statistics into the intervals between `edges`."""
     starts = [hour.start for hour in hours]
     found = []
     for start, end in pairwise(edges):
         group = hours[bisect_left(starts, start) : bisect_left(starts, end)]
-        found.append(joined(group, start, group[-1].end if group else end))
+        found.append(joined(group, start, group[-1].end if group else end, kind))
     return found

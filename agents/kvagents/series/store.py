@@ -102,9 +102,9 @@ class Series:
 
     def summarized(self, track: Track, edges: Sequence[int]) -> list[Span]:
         """Compute statistics for a track of this series."""
-        return summarized(
-            track, edges, self.about.wraps, dict(self.about.sections), amounts=self.about.record == AMOUNT
-        )
+        about = self.about
+        amounts = about.record == AMOUNT
+        return summarized(track, edges, about.wraps, dict(about.sections), amounts=amounts, kind=about.kind)
 
 
 class Store:

@@ -295,3 +295,14 @@ def test_stores_of_every_format_open(tmp_path: FilePath, name: str):
         store.db.execute("PRAGMA user_version = 99")
     with pytest.raises(sqlite3.Error, match="newer kvnode"):
         Store(tmp_path, T0)
+
+
+def test_the_mean_of_directions_either_side_of_north_is_north(tmp_path: FilePath):
+    with closing(Store(tmp_path, T0)) as store:
+        store.name([(TEMP, About(unit="°", kind="wind_direction"))])
+        fill(store, {T0: 350, T0 + HOUR // 2: 10, T0 + HOUR: 340, T0 + 2 * HOUR: None})
+        hours = store.hours(TEMP, T0, T0 + 2 * HOUR, T0 + DAY)
+    assert [hour.mean for hour in hours] == [0, 340]
+    assert gathered(hours, [T0, T0 + 2 * HOUR], "wind_direction")[0].mean == 350
+    flapping = track({T0 + minute * 60 * SECOND: 350 if minute % 2 else 10 for minute in range(60)})
+    assert points_of(flapping, T0, T0 + HOUR, 2, "°", "wind_direction").mean == [0, 0]

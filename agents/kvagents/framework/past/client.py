@@ -116,7 +116,7 @@ class Past:
             unit, kind = await meaning_of(self._kv, path)
             known = kinds().get(kind) if kind else None
             track = await recorded(self._kv, path, edges[0])
-            return Spans(summarized(track, edges), unit, known.record if known else GAUGE)
+            return Spans(summarized(track, edges, kind=kind), unit, known.record if known else GAUGE)
 
         def read(reply: Mapping[str, Any]) -> Spans:
             return Spans(wire.to_spans(reply["spans"]), reply["unit"], reply["record"])

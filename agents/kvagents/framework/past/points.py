@@ -58,7 +58,7 @@ def points_of(
         times, values = [time for time, _ in known], [value for _, value in known]
         return Points(times, values, values, values, unit, _gaps(found, start, end), kind, record)
     edges = [start + (end - start) * at // most for at in range(most + 1)]
-    spans = summarized(Track(*found), edges, amounts=True)  # the gain is not used, and this is the quick way
+    spans = summarized(Track(*found), edges, amounts=True, kind=kind)  # the quick way: the gain is not used
     gaps = _gaps(found, start, end)
     if len(gaps) > most:  # too many to draw: only empty columns count
         return points_of_spans(spans, unit, kind, record)

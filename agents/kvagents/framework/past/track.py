@@ -12,12 +12,13 @@ from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Container, Iterable, Sequence
 from datetime import datetime, timedelta, tzinfo
 from itertools import pairwise
-from operator import mul, sub
+from operator import sub
 from typing import Any, Final, Literal, NamedTuple
 
 from kvagents.framework.past.gains import NOISE as NOISE
 from kvagents.framework.past.gains import TrackChange, increases
 from kvagents.framework.past.gains import gained as gained
+from kvnode.data.kinds import weighted_mean
 
 SECOND: Final = 1_000_000
 HOUR: Final = 3_600 * SECOND
@@ -105,6 +106,7 @@ def summarized(
     restarts: Container[int] = (),
     *,
     amounts: bool = False,
+    kind: str | None = None,
 ) -> list[Span]:
     """Statistics for each interval between `edges`. Points before the first edge give the value that held there.
 
@@ -125,7 +127,7 @@ def summarized(
             lengths = [length for length, value in zip(lengths, held, strict=True) if value is not None]
         known = [value for value in held if value is not None]
         covered, low, high = sum(lengths), min(known, default=None), max(known, default=None)
-        mean = sum(map(mul, known, lengths)) / covered if covered and low != high else high
+        mean = weighted_mean(kind, known, lengths) if covered and low != high else high
         gain = sum(gains[bisect_left(times, start) : stop] if amounts else gains[at:following], 0.0)
         spans.append(Span(start, end, low, mean, high, last, gain, covered))
         at = following
@@ -151,19 +153,19 @@ def _gains(times: Sequence[int], values: Sequence[Any], wraps: float | None, res
     return gains
 
 
-def joined(spans: Sequence[Span], start: int, end: int) -> Span:
+def joined(spans: Sequence[Span], start: int, end: int, kind: str | None = None) -> Span:
     """Combine spans into one, such as hours into a day."""
     known = [span for span in spans if span.mean is not None]
     if not known:
         gain = sum((span.gain for span in spans), 0.0)
         return Span(start, end, low=None, mean=None, high=None, last=None, gain=gain, covered=0)
     covered = sum(span.covered for span in known)
-    weighted = sum((span.mean or 0.0) * span.covered for span in known)
+    means, weights = [span.mean or 0.0 for span in known], [span.covered for span in known]
     return Span(
         start,
         end,
         min(span.low for span in known if span.low is not None),
-        weighted / covered if covered else known[-1].mean,
+        weighted_mean(kind, means, weights) if covered else known[-1].mean,
         max(span.high for span in known if span.high is not None),
         spans[-1].last,
         sum(span.gain for span in spans),

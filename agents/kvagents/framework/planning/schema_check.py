@@ -16,6 +16,8 @@ from kvagents.framework.errors import shown
 from kvagents.framework.planning.config import Config, Problem
 from kvnode.core.path import Path
 from kvnode.data.conforms import conforms, without_annotations
+from kvnode.data.kinds import kind as find_kind
+from kvnode.data.literals import Domain, Misfit, word_of
 from kvnode.data.schemas import read_schema
 from kvnode.data.spelling import did_you_mean
 
@@ -40,6 +42,15 @@ class Checker:
         from jsonschema import Draft202012Validator  # costs time and memory, and most valid entries never need it
 
         return Draft202012Validator(self._schema)
+
+    def reworded(self, entry: Mapping[str, Any]) -> dict[str, Any]:
+        """Return the attributes whose text stands for a boolean or a number, such as ``no`` or ``10s``, as those."""
+        meanings = {
+            key: _meaning(text, self._schema["properties"][key])
+            for key, text in entry.items()
+            if isinstance(text, str) and key in self._rules
+        }
+        return {key: meaning for key, meaning in meanings.items() if meaning is not None}
 
     def problems(self, config: Config) -> list[Problem]:
         """Return the problems of all entries, in path order."""
@@ -84,6 +95,21 @@ class Checker:
             expected = properties[key].get("x-expected", "something else")
             hint = did_you_mean(plain[key], properties[key].get("enum", ())) if isinstance(plain[key], str) else ""
             yield Problem(path, f"expected {expected}, not {shown(plain[key])}{hint}", str(key))
+
+
+def _meaning(text: str, rule: Mapping[str, Any]) -> bool | float | None:
+    given, expected, allowed = rule.get("type", []), rule.get("x-expected", ""), rule.get("enum", ())
+    types = [given] if isinstance(given, str) else given
+    takes_boolean = "boolean" in types or (False in allowed and text not in allowed)
+    if takes_boolean and word_of(text) is not None and not expected.startswith("an expression"):
+        return word_of(text)
+    if "string" in types or not {"number", "integer"} & set(types):
+        return None
+    try:
+        number: float = Domain(find_kind("count"), "s" if "seconds" in expected else None).fit(text)
+    except Misfit:
+        return None
+    return number
 
 
 @cache

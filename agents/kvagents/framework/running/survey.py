@@ -14,7 +14,7 @@ from kvagents.framework.kind import AgentKind
 from kvagents.framework.planning.config import Config, Problem
 from kvagents.framework.planning.use import READS as READS
 from kvagents.framework.planning.use import WRITES as WRITES
-from kvagents.framework.planning.use import Tie, uses_of
+from kvagents.framework.planning.use import Role, Tie, uses_of
 from kvagents.framework.planning.use import Use as Use
 from kvagents.framework.running import registry
 from kvagents.framework.running.bindings import Planned, planned
@@ -23,6 +23,8 @@ from kvnode.data.sources import SOURCES, Source
 from kvnode.data.spelling import did_you_mean
 
 BOARDS: Final = Path(("web", "board"))
+ADOPTS: Final = "adopts"
+"""The name of a driver's use of the subtree in which it puts the devices that it finds."""
 MOST_HINTS: Final = 20
 """Only this many unknown paths get a suggestion, because each is compared with all known ones."""
 
@@ -54,26 +56,38 @@ class Survey:
 
     def unprovided(self, plain: Iterable[Path]) -> Iterator[tuple[Use, str]]:
         """Yield each use of a path that no agent provides or uses and that is not in `plain`, with a suggestion."""
+        return self._unknown(plain, is_awaited=False)
+
+    def awaited(self, plain: Iterable[Path]) -> Iterator[tuple[Use, str]]:
+        """Like :meth:`unprovided`, for the paths below which a driver may yet find a device."""
+        return self._unknown(plain, is_awaited=True)
+
+    def _unknown(self, plain: Iterable[Path], *, is_awaited: bool) -> Iterator[tuple[Use, str]]:
         needed = [use for use in self.uses if use.is_needed and isinstance(use.target, Path)]
         if not needed:
             return
         others = [use for use in self.uses if not use.is_needed and not use.entry.is_below(BOARDS)]
         known = {*plain, *self.points, *(use.target for use in others if isinstance(use.target, Path))}
-        owned = {("@",), ("mqtt",), ("inv",), *(use.target for use in others if use.below)}
+        known |= {source.set for source in self.points.values() if source.set is not None}
+        adopting = {use.target for use in others if use.name == ADOPTS}
+        owned = {("@",), ("mqtt",), ("inv",), *(use.target for use in others if use.below and use.name != ADOPTS)}
         reported: set[tuple[Path, Path]] = set()
         for use in needed:
             path = use.target
             assert isinstance(path, Path)
-            is_owned = any(path[:size] in owned for size in range(1, len(path) + 1))
-            if path not in known and not is_owned and (use.entry, path) not in reported:
-                reported.add((use.entry, path))
-                yield use, _hint(path, known) if len(reported) <= MOST_HINTS else ""
+            above = {path[:size] for size in range(1, len(path) + 1)}
+            if path in known or above & owned or bool(above & adopting) != is_awaited or (use.entry, path) in reported:
+                continue
+            reported.add((use.entry, path))
+            yield use, _hint(path, known) if len(reported) <= MOST_HINTS else ""
 
 
 def _hint(path: Path, known: Collection[Path]) -> str:
     """Compare one element at a time: whole paths with a long common prefix always look alike."""
     if len(path) > 1 and (longer := [str(one) for one in known if one[-len(path) :] == path]):
         return f"; paths with dots are written in full, such as {min(longer)}"
+    if below := [str(one) for one in known if one[:-1] == path]:
+        return f"; name a value below it, such as {min(below)}, or a kind, as in light in {path}"
     near = [one for one in known if len(one) == len(path) and sum(map(_differ, one, path)) == 1]
     for at in reversed(range(len(path))):
         by_element = {str(one[at]): one for one in near if one[at] != path[at]}
@@ -114,7 +128,7 @@ def survey(entries: Mapping[Path, Any], more: Iterable[Path] = ()) -> Survey:
                     found.problems.append(Problem(source.config, f"{first.config} writes {path} too", code="writers"))
         for entry, spec in result.plan.bindings.items():
             found.uses += [*uses_of(*kind.flows(spec)), *kind.uses(entry, spec)]
-        found.uses += _below_dests(agents[root], found.points)
+        found.uses += _below_dests(agents[root], found.points, ADOPTS if kind.role in (Role.DRIVER, Role.RELAY) else "")
     for path, value in entries.items():
         if path[:2] == BOARDS:
             found.uses += [Use(path, READS, tile) for tile in _tiles(value)]
@@ -133,7 +147,7 @@ def _others(reads: Iterable[str], entries: Mapping[Path, Any], found: Survey) ->
     return others
 
 
-def _below_dests(entries: Mapping[Path, Any], points: Mapping[Path, Source]) -> Iterator[Use]:
+def _below_dests(entries: Mapping[Path, Any], points: Mapping[Path, Source], name: str) -> Iterator[Use]:
     """Yield the subtrees in which an agent puts the devices and values that it finds at run time."""
     for entry, value in entries.items():
         if not isinstance(value, dict):
@@ -142,7 +156,7 @@ def _below_dests(entries: Mapping[Path, Any], points: Mapping[Path, Source]) -> 
             with suppress(PathError):  # the plan reports it
                 path = dest if isinstance(dest, Path) else Path.parse(dest)
                 if path and path not in points:
-                    yield Use(entry, WRITES, path, below=True)
+                    yield Use(entry, WRITES, path, below=True, name=name)
                     if isinstance(src := value.get("src"), str):
                         yield Use(entry, READS, Path.parse(src), below=True, takes_commands=True)
 

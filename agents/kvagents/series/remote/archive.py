@@ -46,7 +46,8 @@ class RemoteArchive:
         if not track.times or max(start, track.times[0]) >= end:
             return []
         edges = edges_of(max(start, track.times[0]), end, "hour")
-        return summarized(track, [*edges[:-1], end], self.meanings().get(path, About()).wraps)
+        about = self.meanings().get(path, About())
+        return summarized(track, [*edges[:-1], end], about.wraps, kind=about.kind)
 
     async def is_coarse(self, path: Path, start: int, end: int) -> bool:
         """Return False, because a remote store has only raw points."""

@@ -1,0 +1,37 @@
+"""Spells out how a rule was read. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from kvagents.framework.planning.expression import Expression, with_names
+from kvagents.rules.rule import Earlier, Rule, Send, Write
+from kvnode.data.literals import literal_text
+
+
+def meaning_of(rule: Rule) -> Iterator[str]:
+    """Yield a line for each condition, duration and action."""
+
+    def spelled(expression: Expression) -> str:
+        paths = {name: str(what) for name, what in rule.inputs.items()} | {"True": "true", "False": "false"}
+        return with_names(expression.meaning, lambda name: paths.get(name, name))
+
+    def action(act: Write | Send) -> str:
+        if isinstance(act.value, Earlier):
+            return f"restore {act.path}"
+        value = spelled(act.value) if isinstance(act.value, Expression) else literal_text(act.value)
+        return f"send {value} to {act.path}" if isinstance(act, Send) else f"{act.path} = {value}"
+
+    if rule.when is not None:
+        yield f"when {rule.when}"
+    for key, condition in (("while", rule.condition), ("if", rule.only_if), ("until", rule.until)):
+        if condition is not None:
+            yield f"{key} {spelled(condition)}"
+    for key, seconds in (("for", rule.for_s), ("linger", rule.linger_s), ("repeat", rule.repeat_s)):
+        if seconds:
+            yield f"{key} {seconds:g} s"
+    for key, steps in (("compute" if rule.computes else "do", rule.do), ("else", rule.otherwise)):
+        for step in steps:
+            if step.until is not None or step.wait_s:
+                yield f"{key}: wait " + (f"{step.wait_s:g} s" if step.until is None else f"until {spelled(step.until)}")
+            yield from (f"{key}: {action(act)}" for act in step.acts)
