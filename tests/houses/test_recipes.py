@@ -1,7 +1,8 @@
 """Each rule that the docs show has a scenario in ``recipes``, where the line RECIPE starts it.
 
 Those of docs/how-to/automate.md have the name of their rule. Those of other pages are in ``recipes/elsewhere``, where
-pages share one: LINGER stands for the rule's ``linger``.
+pages share one: LINGER stands for the rule's ``linger``. ``RECIPE with NAME...`` starts further rules of the cookbook,
+and HELPERS stands for its helpers.
 """
 
 from __future__ import annotations
@@ -14,6 +15,8 @@ from typing import Any
 
 import pytest
 
+from kvhouse.compiling import compile_house
+from kvhouse.folder import merge
 from kvnode.data.yaml_text import documents
 from kvnode.testing.house import play
 
@@ -44,22 +47,40 @@ SHOWN = {
     for page in (ROOT / "README.md", *ROOT.glob("docs/**/*.md"))
     for name, rule in rules_of(page)
 }
+PLAYED = sorted((file, rule) for file, rule in SHOWN if (RECIPES / file).exists())
+
+
+def companions(scenario: str) -> list[str]:
+    return " ".join(re.findall(r"^RECIPE with (.*)", scenario, re.MULTILINE)).split()
+
+
+def helpers() -> str:
+    block = re.findall(r"^```yaml\n(values:.*?)^```", COOKBOOK.read_text(), re.DOTALL | re.MULTILINE)[0]
+    entries = compile_house(merge({"house.yaml": block})).entries
+    lines = [f"entry {path} {json.dumps(about)}" for path, about in entries.items()]
+    first = {".".join(path[2:]): about["initial"] for path, about in entries.items() if "initial" in about}
+    return "\n".join([*lines, *(f"set {path} {json.dumps(value)}" for path, value in first.items())])
 
 
 def test_scenarios_and_recipes_match() -> None:
-    assert {str(file.relative_to(RECIPES)) for file in RECIPES.rglob("*.txt")} == {file for file, _ in SHOWN}
+    files = list(RECIPES.rglob("*.txt"))
+    others = {f"{name}.txt" for file in files for name in companions(file.read_text())}
+    assert {str(file.relative_to(RECIPES)) for file in files} | others == {file for file, _ in SHOWN}
 
 
-@pytest.mark.parametrize(("file", "rule"), sorted(SHOWN), ids=[file for file, _ in sorted(SHOWN)])
+@pytest.mark.parametrize(("file", "rule"), PLAYED, ids=[file for file, _ in PLAYED])
 def test_recipe(file: str, rule: str) -> None:
+    text = (RECIPES / file).read_text()
+    others = "\n".join(f"entry agent.rules.house.{name} {json.dumps(RULES[name])}" for name in companions(text))
     start = f"""
         entry agent.rules.house {{zone: Europe/Berlin, place: [52.5, 13.4]}}
         entry agent.rules.house.{Path(file).stem} {rule}
+        {others}
         agent rules house on pi
         run 2 s
     """
-    text = (RECIPES / file).read_text()
-    play(text.replace("RECIPE", start).replace("LINGER", json.loads(rule).get("linger", "0 s")))
+    text = re.sub(r"RECIPE.*", lambda _: start, text).replace("HELPERS", helpers())
+    play(text.replace("LINGER", json.loads(rule).get("linger", "0 s")))
 
 
 def test_the_valves_of_the_zones_close_when_the_host_of_the_rules_dies() -> None:

@@ -19,6 +19,7 @@ def examples() -> dict[str, Any]:
     found: dict[str, Any] = {}
     for block in re.findall(r"^```yaml\n(.*?)^```", PAGE.read_text(encoding="utf-8"), re.DOTALL | re.MULTILINE):
         found |= YAML(typ="safe", pure=True).load(block)
+    del found["values"]
     return found
 
 
@@ -30,8 +31,10 @@ def house(*names: str, now: str = "00:00", **values: Any) -> House:
 
 
 def test_all_of_them_go_together():
-    assert len(RULES) == 17
-    assert problems(RULES) == []
+    lamps = {f"home.{room}.lamp": "light" for room in ("hall", "stairs", "porch", "living", "bed", "den", "desk")}
+    others = {"home.bed.alarm": "time_of_day", "home.bed.window": "open", "home.door.battery": "battery"}
+    assert len(RULES) == 30
+    assert problems(RULES, about={**lamps, **others, "home.den.lamp.brightness": "brightness"}) == []
 
 
 def test_light_that_follows_people():
@@ -89,11 +92,11 @@ def test_the_fridge_is_open():
 
 
 def test_the_washing_is_done():
-    home = house("washing", cellar__washer=0)
+    home = house("washing", cellar__washer=0, cellar__energy=5)
     for clock, power in {"09:00": 2000, "09:30": 2, "09:31": 300, "10:00": 1}.items():
         home.set(clock, "home.cellar.washer", power)
     home.until("12:00")
-    assert home.log() == ["10:03:00 home.notify ! Washing done"]
+    assert home.log() == ["09:00:00 home.cellar.start = 5", "10:03:00 home.notify ! Washing done, 0.0 kWh"]
 
 
 def test_blinds_up_in_the_morning():
