@@ -37,6 +37,7 @@ _OTHERS: Final = [
     "commands",
     "errors",
     "holds",
+    "hosts",
     "house",
     "moat",
     "nodes",

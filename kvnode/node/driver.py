@@ -17,7 +17,7 @@ from anyio.abc import TaskStatus
 
 from kvnode.core.effects import Change, LinkId, Notify, Now, Refused, Report, Wrote
 from kvnode.core.entry import Version
-from kvnode.core.messages import Ack, Event, PeerMessage
+from kvnode.core.messages import Ack, Event, Hello, PeerMessage
 from kvnode.core.replica import Replica
 from kvnode.core.ticks import Known
 from kvnode.data.clock import SYSTEM
@@ -101,6 +101,10 @@ class Driver:
         self._outputs: dict[Callback, None] = {}
         self.peer_news: Final[Listeners[None]] = Listeners()
         """Notified when a link is lost or a peer reports its state, which may change who is reachable."""
+        self.greetings: Final[Listeners[Now]] = Listeners()
+        """Notified within the turn in which a peer's hello is accepted, before any data is sent to it."""
+        self.heard_at: Final[dict[str, int]] = {}
+        """The `Now.mono` of the last message from each peer."""
         self._inbox: deque[tuple[Callable[..., None], tuple[Any, ...]]] = deque()
         self._turns: Callback | None = None
         """Schedules turns; None until :meth:`run` is called."""
@@ -492,6 +496,11 @@ class Driver:
 
     def _receive(self, now: Now, link: LinkId, seq: int, message: PeerMessage) -> None:
         self.replica.receive(link, seq, message, now)
+        state = self.replica.links.get(link)
+        if state is not None:
+            self.heard_at[state.name] = now.mono
+            if type(message) is Hello:
+                self.greetings.tell(now)
         if type(message) is Ack:
             self.peer_news.tell(None)
 

@@ -35,6 +35,8 @@ from kvnode.node.config.load import Settings
 from kvnode.node.config.model import NodeConfig
 from kvnode.node.diagnosis.doctor import Doctor
 from kvnode.node.diagnosis.metrics import metrics_of, reasons_not_ready
+from kvnode.node.lead.candidate import Candidate
+from kvnode.node.lead.witnesses import Lan, Surroundings
 from kvnode.node.peers.discovery import is_wildcard, own_addresses
 from kvnode.node.peers.manager import Peers
 from kvnode.node.peers.mdns import announced, keep_announced, machine_hosts
@@ -84,7 +86,7 @@ class Node:
 
     `advertise` lists the addresses that it announces (None to detect them). With `discover`, it dials those that others
     announce. `recent_lines` returns the most recent log lines, and `clock` is the machine's. `rng` spreads out its
-    attempts to connect.
+    attempts to connect, and `surroundings` stands in for the network's witnesses.
     """
 
     def __init__(
@@ -100,6 +102,7 @@ class Node:
         identity: Identity | None = None,
         clock: Clock = SYSTEM,
         rng: random.Random | None = None,
+        surroundings: Surroundings | None = None,
     ) -> None:
         self.config: Final = config
         self.membership: Final = Membership(config.data_dir, config.name, identity)
@@ -143,6 +146,7 @@ class Node:
         self._clock_watch: Final = ClockWatch(
             self.driver, node_clock.steps, was_waiting=self._troubles.is_open(CLOCK), machine=clock
         )
+        self._surroundings: Final = surroundings or Lan(self.peers.link_ends)
         tell_when_retired(self.driver, join=lambda: self._local_host.set())
 
     # -- running ---------------------------------------------------------------------------------------------
@@ -164,6 +168,7 @@ class Node:
             tasks.start_soon(keep_swept, self.driver, self.config.limits.max_history_bytes)
             if not self.config.view:
                 tasks.start_soon(keep_partitions, self.driver, self._clock)
+                tasks.start_soon(Candidate(self.driver, self._surroundings, self.peers.redial).run)
             tasks.start_soon(self._remind)
             if restart is not None:
                 tasks.start_soon(Upgrader(self.driver, restart, durable=self.config.data_dir is not None).run)

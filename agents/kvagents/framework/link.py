@@ -79,6 +79,7 @@ class Services:
     targets: FollowedPoints
     """The points that the agent's bindings have commanded."""
     volatile: Volatile
+    taken_over: datetime | None = None
 
 
 class Link:
@@ -101,6 +102,8 @@ class Link:
         self.token: Final = token
         self.shared: Final = shared
         self.machine: Final = services.machine
+        self.taken_over: Final = services.taken_over
+        """If the agent has moved to this host, when its former host was last heard."""
         self.outputs: Final = services.outputs
         self.reporter: Final = services.reporter
         """`outputs` and `reporter` are meant for the framework's ``Feed`` and ``drive``, not for agents."""

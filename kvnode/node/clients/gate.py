@@ -17,6 +17,7 @@ from kvnode.codec import trust_messages as t
 from kvnode.codec.follow_messages import Changes, Follow
 from kvnode.codec.values import ValueCodecError, unpack
 from kvnode.core.path import Path, PathError
+from kvnode.data.hosts import HOSTS
 from kvnode.security.rights import MAX_REMEMBERED, READ, WRITE, Rights
 
 from .rows import View
@@ -49,6 +50,8 @@ class Gate:
                 return path[2:3] == (self._user,) and self._user != _ANYBODY
             if path[1:2] == ("ask",):
                 return self.rights.may((*_STATUS, *path[2:]), WRITE)
+            if path[:2] == HOSTS and self.rights.reads(("@", "nodes", *path[2:])):  # as every agent may
+                return True
         return self.rights.reads(path)
 
     def check(self, request: p.Message) -> None:

@@ -117,6 +117,8 @@ class Target:
     """The failure reasons that have been logged since the last link."""
     nudge: anyio.Event = field(default_factory=anyio.Event)
     scope: anyio.CancelScope = field(default_factory=anyio.CancelScope)
+    patience: anyio.CancelScope | None = None
+    """The time limit of the attempt that is waiting for an answer."""
 
     @property
     def is_local(self) -> bool:

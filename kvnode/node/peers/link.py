@@ -63,6 +63,7 @@ class PeerLink:
         """How far the peer's clock is ahead of ours, minus the transit time of its reply; None if unknown."""
         self.local_host = ""
         """The local address of the link's socket."""
+        self.remote_host = ""
         self.bytes_out = 0
         self.awaits = False
         """True if a message that expects a reply was sent, and nothing has been received since."""

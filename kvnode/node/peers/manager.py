@@ -40,6 +40,8 @@ GREETING_BYTES: Final = 64 * 1024
 CLOSE_TIMEOUT_S: Final = 1.0
 LOOK_MS: Final = 1_000
 """The interval for checking which links are waiting for a reply, while any is."""
+REDIAL_MS: Final = 3_000
+"""A link that is younger than this is not replaced."""
 REST_MS: Final = 60_000
 """How long the liveness task sleeps while there are no links. A new link wakes it."""
 
@@ -137,6 +139,18 @@ class Peers:
         """The local addresses in use by links. An address that the machine loses disappears with its links."""
         return frozenset(link.local_host for link in self._links.values() if link.local_host)
 
+    def link_ends(self) -> list[tuple[str, str]]:
+        """Return the local and the remote host of each link over a network."""
+        return [(link.local_host, link.remote_host) for link in self._links.values() if link.remote_host]
+
+    def redial(self, names: Sequence[str]) -> None:
+        """Dial these silent nodes at once. Their links are closed, since TCP may take long to try them again."""
+        for link in list(self._links.values()):
+            if link.name in names and link.remote_host and self._clock().mono - link.since > REDIAL_MS:
+                link.why = "it is silent, although the network is back"
+                link.connection.close(link.why)
+        self._targets.hurry(names)
+
     async def compare_clocks(self) -> None:
         """Ask all linked peers for their time, see :meth:`.clock_skew.Clocks.compare`."""
         await self._clocks.compare(list(self._links.values()))
@@ -149,7 +163,9 @@ class Peers:
             return await self._connect_serial(address, target)
         limit_s = target.backoff.answer_within(anyio.current_time())
         with anyio.move_on_after(limit_s) as patience:
+            target.patience = patience
             async with self._transport.dial(address) as connection:
+                target.patience = None
                 proven, frames = await self._greet(connection, address)
                 patience.deadline = math.inf
                 return await self._run_link(connection, frames, target=target, proven=proven)
@@ -306,9 +322,11 @@ class Peers:
     def _note_local_host(self, link: PeerLink) -> None:
         try:
             local = link.connection.attribute(SocketAttribute.local_address)
+            remote = link.connection.attribute(SocketAttribute.remote_address)
         except (OSError, ValueError, AttributeError):  # raised by uvloop and asyncio for a closed socket
             return
-        if isinstance(local, tuple):
+        if isinstance(local, tuple) and isinstance(remote, tuple):
+            link.remote_host = str(remote[0])
             link.local_host = str(local[0])
             if link.local_host not in self._announced_hosts:
                 self._announced_hosts = self.local_hosts

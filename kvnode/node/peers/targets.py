@@ -65,6 +65,8 @@ class Targets:
         self._changed = anyio.Event()
         self._records_changed = anyio.Event()
         self._nudged = -NUDGE_EVERY_MS
+        self._urgent: set[str] = set()
+        """The nodes that are dialled without waiting for another route."""
 
     def _target(self, addresses: tuple[Address, ...], name: str = "") -> Target:
         return Target(addresses, Backoff(self._random, self._limits), name, learned=bool(name))
@@ -96,6 +98,17 @@ class Targets:
             for target in self._targets:
                 target.backoff.reset()
                 target.wake()
+
+    def hurry(self, names: Sequence[str]) -> None:
+        """Dial these nodes at once. An unanswered attempt is given up, because the kernel repeats it ever later."""
+        self._urgent.update(names)
+        for target in self._targets:
+            if names and (target.name in names or not target.name):
+                target.backoff.reset()
+                target.wake()
+                if target.patience is not None:
+                    target.patience.cancel()
+        self.look()
 
     # -- learning addresses ----------------------------------------------------------------------------------
 
@@ -153,6 +166,8 @@ class Targets:
                 patience_s += self._limits.yield_s * 10
             with anyio.move_on_after(patience_s) as waiting:
                 while not self._is_engaged(target):
+                    if target.name in self._urgent and not target.is_local:
+                        return
                     await self._look_again()
             if waiting.cancelled_caught:
                 return

@@ -22,6 +22,7 @@ from kvnode.data.errors import ErrorBook, Severity
 from kvnode.node import acks
 from kvnode.node.driver import Driver
 from kvnode.node.errors import NodeError, Stopping
+from kvnode.node.lead.candidate import HOST_DOWN
 
 from .clock_watch import CLOCK
 
@@ -31,6 +32,7 @@ SHOWN: Final[Mapping[str, Severity]] = {
     STORE_FAILED: Severity.CRITICAL,
     STORE_DOUBT: Severity.WARNING,
     CLOCK: Severity.WARNING,
+    HOST_DOWN: Severity.ERROR,
 }
 """The kinds of reports that get a record. Each has only one subject, so the kind serves as the record's path."""
 WRITE_EVERY_S: Final = 1.0

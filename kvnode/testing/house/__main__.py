@@ -16,11 +16,14 @@ import os
 import sys
 import warnings
 from collections import Counter
+from collections.abc import Callable
 from concurrent.futures import ProcessPoolExecutor
+from functools import partial
 from pathlib import Path as FilePath
 
 from kvnode.testing.console import say
 
+from . import generate_standbys
 from .generate import generate
 from .laws import Broken
 from .network import OWNER
@@ -39,6 +42,7 @@ def main(argv: list[str] | None = None) -> int:
     parser.add_argument("files", nargs="*", type=FilePath, metavar="FILE", help="play these scenarios")
     parser.add_argument("--seeds", type=_seeds, default="1..20", metavar="A..B", help="default: %(default)s")
     parser.add_argument("--seed", type=int, help="run this house alone, or play the files with this seed")
+    parser.add_argument("--standbys", action="store_true", help="use houses whose agents run on every host")
     parser.add_argument("--shrink", type=int, default=60, metavar="RUNS", help="default: %(default)s")
     parser.add_argument("--jobs", type=int, default=os.cpu_count(), metavar="N", help="default: one for each core")
     parser.add_argument("--log", action="store_true", help="show the log of all programs")
@@ -46,9 +50,10 @@ def main(argv: list[str] | None = None) -> int:
     _set_up_logging(args.log)
     if args.files:
         return max([_play(file, args.seed or 0) for file in args.files])
+    make = generate_standbys.generate if args.standbys else generate
     if args.seed is not None:
-        return _one(args.seed, args.shrink)
-    return _many(args.seeds, args.jobs)
+        return _one(make(args.seed), args.seed, args.shrink)
+    return _many(make, args.seeds, args.jobs)
 
 
 def _seeds(text: str) -> range:
@@ -79,8 +84,7 @@ def _play(file: FilePath, seed: int) -> int:
     return 0
 
 
-def _one(seed: int, budget: int) -> int:
-    text = generate(seed)
+def _one(text: str, seed: int, budget: int) -> int:
     broken = breaches(text, seed)
     if broken and budget:
         say(f"# {broken[0].law} is broken; shrinking")
@@ -90,9 +94,9 @@ def _one(seed: int, budget: int) -> int:
     return int(bool(broken))
 
 
-def _judge(seed: int) -> Trial:
+def _judge(make: Callable[[int], str], seed: int) -> Trial:
     try:
-        return judge(generate(seed), seed)
+        return judge(make(seed), seed)
     except ScenarioError as error:  # one house must not end a long run
         return Trial([Broken("steps_work", str(error))], [], {})
 
@@ -104,10 +108,10 @@ def _set_up_worker() -> None:
     gc.set_threshold(_GC_EVERY)
 
 
-def _many(seeds: range, jobs: int) -> int:
+def _many(make: Callable[[int], str], seeds: range, jobs: int) -> int:
     laws, faults, judged, failed = Counter[str](), Counter[str](), Counter[str](), 0
     with ProcessPoolExecutor(jobs, initializer=_set_up_worker) as pool:
-        for done, (seed, trial) in enumerate(zip(seeds, pool.map(_judge, seeds), strict=True), 1):
+        for done, (seed, trial) in enumerate(zip(seeds, pool.map(partial(_judge, make), seeds), strict=True), 1):
             failed += bool(trial.broken)
             laws.update(one.law for one in trial.broken)
             faults.update(fault.kind for fault in trial.faults)

@@ -14,13 +14,15 @@ _CLOCKS: Final = ("1 h ahead", "1 h behind", "1 d ahead", "1 d behind", "400 d a
 
 def generate(seed: int) -> str:
     """Return a house with two devices and a few rules, which lives through two periods of faults."""
-    return "\n".join(_Author(random.Random(seed)).lines()) + "\n"
+    return "\n".join(Author(random.Random(seed)).lines()) + "\n"
 
 
-class _Author:
+class Author:
+    """Writes one house."""
+
     def __init__(self, rng: random.Random) -> None:
         self._rng: Final = rng
-        self._hosts: Final = HOSTS[: rng.choice((1, 2, 2, 2, 3))]
+        self._hosts: tuple[str, ...] = HOSTS[: rng.choice((1, 2, 2, 2, 3))]
         self._devices: Final = {
             "bus": rng.choice(("modbus", "modbus", "knx", "knx", "mqtt")),
             "box": rng.choice(("gpio", "gpio", "modbus")),
@@ -40,6 +42,7 @@ class _Author:
         """The device of each point."""
 
     def lines(self) -> Iterator[str]:
+        """Yield the steps."""
         rng = self._rng
         yield from self._build()
         yield "run 16 s"

@@ -26,6 +26,7 @@ from .devices import Device, Gpio, Knx, Modbus
 from .files import checked_house, derived_rights, installed
 from .loop import VirtualLoop
 from .mqtt import Mqtt
+from .network import ROUTER
 from .programs import AgentProgram, NodeProgram, Place, Program
 from .trust import OWNER, Authority
 from .wiring import Channel, Role
@@ -169,11 +170,20 @@ class House:
         make = _find(DEVICES, kind, "kind of device") if isinstance(kind, str) else kind
         self.devices[name] = device = make(self._add_place(name))
         self.host_of[name] = host
-        for program in (*device.servers(self._node(host).place), device):
+        servers = device.servers(self._node(host).place)
+        if device.kind == "gpio":
+            self.network.chips.add(name)
+        elif not servers:
+            self.network.witnesses.add(name)
+        for program in (*servers, device):
             await self.add(program)
         await self.load({f"agent.{device.kind}.{name}": device.agent_entry()}, host)
         await self.add_agent(agent or device.kind, name, host)
         return device
+
+    def add_router(self) -> None:
+        """Add the place ``router``. It is a witness, and no traffic depends on it."""
+        self.network.witnesses.add(self._add_place(ROUTER).name)
 
     async def wire(self, role: Role, path: str, device: str, attributes: Mapping[str, Any] | None = None) -> Channel:
         """Connect something to a device, and configure it as the point `path`, with extra `attributes`."""
@@ -291,6 +301,12 @@ class House:
                 place.boots += 1
                 for program in [program for program in self.programs.values() if program.place is place]:
                     await program.start(self._tasks)
+
+    async def replace_card(self, host: str) -> None:
+        """Start a host again with an empty store. It keeps its keys."""
+        self.power_off(host)
+        self._node(host).disk = MemoryDisk()
+        await self.power_on(host)
 
     def _powered_by(self, name: str) -> list[Place]:
         chips = [one.place for one in self.devices.values() if one.kind == "gpio" and self.host_of[one.name] == name]

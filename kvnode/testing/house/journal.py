@@ -10,6 +10,7 @@ from .wiring import Channel
 
 RECOVERY_S: Final = 40.0
 """The time that a house gets to recover from a fault, plus half the fault's length because retries back off."""
+Form = Literal["set", "hold", "lease", "release"]
 
 
 class Rule(NamedTuple):
@@ -29,10 +30,11 @@ class Command(NamedTuple):
     """A person's command. `seconds` is the length of a hold or lease."""
 
     time: float
-    form: Literal["set", "hold", "lease", "release"]
+    form: Form
     path: str
     value: Any = None
     seconds: float = 0.0
+    host: str = ""
 
 
 class Look(NamedTuple):
@@ -53,6 +55,8 @@ class Fault:
     places: frozenset[str]
     begin: float
     end: float = math.inf
+    busy_hosts: frozenset[str] = frozenset()
+    """The hosts on which an agent was active when it began."""
 
     @property
     def recovered(self) -> float:
@@ -75,13 +79,20 @@ class Journal:
     """The outcome of each output's last command, at the end."""
     dials: dict[str, int] = field(default_factory=dict)
     end: float = 0.0
+    hosts_of: dict[str, list[str]] = field(default_factory=dict)
+    """The hosts on which each device's agent has an instance."""
+    replaceable: frozenset[str] = frozenset()
+    """The hosts whose programs all run on another host too."""
 
-    def note_faults(self, present: set[tuple[str, frozenset[str]]], now: float) -> None:
+    def note_faults(
+        self, present: set[tuple[str, frozenset[str]]], now: float, busy_hosts: frozenset[str] = frozenset()
+    ) -> None:
         """Begin and end faults, so that the open ones are those that are `present`."""
         open_ = {(fault.kind, fault.places): fault for fault in self.faults if fault.end == math.inf}
         for key in open_.keys() - present:
             open_[key].end = now
-        self.faults += [Fault(*key, now) for key in sorted(present - open_.keys(), key=lambda key: key[0])]
+        begun = sorted(present - open_.keys(), key=lambda key: key[0])
+        self.faults += [Fault(*key, now, busy_hosts=busy_hosts) for key in begun]
 
     def troubles(self, begin: float, end: float) -> list[Fault]:
         """Return the faults that can have had an effect between two times."""

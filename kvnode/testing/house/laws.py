@@ -7,7 +7,7 @@ apart, and an age cannot be judged by a wrong clock.
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from itertools import pairwise
 from typing import Final, NamedTuple
 
@@ -166,7 +166,8 @@ def actions_run_once(journal: Journal) -> Iterator[str]:
     for output in _channels(journal, "action"):
         sources = [source for _, target, source in _rules(journal, "fires") if target is output]
         presses = [edge.time for source in sources for edge in _edges(source) if edge.value]
-        unused = sorted([*presses, *(command.time for command in journal.commands if command.path == output.path)])
+        causes = [*presses, *(command.time for command in journal.commands if command.path == output.path)]
+        unused = sorted(time for time in causes for _ in range(_sides_at(journal, output, time)))
         for move in output.writes:
             timely = [time for time in unused if time <= move.time <= _latest(journal, time)]
             if timely:
@@ -264,9 +265,9 @@ LAWS: Final[tuple[Callable[[Journal], Iterator[str]], ...]] = (
 )
 
 
-def broken_laws(journal: Journal) -> list[Broken]:
-    """Return the first breach of each law."""
-    return [Broken(law.__name__, text) for law in LAWS if (text := next(law(journal), None))]
+def broken_laws(journal: Journal, more: Iterable[Callable[[Journal], Iterator[str]]] = ()) -> list[Broken]:
+    """Return the first breach of each law, including `more` laws."""
+    return [Broken(law.__name__, text) for law in (*LAWS, *more) if (text := next(law(journal), None))]
 
 
 def _channels(journal: Journal, *roles: str) -> list[Channel]:
@@ -382,6 +383,17 @@ def _has_newer_reason(journal: Journal, output: Channel, chosen: Move, undoing: 
         time <= undoing.time and (time + REACTION_S if is_only_away else _may_act_until(journal, time)) >= chosen.time
         for time in asked
     )
+
+
+def _sides_at(journal: Journal, output: Channel, time: float) -> int:
+    """Return the number of hosts that may rightly act on one cause: those that reach the device, but not each other."""
+    cuts = [
+        fault.places
+        for fault in journal.faults
+        if fault.kind.endswith("cut") and fault.begin - REACTION_S <= time <= fault.end + REACTION_S
+    ]
+    reaching = {host for host in journal.hosts_of.get(output.device, ()) if {host, output.device} not in cuts}
+    return max(len({host for pair in cuts if pair <= reaching for host in pair}), 1)
 
 
 def _latest(journal: Journal, time: float) -> float:

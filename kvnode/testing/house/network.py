@@ -21,6 +21,7 @@ from typing import Final
 import anyio
 
 HOST: Final = "127.0.0.1"
+ROUTER: Final = "router"
 DIAL_TIMEOUT_S: Final = 127
 """Linux gives up a connection attempt after this time."""
 _BURST_S: Final = 0.001
@@ -70,6 +71,12 @@ class Network:
         """The suspended places, each with the time at which it fell asleep."""
         self.delay_s: Final[dict[str, float]] = {}
         """The extra time that data from each slow place takes."""
+        self.unplugged: Final[set[str]] = set()
+        """The hosts whose cable is out."""
+        self.witnesses: Final[set[str]] = set()
+        """The router, and the devices on the network."""
+        self.chips: Final[set[str]] = set()
+        """The devices that are part of a host."""
         self.dials: Final = Counter[str]()
         """The connection attempts of each program."""
         self._cuts: Final[dict[frozenset[str], bool]] = {}
@@ -89,6 +96,10 @@ class Network:
         port: int = sock.getsockname()[1]
         self._places[port] = place
         return port
+
+    def place_at(self, port: int) -> str | None:
+        """Return the place for which a port is reserved."""
+        return self._places.get(port)
 
     def close(self) -> None:
         """Free the reserved ports."""
@@ -110,6 +121,7 @@ class Network:
         """End the cuts that involve all of these places."""
         for pair in [pair for pair in self._cuts if pair.issuperset(places)]:
             del self._cuts[pair]
+        self.unplugged.difference_update([host for host in self.unplugged if {host}.issuperset(places)])
 
     @property
     def cuts(self) -> list[frozenset[str]]:
@@ -153,7 +165,7 @@ class Network:
         for _ in range(DIAL_TIMEOUT_S):
             if owner.is_dead or self._cuts.get(frozenset((owner.place, place or ""))):
                 raise _error(errno.EHOSTUNREACH)
-            if place is None or self._connects(owner.place, place):
+            if place is None or self.connects(owner.place, place):
                 return
             await anyio.sleep(1)
         raise _error(errno.ETIMEDOUT)
@@ -169,7 +181,7 @@ class Network:
         here, there = end.owner.place, peer.owner.place
         if here == there or end.owner.is_dead:
             return True
-        if not self._connects(here, there) and not self._cuts.get(frozenset((here, there))):
+        if not self.connects(here, there) and not self._cuts.get(frozenset((here, there))):
             end.was_held = True
             return False
         if end.was_held and (peer.owner.is_dead or peer.sock.fileno() < 0):
@@ -181,9 +193,13 @@ class Network:
         """Return the time at which delayed data arrives next, or infinity."""
         return min((end.due for end in self._delayed if end.due is not None and end.due > now), default=math.inf)
 
-    def _connects(self, one: str, other: str) -> bool:
+    def connects(self, one: str, other: str) -> bool:
+        """Return True if data passes between two places."""
         if one in self.off or other in self.off or one in self.asleep or other in self.asleep:
             return False
+        for host, far in ((one, other), (other, one)):
+            if host in self.unplugged and far != host and far not in self.chips:
+                return False
         return not self._cuts or frozenset((one, other)) not in self._cuts
 
     def _peer(self, end: _End) -> _End | None:
@@ -194,7 +210,7 @@ class Network:
         with suppress(OSError):
             while True:
                 sender = self._by_ports.get((end.sock.recvfrom(1, socket.MSG_PEEK)[1][1], 0), end)
-                if not sender.owner.is_dead and self._connects(end.owner.place, sender.owner.place):
+                if not sender.owner.is_dead and self.connects(end.owner.place, sender.owner.place):
                     return sender
                 end.sock.recv(1)
         return None
@@ -209,6 +225,33 @@ class Network:
         if end.due is not None and now < end.due:
             return False
         self._delayed.discard(end)
+        return True
+
+
+@dataclass(frozen=True, slots=True)
+class Surroundings:
+    """The witnesses of a house, as the node at `place` finds them."""
+
+    network: Network
+    place: str
+
+    def routers(self) -> list[str]:
+        """Return the router, if the house has one."""
+        return [ROUTER] if ROUTER in self.network.witnesses else []
+
+    def witness_at(self, host: str, port: int) -> str | None:
+        """Return the device that listens at a port."""
+        place = self.network.place_at(port)
+        return place if place in self.network.witnesses else None
+
+    def is_shared(self) -> bool:
+        """Return True: each host is a machine of its own."""
+        return True
+
+    async def answers(self, witness: str) -> bool:
+        """Return True if the witness can be reached now. Otherwise, there is no answer."""
+        if not self.network.connects(self.place, witness):
+            await anyio.sleep_forever()
         return True
 
 

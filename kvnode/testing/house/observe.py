@@ -2,10 +2,15 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable
 
+from kvagents.framework.claims.claim import CLAIMS, Claim
 from kvnode.client import Client, Reading
+from kvnode.codec.values import unpack
 from kvnode.core.path import Path
+from kvnode.core.replica import Replica
+from kvnode.core.ticks import name_of
 from kvnode.data.clock import SYSTEM
 from kvnode.data.errors import ERRORS, ErrorRecord
 from kvnode.data.points import Points
@@ -22,6 +27,7 @@ def faults_of(house: House) -> set[tuple[str, frozenset[str]]]:
     places = {
         "off": network.off,
         "asleep": network.asleep,
+        "unplugged": network.unplugged,
         "slow": network.delay_s,
         "killed": [one.place.name for one in down if one.was_killed],
         "stopped": [one.place.name for one in down if not one.was_killed],
@@ -32,6 +38,23 @@ def faults_of(house: House) -> set[tuple[str, frozenset[str]]]:
     }
     cuts = {("loud cut" if network.is_loud(pair) else "cut", pair) for pair in network.cuts}
     return cuts | {(kind, frozenset([name])) for kind, names in places.items() for name in names}
+
+
+def hosts_of(house: House) -> tuple[frozenset[str], frozenset[str]]:
+    """Return the hosts on which an agent is active, and those whose programs all run on another host too."""
+    busy = {host for host, node in house.nodes.items() if node.replica is not None and _holds_a_claim(node.replica)}
+    places = {one.name: one.place.name for one in house.programs.values() if one.place.name in house.nodes}
+    instances = Counter(name.partition("@")[0] for name in places)
+    needed = {place for name, place in places.items() if instances[name.partition("@")[0]] == 1}
+    replaceable = house.nodes.keys() - needed if house.network.witnesses else ()
+    return frozenset(busy | needed), frozenset(replaceable)
+
+
+def _holds_a_claim(replica: Replica) -> bool:
+    versions = [version for _, siblings in replica.tree.scan(CLAIMS) for version in siblings]
+    own = [one for one in versions if name_of(one.inc) == replica.name and not one.is_tombstone]
+    claims = [Claim.from_value(unpack(bytes(version.details.value))) for version in own]
+    return any(claim is not None and not claim.released for claim in claims)
 
 
 async def open_errors(kv: Client) -> dict[str, ErrorRecord]:

@@ -18,6 +18,7 @@ from kvagents.framework.claims.keeper import Process
 from kvagents.framework.kind import AgentKind
 from kvagents.framework.machine import Machine
 from kvagents.framework.running.run import serve
+from kvnode.core.replica import Replica
 from kvnode.data.clock import Clock, running_on
 from kvnode.node.clock import NodeClock
 from kvnode.node.config.model import NodeConfig
@@ -29,7 +30,7 @@ from kvnode.transport.base import Listener
 
 from . import trust
 from .loop import VirtualLoop
-from .network import HOST, OWNER, Owner
+from .network import HOST, OWNER, Owner, Surroundings
 
 
 class Place:
@@ -146,6 +147,8 @@ class NodeProgram(Program):
         super().__init__(f"node@{place.name}", place)
         self.disk = MemoryDisk()
         self._identity: Final = identity
+        self.replica: Replica | None = None
+        """The replica of its last run."""
         self._peers: Final = peers
         self._rng: Final = rng
         self._stop = anyio.Event()
@@ -158,6 +161,8 @@ class NodeProgram(Program):
             replica = load_replica(config, store, NodeClock().now(), self._rng.getrandbits)
             async with listening(config) as (listener,):
                 options: dict[str, Any] = {"advertise": [address], "identity": self._identity, "rng": self._rng}
+                options["surroundings"] = Surroundings(self.place.network, self.place.name)
+                self.replica = replica
                 node = Node(config, store, replica, [_OwnersListener(listener)], discover=False, **options)
                 await node.run(self._stop, lambda address: None)
 

@@ -14,18 +14,19 @@ from typing import Any, Final, TypeVar, cast
 import anyio
 
 from kvagents.framework.kind import AgentKind
-from kvnode.client import EventItem, KvError
+from kvnode.client import Client, EventItem, KvError
 from kvnode.client.points import visible
 from kvnode.core.path import Path
 from kvnode.data.times import parse_duration
 from kvnode.data.yaml_text import native_documents
 
+from . import failover_laws
 from .controller import Controller
 from .devices import Device
 from .house import NOON, House, run_house
-from .journal import Command, Journal, Rule
+from .journal import Command, Form, Journal, Rule
 from .laws import COMMAND_AGE_S, Broken, broken_laws
-from .observe import faults_of, look_at, open_errors
+from .observe import faults_of, hosts_of, look_at, open_errors
 from .programs import Program
 from .wiring import Role
 
@@ -163,7 +164,11 @@ class _Player:
         raise ValueError("this is not a step")
 
     def _note_faults(self) -> None:
-        self.journal.note_faults(faults_of(self._house), anyio.current_time())
+        busy_hosts, self.journal.replaceable = hosts_of(self._house)
+        self.journal.note_faults(faults_of(self._house), anyio.current_time(), busy_hosts)
+
+    def _note_command(self, kv: Client, form: Form, path: str, value: Any = None, seconds: float = 0.0) -> None:
+        self.journal.commands.append(Command(self._house.age_s, form, path, value, seconds, kv.node))
 
     # -- building ----------------------------------------------------------------------------------------------
 
@@ -171,6 +176,10 @@ class _Player:
     async def _hosts(self, names: str) -> None:
         for name in names.split():
             await self._house.add_host(name)
+
+    @_step("router")
+    async def _router(self) -> None:
+        self._house.add_router()
 
     @_step("device NAME NAME on NAME")
     async def _device(self, name: str, kind: str, host: str) -> None:
@@ -279,20 +288,20 @@ class _Player:
     async def _set(self, path: str, text: str, lease: str | None, host: str | None) -> None:
         value, ttl = _value(text), parse_duration(lease) if lease else None
         async with self._house.client(host) as kv:
-            self.journal.commands.append(Command(self._house.age_s, "lease" if ttl else "set", path, value, ttl or 0))
+            self._note_command(kv, "lease" if ttl else "set", path, value, ttl or 0)
             await kv.command(path, value, ttl=ttl)
 
     @_step("hold NAME TEXT for TIME[ on NAME]")
     async def _hold(self, path: str, text: str, length: str, host: str | None) -> None:
         value, seconds = _value(text), parse_duration(length)
         async with self._house.client(host) as kv:
-            self.journal.commands.append(Command(self._house.age_s, "hold", path, value, seconds))
+            self._note_command(kv, "hold", path, value, seconds)
             await kv.hold(path, value, seconds)
 
     @_step("release NAME[ on NAME]")
     async def _release(self, path: str, host: str | None) -> None:
         async with self._house.client(host) as kv:
-            self.journal.commands.append(Command(self._house.age_s, "release", path))
+            self._note_command(kv, "release", path)
             await kv.release(path)
 
     @_step("send NAME TEXT[ on NAME]")
@@ -305,6 +314,21 @@ class _Player:
     @_step("cut NAME[ from NAME][ (loudly)]")
     async def _cut(self, one: str, other: str | None, loudly: str | None) -> None:
         self._house.cut(one, other, loudly=bool(loudly))
+
+    @_step("unplug NAME")
+    async def _unplug(self, host: str) -> None:
+        self._house.network.unplugged.add(self._house.place(host).name)
+
+    @_step("split off TEXT")
+    async def _split(self, names: str) -> None:
+        house, side = self._house, names.split()
+        for one in side:
+            for other in sorted(house.places.keys() - house.network.chips - set(side)):
+                house.cut(one, other)
+
+    @_step("new card in NAME")
+    async def _new_card(self, host: str) -> None:
+        await self._house.replace_card(host)
 
     @_step("heal[ NAME]")
     async def _heal(self, name: str | None) -> None:
@@ -446,6 +470,10 @@ class _Player:
         for path, channel in journal.channels.items():
             if channel.role in ("relay", "action", "setpoint") and "turn" not in channel.attributes:
                 journal.outcomes[path] = await self._outcome(path)
+        for name, kind in journal.kinds.items():
+            journal.hosts_of[name] = [
+                host for host in self._house.nodes if f"{kind}/{name}@{host}" in self._house.programs
+            ]
         journal.dials, journal.end = dict(self._house.network.dials), anyio.current_time()
-        if broken := broken_laws(journal):
+        if broken := broken_laws(journal, failover_laws.LAWS):
             raise LawsBroken(broken, journal)

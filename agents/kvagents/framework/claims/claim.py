@@ -7,6 +7,9 @@ compare-and-set.
 
 Each new holder gets a *fencing token* greater than all earlier ones. A device may reject commands with a lower token.
 
+Between hosts, the election of ``seat`` comes first: only the elected instance competes, and it overrules the claims that
+the agent has made elsewhere. Claims remain the only guard between agents of different names, and without an election.
+
 During a partition both sides can claim the same bus, because compare-and-set is atomic on one node only. Each bus
 declares how to handle that:
 
@@ -22,13 +25,12 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import Any, Final, Literal, Self
 
-from kvnode.core.path import Path
+from kvnode.data.hosts import CLAIMS as CLAIMS
 
-CLAIMS: Final = Path(("@", "claims"))
 WRITE_TIMEOUT_S: Final = 5.0
 
 TwoHolders = Literal["safe", "unsafe"]
@@ -66,6 +68,8 @@ class Claim:
     host: str = ""
     pid: int = 0
     released: bool = False
+    node: str = field(default="", compare=False)
+    """The node at which it was written. This is not part of the value."""
 
     def value(self) -> dict[str, Any]:
         """The claim as the value of an entry."""
@@ -82,14 +86,14 @@ class Claim:
         }
 
     @classmethod
-    def from_value(cls, value: Any) -> Self | None:
+    def from_value(cls, value: Any, node: str = "") -> Self | None:
         """Parse the output of :meth:`value`. Return None for anything else."""
         if not isinstance(value, dict) or not isinstance(value.get("lease"), (int, float)):
             return None
         if not all(isinstance(value.get(key), kind) for key, kind in _FIELDS.items()):
             return None
-        released = bool(value.get("released"))
-        return cls(**{key: value[key] for key in _FIELDS}, lease_s=float(value["lease"]), released=released)
+        fields = {key: value[key] for key in _FIELDS}
+        return cls(**fields, lease_s=float(value["lease"]), released=bool(value.get("released")), node=node)
 
     @property
     def rank(self) -> tuple[bool, int, str]:
@@ -137,11 +141,19 @@ class Claimant:
         """The fencing token while this session holds the claim."""
         return self._mine.token
 
-    def read(self, claims: Iterable[Claim], now: float) -> None:
-        """Process the sibling claims read from the tree."""
-        found = sorted(claims, key=lambda claim: claim.rank)
-        winner = found[-1] if found else None
+    def read(self, claims: Iterable[Claim], now: float, overrules: Callable[[Claim], bool] | None = None) -> None:
+        """Process the sibling claims read from the tree. A holder writes over those that it `overrules` at once."""
+        found = list(claims)
         self._highest = max([self._highest, *(claim.token for claim in found)])
+        if (
+            overrules is not None
+            and self._renewed_at is not None
+            and self.may_drive(now)
+            and any(map(overrules, found))
+        ):
+            found = [self._mine, *(claim for claim in found if not overrules(claim))]
+            self._renewed_at = min(self._renewed_at, now - self._terms.renew_s)
+        winner = max(found, key=lambda claim: claim.rank, default=None)
         if winner != self._winner:
             self._seen_at = now
         self._winner = winner

@@ -8,7 +8,7 @@ import os
 import platform
 import secrets
 from collections.abc import Awaitable, Callable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import AsyncExitStack, contextmanager, suppress
 from dataclasses import dataclass, field
 from datetime import datetime
 from pathlib import Path as FilePath
@@ -17,6 +17,7 @@ from typing import Final
 import anyio
 
 from kvagents.framework.claims.claim import WRITE_TIMEOUT_S, Claim, Claimant, Terms
+from kvagents.framework.claims.seat import Seat
 from kvagents.framework.tree.kv import Kv, WatchItem
 from kvnode.client import ABSENT, AckTimeout, CasFailed, Change, Expect, KvError, NotFound, Reading, Written
 from kvnode.core.path import Path
@@ -92,6 +93,7 @@ class Keeper:
     """Acquires and renews the claim at `path` for `holder`, while :meth:`run` is running.
 
     All claims of a process use the same `session`. `is_dead` identifies dead sessions that `process` cannot detect.
+    With a `seat`, it competes only while this host is elected.
     """
 
     def __init__(
@@ -105,7 +107,10 @@ class Keeper:
         process: Process | None = None,
         session: str | None = None,
         is_dead: Callable[[str], bool] = lambda session: False,
+        seat: Seat | None = None,
     ) -> None:
+        self._seat: Final = seat
+        self._is_session_dead: Final = is_dead
         self._kv = kv
         self._path = path
         self._wall = wall
@@ -115,11 +120,7 @@ class Keeper:
         mine = Claim(holder, self.session, 0, wall(), terms.lease_s, host=where.host, pid=where.pid)
         self._before_boot: list[Claim] | None = None
         """The claims that this host left before it booted, as found by the first read."""
-        self._claimant = Claimant(
-            mine,
-            terms,
-            lambda claim: where.knows_dead(claim) or is_dead(claim.session) or claim in (self._before_boot or ()),
-        )
+        self._claimant = Claimant(mine, terms, self._is_dead)
         self._expect: Expect = ABSENT
         self._changed: Final = Wakeup()
         self._drives_changed = anyio.Event()
@@ -133,7 +134,19 @@ class Keeper:
     @property
     def drives(self) -> bool:
         """True if this session may drive now."""
-        return self._drives and self._claimant.may_drive(SYSTEM.steady())
+        return self._drives and self._may_drive()
+
+    def _may_drive(self) -> bool:
+        return self._is_seated() and self._claimant.may_drive(SYSTEM.steady())
+
+    def _is_seated(self) -> bool:
+        return self._seat is None or self._seat.is_here
+
+    def _is_dead(self, claim: Claim) -> bool:
+        if self._seat is not None and self._seat.outlasts(claim):
+            return True
+        is_from_before_boot = claim in (self._before_boot or ())
+        return self._process.knows_dead(claim) or self._is_session_dead(claim.session) or is_from_before_boot
 
     @property
     def token(self) -> int:
@@ -167,11 +180,20 @@ class Keeper:
 
     async def run(self) -> None:
         """Acquire and renew the claim, or stand by, until cancelled."""
-        async with anyio.create_task_group() as tasks:
+        async with AsyncExitStack() as stack:
+            if self._seat is not None:
+                stack.callback(self._seat.on_change(self._seat_changed))
+            tasks = await stack.enter_async_context(anyio.create_task_group())
             tasks.start_soon(self._watch)
             while True:
                 self._changed.clear()
                 await self._changed.wait(await self._bounded_step())
+
+    def _seat_changed(self) -> None:
+        if not self._is_seated():
+            self._update_drives()
+        elif not self._drives:
+            self._changed.set()
 
     async def release(self, kv: Kv) -> None:
         """Give the claim up, after :meth:`run`. Raises KvError."""
@@ -210,6 +232,8 @@ class Keeper:
     async def _step(self) -> float:
         """Read the claim, write it if necessary, and return the time to wait."""
         news, renewed_after, self._renewed_after = self._news, self._renewed_after, None
+        if not self._is_seated():
+            return math.inf
         try:
             if news != renewed_after:
                 await self._read()
@@ -238,8 +262,9 @@ class Keeper:
         self._expect = reading.dots
         if self._before_boot is None:
             self._before_boot = self._left_before_boot(reading)
-        claims = [Claim.from_value(sibling.value) for sibling in reading.siblings]
-        self._claimant.read([claim for claim in claims if claim is not None], SYSTEM.steady())
+        claims = [Claim.from_value(sibling.value, sibling.node) for sibling in reading.siblings]
+        overrules = self._seat.is_foreign if self._seat is not None and self._drives else None
+        self._claimant.read([claim for claim in claims if claim is not None], SYSTEM.steady(), overrules)
 
     def _left_before_boot(self, reading: Reading) -> list[Claim]:
         """Two machines can have one host name, so such a claim must also have been made at this agent's node.
@@ -273,7 +298,7 @@ class Keeper:
         return False
 
     def _update_drives(self) -> None:
-        drives = self._claimant.may_drive(SYSTEM.steady())
+        drives = self._may_drive()
         if drives == self._drives:
             return
         self._drives = drives

@@ -15,6 +15,7 @@ import os
 import platform
 import random as random_module
 from collections.abc import Awaitable, Callable, Mapping
+from contextlib import ExitStack, suppress
 from datetime import datetime
 from functools import cache, partial
 from typing import Any, Final, Generic, cast
@@ -22,10 +23,11 @@ from typing import Any, Final, Generic, cast
 import anyio
 from anyio.abc import TaskGroup
 
-from kvagents.framework.claims.buses import Buses
+from kvagents.framework.claims.buses import RELEASE_S, Buses
 from kvagents.framework.claims.claim import CLAIMS, Terms
 from kvagents.framework.claims.home import Home, place_of
 from kvagents.framework.claims.keeper import Keeper, Process, running
+from kvagents.framework.claims.seat import CATCH_UP_S, Seat
 from kvagents.framework.claims.standby import Standby
 from kvagents.framework.claims.unclaimed import Unclaimed
 from kvagents.framework.driving.outputs import Outputs
@@ -50,12 +52,15 @@ from kvnode.client import KvError
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM
 from kvnode.data.holds import as_program
+from kvnode.data.wakeup import Wakeup
 
 log = logging.getLogger(__name__)
 
 __all__ = ["CAS_ATTEMPTS", "QUIET_S", "ROOT", "STAND_BY_S", "Agent", "AgentKind", "Option"]  # includes re-exports
 
 ROOT: Final = Path(("agent",))
+MISSED_S: Final = 60.0
+"""After a longer gap between two hosts, the events within it are too old to act on."""
 START_UP_PERIODS: Final = 3
 """Other agents get this many times ``working_after_s`` to provide a starting agent's inputs: 15 s by default."""
 
@@ -64,7 +69,7 @@ class Agent(Generic[Spec]):
     """A running agent.
 
     `overrides` are attributes written to its own entry at startup. `here` returns the name of the first node it was
-    given.
+    given. `elected` lets its node decide between instances on several hosts.
     """
 
     def __init__(
@@ -81,6 +86,7 @@ class Agent(Generic[Spec]):
         process: Process | None = None,
         machine: Machine | None = None,
         here: Callable[[], Awaitable[str]] | None = None,
+        elected: bool = False,
     ) -> None:
         self.kind = kind
         self.name = name
@@ -94,7 +100,11 @@ class Agent(Generic[Spec]):
         instance = platform.node() if kind.instances == "each" else None
         self._reporter = Reporter(kv, kind.kind, name, self.root, wall=wall, instance=instance)
         self._writer = Writer(kv)
-        claim = partial(Keeper, kv, holder=f"{kind.kind}/{name}", terms=terms or kind.terms, wall=wall, process=process)
+        role = "" if kind.role is None else kind.role.name.lower()
+        self._seat = Seat(cast("FullKv", kv), kind.kind, name, role) if elected and instance is None else None
+        self._caught_up_on: datetime | None = None
+        holder, terms = f"{kind.kind}/{name}", terms or kind.terms
+        claim = partial(Keeper, kv, holder=holder, terms=terms, wall=wall, process=process, seat=self._seat)
         keeper = claim(CLAIMS / (kind.kind, name))
         self._keeper: Keeper | Unclaimed = keeper if instance is None else Unclaimed()
         self._standby = Standby(CLAIMS / (kind.kind, name), keeper.session)
@@ -133,6 +143,8 @@ class Agent(Generic[Spec]):
     async def _compete(self) -> None:
         """Work whenever this instance holds the claim."""
         async with anyio.create_task_group() as tasks:
+            if self._seat is not None:
+                tasks.start_soon(self._seat.run)
             tasks.start_soon(self._keeper.run)
             while True:
                 async with anyio.create_task_group() as waiting:
@@ -141,7 +153,16 @@ class Agent(Generic[Spec]):
                     waiting.cancel_scope.cancel()
                 tasks.start_soon(self._standby.unmark, self._kv)
                 await self._keeper.while_it_drives(self._drive)
-                await self._buses.keep_only((), self._kv)
+                await self._step_down()
+
+    async def _step_down(self) -> None:
+        """Drop what the bindings have left to write, which is outdated by the next turn, and release the claims."""
+        self._writer.take()
+        self._reporter.last_words = {}
+        await self._buses.keep_only((), self._kv)
+        if self._seat is not None and not self._seat.is_here:
+            with anyio.move_on_after(RELEASE_S), suppress(KvError):
+                await self._keeper.release(self._kv)
 
     async def farewell(self, kv: Kv) -> None:
         """Record that the agent has stopped, if a node is reachable. Call after :meth:`run`. Raises KvError.
@@ -149,8 +170,12 @@ class Agent(Generic[Spec]):
         `kv` is a connection of its own: the one that :meth:`run` used was cancelled along with it.
         """
         await self._standby.unmark(kv)
-        if not self._keeper.drives:
-            return
+        if self._keeper.drives:
+            await self._record_shutdown(kv)
+        if self._seat is not None:
+            await self._seat.leave(cast("FullKv", kv))
+
+    async def _record_shutdown(self, kv: Kv) -> None:
         # The bindings' final values are newer than the queued ones.
         self._reporter.last_words = {**self._writer.take(), **self._reporter.last_words}
         try:
@@ -179,6 +204,8 @@ class Agent(Generic[Spec]):
             tasks.start_soon(self._reporter.hold_back, self._policy.working_after_s * START_UP_PERIODS)
             for part in (services.life.run, self._reporter.run, self._writer.run, services.follower.run):
                 tasks.start_soon(part)
+            if self._seat is not None:
+                tasks.start_soon(self._follow_hosts, self._seat, services.follower)
             if hasattr(self._kv, "link_changes"):
                 points = self._reporter.points
                 tasks.start_soon(self._writer.unsynced.restore, services.kv, lambda path: path in points.sources)
@@ -194,6 +221,28 @@ class Agent(Generic[Spec]):
             finally:
                 connections.close()
 
+    async def _follow_hosts(self, seat: Seat, follower: Follower) -> None:
+        """Write this instance's records over those of a deposed one, whenever a host has returned."""
+        changed, unheard = Wakeup(), set(seat.standing.unheard)
+        with ExitStack() as stack:
+            stack.callback(seat.on_change(changed.set))
+            stack.callback(seat.on_change(follower.reconsider))
+            while True:
+                await changed.wait()
+                changed.clear()
+                before, unheard = unheard, set(seat.standing.unheard)
+                for pause_s in (1.0, CATCH_UP_S) if before - unheard else ():
+                    await anyio.sleep(pause_s)
+                    await self._reporter.restate()
+
+    def _taken_over(self) -> datetime | None:
+        """Return since when nothing has been handled, if the agent has just moved here."""
+        since = None if self._seat is None else self._seat.taken_over
+        if since is None or since == self._caught_up_on:
+            return None
+        self._caught_up_on = since
+        return since if 0 <= (self._wall() - since).total_seconds() < MISSED_S else None
+
     def _services(self, tasks: TaskGroup, volatile: Volatile) -> Services:
         outputs = Outputs(
             tasks,
@@ -207,8 +256,15 @@ class Agent(Generic[Spec]):
             recorded={one.set for one in self._reporter.points.sources.values() if one.set and one.accepts},
         )
         kv = cast("FullKv", self._kv)  # the framework itself uses only the Kv subset
-        follower = Follower(self._kv, self._reporter)
         author = f"{self.kind.kind}/{self.name}"
+        taken_over = self._taken_over()
+        follower = Follower(
+            self._kv,
+            self._reporter,
+            agent=author,
+            is_void=None if self._seat is None else self._seat.is_void,
+            missed_since=None if taken_over is None else SYSTEM.steady() - (self._wall() - taken_over).total_seconds(),
+        )
         return Services(
             kv=kv,
             reporter=self._reporter,
@@ -226,6 +282,7 @@ class Agent(Generic[Spec]):
             grants=Grants(self._kv, self._reporter, follower),
             targets=FollowedPoints(follower, config=self.root),
             volatile=volatile,
+            taken_over=taken_over,
         )
 
     async def _retry(self, call: Callable[[], Awaitable[object]], what: str) -> None:

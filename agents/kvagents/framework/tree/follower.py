@@ -11,7 +11,7 @@ import logging
 import math
 from collections import deque
 from collections.abc import AsyncGenerator, Callable, Iterator, Mapping
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Any, Final
@@ -22,8 +22,11 @@ from anyio.abc import TaskGroup
 
 from kvagents.framework.supervision.supervise import Watcher, first_error
 from kvagents.framework.tree.kv import Kv, WatchItem
+from kvagents.framework.tree.takeover import MissedEvents, VoidChanges
 from kvnode.client import Change, EventItem, Gap, KvError, Refused, Uptodate
 from kvnode.core.path import Path, Pattern
+from kvnode.data.clock import SYSTEM
+from kvnode.data.hosts import agent_of
 
 log = logging.getLogger(__name__)
 
@@ -33,6 +36,8 @@ LINGER_S: Final = 1.0
 """A path without subscribers stays in the stream for up to this long, because a restarted binding subscribes again."""
 LOOK_S: Final = 1.0
 """The polling interval for a client that does not report connection changes."""
+STARTING_S: Final = 10.0
+"""After a takeover, bindings that subscribe within this time get the missed events."""
 MANY: Final = 10_000
 """Above this backlog, a reader of :meth:`Follower.follow` gets only the newest change of each path."""
 
@@ -67,9 +72,27 @@ class _Place:
 
 
 class Follower:
-    """An agent's subscriptions to the tree. Refusals by the node are reported to `watcher`."""
+    """An agent's subscriptions to the tree. Refusals by the node are reported to `watcher`.
 
-    def __init__(self, kv: Kv, watcher: Watcher) -> None:
+    Subscribers do not get the changes of other agents that are void. After a takeover, they get the events since
+    `missed_since`, on the steady clock.
+    """
+
+    def __init__(
+        self,
+        kv: Kv,
+        watcher: Watcher,
+        *,
+        agent: str = "",
+        is_void: Callable[[str, str], bool] | None = None,
+        missed_since: float | None = None,
+    ) -> None:
+        self._agent: Final = agent
+        self._void: Final = VoidChanges(
+            lambda author, node: is_void is not None and is_void(author, node) and agent_of(author) != agent
+        )
+        self._missed_since: Final = missed_since
+        self._missed = None if missed_since is None else MissedEvents()
         self._kv: Final[Any] = kv  # methods beyond Kv are detected at run time
         self._watcher: Final = watcher
         self._tasks: TaskGroup | None = None
@@ -96,11 +119,46 @@ class Follower:
         """Follow until cancelled."""
         async with anyio.create_task_group() as tasks:
             self._tasks = tasks
+            if self._missed_since is not None:
+                tasks.start_soon(self._catch_up, self._missed_since)
             if self._singly:
                 self._watch_singly()
             else:
                 tasks.start_soon(self._follow_all)
             await self._track_connection()
+
+    # -- changes of host ---------------------------------------------------------------------------------------
+
+    def reconsider(self) -> None:
+        """Deliver the changes that are no longer void."""
+        for change in self._void.release(SYSTEM.steady()):
+            self._dispatch(change)
+
+    async def _catch_up(self, since: float) -> None:
+        """Collect the events that the node remembers, and those that come while the bindings start."""
+        with anyio.move_on_after(STARTING_S), suppress(KvError):
+            async with self._kv.events(back=SYSTEM.steady() - since) as items:
+                async for item in items:
+                    if isinstance(item, EventItem) and self._missed and agent_of(item.author) != self._agent:
+                        self._missed.events.append(item)
+                        for place in list(self._places_of(item.path)):
+                            self._give(place, item)
+        self._missed = None
+
+    def _give(self, place: _Place, event: EventItem) -> None:
+        if self._missed is None or not place.is_complete:
+            return
+        for one in list(place.subscribers):
+            if self._missed.is_new_to(one, event):
+                one.hear(event)
+
+    def _give_missed(self, places: list[_Place]) -> None:
+        if self._missed is None:
+            return
+        wanted = set(places)
+        for event in list(self._missed.events):
+            for place in [place for place in self._places_of(event.path) if place in wanted]:
+                self._give(place, event)
 
     # -- the connection to the tree ----------------------------------------------------------------------------
 
@@ -166,6 +224,7 @@ class Follower:
                 hear(held)
             if place.is_complete:
                 hear(Uptodate())
+                self._give_missed([place])
         self._changed.set()
         self.revision += 1
 
@@ -191,12 +250,16 @@ class Follower:
         yield from self._subtrees.values()
 
     def _subscribers_of(self, path: Path) -> Iterator[_Subscription]:
+        for place in self._places_of(path):
+            yield from place.subscribers
+
+    def _places_of(self, path: Path) -> Iterator[_Place]:
         if path in self._exact:
-            yield from self._exact[path].subscribers
+            yield self._exact[path]
         subtrees: Mapping[Any, _Place] = self._subtrees  # a slice of a path equals that path
         for size in range(len(path) + 1) if subtrees else ():
             if path[:size] in subtrees:
-                yield from subtrees[path[:size]].subscribers
+                yield subtrees[path[:size]]
 
     async def _keep_patterns(self) -> None:
         """Update the stream's patterns in batches. Unused paths are removed later."""
@@ -260,14 +323,12 @@ class Follower:
             await anyio.sleep(AGAIN_S)
 
     def _dispatch(self, item: Any) -> None:
-        if isinstance(item, (Change, EventItem)):
-            if isinstance(item, Change):
-                if item.deleted:
-                    self._cache.pop(item.path, None)
-                else:
-                    self._cache[item.path] = item
+        if isinstance(item, Change):
+            self._dispatch_change(item)
+        elif isinstance(item, EventItem):
             for one in list(self._subscribers_of(item.path)):
-                one.hear(item)
+                if self._missed is None or self._missed.is_new_to(one, item):
+                    one.hear(item)
         elif isinstance(item, Uptodate):
             texts = set(item.patterns)
             waiting = (place for place in self._places() if self._had_gap or not place.is_complete)
@@ -279,11 +340,27 @@ class Follower:
             self._resolve_refusal(subscribers)
             for one in subscribers:
                 one.hear(Uptodate())
+            self._give_missed(complete)
             self._set_lag(False)
         elif isinstance(item, Gap):
             self._had_gap = True
             for one in [one for place in self._places() for one in place.subscribers]:
                 one.hear(item)
+
+    def _dispatch_change(self, arrived: Change) -> None:
+        places = list(self._places_of(arrived.path))
+        change: Change | None = arrived
+        is_snapshot = self._had_gap or self._lags or not all(place.is_complete for place in places)
+        if not is_snapshot:  # which also has what earlier leads wrote rightly
+            change = self._void.valid(arrived, self._cache.get(arrived.path), SYSTEM.steady())
+        if change is None:
+            return
+        if change.deleted:
+            self._cache.pop(change.path, None)
+        else:
+            self._cache[change.path] = change
+        for one in [one for place in places for one in place.subscribers]:
+            one.hear(change)
 
     def _report_refusal(self, subscribers: list[_Subscription], error: KvError) -> None:
         for config in dict.fromkeys(one.config for one in subscribers):

@@ -258,8 +258,7 @@ class Reporter(Watcher):
         while True:
             if loop_time() >= look_at:
                 self._report_silence()
-                with suppress(KvError):  # another instance may have written records during a partition
-                    self.book.compare(await values_below(self._kv, self.book.top))
+                await self.restate()
                 look_at = loop_time() + STATUS_EVERY_S
             self._wake = anyio.Event()
             if not await self._write():
@@ -269,6 +268,12 @@ class Reporter(Watcher):
                 continue
             # After a step of the clock, the last status looks old, and the agent's points look lost.
             await SYSTEM.wait(self._wake, STATUS_EVERY_S, prompt=bool(self.points.sources))
+
+    async def restate(self) -> None:
+        """Write the status, and the records that another instance has changed during a partition."""
+        with suppress(KvError):
+            self.book.compare(await values_below(self._kv, self.book.top))
+        self._wake.set()
 
     def _report_silence(self) -> None:
         """Open an error for each point whose readings are overdue for no known reason."""

@@ -1,0 +1,59 @@
+"""The two corrections that a change of host makes to an agent's subscriptions. Pure.
+
+Changes by a deposed instance are kept from the subscribers, and events that no instance has handled are given to them.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable, Hashable
+from typing import Final
+
+from kvnode.client import Change, EventItem
+from kvnode.core.path import Path
+
+HOLD_S: Final = 5.0
+"""A change can arrive just before the news that its writer has been elected. It is kept for this long."""
+MOST_MISSED: Final = 2000
+
+
+class VoidChanges:
+    """Holds back the changes for whose author and node `is_void` returns True."""
+
+    def __init__(self, is_void: Callable[[str, str], bool]) -> None:
+        self._is_void: Final = is_void
+        self._held: dict[Path, tuple[float, Change]] = {}
+
+    def valid(self, change: Change, before: Change | None, now: float) -> Change | None:
+        """Return the change, or else a concurrent version that counts and is news, or None."""
+        self._held.pop(change.path, None)
+        if not self._is_void(change.author, change.node):
+            return change
+        self._held[change.path] = now, change
+        for one in change.others:
+            if not one.deleted and not self._is_void(one.author, one.node):
+                if before is not None and before.dot == one.dot:
+                    return None
+                fields = (one.path, one.value, one.dot, one.stamp, one.author, one.principal, one.expiry, one.lease)
+                return Change(*fields, written_ms=one.written_ms)
+        return None
+
+    def release(self, now: float) -> list[Change]:
+        """Return the recent changes that have turned out to count."""
+        self._held = {path: (at, change) for path, (at, change) in self._held.items() if now < at + HOLD_S}
+        return [change for _, change in self._held.values() if not self._is_void(change.author, change.node)]
+
+
+class MissedEvents:
+    """The events since the former instance was last heard. Each subscriber gets each of them once."""
+
+    def __init__(self) -> None:
+        self.events: Final[deque[EventItem]] = deque(maxlen=MOST_MISSED)
+        self._given: Final[set[tuple[Hashable, int, int]]] = set()
+
+    def is_new_to(self, subscriber: Hashable, event: EventItem) -> bool:
+        """Return True the first time that this is asked."""
+        key = subscriber, event.session, event.seq
+        is_new = key not in self._given
+        self._given.add(key)
+        return is_new

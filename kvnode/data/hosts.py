@@ -1,0 +1,63 @@
+"""The entries below ``@.hosts``, in which each node publishes its view of the election. Pure.
+
+An agent announces itself to its node with an event, and follows that node's entry to learn whether it is to be active.
+Agents are named ``KIND/NAME``.
+"""
+
+from __future__ import annotations
+
+import re
+from datetime import datetime
+from typing import Any, Final, Self
+
+import msgspec
+
+from kvnode.core.path import Path
+
+HOSTS: Final = Path(("@", "hosts"))
+CLAIMS: Final = Path(("@", "claims"))
+INSTANCE: Final = "instance"
+"""An instance announces itself at ``@.claims.KIND.NAME.instance``."""
+ANNOUNCE_EVERY_S: Final = 10.0
+SILENCE_S: Final = 3.0
+"""A host that has not been heard for this long can be replaced."""
+_AGENT_OF_AUTHOR: Final = re.compile(r"[^/]+/[^. ]+")
+
+
+class Standing(msgspec.Struct, frozen=True):
+    """One host's view. Only agents with instances on several hosts are in `active`."""
+
+    agents: tuple[str, ...] = ()
+    """The agents that have an instance on this host."""
+    lead: str = ""
+    unheard: tuple[str, ...] = ()
+    active: dict[str, str] = {}
+    """The host on which each agent is active, or an empty text."""
+    covered: tuple[str, ...] = ()
+    """The agents of this host that another host is ready to run."""
+    taken_over: dict[str, datetime] = {}
+    """For each agent that has moved here, when its former host was last heard."""
+    witnesses: tuple[str, ...] = ()
+    """The routers and devices that have answered this host."""
+
+    def value(self) -> dict[str, Any]:
+        """Return the value of the entry."""
+        return msgspec.structs.asdict(self)
+
+    @classmethod
+    def from_value(cls, value: Any) -> Self | None:
+        """Parse the value of an entry. Return None for anything else."""
+        try:
+            return msgspec.convert(value, cls)
+        except msgspec.ValidationError:
+            return None
+
+    def active_host(self, author: str) -> str:
+        """Return the host on which the roaming agent behind an author is active, or an empty text."""
+        return self.active.get(agent_of(author), "") if self.active else ""
+
+
+def agent_of(author: str) -> str:
+    """Return the agent in an author such as ``rules/house.door [wish]``, or an empty text."""
+    found = _AGENT_OF_AUTHOR.match(author)
+    return found[0] if found else ""

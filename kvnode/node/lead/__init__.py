@@ -1,0 +1,1 @@
+"""Elects the host that runs the agents which have instances on several hosts."""

@@ -1,0 +1,288 @@
+"""Runs a node's part in the election: beats, probes, and its entry below ``@.hosts``.
+
+A node takes part from the moment that an agent first announces itself to it. The decisions are made in ``election``.
+"""
+
+from __future__ import annotations
+
+import logging
+import math
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from typing import Any, Final
+
+import anyio
+import msgspec
+
+from kvnode.codec.values import ValueCodecError, pack, unpack
+from kvnode.core.effects import Change, Notify, Now
+from kvnode.core.messages import Event
+from kvnode.core.path import Path
+from kvnode.core.policy import NEWEST, read
+from kvnode.data.hosts import ANNOUNCE_EVERY_S, CLAIMS, HOSTS, INSTANCE, Standing
+from kvnode.data.wakeup import Wakeup
+from kvnode.node.driver import Driver
+
+from .election import BEAT_S, RETURN_S, SUSPECT_S, Beat, Election, Facts
+from .witnesses import Surroundings
+
+HOST_DOWN: Final = "host_down"
+DOWN_S: Final = 25.0
+"""A host that is silent for this long is reported."""
+SLOW_BEAT_S: Final = 10.0
+"""The interval of beats on a host without roaming agents."""
+INSTANCE_LOST_S: Final = 3 * ANNOUNCE_EVERY_S
+FORGET_S: Final = 600.0
+"""An agent that has been gone from a running host for this long no longer belongs to it."""
+PROBE_S: Final = 1.2
+"""The time limit of a probe. The kernel repeats a lost attempt after a second."""
+SURVEY_S: Final = 300.0
+"""The interval of probes while all hosts are heard."""
+TICK_S: Final = 0.001
+"""The resolution of the node's clock."""
+MAX_WITNESSES: Final = 16
+AUTHOR: Final = "node"
+_BEATS: Final = Path(("@", "beat"))
+_NETWORK_BUSES: Final = Path(("@", "buses", "tcp"))
+_FOLLOWED: Final = (HOSTS.key, _NETWORK_BUSES.key, Path(("@", "nodes")).key)
+
+_log: Final = logging.getLogger(__name__)
+
+
+@dataclass(slots=True)
+class _Instance:
+    """An agent on this host, as of its last announcement."""
+
+    seen_at: float
+    is_ready: bool = False
+    role: str = ""
+
+
+class Candidate:
+    """The election at the node of `driver`. `redial` dials the named nodes at once."""
+
+    def __init__(self, driver: Driver, around: Surroundings, redial: Callable[[Sequence[str]], None]) -> None:
+        self._driver: Final = driver
+        self._around: Final = around
+        self._redial: Final = redial
+        self._name: Final = driver.replica.name
+        self._wake: Final = Wakeup()
+        self._wake_probes: Final = Wakeup()
+        self._others: dict[str, Standing] = {}
+        self._devices: dict[str, frozenset[str]] = {}
+        self._standing = self._read_tree()
+        now = driver.now()
+        self._instances: Final = {agent: _Instance(now.mono / 1000) for agent in self._standing.agents}
+        self._election: Final = Election(self._name, now.mono / 1000, now.wall, self._standing.witnesses)
+        self._has_tree_changed = False
+        self._sent: Beat | None = None
+        self._beat_at = self._surveyed_at = -math.inf
+        self._last_hosts: Final[dict[str, str]] = {}
+        """The last host on which each roaming agent was active."""
+        driver.on_deliver(self._hear)
+        driver.on_system_notify(self._notice)
+        driver.greetings.add(self._greet)
+
+    async def run(self) -> None:
+        """Take part until cancelled."""
+        async with anyio.create_task_group() as tasks:
+            tasks.start_soon(self._probe_often)
+            self._step()
+            self._redial(self._election.unheard(self._now_s()))
+            while True:
+                self._wake.clear()
+                await self._wake.wait(self._step())
+
+    def _now_s(self) -> float:
+        return self._driver.now().mono / 1000
+
+    # -- input -------------------------------------------------------------------------------------------------
+
+    def _hear(self, event: Event) -> None:
+        path = event.path
+        if path[0] != "@":
+            return
+        if path == _BEATS and event.name != self._name and event.principal is None:
+            with suppress(msgspec.DecodeError):
+                self._election.hear(event.name, msgspec.msgpack.decode(event.value, type=Beat), self._now_s())
+                self._wake.set()
+        elif path[:2] == CLAIMS and path[4:] == (INSTANCE,) and event.name == self._name:
+            said = _value(event.value)
+            if isinstance(said, dict):
+                instance = _Instance(self._now_s(), bool(said.get("ready")), str(said.get("role")))
+                self._instances[f"{path[2]}/{path[3]}"] = instance
+                self._step()  # at once, so that the agent finds the answer when it looks
+                self._wake.set()
+
+    def _notice(self, changes: Sequence[Notify]) -> None:
+        if any(change.key.startswith(_FOLLOWED) for change in changes):
+            self._has_tree_changed = True
+            self._wake.set()
+
+    def _greet(self, now: Now) -> None:
+        """Send a beat ahead of any data on a new link, so that two leads settle their conflict first."""
+        if self._sent is not None:
+            self._step()  # this host may just have woken up
+            self._send(now, self._election.beat)
+        self._surveyed_at = -math.inf
+        self._wake_probes.set()
+
+    def _read_tree(self) -> Standing:
+        """Read the other hosts and the devices of the agents. Return this host's entry."""
+        members = self._driver.replica.members()
+        found = {str(path[-1]): Standing.from_value(value) for path, value in self._entries(HOSTS)}
+        own = found.pop(self._name, None)
+        self._others = {host: one for host, one in found.items() if one and one.agents and host in members}
+        devices: dict[str, frozenset[str]] = {}
+        for path, claim in self._entries(_NETWORK_BUSES):
+            host, port = path[-2:]
+            if isinstance(claim, dict) and isinstance(port, int) and host not in members:
+                agent, witness = str(claim.get("holder")), self._around.witness_at(str(host), port)
+                if witness is not None:
+                    devices[agent] = devices.get(agent, frozenset()) | {witness}
+        if devices != self._devices:
+            self._devices, self._surveyed_at = devices, -math.inf
+        return own or Standing()
+
+    def _entries(self, top: Path) -> Iterator[tuple[Path, Any]]:
+        for key, siblings in self._driver.replica.tree.scan(top):
+            if (reading := read(siblings, NEWEST, 0, _value)) is not None:
+                yield Path.from_key(key), reading.value
+
+    # -- deciding ----------------------------------------------------------------------------------------------
+
+    def _step(self) -> float:
+        """Decide, and publish the result. Return the time to wait."""
+        now = self._driver.now()
+        now_s, election = now.mono / 1000, self._election
+        stored = self._standing
+        if self._has_tree_changed:
+            self._has_tree_changed = False
+            stored = self._read_tree()
+        if not self._instances and not stored.agents:
+            return math.inf
+        for host, at_ms in self._driver.heard_at.items():
+            election.note_traffic(host, at_ms / 1000)
+        election.step(self._facts(now_s), now_s, now.wall)
+        standing = self._new_standing(now)
+        if standing.lead != self._standing.lead:
+            _log.info("lead", extra={"host": standing.lead or "none"})
+        self._standing = standing
+        if standing != stored:
+            self._driver.post(self._write, standing)
+        interval_s = BEAT_S if election.is_candidate else SLOW_BEAT_S
+        if self._others and (election.beat != self._sent or now_s >= self._beat_at + interval_s):
+            self._sent, self._beat_at = election.beat, now_s
+            self._driver.post(self._send, election.beat)
+        if now_s >= self._surveyed_at + self._probe_interval_s(now_s):
+            self._wake_probes.set()
+        self._report(now_s)
+        if not self._others:
+            return FORGET_S
+        return min(self._beat_at + interval_s, election.next_step(now_s)) - now_s + TICK_S
+
+    def _facts(self, now_s: float) -> Facts:
+        roaming, replica = self._standing.active, self._driver.replica
+        for agent, instance in list(self._instances.items()):
+            if instance.is_ready and agent not in roaming:
+                instance.seen_at = now_s  # only roaming agents repeat their announcement
+            if now_s >= instance.seen_at + INSTANCE_LOST_S:
+                instance.is_ready = False
+            if now_s >= instance.seen_at + FORGET_S:
+                del self._instances[agent]
+        agents = {host: frozenset(standing.agents) for host, standing in self._others.items()}
+        pinned_roles = {instance.role for agent, instance in self._instances.items() if agent not in roaming}
+        lacks_controller = "driver" in pinned_roles and "controller" not in pinned_roles
+        controllers = frozenset(agent for agent, instance in self._instances.items() if instance.role == "controller")
+        return Facts(
+            agents | {self._name: frozenset(self._instances)},
+            frozenset(agent for agent, instance in self._instances.items() if instance.is_ready),
+            replica.is_current and all(link.end_got for link in replica.links.values() if link.name in agents),
+            self._devices,
+            controllers if lacks_controller else frozenset(),
+        )
+
+    def _new_standing(self, now: Now) -> Standing:
+        now_s, election = now.mono / 1000, self._election
+        active = election.active(now_s)
+        taken_over = {agent: time for agent, time in self._standing.taken_over.items() if agent in election.beat.runs}
+        for agent, host in active.items():
+            former = self._last_hosts.get(agent, host)
+            if host == self._name != former:
+                last_heard_ms = now.wall - round(election.silence_s(former, now_s) * 1000)
+                taken_over[agent] = datetime.fromtimestamp(last_heard_ms / 1000, UTC)
+            if host:
+                self._last_hosts[agent] = host
+        return Standing(
+            agents=tuple(sorted(self._instances)),
+            lead=election.lead(now_s),
+            unheard=tuple(election.unheard(now_s)),
+            active=active,
+            covered=tuple(election.covered(now_s)),
+            taken_over=taken_over,
+            witnesses=election.witnesses,
+        )
+
+    def _write(self, now: Now, standing: Standing) -> None:
+        change = Change(HOSTS / (self._name,), pack(standing.value()), AUTHOR, if_changed=True)
+        self._driver.replica.propose([change], now)
+
+    def _send(self, now: Now, beat: Beat) -> None:
+        self._driver.replica.send_event(_BEATS, msgspec.msgpack.encode(beat), AUTHOR, now)
+
+    def _report(self, now_s: float) -> None:
+        """Report the hosts that are down, on one host only. A host that is cut off cannot tell."""
+        down = sorted(host for host in self._others if self._election.silence_s(host, now_s) >= DOWN_S)
+        up = {host: standing.agents for host, standing in self._others.items() if host not in down}
+        up[self._name] = self._standing.agents
+        if not down or self._election.is_dark(now_s) or self._name != (self._standing.lead or min(up)):
+            self._driver.report(HOST_DOWN, "hosts", "all hosts are heard", resolved=True)
+            return
+        stopped = {agent for host in down for agent in self._others[host].agents}.difference(*up.values())
+        text = f"{' and '.join(down)} {'is' if len(down) == 1 else 'are'} down or cut off; "
+        text += f"this stops {', '.join(sorted(stopped))}" if stopped else f"{self._name} runs the house"
+        reported = self._driver.reports.get(HOST_DOWN, "hosts")
+        if reported is None or reported.text != text:
+            self._driver.report(HOST_DOWN, "hosts", text)
+
+    # -- witnesses ---------------------------------------------------------------------------------------------
+
+    def _probe_interval_s(self, now_s: float) -> float:
+        election = self._election
+        silences = [election.silence_s(host, now_s) for host in election.rivals()]
+        if any(SUSPECT_S <= silence_s < DOWN_S for silence_s in silences):
+            return BEAT_S
+        if any(election.silence_s(host, now_s) >= DOWN_S - RETURN_S for host in self._others):
+            return BEAT_S if election.is_dark(now_s) else RETURN_S
+        return SURVEY_S if election.beat.reach == len(election.witnesses) else RETURN_S
+
+    async def _probe_often(self) -> None:
+        while True:
+            await self._wake_probes.wait()
+            self._surveyed_at = self._now_s()
+            witnesses = list(self._election.witnesses)
+            if self._others and self._around.is_shared():
+                devices = sorted({device for own in self._devices.values() for device in own})
+                witnesses = list(dict.fromkeys([*self._around.routers(), *devices]))[:MAX_WITNESSES]
+                self._election.keep_witnesses(frozenset(witnesses))
+            self._wake_probes.clear()
+            async with anyio.create_task_group() as tasks:
+                for witness in witnesses:
+                    tasks.start_soon(self._probe, witness)
+
+    async def _probe(self, witness: str) -> None:
+        has_answered = False
+        with anyio.move_on_after(PROBE_S):
+            has_answered = await self._around.answers(witness)
+        if self._election.probed(witness, has_answered, self._now_s()):
+            self._redial(self._election.unheard(self._now_s()))
+        self._wake.set()
+
+
+def _value(data: bytes) -> Any:
+    try:
+        return unpack(data)
+    except ValueCodecError:
+        return None
