@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, Final, cast
 import anyio
 import anyio.lowlevel
 
+from kvagents.framework.claims.seat import Seat
 from kvagents.framework.driving.device_turns import DeviceTurns, FollowedTurns
 from kvagents.framework.driving.output_control import Control
 from kvagents.framework.driving.outputs import Outputs
@@ -80,6 +81,7 @@ class Services:
     """The points that the agent's bindings have commanded."""
     volatile: Volatile
     taken_over: datetime | None = None
+    seat: Seat | None = None
 
 
 class Link:
@@ -113,6 +115,16 @@ class Link:
         self._node_is_away = False
         self._refused: Final[dict[Path, set[Path]]] = {}
         """For each configuration entry, the paths whose last queued value the node refused."""
+
+    @property
+    def roams(self) -> bool:
+        """True if this instance was elected among those of several hosts, so that the writes of the others are void."""
+        return self._services.seat is not None and self._services.seat.roams
+
+    @property
+    def node(self) -> str:
+        """The name of the node at which the agent stands for election, or an empty text."""
+        return "" if self._services.seat is None else self._services.seat.node
 
     @property
     def is_configured(self) -> bool:

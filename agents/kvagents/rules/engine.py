@@ -56,8 +56,11 @@ class Engine:
 
     # -- rules -------------------------------------------------------------------------------------------------
 
-    def add(self, rule: Rule, state: State | None, now: datetime) -> None:
-        """Add a rule, after its inputs have been passed to :meth:`hear`. `state` is None for a new rule."""
+    def add(self, rule: Rule, state: State | None, now: datetime, *, goes_on: bool = False) -> None:
+        """Add a rule, after its inputs have been passed to :meth:`hear`. `state` is None for a new rule.
+
+        With `goes_on`, a run that another host has begun is not interrupted.
+        """
         running = Running(rule, State(done=now) if state is None else state, is_new=state is None)
         running.read_times(self.facts, now)
         for source in _followed_inputs(self._rules[rule.path].rule) if rule.path in self._rules else ():
@@ -71,7 +74,7 @@ class Engine:
         self._dirty[rule.path] = None
         self._outputs.begin(running, self.facts)
         if state is not None:
-            self._steps.resume(running, now)
+            self._steps.resume(running, now, goes_on=goes_on)
             self._contested |= {write.command: None for write in rule.writes}
             self._outputs.repair(running, self.facts, now, self._steps.commands)
             self._outputs.redirect(running, self.facts, now, self._steps.commands)
@@ -102,6 +105,15 @@ class Engine:
         running = self._rules.get(path)
         if running is not None and running.state.active:
             self._evaluator.flip(running, False, "this instance may no longer run it", now)
+
+    def overrule(self, path: Path, void: State, now: datetime) -> None:
+        """Save a rule's state again, over that of a deposed instance. A run that only the latter knew is undone."""
+        running = self._rules[path]
+        if not running.steps and not running.rule.is_state and void.runs[:1] != running.state.runs[:1]:
+            running.state.finish = void.finish
+            self._steps.undo(running, now)
+        running.saved = None
+        self._evaluated.add(path)
 
     def repair(self, path: Path, now: datetime) -> None:
         """Correct the commands that another instance of a state rule wrote during a partition."""

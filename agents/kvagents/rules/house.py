@@ -9,7 +9,7 @@ from contextlib import AsyncExitStack
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from functools import partial
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import anyio
 import anyio.lowlevel
@@ -61,6 +61,12 @@ class _Member:
     reported: Trouble | None = _NOT_REPORTED
 
 
+class _Occurrence(NamedTuple):
+    path: Path
+    value: Any
+    author: str
+
+
 class House:
     """Runs all rules of an agent on one shared engine."""
 
@@ -78,6 +84,8 @@ class House:
         self._outbox: Final = Outbox(self._hear_own_event, self._report_refusal)
         self._starting: Final[set[Path]] = set()
         """The rules that wait for their inputs to load."""
+        self._early: list[_Occurrence] | None = []
+        """The events that came during a takeover, before all rules had loaded. None afterwards."""
         self._forgetting = 0
         self._wake: Final = Wakeup()
         self._session = 0
@@ -106,7 +114,7 @@ class House:
                 self._take(inputs, inputs.now(), link)
                 stored = State.from_value(inputs.now()[str(state_path)].value)
                 self._members[rule.path] = _Member(rule, link, inputs, self._outbox.open(rule, link))
-                self._engine.add(rule, stored, self._now(link))
+                self._engine.add(rule, stored, self._now(link), goes_on=self._takes_over(link))
                 stack.push_async_callback(self._leave, rule, link)
                 self._starting.discard(rule.path)
                 self._wake.set()
@@ -115,6 +123,9 @@ class House:
         finally:
             self._starting.discard(rule.path)
             self._wake.set()
+
+    def _takes_over(self, link: Link) -> bool:
+        return self._early is not None and link.taken_over is not None
 
     def _follow_reports(self, link: Link) -> anyio.Event:
         """Follow ``@.commands`` and ``@.holds``, once for all rules."""
@@ -184,7 +195,7 @@ class House:
             news = {name: one for name, one in known.items() if is_check or not _is_same(one, before.get(name))}
             self._take(inputs, news, link)
             if known[state].change != before[state].change:
-                self._adopt(rule, known[state].value, link)
+                self._meet(rule, known[state].change, link)
             has_heard_its_writes = not member.pending.writes and loop_time() > member.pending.wrote_at + CHECK_S
             if has_heard_its_writes:
                 self._engine.repair(rule.path, self._now(link))
@@ -205,14 +216,20 @@ class House:
                     member.inputs.wake()
             self._wake.set()
 
-    def _adopt(self, rule: Rule, value: Any, link: Link) -> None:
-        """Continue from the state that another instance wrote during a partition."""
-        if not isinstance(value, dict) or value.get("by") == self._session:
+    def _meet(self, rule: Rule, change: Change | None, link: Link) -> None:
+        """Handle a state that another instance wrote during a partition. Without an election, the newer one counts."""
+        if change is None or self._members[rule.path].rule is not rule:
             return
-        state = State.from_value(value)
-        if state is not None and self._members[rule.path].rule is rule:
-            log.info("continuing from the state of another instance", extra={"rule": rule.name})
-            self._engine.add(rule, state, self._now(link))
+        for version in change.siblings:
+            state = State.from_value(version.value)
+            if state is None or version.value.get("by") == self._session:
+                continue
+            if link.roams:
+                self._engine.overrule(rule.path, state, self._now(link))
+            elif version.dot == change.dot:
+                log.info("continuing from the state of another instance", extra={"rule": rule.name})
+                self._engine.add(rule, state, self._now(link))
+            self._wake.set()
 
     async def _explain(self, path: Path, link: Link, question: Question) -> AsyncIterator[Any]:
         if not await question.permitted([state_of(path)]):
@@ -260,7 +277,11 @@ class House:
         is_sign_of_life = is_event and not self._starting and known.freshness is not Quality.STALE
         trouble = "" if known.is_fresh or is_sign_of_life else str(known.freshness)
         fact = Fact(known.value, change.time, change.author, trouble, known.reason, str(change.dot))
-        self._engine.hear(change.path, fact, self._now(link), is_event=is_event, is_quiet=point.is_release(known.value))
+        is_quiet = point.is_release(known.value)
+        if is_event and not is_quiet and self._early is not None and _was_missed(change, link):
+            self._early.append(_Occurrence(change.path, known.value, change.author))
+            is_quiet = True
+        self._engine.hear(change.path, fact, self._now(link), is_event=is_event, is_quiet=is_quiet)
 
     def _listen(self, path: Path, inputs: Inputs, link: Link) -> Callable[[], None]:
         """Subscribe to every change and event at `path`, since polling `inputs` would merge quick changes."""
@@ -270,7 +291,11 @@ class House:
                 self._hear(inputs, item, inputs.now()[str(path)], link)
             elif isinstance(item, EventItem) and self._events.get(path) != item:
                 self._events[path] = item
-                if not inputs.point(str(path)).repeats_a_write(item.author):
+                if inputs.point(str(path)).repeats_a_write(item.author):
+                    return
+                if self._early is not None and link.taken_over is not None:
+                    self._early.append(_Occurrence(path, item.value, item.author))
+                else:
                     self._engine.hear_event(path, item.value, self._now(link), item.author)
             self._wake.set()
 
@@ -305,8 +330,11 @@ class House:
                 while self._starting or not self._members:
                     self._wake.clear()
                     await self._wake.wait()
+            early, self._early = self._early or [], None
             if (member := self._any_member()) is not None:
                 self._tasks.start_soon(self._forget, member.rule.path[:3], member.link)
+                for path, value, author in early:
+                    self._engine.hear_event(path, value, self._now(member.link), author)
             while True:
                 self._wake.clear()
                 wait_s = self._step()
@@ -365,6 +393,11 @@ def _report(member: _Member, trouble: Trouble | None) -> None:
         member.link.lacks(member.rule.path, trouble.code, trouble.message)
     elif trouble.code != "undecided":
         member.link.failed(member.rule.path, trouble.code, trouble.message)
+
+
+def _was_missed(change: Change, link: Link) -> bool:
+    """Return True for a write since the former host was last heard. Only this host's clock can tell that."""
+    return link.taken_over is not None and change.node == link.node and link.taken_over < change.time <= link.wall()
 
 
 def _is_same(known: Known, before: Known | None) -> bool:

@@ -6,7 +6,7 @@ steps keep their times.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Container, Mapping
+from collections.abc import Callable, Container, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
@@ -15,7 +15,7 @@ from typing import Any, Final
 from kvagents.framework.planning.expression import Expression
 from kvagents.rules.facts import Facts, Unknown
 from kvagents.rules.outputs import Outputs
-from kvagents.rules.rule import Earlier, Rule, Send, Write
+from kvagents.rules.rule import Earlier, Rule, Send, Step, Write
 from kvagents.rules.running import Running, Trouble
 from kvagents.rules.state import MAX_RUNS, PendingSteps
 from kvagents.rules.values import filled
@@ -135,27 +135,38 @@ class Steps:
                 self._outputs.set(running, writes[command], value, now, self.commands, is_wish=True)
         running.state.finish, running.before = {}, {}
 
-    def resume(self, running: Running, now: datetime) -> None:
-        """Take up the stored run of a rule, unless its delays have been edited or its next step is too late."""
+    def resume(self, running: Running, now: datetime, *, goes_on: bool = False) -> None:
+        """Take up the stored run of a rule, unless its delays have been edited or its next step is too late.
+
+        What the run has begun is undone first, unless it `goes_on` from another host.
+        """
         rule, state, progress = running.rule, running.state, running.state.progress
         if progress is None and state.runs:  # an earlier version stored the results of steps that had not begun, too
             waiting = {write.command for write in rule.writes if write.path not in state.runs[0].wrote}
             state.finish = {command: value for command, value in state.finish.items() if command not in waiting}
+        steps = () if progress is None else _remaining(rule, progress)
+        if progress is None or not steps or not state.runs or running.suspended_until(now):
+            self.interrupt(running, now)
+            return
+        is_late = (now - progress.due).total_seconds() > rule.late_s
+        if goes_on and state.finish and not is_late:
+            self._take_up(running, steps, progress, now)
+            return
         self.interrupt(running, now)
-        if progress is None or running.suspended_until(now):
-            return
-        steps = (rule.do if progress.did == "do" else rule.otherwise)[-len(progress.waits) :]
-        if tuple(step.wait_s for step in steps) != progress.waits or not state.runs:
-            return
         wanted = {path: want.value for path, want in state.wants.items()}
         if all(
             isinstance(act, Write) and wanted.get(act.path, act) == act.value for step in steps for act in step.acts
         ):
             return  # undoing has had the same effect
-        if (now - progress.due).total_seconds() > rule.late_s:
+        if is_late:
             running.trouble = Trouble("missed", "the rest of a run was missed while the agent was down")
             return
+        self._take_up(running, steps, progress, now)
+
+    def _take_up(self, running: Running, steps: Sequence[Step], progress: PendingSteps, now: datetime) -> None:
+        finish = running.state.finish
         running.begin(steps, now, progress.given, frozenset())
+        running.before = {write.path: finish[write.command] for write in running.rule.writes if write.command in finish}
         running.did, running.step_at = progress.did, min(progress.due, now + timedelta(seconds=steps[0].wait_s))
         self._note_progress(running, now)
 
@@ -216,6 +227,12 @@ class Steps:
             return running.state.earlier[act.path]
         value = filled(act.value, evaluate, Unknown)
         return act.domain.fit(value) if isinstance(act, Write) else value
+
+
+def _remaining(rule: Rule, progress: PendingSteps) -> Sequence[Step]:
+    """Return the steps that a stored run has yet to take, or none if their delays have been edited."""
+    steps = (rule.do if progress.did == "do" else rule.otherwise)[-len(progress.waits) :]
+    return steps if tuple(step.wait_s for step in steps) == progress.waits else ()
 
 
 def _undoing(final: Any, before: Any) -> Any:

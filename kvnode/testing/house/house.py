@@ -21,6 +21,7 @@ from kvnode.client import Client, Del, Put, connect
 from kvnode.client.errors import unavailable
 from kvnode.core.path import Path
 from kvnode.store.base import StoreFull
+from kvnode.store.memory import MemoryDisk
 
 from .devices import Device, Gpio, Knx, Modbus
 from .files import checked_house, derived_rights, installed

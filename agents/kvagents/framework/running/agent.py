@@ -283,6 +283,7 @@ class Agent(Generic[Spec]):
             targets=FollowedPoints(follower, config=self.root),
             volatile=volatile,
             taken_over=taken_over,
+            seat=self._seat,
         )
 
     async def _retry(self, call: Callable[[], Awaitable[object]], what: str) -> None:
