@@ -8,8 +8,8 @@ by *witnesses*: the router and the network devices of the house.
 2. A host starts an agent only once it has caught up, and each other host of that agent is heard or replaceable.
 3. A silent host is replaceable once a witness has answered during its silence. A witness that has just come back does
    not count yet, because the silent host may be about to follow.
-4. Without a witness, a silent host is replaceable after :data:`BLIND_S`, but only where waiting for ever would be worse:
-   the house has no witnesses, this host has not heard the other since it started, or its own devices need a controller.
+4. Without a witness, a silent host is replaceable after :data:`BLIND_S`, but only where waiting on would be worse: the
+   house has no witnesses, this host has not heard the other since it started, or its own devices need a controller.
 5. A lead needs no witness to stay. But while a rival is silent, an agent rests if none of its own devices answers, so
    that it has nothing stale to send when they return.
 6. If two leads meet, the one that has reached more witnesses stays, or else the older one.

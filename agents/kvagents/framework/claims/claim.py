@@ -7,8 +7,8 @@ compare-and-set.
 
 Each new holder gets a *fencing token* greater than all earlier ones. A device may reject commands with a lower token.
 
-Between hosts, the election of ``seat`` comes first: only the elected instance competes, and it overrules the claims that
-the agent has made elsewhere. Claims remain the only guard between agents of different names, and without an election.
+Between hosts, the election of ``seat`` comes first: only the elected instance competes, and it overrules the claims
+that the agent has made elsewhere. Claims alone decide between agents of different names, and without an election.
 
 During a partition both sides can claim the same bus, because compare-and-set is atomic on one node only. Each bus
 declares how to handle that:

@@ -1,0 +1,198 @@
+"""The election, on hosts that exchange their beats by function calls."""
+
+from __future__ import annotations
+
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from kvnode.node.lead.election import BLIND_S, RETURN_S, Election, Facts
+
+STEP_S = 0.25
+AGENTS = frozenset({"knx/house", "rules/house"})
+
+
+class Hosts:
+    """Hosts with the same agents. `sides` puts hosts and witnesses on separate networks; 0 is the usual one."""
+
+    def __init__(self, *names: str, witnesses: tuple[str, ...] = ("router", "gateway")) -> None:
+        self.now = 0.0
+        self.names = names
+        self.witnesses = witnesses
+        self.sides: dict[str, int] = {}
+        self.behind: set[str] = set()
+        self.hung: set[str] = set()
+        self.ready = dict.fromkeys(names, AGENTS)
+        self.needed_here: frozenset[str] = frozenset()
+        self.up: dict[str, Election] = {}
+        for name in names:
+            self.start(name)
+        self.run(2 * RETURN_S)
+
+    def start(self, name: str) -> None:
+        self.up[name] = Election(name, self.now, int(self.now * 1000), self.witnesses)
+
+    def reaches(self, one: str, other: str) -> bool:
+        return self.sides.get(one, 0) == self.sides.get(other, 0)
+
+    def run(self, seconds: float) -> set[str]:
+        """Return all hosts that have run an agent meanwhile."""
+        busy: set[str] = set()
+        for _ in range(round(seconds / STEP_S)):
+            self.now += STEP_S
+            awake = {name: election for name, election in self.up.items() if name not in self.hung}
+            for name, election in awake.items():
+                for witness in self.witnesses:
+                    election.probed(witness, self.reaches(name, witness), self.now)
+                election.step(self.facts(name), self.now, int(self.now * 1000))
+                for other in awake.keys() - {name}:
+                    if self.reaches(name, other):
+                        awake[other].hear(name, election.beat, self.now)
+            busy |= self.running().keys()
+        return busy
+
+    def facts(self, name: str) -> Facts:
+        devices = {"knx/house": frozenset({"gateway"})}
+        agents = dict.fromkeys(self.names, AGENTS)
+        return Facts(agents, self.ready[name], name not in self.behind, devices, self.needed_here)
+
+    def running(self) -> dict[str, frozenset[str]]:
+        return {name: one.beat.runs for name, one in self.up.items() if one.beat.runs and name not in self.hung}
+
+
+def test_all_agents_move_together_three_seconds_after_the_lead_has_died():
+    hosts = Hosts("attic", "cellar", "garage")
+    assert hosts.running() == {"attic": AGENTS}
+    del hosts.up["attic"]
+    assert not hosts.run(2.75)
+    assert hosts.run(0.75) == {"cellar"}
+    assert hosts.running() == {"cellar": AGENTS}
+
+
+def test_a_standby_whose_cable_is_out_runs_nothing_then_or_afterwards():
+    hosts = Hosts("attic", "cellar")
+    hosts.sides["cellar"] = 1
+    assert hosts.run(10 * BLIND_S) == {"attic"}
+    hosts.sides |= {"router": 1, "gateway": 1}  # the network is back, and the link follows a little later
+    assert hosts.run(RETURN_S - 1) == {"attic"}
+    hosts.sides.clear()
+    assert hosts.run(BLIND_S) == {"attic"}
+
+
+def test_a_host_that_returns_displaces_nobody():
+    hosts = Hosts("attic", "cellar")
+    del hosts.up["attic"]
+    hosts.run(60)
+    hosts.start("attic")
+    assert hosts.run(60) == {"cellar"}
+
+
+def test_a_host_takes_over_only_once_it_has_caught_up():
+    hosts = Hosts("attic", "cellar")
+    del hosts.up["attic"]
+    hosts.start("cellar")
+    hosts.behind.add("cellar")
+    assert not hosts.run(60)
+    hosts.behind.clear()
+    assert hosts.run(1) == {"cellar"}
+
+
+def test_no_witness_is_indispensable():
+    hosts = Hosts("attic", "cellar")
+    hosts.sides["router"] = 1
+    assert hosts.run(60) == {"attic"}
+    del hosts.up["attic"]
+    hosts.run(4)
+    assert hosts.running() == {"cellar": AGENTS}
+
+
+def test_a_lead_in_the_dark_rests_its_drivers_and_yields_to_the_one_that_reached_the_house():
+    hosts = Hosts("attic", "cellar")
+    hosts.sides["attic"] = 1
+    hosts.run(60)
+    assert hosts.running() == {"attic": {"rules/house"}, "cellar": AGENTS}
+    hosts.sides.clear()
+    hosts.run(2 * STEP_S)
+    assert hosts.run(60) == {"cellar"}
+
+
+def test_of_two_leads_that_reached_as_much_the_older_one_stays():
+    hosts = Hosts("attic", "cellar")
+    hosts.sides |= {"cellar": 1, "gateway": 1}
+    hosts.run(60)
+    assert hosts.running() == {"attic": {"rules/house"}, "cellar": AGENTS}
+    hosts.sides.clear()
+    hosts.run(1)
+    assert hosts.running() == {"attic": AGENTS}
+
+
+def test_a_lead_that_has_hung_runs_nothing_when_it_wakes():
+    hosts = Hosts("attic", "cellar")
+    hosts.hung.add("attic")
+    hosts.run(10)
+    hosts.hung.clear()
+    assert hosts.run(60) == {"cellar"}
+
+
+def test_an_agent_that_stops_on_the_lead_moves_at_once_and_comes_back():
+    hosts = Hosts("attic", "cellar")
+    hosts.ready["attic"] = frozenset({"knx/house"})
+    hosts.run(STEP_S)
+    assert hosts.running() == {"attic": {"knx/house"}, "cellar": {"rules/house"}}
+    hosts.ready["attic"] = AGENTS
+    hosts.run(2 * STEP_S)
+    assert hosts.running() == {"attic": AGENTS}
+
+
+def test_a_house_without_witnesses_waits_longer():
+    hosts = Hosts("attic", "cellar", witnesses=())
+    del hosts.up["attic"]
+    assert not hosts.run(BLIND_S - 1)
+    assert hosts.run(2) == {"cellar"}
+
+
+def test_a_host_that_is_cut_off_runs_the_controller_that_its_own_devices_need():
+    hosts = Hosts("attic", "cellar")
+    hosts.needed_here = frozenset({"rules/house"})
+    hosts.sides["cellar"] = 1
+    hosts.run(BLIND_S + 1)
+    assert hosts.running()["cellar"] == {"rules/house"}
+
+
+def test_a_host_that_starts_alone_in_the_dark_runs_all_that_needs_no_network():
+    hosts = Hosts("attic", "cellar")
+    del hosts.up["attic"]
+    hosts.sides["cellar"] = 1
+    hosts.start("cellar")
+    hosts.run(BLIND_S + 1)
+    assert hosts.running() == {"cellar": {"rules/house"}}
+
+
+NAMES = ("attic", "cellar", "garage")
+FAULTS = st.tuples(
+    st.sampled_from(("side", "hang", "die", "start")),
+    st.sampled_from((*NAMES, "router", "gateway")),
+    st.sampled_from((0.25, 2.0, 3.25, 6.0, 35.0)),
+)
+
+
+@settings(max_examples=40, deadline=None)
+@given(st.lists(FAULTS, max_size=6))
+def test_after_any_faults_one_host_runs_everything_and_stays(faults: list[tuple[str, str, float]]):
+    hosts = Hosts(*NAMES)
+    for fault, name, seconds in faults:
+        if fault == "side" or name not in NAMES:
+            hosts.sides[name] = 1 - hosts.sides.get(name, 0)
+        elif fault == "hang":
+            hosts.hung ^= {name}
+        elif fault == "die":
+            hosts.up.pop(name, None)
+        else:
+            hosts.start(name)
+        hosts.run(seconds)
+    hosts.sides.clear()
+    hosts.hung.clear()
+    for name in set(NAMES) - hosts.up.keys():
+        hosts.start(name)
+    hosts.run(2)
+    assert list(hosts.running().values()) == [AGENTS]
+    assert len(hosts.run(BLIND_S + 1)) == 1
