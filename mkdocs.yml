@@ -98,6 +98,7 @@ nav:
       - How cost grows: explanation/growth.md
       - The store: explanation/store.md
       - Who decides: explanation/who-decides.md
+      - When a host dies: explanation/failover.md
       - Wrong clocks: explanation/clocks.md
       - What is promised, and how it is tested: explanation/promises.md
   - Internals:

@@ -45,7 +45,7 @@ TICK_S: Final = 0.001
 MAX_WITNESSES: Final = 16
 AUTHOR: Final = "node"
 _BEATS: Final = Path(("@", "beat"))
-_NETWORK_BUSES: Final = Path(("@", "buses", "tcp"))
+_NETWORK_BUSES: Final = Path(("@", "buses")) / ("tcp",)
 _FOLLOWED: Final = (HOSTS.key, _NETWORK_BUSES.key, Path(("@", "nodes")).key)
 
 _log: Final = logging.getLogger(__name__)

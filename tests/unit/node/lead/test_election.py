@@ -19,6 +19,7 @@ class Hosts:
         self.names = names
         self.witnesses = witnesses
         self.sides: dict[str, int] = {}
+        self.are_linked = True
         self.behind: set[str] = set()
         self.hung: set[str] = set()
         self.ready = dict.fromkeys(names, AGENTS)
@@ -26,7 +27,7 @@ class Hosts:
         self.up: dict[str, Election] = {}
         for name in names:
             self.start(name)
-        self.run(2 * RETURN_S)
+            self.run(2 * RETURN_S if witnesses else 2 * BLIND_S)
 
     def start(self, name: str) -> None:
         self.up[name] = Election(name, self.now, int(self.now * 1000), self.witnesses)
@@ -45,7 +46,7 @@ class Hosts:
                     election.probed(witness, self.reaches(name, witness), self.now)
                 election.step(self.facts(name), self.now, int(self.now * 1000))
                 for other in awake.keys() - {name}:
-                    if self.reaches(name, other):
+                    if self.are_linked and self.reaches(name, other):
                         awake[other].hear(name, election.beat, self.now)
             busy |= self.running().keys()
         return busy
@@ -72,9 +73,10 @@ def test_a_standby_whose_cable_is_out_runs_nothing_then_or_afterwards():
     hosts = Hosts("attic", "cellar")
     hosts.sides["cellar"] = 1
     assert hosts.run(10 * BLIND_S) == {"attic"}
-    hosts.sides |= {"router": 1, "gateway": 1}  # the network is back, and the link follows a little later
-    assert hosts.run(RETURN_S - 1) == {"attic"}
     hosts.sides.clear()
+    hosts.are_linked = False  # the network is back, and the link follows a little later
+    assert hosts.run(RETURN_S - 1) == {"attic"}
+    hosts.are_linked = True
     assert hosts.run(BLIND_S) == {"attic"}
 
 
