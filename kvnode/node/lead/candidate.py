@@ -14,6 +14,7 @@ from datetime import UTC, datetime
 from typing import Any, Final
 
 import anyio
+import anyio.lowlevel
 import msgspec
 
 from kvnode.codec.values import ValueCodecError, pack, unpack
@@ -47,6 +48,7 @@ AUTHOR: Final = "node"
 _BEATS: Final = Path(("@", "beat"))
 _NETWORK_BUSES: Final = Path(("@", "buses")) / ("tcp",)
 _FOLLOWED: Final = (HOSTS.key, _NETWORK_BUSES.key, Path(("@", "nodes")).key)
+_decode_beat: Final = msgspec.msgpack.Decoder(Beat).decode
 
 _log: Final = logging.getLogger(__name__)
 
@@ -78,7 +80,7 @@ class Candidate:
         self._election: Final = Election(self._name, now.mono / 1000, now.wall, self._standing.witnesses)
         self._has_tree_changed = False
         self._sent: Beat | None = None
-        self._beat_at = self._surveyed_at = -math.inf
+        self._stepped_at = self._beat_at = self._surveyed_at = -math.inf
         self._last_hosts: Final[dict[str, str]] = {}
         """The last host on which each roaming agent was active."""
         driver.on_deliver(self._hear)
@@ -93,7 +95,20 @@ class Candidate:
             self._redial(self._election.unheard(self._now_s()))
             while True:
                 self._wake.clear()
-                await self._wake.wait(self._step())
+                self._step()
+                while not self._wake.is_set() and (wait_s := self._next_step() - self._now_s()) > 0:
+                    await self._wake.wait(wait_s + TICK_S)
+                await anyio.lowlevel.checkpoint()
+
+    def _next_step(self) -> float:
+        if not self._instances:
+            return math.inf
+        if not self._others:
+            return self._stepped_at + FORGET_S
+        return min(self._beat_at + self._beat_interval_s(), self._election.next_step())
+
+    def _beat_interval_s(self) -> float:
+        return BEAT_S if self._election.is_candidate else SLOW_BEAT_S
 
     def _now_s(self) -> float:
         return self._driver.now().mono / 1000
@@ -106,8 +121,8 @@ class Candidate:
             return
         if path == _BEATS and event.name != self._name and event.principal is None:
             with suppress(msgspec.DecodeError):
-                self._election.hear(event.name, msgspec.msgpack.decode(event.value, type=Beat), self._now_s())
-                self._wake.set()
+                if self._election.hear(event.name, _decode_beat(event.value), self._now_s()):
+                    self._wake.set()
         elif path[:2] == CLAIMS and path[4:] == (INSTANCE,) and event.name == self._name:
             said = _value(event.value)
             if isinstance(said, dict):
@@ -153,16 +168,17 @@ class Candidate:
 
     # -- deciding ----------------------------------------------------------------------------------------------
 
-    def _step(self) -> float:
-        """Decide, and publish the result. Return the time to wait."""
+    def _step(self) -> None:
+        """Decide, and publish the result."""
         now = self._driver.now()
         now_s, election = now.mono / 1000, self._election
+        self._stepped_at = now_s
         stored = self._standing
         if self._has_tree_changed:
             self._has_tree_changed = False
             stored = self._read_tree()
         if not self._instances and not stored.agents:
-            return math.inf
+            return
         for host, at_ms in self._driver.heard_at.items():
             election.note_traffic(host, at_ms / 1000)
         election.step(self._facts(now_s), now_s, now.wall)
@@ -172,16 +188,12 @@ class Candidate:
         self._standing = standing
         if standing != stored:
             self._driver.post(self._write, standing)
-        interval_s = BEAT_S if election.is_candidate else SLOW_BEAT_S
-        if self._others and (election.beat != self._sent or now_s >= self._beat_at + interval_s):
+        if self._others and (election.beat != self._sent or now_s >= self._beat_at + self._beat_interval_s()):
             self._sent, self._beat_at = election.beat, now_s
             self._driver.post(self._send, election.beat)
         if now_s >= self._surveyed_at + self._probe_interval_s(now_s):
             self._wake_probes.set()
         self._report(now_s)
-        if not self._others:
-            return FORGET_S
-        return min(self._beat_at + interval_s, election.next_step(now_s)) - now_s + TICK_S
 
     def _facts(self, now_s: float) -> Facts:
         roaming, replica = self._standing.active, self._driver.replica

@@ -101,9 +101,11 @@ class Election:
 
     # -- input -------------------------------------------------------------------------------------------------
 
-    def hear(self, host: str, beat: Beat, now: float) -> None:
-        """Take another host's beat."""
+    def hear(self, host: str, beat: Beat, now: float) -> bool:
+        """Take another host's beat. Return True if it calls for a step."""
+        before = self._heard.get(host)
         self._heard[host] = _Heard(beat, now, now)
+        return before is None or before.beat != beat or now >= before.at + SUSPECT_S
 
     def note_traffic(self, host: str, at: float) -> None:
         """Note when anything last came from a host. After a silence, only a new beat counts."""
@@ -193,10 +195,10 @@ class Election:
         offered = {agent for host, beat in self._beats(now).items() if host != self._name for agent in beat.offers}
         return sorted(offered & self._facts.agents.get(self._name, frozenset()))
 
-    def next_step(self, now: float) -> float:
+    def next_step(self) -> float:
         """Return the time at which silence alone next changes something, or infinity."""
         times = [heard.at + wait_s for heard in self._heard.values() for wait_s in (SUSPECT_S, SILENCE_S)]
-        return min((time for time in times if time > now), default=math.inf)
+        return min((time for time in times if time > self._stepped_at), default=math.inf)
 
     # -- rules -------------------------------------------------------------------------------------------------
 
