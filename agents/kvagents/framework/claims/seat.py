@@ -103,13 +103,16 @@ class Seat:
                 scope.cancel()
                 self._cut_at = math.inf if node else min(self._cut_at, SYSTEM.steady())
                 self._wake.set()
-                if node:
-                    self.node, scope = node, anyio.CancelScope()
+                self.node = self.node or node
+                if node and node == self.node:
+                    scope = anyio.CancelScope()
                     tasks.start_soon(self._attend, scope)
+                elif node:  # a fallback, which is not its host
+                    self._take(Standing(agents=(self._agent,)))
 
     async def leave(self, kv: FullKv) -> None:
         """Let another host take over at once."""
-        if self._is_known:
+        if self._is_known and getattr(kv, "node", "") == self.node:
             with suppress(KvError):
                 await kv.send(self._place, {"ready": False, "role": self._role})
 

@@ -69,7 +69,7 @@ class Agent(Generic[Spec]):
     """A running agent.
 
     `overrides` are attributes written to its own entry at startup. `here` returns the name of the first node it was
-    given. `elected` lets its node decide between instances on several hosts.
+    given. Without `here`, it belongs to no host, and takes no part in the election.
     """
 
     def __init__(
@@ -86,7 +86,6 @@ class Agent(Generic[Spec]):
         process: Process | None = None,
         machine: Machine | None = None,
         here: Callable[[], Awaitable[str]] | None = None,
-        elected: bool = False,
     ) -> None:
         self.kind = kind
         self.name = name
@@ -101,7 +100,8 @@ class Agent(Generic[Spec]):
         self._reporter = Reporter(kv, kind.kind, name, self.root, wall=wall, instance=instance)
         self._writer = Writer(kv)
         role = "" if kind.role is None else kind.role.name.lower()
-        self._seat = Seat(cast("FullKv", kv), kind.kind, name, role) if elected and instance is None else None
+        is_electable = here is not None and instance is None
+        self._seat = Seat(cast("FullKv", kv), kind.kind, name, role) if is_electable else None
         self._caught_up_on: datetime | None = None
         holder, terms = f"{kind.kind}/{name}", terms or kind.terms
         claim = partial(Keeper, kv, holder=holder, terms=terms, wall=wall, process=process, seat=self._seat)

@@ -73,10 +73,7 @@ async def serve(
         options = Options(write_without_disk=True)
         async with connect(addresses, author=author, patient=True, identity=identity, options=options) as kv:
             here = partial(_name_of_node, addresses[0], author, identity)
-            elected = len(addresses) == 1  # with several nodes, it belongs to no host
-            agent = Agent(
-                kind, name, kv, overrides=overrides, machine=machine, process=process, here=here, elected=elected
-            )
+            agent = Agent(kind, name, kv, overrides=overrides, machine=machine, process=process, here=here)
             async with anyio.create_task_group() as tasks:
                 tasks.start_soon(report_health, kv)
                 await agent.run()
