@@ -8,19 +8,26 @@ module      job
 documents   parse a file, with the position of every key
 folder      merge the files of a folder
 compiling   turn values, rules and agents into entries of the tree
-options     check the options of a host's programs
+options     check that a host's programs can start
 checks      find mistakes across agents
 changes     compare files, tree and the record of the last apply
 grants      derive each agent's rights, and sign them
-applying    read the tree, and write the changes in one batch
+roster      the agents of a house, in the files or only in the tree
+tree        read the configuration in the tree
+applying    merge it with the files, and write the changes in one batch
+exporting   write the tree's edits back into the files
 replay      run changed rules on the recorded past
-hosts       the programs of a host, and where their files are
+hosts       a host's settings and folders
+lineup      the descriptions of its programs
+launching   start a program from its description
+founding    give a host its keys and secrets
+steward     make a host run what the tree says
+watcher     notice when that changes
+readiness   say when a host has followed an apply
+running     the steward's rounds, in the foreground and with services
+foreground  start and stop programs as the steward says
 supervisor  run programs as child processes
 compact     run those that touch no hardware in one process
-founding    give a host its keys and secrets
-running     prepare a host
-foreground  start its programs in order
-readiness   wait until its agents have declared their points
 units       run programs as systemd services instead
 standin     replace devices for a simulation
 renaming    rewrite a path in files and entries

@@ -3,31 +3,32 @@
 from __future__ import annotations
 
 import gc
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path as FilePath
 from typing import Any, Final
 
 import anyio
 
+from kvagents.framework.running import registry
 from kvagents.framework.running.survey import by_agent, survey
-from kvhouse import grants
-from kvhouse.changes import ADD, DRIFT, FOREIGN, Change, compare
+from kvhouse import grants, roster
+from kvhouse.changes import ADD, CHANGE, DELETE, DRIFT, FOREIGN, Change, compare
 from kvhouse.checks import Checked, check
 from kvhouse.compiling import House, compile_house
 from kvhouse.folder import merge, read_texts
+from kvhouse.tree import HISTORY, Tree, rows_below
+from kvhouse.watcher import is_by_its_agent
 from kvnode.cli.admin import Admin, is_admin, load_admin
 from kvnode.cli.errors import CliError, Exit
 from kvnode.cli.session import WRITE_GRACE_S, CommandSession
-from kvnode.client import ABSENT, AckTimeout, CasFailed, Del, NotFound, Put, Reading, Refused
+from kvnode.client import ABSENT, AckTimeout, CasFailed, Del, Put, Refused
 from kvnode.codec.values import pack
 from kvnode.core.path import Path
-from kvnode.data.applied import PAUSED, RECORD, hashes_in, record_of, without_state
+from kvnode.data.applied import PAUSED, RECORD, digest, record_of, record_with, without_state
 from kvnode.data.sources import SOURCES
 
-SETTINGS: Final = tuple(map(Path.parse, ("agent", "web.board", "@.about", "@.history", "@.policy", "@.types")))
-"""The subtrees that hold configuration."""
 MAX_CHANGES: Final = 10_000
 MAX_MIB: Final = 8
 WRITE_S: Final = 60.0
@@ -55,50 +56,6 @@ def load(folder: FilePath) -> House:
 
 
 @dataclass
-class Tree:
-    """The settings of a cluster. `held` has the agents' rights, and is None if the cluster is not secured."""
-
-    rows: dict[Path, Reading]
-    record: Reading | None
-    records: list[dict[Path, str]]
-    held: dict[str, grants.Rules] | None
-    lacks_servers: bool
-
-    @property
-    def values(self) -> dict[Path, Any]:
-        """The value of each entry."""
-        return {path: row.value for path, row in self.rows.items()}
-
-
-async def rows_below(link: CommandSession, top: Path) -> dict[Path, Reading]:
-    """Read a subtree."""
-    async with link.client.tree(top) as rows:
-        with link.limit(WRITE_S):
-            return {row.path: row async for row in rows}
-
-
-async def read_tree(link: CommandSession, more: Iterable[Path] = ()) -> Tree:
-    """Read the settings, the entries of the last apply, and those at the paths in `more`."""
-    record = (await rows_below(link, RECORD)).get(RECORD)
-    try:
-        records = [hashes_in(one.value) for one in record.siblings if not one.deleted] if record else []
-    except ValueError as error:
-        raise CliError(str(error), Exit.REFUSED) from None
-    rows: dict[Path, Reading] = {}
-    for top in SETTINGS:
-        rows |= await rows_below(link, top)
-    for path in {*more, *(path for one in records for path in one)}:
-        if path[:1] not in SETTINGS and path[:2] not in SETTINGS:
-            with link.limit(), suppress(NotFound):
-                rows[path] = await link.client.get(path)
-    with link.limit():
-        trust = await link.client.trust.get()
-    if trust is None:
-        return Tree(rows, record, records, None, False)
-    return Tree(rows, record, records, grants.held_grants(trust), grants.lacks_servers(trust))
-
-
-@dataclass
 class ApplyPlan:
     """All that an apply would do. `rights` is None if the cluster is not secured."""
 
@@ -106,11 +63,13 @@ class ApplyPlan:
     tree: Tree
     changes: list[Change]
     rights: dict[str, grants.Rules] | None
+    kept: Collection[Path] = ()
+    """The entries that were edited in the tree and not in the files. An apply leaves them as they are."""
 
     @property
     def counted(self) -> list[Change]:
         """The changes to make."""
-        return [change for change in self.changes if change.sign != FOREIGN]
+        return [change for change in self.changes if change.sign != FOREIGN and change.path not in self.kept]
 
     @property
     def regranted(self) -> list[str]:
@@ -123,6 +82,8 @@ class ApplyPlan:
         found = [f"{RECORD}  (two applies were concurrent; merge their files)"] if len(self.tree.records) > 1 else []
         if self.tree.records and not self.counted:
             found += [f"the rights of {user}" for user in self.regranted]
+            if self.tree.placement not in (None, roster.placement(self.checked.house)):
+                found.append("the agents of each host")
         return found
 
     @property
@@ -131,28 +92,86 @@ class ApplyPlan:
         return len(self.counted) + len(self.repairs)
 
 
-def make_plan(house: House, tree: Tree) -> ApplyPlan:
-    """Check a house and compare it with the tree. Pure. Raises Invalid."""
+def decided(entries: Mapping[Path, Any]) -> dict[Path, Any]:
+    """Return entries as people have decided them, without those that agents maintain. Pure."""
+    found = {path: without_state(path, value) for path, value in entries.items()}
+    for root, own in by_agent(found).items():
+        with suppress(registry.RegistryError):
+            decisions = registry.load(str(root[1])).decisions(root, own)
+            found = {path: value for path, value in found.items() if path not in own} | dict(decisions)
+    return found
+
+
+def make_plan(house: House, tree: Tree, *, force: bool = False) -> ApplyPlan:
+    """Check a house, and merge it with the tree and the last apply. With `force`, the files win. Pure.
+
+    Raises CliError.
+    """
     with without_gc():
-        versions = {
-            path: [one.value for one in row.siblings if not one.deleted] if row.others else [row.value]
-            for path, row in tree.rows.items()
-        }
-        changes = compare(house.entries, versions, tree.records)
-        checked = check(house, {path: tree.rows[path].value for sign, path in changes if sign == FOREIGN})
-        return ApplyPlan(checked, tree, changes, None if tree.held is None else grants.wanted_grants(checked))
+        differences = _differences(house, tree)
+        kept, renewed = _only_in_tree(house, tree, differences), _renewed(tree)
+        if force:
+            kept &= renewed
+        foreign = {path: tree.rows[path].value for sign, path in differences if sign == FOREIGN}
+        hidden = (foreign.keys() - decided(foreign).keys()) | (kept & renewed)
+        changes = [
+            Change(CHANGE, path) if sign == DRIFT and path in renewed else Change(sign, path)
+            for sign, path in differences
+            if path not in hidden
+        ]
+        removed = {path for sign, path in changes if sign == DELETE and len(path) > 3}
+        own = {path for path in hidden if path.parent in removed}  # such as the points of a removed device
+        changes += [Change(DELETE, path) for path in sorted(own, key=lambda path: path.key)]
+        staying = {path: tree.rows[path].value for path in (*foreign, *kept) if path in tree.rows and path not in own}
+        checked = check(house, staying)
+        found = checked.survey
+        if deleted := kept - tree.rows.keys():
+            left = {path: value for path, value in (house.entries | staying).items() if path not in deleted}
+            found = survey(left, house.agents)
+        after = replace(tree, rows={path: tree.rows[path] for path in staying})
+        rights = None if tree.held is None else roster.rights(found, after, house.agents)
+        plan = ApplyPlan(checked, tree, changes, rights, kept - hidden)
+        check_size(entry_writes(plan))
+        return plan
+
+
+def _differences(house: House, tree: Tree) -> list[Change]:
+    versions = {
+        path: [one.value for one in row.siblings if not one.deleted] if row.others else [row.value]
+        for path, row in tree.rows.items()
+    }
+    return compare(house.entries, versions, tree.records)
+
+
+def _only_in_tree(house: House, tree: Tree, differences: Iterable[Change]) -> set[Path]:
+    """Return the entries that have changed in the tree, while the files are as they were last applied."""
+    drifted = (path for sign, path in differences if sign == DRIFT and path in house.entries and tree.records)
+    return {path for path in drifted if all(one.get(path) == digest(path, house.entries[path]) for one in tree.records)}
+
+
+def _renewed(tree: Tree) -> set[Path]:
+    """Return the entries that their agent has written last, as when a device announces other settings."""
+    return {path for path, row in tree.rows.items() if len(path) > 3 and is_by_its_agent(row)}
+
+
+def edited_in_tree(house: House, tree: Tree) -> set[Path]:
+    """Return the entries of the files that people have edited or deleted elsewhere. Pure."""
+    return _only_in_tree(house, tree, _differences(house, tree)) - _renewed(tree)
 
 
 def refuse_drift(plan: ApplyPlan) -> None:
-    """Raise CliError if the plan would overwrite an edit that was made elsewhere."""
-    if drifted := [path for sign, path in plan.changes if sign == DRIFT]:
+    """Raise CliError if an entry was edited both in the files and elsewhere."""
+    if drifted := [path for sign, path in plan.counted if sign == DRIFT]:
         more = f" and {len(drifted) - 1} more" if len(drifted) > 1 else ""
-        message = f"nothing was applied: {drifted[0]}{more} changed outside the files; copy the edit, or add --force"
-        raise CliError(message, Exit.REFUSED)
+        how = "make the files agree with the tree, or add --force"
+        raise CliError(f"nothing was applied: {drifted[0]}{more} changed outside the files too; {how}", Exit.REFUSED)
 
 
-def entry_writes(plan: ApplyPlan) -> list[Put | Del]:
-    """Return the writes that make the tree's entries equal to the files', and that record this. Pure."""
+def entry_writes(plan: ApplyPlan, *, again: bool = False) -> list[Put | Del]:
+    """Return the writes that make the tree's entries equal to the files', and that record this. Pure.
+
+    With `again`, the record is written even if it is the same, which makes each host read its files.
+    """
     entries, rows = plan.checked.house.entries, plan.tree.rows
     writes: list[Put | Del] = []
     for _, path in plan.counted:
@@ -164,8 +183,8 @@ def entry_writes(plan: ApplyPlan) -> list[Put | Del]:
         if old is not None and isinstance(value, dict) and without_state(path, old.value) is not old.value:
             value = {PAUSED: old.value[PAUSED]} | value
         writes.append(Put(path, value, old or ABSENT))
-    record, old_record = record_of(entries), plan.tree.record
-    if old_record is None or old_record.conflict or old_record.value != record:
+    record, old_record = record_of(entries) | {"hosts": roster.placement(plan.checked.house)}, plan.tree.record
+    if again or old_record is None or old_record.conflict or old_record.value != record:
         writes.append(Put(RECORD, record, old_record or ABSENT))
     return writes
 
@@ -202,16 +221,23 @@ async def write(link: CommandSession, writes: Sequence[Put | Del], rights: Mappi
         raise CliError(f"{message}; run this on the host and as the user that founded the cluster", Exit.REFUSED)
     admin = Admin(link, load_admin())
     async with admin.turn():
-        held = grants.held_grants(admin.trust)
-        try:
-            await grants.sign(admin, grants.joined(held, rights))
-            await _batch(link, writes)
-        except CliError as error:
-            if error.exit == Exit.REFUSED:  # after a timeout, the batch may have been written
-                await grants.sign(admin, held)
-            raise
-        await _release_holds(link, held, rights)
-        await grants.sign(admin, rights)
+        await change_rights(link, admin, rights, writes)
+
+
+async def change_rights(
+    link: CommandSession, admin: Admin, rights: Mapping[str, grants.Rules], writes: Sequence[Put | Del] = ()
+) -> None:
+    """Give agents their new rights, write the batch if there is one, and take their old rights. Needs a turn."""
+    held = grants.held_grants(admin.trust)
+    try:
+        await grants.sign(admin, grants.joined(held, rights))
+        await _batch(link, writes)
+    except CliError as error:
+        if error.exit == Exit.REFUSED:  # after a timeout, the batch may have been written
+            await grants.sign(admin, held)
+        raise
+    await _release_holds(link, held, rights)
+    await grants.sign(admin, rights)
 
 
 async def _release_holds(
@@ -228,6 +254,8 @@ async def _release_holds(
 
 
 async def _batch(link: CommandSession, writes: Sequence[Put | Del]) -> None:
+    if not writes:
+        return
     try:
         with link.limit(WRITE_S + WRITE_GRACE_S):
             await link.client.batch(writes, timeout=WRITE_S)
@@ -240,8 +268,27 @@ async def _batch(link: CommandSession, writes: Sequence[Put | Del]) -> None:
         raise CliError(f"nothing was applied: {error.message}", Exit.REFUSED) from None
 
 
-async def apply(link: CommandSession, plan: ApplyPlan) -> None:
-    """Carry out a plan, drift included. Raises CliError."""
-    writes = [*entry_writes(plan), *map(Del, left_behind(plan))]
+async def apply(link: CommandSession, plan: ApplyPlan, *, again: bool = False) -> None:
+    """Carry out a plan. See :func:`entry_writes` for `again`. Raises CliError."""
+    writes = [*entry_writes(plan, again=again), *map(Del, left_behind(plan))]
     must_sign = plan.regranted or (plan.tree.lacks_servers and is_admin())
     await write(link, writes, plan.rights if must_sign else None)
+
+
+async def keep_history(link: CommandSession) -> None:
+    """Write the rules of :data:`HISTORY` that the tree lacks."""
+    present = await rows_below(link, Path(("@", "history")))
+    await _batch(link, [Put(path, rule) for path, rule in HISTORY.items() if path not in present])
+
+
+async def record_export(
+    link: CommandSession, tree: Tree, house: House, paths: Collection[Path], new: Mapping[Path, Any]
+) -> None:
+    """Record that the entries at `paths` now come from the files. The tree gets those of the `new` that it lacks."""
+    if tree.record is None or len(tree.records) != 1 or not paths:
+        return
+    values = tree.values | dict(new)
+    hashes = {path: found for path, found in tree.records[0].items() if path not in paths}
+    hashes |= {path: digest(path, values[path]) for path in paths if path in house.entries and path in values}
+    added = [Put(path, value, ABSENT) for path, value in new.items() if path not in tree.rows]
+    await _batch(link, [*added, Put(RECORD, tree.record.value | record_with(hashes), tree.record)])

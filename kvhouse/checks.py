@@ -50,7 +50,7 @@ def check(
     Unless it `is_complete`, the tree may have more entries, so paths that nothing provides are not mistakes.
     """
     foreign = foreign or {}
-    entries = {**foreign, **house.entries}
+    entries = {**house.entries, **foreign}
 
     def is_foreign(path: Path) -> bool:
         return (path if path in entries else path[:-1]) in foreign

@@ -1,32 +1,34 @@
 """``kv up --compact``: the node, the servers and the agents that touch no hardware, as tasks of one process.
 
-Each program is started from the command line that it would have as a process, and reaches the node through its own
-socket, with its own rights. They share only the interpreter, the imported modules and the event loop.
+Each program reaches the node through its own socket, with its own rights. They share only the interpreter, the
+imported modules and the event loop. The process reads its lineup from a file, and again at SIGHUP.
 """
 
 from __future__ import annotations
 
-import asyncio
 import gc
 import logging
 import signal
 import sys
-from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
-from contextlib import AsyncExitStack, asynccontextmanager
-from contextvars import ContextVar, copy_context
-from dataclasses import dataclass
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Mapping
+from contextlib import asynccontextmanager, suppress
+from contextvars import ContextVar
 from functools import partial
+from importlib import import_module
+from pathlib import Path as FilePath
 from typing import Final
 
 import anyio
 import anyio.lowlevel
+from anyio.abc import TaskGroup
 
 from kvagents.framework.errors import CannotServe
-from kvagents.framework.running.process import HOST, run_loop
-from kvhouse.supervisor import next_pause_s
-from kvnode.cli.commands.node import settings_for
+from kvagents.framework.running.process import run_loop
+from kvagents.framework.running.server import Launch
+from kvhouse.launching import BadOption, launch_of, node_settings
+from kvhouse.lineup import NODE, Description, decoded
+from kvhouse.supervisor import next_pause_s, reporting
 from kvnode.cli.errors import CliError, Exit, complain, unwrap
-from kvnode.cli.main import main as kv_main
 from kvnode.data.logs import LOGGERS, JsonFormatter, TextFormatter, set_up_logging
 from kvnode.node.config.model import NodeConfig
 from kvnode.node.descriptors import have_descriptors
@@ -36,27 +38,8 @@ from kvnode.node.service import run_node
 log: Final = logging.getLogger("kvnode.house")
 
 
-@dataclass(frozen=True)
-class Guest:
-    """A program in a shared process. `main` runs until cancelled."""
-
-    name: str
-    main: Callable[[], Awaitable[None]]
-    log_level: str = "info"
-
-
-_CURRENT: Final[ContextVar[Guest | None]] = ContextVar("guest", default=None)
+_CURRENT: Final[ContextVar[Launch | None]] = ContextVar("program", default=None)
 """The program that a task belongs to. None is the node."""
-
-
-def guest_of(name: str, words: Sequence[str]) -> Guest:
-    """Return the server or agent that ``kv`` would run for these words. Raises CliError."""
-    found: list[Guest] = []
-    context = copy_context()
-    context.run(HOST.set, lambda log_level, main: found.append(Guest(name, main, log_level)))
-    if code := context.run(kv_main, words):
-        raise CliError(f"the {name} cannot start; see the messages above", Exit(code))
-    return found[0]
 
 
 async def _restarting(name: str, main: Callable[[], Awaitable[None]], is_over: Callable[[], bool]) -> None:
@@ -79,24 +62,31 @@ async def _restarting(name: str, main: Callable[[], Awaitable[None]], is_over: C
         await anyio.sleep(pause_s)
 
 
-def _refuse_guest(log_level: str, main: object) -> None:
-    raise RuntimeError("a program in a shared process cannot start another")
+class Guests:
+    """The programs that run beside the node, in `tasks`."""
 
+    def __init__(self, tasks: TaskGroup) -> None:
+        self._tasks: Final = tasks
+        self._running: Final[dict[str, tuple[anyio.CancelScope, anyio.Event]]] = {}
 
-@asynccontextmanager
-async def running(guests: Sequence[Guest]) -> AsyncIterator[None]:
-    """Keep each program running during the block, and wait for them to stop at its end."""
+    def start(self, name: str, program: Launch) -> None:
+        """Keep a program running."""
+        self._running[name] = anyio.CancelScope(), anyio.Event()
+        self._tasks.start_soon(self._keep, program, *self._running[name])
 
-    async def keep(guest: Guest) -> None:
-        _CURRENT.set(guest)
-        HOST.set(_refuse_guest)
-        await _restarting(guest.name, guest.main, is_over=lambda: False)
+    async def stop(self, names: Collection[str]) -> None:
+        """Stop programs, and wait for them."""
+        stopping = [self._running.pop(name) for name in names]
+        for scope, _ in stopping:
+            scope.cancel()
+        for _, ended in stopping:
+            await ended.wait()
 
-    async with anyio.create_task_group() as tasks:
-        for guest in guests:
-            tasks.start_soon(keep, guest)
-        yield
-        tasks.cancel_scope.cancel()
+    async def _keep(self, program: Launch, scope: anyio.CancelScope, ended: anyio.Event) -> None:
+        _CURRENT.set(program)
+        with scope:
+            await _restarting(program.name, program.main, is_over=lambda: False)
+        ended.set()
 
 
 @asynccontextmanager
@@ -121,81 +111,94 @@ async def _node_running(config: NodeConfig) -> AsyncIterator[None]:
         stop.set()
 
 
-async def _serve(config: NodeConfig, stages: Sequence[Sequence[Guest]], go: int) -> None:
-    with anyio.open_signal_receiver(signal.SIGTERM, signal.SIGINT) as signals:
-        async with _node_running(config), AsyncExitStack() as stack:
-            if await _is_readable_before(go, signals):
-                for guests in stages:
-                    await stack.enter_async_context(running(guests))
-                gc.freeze()  # what the start has made lives on, so the collector can skip it
-                await anext(signals)
+async def _serve(config: NodeConfig, file: FilePath) -> None:
+    running: dict[str, Description] = {}
+
+    async def follow(wanted: Mapping[str, Description]) -> None:
+        for stage in sorted({one.stage for one in running.values()}, reverse=True):
+            gone = [name for name, one in running.items() if one.stage == stage and wanted.get(name) != one]
+            await guests.stop(gone)
+            for name in gone:
+                del running[name]
+        for name in wanted.keys() - running.keys() - {NODE}:
+            try:
+                guests.start(name, launch_of(wanted[name]))
+                running[name] = wanted[name]
+            except BadOption as error:
+                complain(f"{name} cannot start: {error}")
+        gc.freeze()  # what the start has made lives on, so the collector can skip it
+
+    with anyio.open_signal_receiver(signal.SIGTERM, signal.SIGINT, signal.SIGHUP) as signals:
+        async with _node_running(config), anyio.create_task_group() as tasks:
+            guests = Guests(tasks)
+            await follow(_shared_in(file))
+            while await anext(signals) == signal.SIGHUP:
+                await follow(_shared_in(file))
+            await follow({})
 
 
-async def _is_readable_before(descriptor: int, signals: AsyncIterator[signal.Signals]) -> bool:
-    is_signalled = False
-
-    async def listen() -> None:
-        nonlocal is_signalled
-        await anext(signals)
-        is_signalled = True
-        tasks.cancel_scope.cancel()
-
-    async with anyio.create_task_group() as tasks:
-        tasks.start_soon(listen)
-        await anyio.wait_readable(descriptor)
-        tasks.cancel_scope.cancel()
-    return not is_signalled
+def _shared_in(file: FilePath) -> dict[str, Description]:
+    return decoded(file.read_bytes()).shared()
 
 
 class _ByProgram(logging.Formatter):
     """Gives each line the name and the log level of the program whose task wrote it."""
 
-    def __init__(self, node: logging.Formatter, node_level: str, guests: Sequence[Guest], *, colours: bool) -> None:
+    def __init__(self, node: logging.Formatter, node_level: str) -> None:
         super().__init__()
-        numbers = logging.getLevelNamesMapping()
-        self.levels: Final[dict[Guest | None, int]] = {guest: numbers[guest.log_level.upper()] for guest in guests}
-        self.levels[None] = numbers[node_level.upper()]
-        self._formatters: Final[dict[Guest | None, logging.Formatter]] = {None: node}
-        for guest in guests:
-            is_text = isinstance(node, TextFormatter)
-            own = TextFormatter(guest.name, colours=colours) if is_text else JsonFormatter(guest.name, "agent")
-            self._formatters[guest] = own
+        self._node: Final = node
+        self._node_level: Final = node_level
 
     def filter(self, record: logging.LogRecord) -> bool:
         """Return True if the program logs at this level."""
-        return record.levelno >= self.levels[_CURRENT.get()]
+        program = _CURRENT.get()
+        level = self._node_level if program is None else program.log_level
+        return record.levelno >= logging.getLevelNamesMapping()[level.upper()]
 
     def format(self, record: logging.LogRecord) -> str:
         """Format a record under the program's name."""
-        return self._formatters[_CURRENT.get()].format(record)
+        program = _CURRENT.get()
+        if program is None:
+            return self._node.format(record)
+        if isinstance(self._node, TextFormatter):
+            return TextFormatter(program.name, colours=sys.stderr.isatty()).format(record)
+        return JsonFormatter(program.name, "agent").format(record)
 
 
-def log_apart(handler: logging.Handler, node_level: str, guests: Sequence[Guest]) -> None:
-    """Make the node's log handler serve the other programs too."""
+def log_apart(handler: logging.Handler, node_level: str, *, has_debug: bool) -> None:
+    """Make the node's log handler serve the other programs too. `has_debug` means that one logs at that level."""
     assert handler.formatter is not None
-    by_program = _ByProgram(handler.formatter, node_level, guests, colours=sys.stderr.isatty())
+    by_program = _ByProgram(handler.formatter, node_level)
     handler.setFormatter(by_program)
     handler.addFilter(by_program)
     for name in LOGGERS:
-        logging.getLogger(name).setLevel(min(by_program.levels.values()))
+        logging.getLogger(name).setLevel(logging.DEBUG if has_debug else logging.INFO)
 
 
-def main(node: Sequence[str], stages: Sequence[Mapping[str, Sequence[str]]], go: int) -> None:
-    """Run a node until SIGTERM, and the other programs as soon as the descriptor `go` is readable. Raises CliError.
-
-    All are given by their arguments to ``kv``. Later `stages` stop first, and the node last.
-    """
-    settings = asyncio.run(settings_for(node[2:]))
-    guests = [[guest_of(name, words) for name, words in stage.items()] for stage in stages]
+def main(file: FilePath) -> None:
+    """Run the shared programs of the lineup in `file` until SIGTERM. Raises CliError."""
+    signal.signal(signal.SIGHUP, signal.SIG_IGN)  # until the loop takes it; the file is read after that
+    with suppress(ModuleNotFoundError):
+        import_module("aiohttp")  # before the web server, which leaves out what the clients of agents need
+    programs = _shared_in(file)
+    try:
+        settings = node_settings(programs[NODE])
+    except BadOption as error:
+        raise CliError(str(error), Exit.USAGE) from None
     config = settings.config
     handler = set_up_logging(config.log.level, config.log.format, name=config.name)
-    log_apart(handler, config.log.level, [guest for stage in guests for guest in stage])
+    levels = [config.log.level, *(one.options.get("log-level") for one in programs.values())]
+    log_apart(handler, config.log.level, has_debug="debug" in levels)
     for warning in settings.warnings:
         log.warning(warning)
     have_descriptors(2 * config.limits.max_connections)  # as many again for the servers' clients
     try:
-        run_loop(partial(_serve, config, guests, go))
+        run_loop(partial(_serve, config, file))
     except* StartError as errors:
         raise CliError(str(unwrap(errors))) from None
     finally:
         handler.flush()
+
+
+if __name__ == "__main__":
+    sys.exit(reporting(partial(main, FilePath(sys.argv[1]))))

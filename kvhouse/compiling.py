@@ -36,7 +36,7 @@ LABELS: Final[Mapping[str, type]] = {"name": str, "area": str, "options": list, 
 _OWN: Final[Mapping[str, type]] = {**LABELS, "kind": str, "unit": str, "initial": object}
 _EXPECTED: Final = {str: "text", list: "a list", bool: "true or false"}
 _DERIVED: Final = ("dest", "src", "state")
-_NAME: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9_-]{0,39}")
+NAME: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9_-]{0,39}")
 _NAME_RULE: Final = "use up to 40 letters, digits, '_' and '-'"
 
 
@@ -186,7 +186,7 @@ class _Compiler:
 
     def _add_agent(self, root: Path, where: Where) -> None:
         agent_path(str(Path(root[1:])), self._kinds)
-        if not _NAME.fullmatch(str(root[2])):
+        if not NAME.fullmatch(str(root[2])):
             raise Mistake(f"{root[2]!r} cannot be the name of an agent: {_NAME_RULE}")
         self._house.agents.setdefault(root, where)
 
@@ -242,7 +242,7 @@ class _Compiler:
         return self._keys[key]
 
     def _host(self, name: str, item: Item) -> None:
-        if not _NAME.fullmatch(name):
+        if not NAME.fullmatch(name):
             raise Mistake(f"this cannot be the name of a host: {_NAME_RULE}")
         host = self._house.hosts[name] = Host(name)
         for key, options in _attributes(item.value).items():

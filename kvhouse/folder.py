@@ -10,6 +10,8 @@ from typing import Any, Final, NamedTuple
 from kvhouse.documents import MAX_BYTES, Map, decoded, parse
 from kvhouse.errors import Invalid, Where
 from kvnode.cli.errors import usage
+from kvnode.data.encodings import encoding_of
+from kvnode.data.private_files import rewrite
 from kvnode.data.spelling import did_you_mean
 
 SECTIONS: Final = ("hosts", "agents", "values", "rules", "entries")
@@ -67,6 +69,17 @@ def read_texts(folder: FilePath) -> dict[str, str]:
     if not files:
         raise usage(f"{folder}: no *.yaml files; kv init {folder} starts a house, and kv export writes a running one")
     return {str(file): read_text(file) for file in files}
+
+
+def write_texts(texts: Mapping[str, str], originals: dict[FilePath, bytes]) -> None:
+    """Replace files, each in its own encoding, and note what they held."""
+    for name, text in texts.items():
+        file = FilePath(name).resolve()
+        data = file.read_bytes()
+        encoding = encoding_of(data)
+        has_no_mark = encoding == "utf-8-sig" and not data.startswith("".encode(encoding))
+        rewrite(file, text.encode("utf-8" if has_no_mark else encoding), keep_mode=True)
+        originals[file] = data
 
 
 def merge(texts: Mapping[str, str]) -> Sections:

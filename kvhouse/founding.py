@@ -2,18 +2,22 @@
 
 from __future__ import annotations
 
+import re
 import secrets
 import stat
 from pathlib import Path as FilePath
 from typing import Any, Final
 
+import yaml
+
 from kvagents.framework.cli.into import flow_text
 from kvagents.framework.running import registry
-from kvhouse.compiling import Host, House, Mistake, agent_path
-from kvhouse.documents import Map, parse
+from kvhouse.compiling import House, Mistake, agent_path
+from kvhouse.documents import Map, events, parse
 from kvhouse.errors import Invalid, Where
 from kvhouse.folder import SECRETS, read_text
-from kvhouse.hosts import Layout
+from kvhouse.hosts import SERVER_USERS, SOCKETS, Layout, Settings, user_of_program
+from kvhouse.lineup import Description, Lineup
 from kvnode.cli.admin import is_admin, load_admin, now_us, refuse_second_admin
 from kvnode.cli.admission import issue_key, new_cluster
 from kvnode.cli.errors import CliError, Exit, complain, usage
@@ -36,7 +40,25 @@ def has_key(layout: Layout) -> bool:
     return (layout.data / KEY).exists() or (layout.data / INVITATION).exists()
 
 
-def give_key(host: Host, layout: Layout, invitation: FilePath | None, url: str) -> None:
+def make_folders(layout: Layout, programs: Lineup | None = None) -> None:
+    """Create a host's folders, and those for the sockets of the broker and of these programs."""
+    make_private_folder(layout.places.state)
+    layout.places.make_agents_folder()
+    layout.places.configs.mkdir(mode=0o700, parents=True, exist_ok=True)
+    if layout.places.user:
+        make_private_folder(layout.socket.parent)
+    else:
+        layout.places.configs.chmod(0o755)
+    make_private_folder(layout.data)
+    make_private_folder(layout.data / SOCKETS)
+    agents = [one for one in (programs.programs.values() if programs else ()) if one.name]
+    for user in (*SERVER_USERS.values(), *map(user_of_program, agents)):
+        make_private_folder(folder := layout.socket_of(user).parent)
+        if not layout.places.user:
+            folder.chmod(0o755)
+
+
+def give_key(host: Settings, layout: Layout, invitation: FilePath | None, url: str) -> None:
     """Found a cluster, or join one by invitation, unless the host has a key. Raises CliError."""
     if not has_key(layout):
         if invitation is not None:
@@ -90,13 +112,29 @@ def _secrets_file(folder: FilePath) -> FilePath | None:
     return next((one for one in (folder / SECRETS, folder / "secrets.yml") if one.exists()), None)
 
 
+def _parse_quietly(file: FilePath) -> list[Any]:
+    """Parse a file of secrets. The parser's own messages may quote a part of one. Raises Invalid."""
+    text = read_text(file)
+    try:
+        documents = parse(str(file), text)
+        anchored = [event for event in events(text) if isinstance(event, yaml.ScalarEvent) and event.anchor]
+        line = next((event.start_mark.line + 1 for event in anchored if not event.value), None)
+    except Invalid as error:
+        found = re.match(r": line (\d+)", str(error).removeprefix(str(file)))
+        line = int(found[1]) if found else 1
+    if line is not None:
+        why = "not valid YAML; indent with spaces, name each key once, and put a secret with punctuation in quotes"
+        raise Invalid([Where(str(file), line).says(why)])
+    return documents
+
+
 def read_secrets(folder: FilePath, house: House) -> dict[Path, Any] | None:
     """Return each agent's part of the house's secrets, or None if it has no such file. Raises Invalid."""
     file = _secrets_file(folder)
     if file is None:
         return None
     parts, problems = {}, []
-    for document in parse(str(file), read_text(file)):
+    for document in _parse_quietly(file):
         if document is None:
             continue
         if not isinstance(document, Map):
@@ -116,21 +154,29 @@ def read_secrets(folder: FilePath, house: House) -> dict[Path, Any] | None:
     return parts
 
 
-def give_secrets(folder: FilePath, house: House, host: Host, layout: Layout) -> None:
+def give_secrets(folder: FilePath, house: House, layout: Layout) -> None:
     """Copy each agent's secrets to its own folder. Without a secrets file, earlier copies are kept."""
     source, parts = _secrets_file(folder), read_secrets(folder, house)
     if source is None or parts is None:
         return
     if parts and stat.S_IMODE(source.stat().st_mode) & 0o077:
         complain(f"warning: others can read {source}; run chmod 600 {source}")
-    for root in host.agents:
+    for root in house.hosts[layout.name].agents:
         file = layout.folder_of(str(root[1]), str(root[2])) / SECRETS
         is_copy = file.exists() and file.read_bytes().startswith(_COPIED.encode())
         if root in parts:
             if file.exists() and not is_copy:
                 file.replace(kept := file.with_suffix(".yaml.old"))
                 complain(f"{file} is now a copy from the house; the earlier file is kept as {kept}")
-            make_private_folder(file.parent)
-            write_private(file, f"{_COPIED}{flow_text(parts[root])}\n".encode())
+            text = f"{_COPIED}{flow_text(parts[root])}\n".encode()
+            if not file.exists() or file.read_bytes() != text:
+                make_private_folder(file.parent)
+                write_private(file, text)
         elif is_copy:
             file.unlink()
+
+
+def secrets_time(layout: Layout, program: Description) -> int:
+    """Return when an agent's secrets were last changed, or 0 if it has none."""
+    file = layout.folder_of(program.kind, program.name) / SECRETS
+    return file.stat().st_mtime_ns if program.name and file.exists() else 0

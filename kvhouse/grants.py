@@ -13,6 +13,7 @@ from typing import Any, Final
 from kvagents.framework import AgentKind, Role
 from kvagents.framework.running.survey import WRITES, Survey, Use
 from kvhouse.checks import Checked
+from kvhouse.hosts import SERVER_USERS
 from kvnode.cli.admin import Admin
 from kvnode.core.path import Path, Pattern
 from kvnode.security.agent_rights import agent_rules
@@ -22,7 +23,6 @@ from kvnode.security.trustset import TrustSet
 
 GROUP: Final = "house-"
 HOLDS: Final = Path(("@", "holds"))
-SERVER_USERS: Final = {"broker": "house-broker", "web": "house-web"}
 _WEB_REPORTS: Final = ("@.status.agent.web.#", "@.errors.web.#", "@.acknowledged.web.#")
 _CONFIGURATION: Final = ["agent.#"]
 _NOT_VALUES: Final = [*_CONFIGURATION, "web.#", "mqtt.#", "inv.#"]
@@ -69,13 +69,13 @@ def _rules_of(root: Path, kind: AgentKind[Any], uses: Iterable[Use]) -> Rules:
         target = _target(use.target) if isinstance(use.target, Pattern) else (use.target, ".#" * use.below)
         if not standing.may(target[0], READ):
             reads.add(target)
-        if _mode_of(use) == WRITE and not standing.may(target[0], WRITE):
+        if mode_of(use) == WRITE and not standing.may(target[0], WRITE):
             writes.add(target)
     return _fitted(rules, _outermost(reads), _outermost(writes))
 
 
-def _mode_of(use: Use) -> str:
-    """Only an agent that may write a command path can advertise it."""
+def mode_of(use: Use) -> str:
+    """Return the right that a use needs. Only an agent that may write a command path can advertise it."""
     return WRITE if use.mode == WRITES or use.takes_commands else READ
 
 

@@ -1,33 +1,38 @@
-"""The programs of one host: their command lines, folders, sockets and addresses."""
+"""One host: its folders and sockets, the settings that its own files give it, and the programs that follow."""
 
 from __future__ import annotations
 
 import platform
-from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass
 from pathlib import Path as FilePath
 from typing import Any, Final
 
+import msgspec
+
 from kvhouse.compiling import Host, House
-from kvhouse.errors import Invalid
-from kvhouse.grants import SERVER_USERS, user_of
-from kvhouse.options import FILES, words_of
+from kvhouse.folder import Item
+from kvhouse.launching import FILES, normalised
+from kvhouse.lineup import NODE, Description, Lineup
 from kvnode.cli.address import SERVICE_DIR
 from kvnode.cli.errors import usage
-from kvnode.client import Address, AddressError, parse_address
+from kvnode.client import Address, parse_address
 from kvnode.core.path import Path
 from kvnode.data.host_port import join_host
 from kvnode.data.spelling import did_you_mean
+from kvnode.node.config.model import EACH_AGENT
 from kvnode.service.install import Places
 
 PORTS: Final = {"node": 27590, "broker": 1883, "web": 27580}
+SERVER_USERS: Final = {"broker": "house-broker", "web": "house-web"}
 LOOPBACK: Final = "127.0.0.1"
 WILDCARDS: Final = ("0.0.0.0", "::")  # noqa: S104  # only compared
 MOUNTED: Final = FilePath("/run/kvnode-socket")
 """Where a system service sees the folder of its own socket."""
 SOCKET: Final = "node.sock"
 SOCKETS: Final = "sockets"
-_BROKER_LISTENERS: Final = ("listen", "tls-listen", "websocket", "tls-websocket")
+SETTINGS_SUFFIX: Final = ".host.json"
+BROKER_LISTENERS: Final = ("listen", "tls-listen", "websocket", "tls-websocket")
 
 
 def choose_host(house: House, name: str | None) -> Host:
@@ -68,6 +73,11 @@ class Layout:
             return FilePath(SERVICE_DIR, f"{self.name}.sock")
         return (self.runtime or self.places.state) / f"{self.name}.sock"
 
+    @property
+    def settings(self) -> FilePath:
+        """The file with the host's last usable :class:`Settings`."""
+        return self.places.configs / f"{self.name}{SETTINGS_SUFFIX}"
+
     def socket_of(self, user: str) -> FilePath:
         """Return the socket through which a program acts as `user`. Each has a folder, which a service can mount."""
         if self.places.user:
@@ -79,86 +89,112 @@ class Layout:
         return self.places.agents / (f"{kind}-{name}" if name else kind)
 
 
-@dataclass(frozen=True)
-class Service:
-    """A program beside the node: its arguments to ``kv``, and its user. A server has no `name`."""
+class Settings(msgspec.Struct, frozen=True):
+    """All that a host takes from its own files and never from the tree: the options of its programs, by their names.
 
-    kind: str
+    An agent that opens devices or runs programs starts only if it is among `agents`.
+    """
+
+    folder: str
     name: str
-    user: str
-    words: list[str]
+    servers: dict[str, dict[str, Any]]
+    agents: dict[str, dict[str, Any]]
+    format: int = 1
 
-
-@dataclass
-class Lineup:
-    """All programs of a host. `listeners` has the first address of each server."""
-
-    node: list[str] = field(default_factory=list)
-    servers: dict[str, Service] = field(default_factory=dict)
-    agents: dict[Path, Service] = field(default_factory=dict)
-    listeners: dict[str, Address] = field(default_factory=dict)
-    url: str = ""
-    has_serial_peer: bool = False
+    @classmethod
+    def of(cls, house: House, host: Host, folder: FilePath) -> Settings:
+        """Take a host's settings from the files, and fill in the addresses."""
+        folder = folder.absolute()
+        servers = {name: _options(host.servers.get(name), folder) for name in PORTS}
+        for name, port in PORTS.items():
+            is_shared = name == NODE and len(house.hosts) > 1
+            servers[name].setdefault("listen", f"[::]:{port}" if is_shared else f"{LOOPBACK}:{port}")
+        agents = {name_of(root): _options(item, folder) for root, item in host.agents.items()}
+        return cls(str(folder), host.name, servers, agents)
 
     @property
-    def services(self) -> list[Service]:
-        """The servers and agents."""
-        return [*self.servers.values(), *self.agents.values()]
+    def has_peer(self) -> bool:
+        """True if the host joins a cluster, rather than founding one."""
+        return bool(self.servers[NODE].get("peer"))
 
-    def up_line(self, name: str) -> str:
-        """Return the line that says that the host is up."""
-        return f"kvnode {name} up: node {self.listeners['node']} broker {self.listeners['broker']} web {self.url}"
+    def at(self, listeners: Mapping[str, str]) -> Settings:
+        """Return the settings with each server on one address only."""
+        servers = {
+            name: {key: value for key, value in own.items() if key not in (*BROKER_LISTENERS, "http")}
+            | {"listen": listeners[name]}
+            for name, own in self.servers.items()
+        }
+        return msgspec.structs.replace(self, servers=servers)
+
+    def listener(self, server: str) -> Address:
+        """Return the first address of a server. Raises AddressError."""
+        listen = self.servers[server]["listen"]
+        return parse_address(str(listen[0] if isinstance(listen, list) and listen else listen), PORTS[server])
+
+
+def _options(item: Item | None, folder: FilePath) -> dict[str, Any]:
+    given = normalised(item and item.value)
+    return given | {key: str(folder / str(given[key])) for key in FILES if given.get(key)}
+
+
+def name_of(root: Path) -> str:
+    """Return an agent's name, such as ``knx/house``."""
+    return f"{root[1]}/{root[2]}"
+
+
+def root_of(name: str) -> Path:
+    """Return the root of an agent's entries."""
+    return Path(("agent", *name.split("/", 1)))
+
+
+def user_of_program(program: Description) -> str:
+    """Return the user that an agent or a server acts as."""
+    return f"{program.kind}-{program.name}" if program.name else SERVER_USERS[program.kind]
+
+
+def folder_kind(program: Description) -> str:
+    """Return the word that names a program's folder and unit. The broker's is that of ``kv mqtt install``."""
+    return "mqtt" if program.kind == "broker" else program.kind
 
 
 def lineup(
-    house: House,
-    host: Host,
-    folder: FilePath,
-    layout: Layout,
-    *,
-    free_port: Callable[[], int] | None = None,
-    is_secured: bool = True,
+    settings: Settings, layout: Layout, agents: Collection[str], shared: Collection[str] = (), *, simulate: bool = False
 ) -> Lineup:
-    """Work out a host's programs. With `free_port`, the servers listen on such ports of loopback. Raises Invalid."""
-    found, options = Lineup(), {name: _options(host.servers.get(name), folder) for name in PORTS}
-    for name, port in PORTS.items():
-        own = options[name]
-        if free_port is not None:
-            for key in (*_BROKER_LISTENERS, "http"):
-                own.pop(key, None)
-            own["listen"] = f"{LOOPBACK}:{free_port()}"
-        is_shared = name == "node" and len(house.hosts) > 1
-        own.setdefault("listen", f"[::]:{port}" if is_shared else f"{LOOPBACK}:{port}")
-        first = own["listen"][0] if isinstance(own["listen"], list) and own["listen"] else own["listen"]
-        try:
-            found.listeners[name] = parse_address(str(first), port)
-        except AddressError as error:
-            raise Invalid([host.servers[name].place_of("listen").says(str(error))]) from None
-    if is_secured and not (options["broker"].get("insecure") or options["broker"].get("users")):
-        options["broker"]["cluster-users"] = True
-
-    def service(kind: str, name: str, user: str, command: list[str], own: Mapping[str, Any]) -> Service:
-        socket = layout.socket_of(user) if layout.places.user else MOUNTED / SOCKET
-        fixed = {"node": f"unix:{socket if is_secured else layout.socket}", "data": layout.folder_of(kind, name)}
-        return Service(kind, name, user, [*command, *words_of({**own, **fixed})])
-
-    found.servers["broker"] = service("mqtt", "", SERVER_USERS["broker"], ["mqtt", "serve"], options["broker"])
-    found.servers["web"] = service("web", "", SERVER_USERS["web"], ["web"], options["web"])
-    for root, item in sorted(host.agents.items(), key=lambda pair: pair[0].key):
-        kind, name = str(root[1]), str(root[2])
-        found.agents[root] = service(kind, name, user_of(root), ["agent", "run", kind, name], _options(item, folder))
-    mode = "600" if layout.places.user else "666"  # only root can reach the folder, and mounts it for one service
-    sockets = [f"{one.user}:{mode}={layout.socket_of(one.user)}" for one in found.services if is_secured]
-    fixed = {"name": host.name, "data": layout.data, "socket": layout.socket}
-    found.node = ["node", "run", *words_of(options["node"] | fixed), *words_of({"user-socket": sockets})]
-    found.has_serial_peer = any(word.startswith("--peer=serial:") for word in found.node)
-    found.url = _url(found.listeners["web"], has_certificate="certfile" in options["web"])
-    return found
+    """Describe the node, the servers and these agents. Those named in `shared` run in one process. Pure."""
+    programs = {name: Description(name, "", dict(settings.servers[name]), name in shared) for name in PORTS}
+    for name in sorted(agents):
+        kind, _, own = name.partition("/")
+        programs[name] = Description(kind, own, dict(settings.agents.get(name, {})), name in shared, simulate)
+    for program in (one for one in programs.values() if one.kind != NODE):
+        socket = layout.socket_of(user_of_program(program))
+        if simulate:
+            socket = layout.socket
+        elif not layout.places.user and not program.is_shared:
+            socket = MOUNTED / SOCKET
+        program.options.update(node=f"unix:{socket}", data=str(layout.folder_of(folder_kind(program), program.name)))
+    node, broker = programs[NODE].options, programs["broker"].options
+    node.update(name=settings.name, data=str(layout.data), socket=str(layout.socket))
+    if not simulate:
+        mode = "600" if layout.places.user else "666"  # only root can reach the folder, and mounts it for one service
+        given = node.get("user-socket", [])
+        own_sockets = [f"{user}:{mode}={layout.socket_of(user)}" for user in (SERVER_USERS["broker"], EACH_AGENT)]
+        node["user-socket"] = [*(given if isinstance(given, list) else [given]), *own_sockets]
+        if not (broker.get("insecure") or broker.get("users")):
+            broker["cluster-users"] = True
+    return Lineup(
+        settings.name,
+        str(layout.socket),
+        programs,
+        {name: str(settings.listener(name)) for name in PORTS},
+        _url(settings.listener("web"), has_certificate="certfile" in settings.servers["web"]),
+        str(layout.places.configs / f"{layout.name}.lineup.json"),
+    )
 
 
-def _options(item: Any, folder: FilePath) -> dict[str, Any]:
-    given = {key.replace("_", "-"): value for key, value in ((item and item.value) or {}).items()}
-    return given | {key: folder.absolute() / str(given[key]) for key in FILES if given.get(key)}
+def local(listener: str) -> tuple[str, int]:
+    """Return the host and port at which this machine reaches one of its own servers."""
+    address = parse_address(listener)
+    return LOOPBACK if address.host in WILDCARDS else address.host, address.port
 
 
 def _url(address: Address, *, has_certificate: bool) -> str:

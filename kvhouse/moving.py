@@ -13,12 +13,13 @@ import msgspec
 
 from kvagents.framework.running.survey import Survey, survey
 from kvhouse import applying, grants
-from kvhouse.applying import ApplyPlan, Tree
+from kvhouse.applying import ApplyPlan
 from kvhouse.changes import ADD, CHANGE, DELETE, FOREIGN, Change
 from kvhouse.compiling import House, compile_house
 from kvhouse.errors import Invalid
-from kvhouse.folder import merge
+from kvhouse.folder import merge, write_texts
 from kvhouse.renaming import Rename, with_keys
+from kvhouse.tree import Tree, rows_below
 from kvnode.cli.admin import Admin, is_admin, load_admin
 from kvnode.cli.errors import CliError, Exit, complain
 from kvnode.cli.session import CommandSession
@@ -26,7 +27,6 @@ from kvnode.cli.writing import successor
 from kvnode.client import ABSENT, Del, Put, Reading
 from kvnode.core.path import Path, Pattern
 from kvnode.data.about import ABOUT
-from kvnode.data.encodings import encoding_of
 from kvnode.data.private_files import rewrite
 from kvnode.data.sources import SOURCES
 from kvnode.security.statements import GRANT
@@ -67,6 +67,8 @@ def plan_move(
     that there are values at the new one.
     """
     house = compile_house(merge(texts)) if texts else House()
+    if applying.edited_in_tree(house, tree):
+        raise _refusal("entries were edited outside the files; run kv export first")
     if texts and applying.make_plan(house, tree).size:
         raise _refusal("the files and the tree differ; run kv apply first")
     before = survey(tree.values)
@@ -178,12 +180,12 @@ async def carry_out(link: CommandSession, move: Move) -> None:
     if move.tree.held is not None and not is_admin():
         raise _refusal("grants must follow, and the admin key is not here")
     rows = await _flush_counters(link, move)
-    values = await applying.rows_below(link, move.rename.old)
+    values = await rows_below(link, move.rename.old)
     writes = _writes(move, rows, values)
     applying.check_size(writes)
     originals: dict[FilePath, bytes] = {}
     try:
-        _write_files(move.texts, originals)
+        write_texts(move.texts, originals)
         await _move_grants(link, move, keep_old=True)
         await applying.write(link, writes, move.plan.rights if move.plan and move.plan.regranted else None)
     except (CliError, OSError) as error:
@@ -193,21 +195,10 @@ async def carry_out(link: CommandSession, move: Move) -> None:
         raise
     await _move_grants(link, move, keep_old=False)
     await anyio.sleep(SETTLE_S)
-    late = await applying.rows_below(link, move.rename.old)  # readings that were on their way
+    late = await rows_below(link, move.rename.old)  # readings that were on their way
     with link.limit():
         await link.client.batch([Del(path) for path in late if path in move.paths])
     await _move_series(link, move.rename)
-
-
-def _write_files(texts: Mapping[str, str], originals: dict[FilePath, bytes]) -> None:
-    """Replace files, each in its own encoding, and note what they held."""
-    for name, text in texts.items():
-        file = FilePath(name).resolve()
-        data = file.read_bytes()
-        encoding = encoding_of(data)
-        has_no_mark = encoding == "utf-8-sig" and not data.startswith("".encode(encoding))
-        rewrite(file, text.encode("utf-8" if has_no_mark else encoding), keep_mode=True)
-        originals[file] = data
 
 
 async def _flush_counters(link: CommandSession, move: Move) -> dict[Path, Reading]:

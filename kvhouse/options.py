@@ -1,95 +1,108 @@
-"""The options of a host's programs: checks them against each program's command line, and turns them into words."""
+"""Checks that the programs of a house can start. ``kv plan``, ``kv apply`` and ``kv up`` all ask here."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-from importlib import import_module
-from typing import Any, Final
+import os
+import socket
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from pathlib import Path as FilePath
+from typing import Final
 
-import asyncclick as click
+import msgspec
 
 from kvagents.framework.running import registry
-from kvhouse.compiling import House
+from kvhouse.compiling import Host, House
 from kvhouse.folder import Item
-from kvnode.core.path import Path
-from kvnode.data.spelling import did_you_mean
+from kvhouse.hosts import PORTS, Layout, Settings, lineup, local, name_of, user_of_program
+from kvhouse.launching import FILES, MANAGED, BadOption, launch_of, node_settings, normalised
+from kvhouse.lineup import NODE, Description, Lineup
+from kvnode.client import AddressError
+from kvnode.service.install import Places
 
-_COMMANDS: Final = {
-    "node": ("kvnode.cli.commands.node", "run"),
-    "broker": ("kvagents.mqtt.commands.serve", "serve"),
-    "web": ("kvagents.web.command", "web"),
-}
-_MANAGED: Final = frozenset({"name", "data", "node", "socket", "config", "show-config", "format", "timeout"})
-"""``kv up`` chooses these."""
-FILES: Final = ("certfile", "keyfile", "cafile", "users", "acl", "programs")
-"""Options that name files. They are relative to the folder of the house, and need exist only on their own host."""
-
-
-def words_of(options: Mapping[str, Any]) -> list[str]:
-    """Turn options into a command line. True is a flag, and a list repeats its option."""
-    words = []
-    for key, value in options.items():
-        for one in value if isinstance(value, list) else [value]:
-            if one is not None and one is not False:
-                words.append(f"--{_flag(key)}" if one is True else f"--{_flag(key)}={one}")
-    return words
-
-
-def _flag(key: str) -> str:
-    return key.replace("_", "-")
+MAX_SOCKET_BYTES: Final = 103
+_ANYWHERE: Final = Layout("host", Places(True, *[FilePath("/nonexistent")] * 3))
 
 
 def check_options(house: House) -> list[str]:
-    """Return the mistakes in the options of all hosts."""
-    problems = []
-    for host in house.hosts.values():
-        for name, item in host.servers.items():
-            if item.value:
-                module, attribute = _COMMANDS[name]
-                problems += _check_server(item, getattr(import_module(module), attribute).params)
-        for root, own in host.agents.items():
-            if own is not None and own.value:
-                problems += _check_agent(root, own)
-    return problems
+    """Return the mistakes in the options of all hosts, as far as they show on any machine."""
+    return [problem for host in house.hosts.values() for problem in _check_host(house, host)]
 
 
-def _check_server(item: Item, params: Sequence[click.Parameter]) -> list[str]:
-    options = [param for param in params if isinstance(param, click.Option)]
-    known = {flag[2:]: option for option in options for flag in (*option.opts, *option.secondary_opts)}
-    known = {name: option for name, option in known.items() if name not in _MANAGED}
-    problems = []
-    for key, value in item.value.items():
-        option = known.get(_flag(key))
-        if option is None:
-            problems.append(item.place_of(key).says(_unknown(key, list(known))))
-        elif option.is_flag != isinstance(value, bool):
-            problems.append(item.place_of(key).says(f"expected {option.metavar or 'true or false'}"))
-        elif isinstance(value, dict) or (isinstance(value, list) and not option.multiple):
-            problems.append(item.place_of(key).says("expected a single value"))
-    return problems
+def _items(host: Host) -> dict[str, Item]:
+    items = host.servers | {name_of(root): item for root, item in host.agents.items() if item is not None}
+    return {name: item for name, item in items.items() if item.value}
 
 
-def _check_agent(root: Path, item: Item) -> list[str]:
-    try:
-        options = {option.key: option for option in registry.load(str(root[1])).options}
-    except registry.RegistryError:  # reported with the agent's entries
-        return []
-    local = ["log-level", *(key for key, option in options.items() if option.local)]
-    problems = []
-    for key, value in item.value.items():
-        if key in options and not options[key].local:
-            problems.append(item.place_of(key).says("this is the same on all hosts; put it under agents"))
-        elif _flag(key) not in local:
-            problems.append(item.place_of(key).says(_unknown(key, local)))
-        elif key in options and key not in FILES:
-            try:
-                options[key].read(",".join(map(str, value)) if isinstance(value, list) else str(value))
-            except ValueError as error:
-                problems.append(item.place_of(key).says(str(error)))
-    return problems
+def _says(item: Item, key: str | None, message: str) -> str:
+    written = next((one for one in item.value if one.replace("_", "-") == key), None)
+    return item.place_of(written).says(message)
 
 
-def _unknown(key: str, known: Sequence[str]) -> str:
-    if key in _MANAGED:
-        return "kv up sets this option itself"
-    return f"unknown option{did_you_mean(key, known) or '; known are ' + ', '.join(known)}"
+def _check_host(house: House, host: Host) -> Iterator[str]:
+    settings, items = Settings.of(house, host, FilePath()), _items(host)
+    ports: dict[int, str] = {}
+    for name in sorted(PORTS, key=lambda name: name in items):
+        try:
+            address = settings.listener(name)
+        except AddressError as error:
+            yield _says(items[name], "listen", str(error))
+            return
+        if address.port and ports.setdefault(address.port, name) != name:
+            yield _says(items[name], "listen", f"the {ports[address.port]} listens on port {address.port} too")
+    programs = lineup(settings, _ANYWHERE, settings.agents).programs
+    for name, item in items.items():
+        try:
+            for key in MANAGED & normalised(item.value).keys():
+                raise BadOption("kv up sets this option itself", key)
+            _try(programs[name])
+        except BadOption as error:
+            yield _says(item, error.key, str(error))
+
+
+def _try(program: Description) -> None:
+    """Prepare a program, without the files and keys that only its own host has. Raises BadOption."""
+    if program.kind == NODE:
+        node_settings(msgspec.structs.replace(program, options=program.options | {"insecure": True, "mdns": False}))
+    elif not program.name:
+        launch_of(program)
+    else:
+        with suppress(registry.RegistryError):  # reported with the agent's entries
+            files = {option.key for option in registry.load(program.kind).options}.intersection(FILES)
+            options = {key: value for key, value in program.options.items() if key not in files}
+            launch_of(msgspec.structs.replace(program, options=options))
+
+
+def check_here(host: Host, programs: Lineup, layout: Layout, listening: Mapping[str, str] | None) -> Iterator[str]:
+    """Yield the reasons for which a host's programs cannot start on this machine.
+
+    `listening` has the addresses that its servers use now. With None, ports are not looked at.
+    """
+    for name, item in _items(host).items():
+        for key in programs.programs[name].options.keys() & set(FILES):
+            if not os.path.exists(file := programs.programs[name].options[key]):
+                yield _says(item, key, f"{file} does not exist")
+    users = [user_of_program(one) for one in programs.programs.values() if one.kind != NODE]
+    for path in (layout.socket, *map(layout.socket_of, users)):
+        if len(os.fsencode(path)) > MAX_SOCKET_BYTES:
+            yield f"{path} is too long for a socket; set XDG_STATE_HOME or XDG_RUNTIME_DIR to a shorter folder"
+            break
+    if listening is not None and (refusal := taken_port(programs, listening)):
+        yield refusal
+
+
+def taken_port(programs: Lineup, listening: Mapping[str, str]) -> str | None:
+    """Describe a server's port that another program has, unless the host itself is `listening` there."""
+    own = {local(address)[1] for address in listening.values()}
+    for name, address in programs.listeners.items():
+        if local(address)[1] not in own and listens(local(address)):
+            how = f'stop it, set {name}: {{listen: "HOST:PORT"}} under hosts, or add --free-ports'
+            return f"another program listens on {address}; {how}"
+    return None
+
+
+def listens(address: tuple[str, int]) -> bool:
+    """Return True if a program accepts connections at this address."""
+    with suppress(OSError), socket.create_connection(address, 1):
+        return True
+    return False

@@ -1,36 +1,48 @@
-"""Waits until a host's agents have declared their points. Until then, ``kv set`` would overwrite a reading.
+"""How a host says that it has followed an apply, and how others wait for that.
 
-Agents declare points before they open a device, so a dead device delays nothing. Declarations outlive their agent, so
-only a first start waits at all.
+A host is ready when its agents have declared their points; until then, ``kv set`` would overwrite a reading. Agents
+declare points before they open a device, so a dead device delays nothing. The host then names the record that it has
+acted on::
+
+    @.house.hosts.attic    {"record": "attic:17", "agents": ["knx/house", "rules/house"]}
 """
 
 from __future__ import annotations
 
 import os
-from collections.abc import Mapping
-from typing import Final
+from collections.abc import Collection, Mapping
+from contextlib import suppress
+from typing import Any, Final
 
 import anyio
 
+from kvagents.framework.claims.claim import CLAIMS
+from kvhouse.hosts import root_of
+from kvhouse.lineup import Lineup
 from kvnode.cli.errors import complain
-from kvnode.client import Change, Client, KvError, Uptodate, connect
+from kvnode.client import Change, Client, Del, KvError, Put, Reading, connect
+from kvnode.client.points import visible
 from kvnode.core.path import Path
 from kvnode.data.applied import RECORD
-from kvnode.data.sources import SOURCES, Source
+from kvnode.data.clock import SYSTEM
+from kvnode.data.errors import ERRORS, ErrorBook
+from kvnode.data.sources import SOURCES, STATUS, Source
 
 PATIENCE_S: Final = 10.0
+FOLLOW_S: Final = 45.0
+"""The time that a host gets to follow an apply. A program may take 30 s to stop."""
 POLL_S: Final = 0.05
+HOSTS: Final = RECORD / "hosts"
+FILES: Final = Path(("files",))
+"""The path of the error for a mistake in a host's files."""
 
 
-async def wait_for_points(socket: str, points: Mapping[str, Mapping[str, str]], pids: Mapping[str, int | None]) -> None:
-    """Return once the points are declared, or after PATIENCE_S with a warning.
+async def wait_for_points(socket: str, points: Mapping[str, Collection[Path]], pids: Mapping[str, int | None]) -> None:
+    """Return once the points of each agent are declared, or after PATIENCE_S with a warning.
 
-    `points` has, for each agent ``KIND/NAME``, the paths of its points and of the entries that define them. An agent in
-    `pids` is awaited only while that process lives.
+    An agent in `pids` is awaited only while that process lives.
     """
-    pending = {
-        agent: {SOURCES / Path.parse(path): entry for path, entry in own.items()} for agent, own in points.items()
-    }
+    pending = {agent: {SOURCES / path for path in own} for agent, own in points.items()}
     late: list[str] = []
 
     async def watch_processes() -> None:
@@ -44,41 +56,15 @@ async def wait_for_points(socket: str, points: Mapping[str, Mapping[str, str]], 
         async with anyio.create_task_group() as tasks:
             tasks.start_soon(watch_processes)
             try:
-                async with connect(f"unix:{socket}", patient=True) as client:
-                    await _strike_off(client, pending)
+                async with connect(f"unix:{socket}", patient=True) as client, client.watch(SOURCES) as items:
+                    async for item in items:
+                        if isinstance(item, Change) and (source := Source.from_value(item.value)) is not None:
+                            pending.get(source.agent, set()).discard(item.path)
             except* KvError:
                 pass  # the node's own messages say why
             tasks.cancel_scope.cancel()
         return
     complain(f"the values of {', '.join(late)} take no commands yet; see kv agent status")
-
-
-async def _strike_off(client: Client, pending: Mapping[str, dict[Path, str]]) -> None:
-    """Remove points from `pending` as they are declared, until none is left."""
-    async with client.watch(SOURCES) as items:
-        async for item in items:
-            if isinstance(item, Change) and Source.from_value(item.value) is not None:
-                for own in pending.values():
-                    own.pop(item.path, None)
-            elif isinstance(item, Uptodate) and any(pending.values()):
-                await _drop_unapplied(client, pending)
-            if not any(pending.values()):
-                return
-
-
-async def _drop_unapplied(client: Client, pending: Mapping[str, dict[Path, str]]) -> None:
-    """Remove the points whose entries are only in the files. A host that has just joined cannot tell yet."""
-    if not await _paths_below(client, RECORD):
-        return
-    for agent, own in pending.items():
-        applied = await _paths_below(client, Path(("agent", *agent.split("/")))) if own else set()
-        for point in [point for point, entry in own.items() if entry not in applied]:
-            del own[point]
-
-
-async def _paths_below(client: Client, top: Path) -> set[str]:
-    async with client.tree(top) as rows:
-        return {str(row.path) async for row in rows}
 
 
 def _lives(pid: int | None) -> bool:
@@ -89,3 +75,79 @@ def _lives(pid: int | None) -> bool:
     except ProcessLookupError:
         return False
     return True
+
+
+async def wait_for_record(client: Client) -> None:
+    """Give a host that has just joined some time to receive the house."""
+    with anyio.move_on_after(PATIENCE_S):
+        while await visible(client, RECORD) is None:  # noqa: ASYNC110  # once in a host's life
+            await anyio.sleep(POLL_S)
+
+
+async def acknowledgement(client: Client, host: str) -> dict[str, Any] | None:
+    """Return what a host has last acted on, or None if ``kv up`` does not run it."""
+    found = await visible(client, HOSTS / (host,))
+    return found.value if found is not None and isinstance(found.value, dict) else None
+
+
+async def is_followed(client: Client, host: str) -> bool:
+    """Return True if a host has acted on the last apply."""
+    record, followed = await visible(client, RECORD), await acknowledgement(client, host)
+    return followed is not None and followed.get("record") == (record and str(record.dot))
+
+
+async def wait_for_host(client: Client, before: Mapping[str, Any]) -> None:
+    """Wait until the client's host has followed an apply, and say what it has started and stopped."""
+    host = client.node
+    with anyio.move_on_after(FOLLOW_S):
+        while True:
+            with suppress(KvError):  # new options restart the node
+                if await is_followed(client, host):
+                    old, new = set(before["agents"]), set((await acknowledgement(client, host) or before)["agents"])
+                    for verb, names in (("started", new - old), ("stopped", old - new)):
+                        if names:
+                            complain(f"{verb} {', '.join(sorted(names))} on {host}")
+                    return
+            await anyio.sleep(POLL_S)
+    complain(f"the files are applied, but {host} has not followed yet; see the messages of kv up")
+
+
+async def acknowledge(
+    programs: Lineup, record: Reading | None, mistakes: Mapping[Path, str], *, has_read: bool
+) -> None:
+    """Say which record a host has acted on, and keep an open error for each mistake.
+
+    Unless the host `has_read` its files in this round, their error stays as it is.
+    """
+    book, now = ErrorBook(Path(("house", programs.host))), SYSTEM.now()
+    async with connect(f"unix:{programs.socket}", author="kv up", patient=True) as client:
+        async with client.tree(book.top) as rows:
+            async for row in rows:
+                book.adopt(row.path, row.value)
+        for path in book.paths():
+            if path not in mistakes and (has_read or path != FILES):
+                book.works(path, now)
+        for path, message in mistakes.items():
+            book.fail(path, "config", message, now)
+        changed = {book.place(path): value for path, value in book.take_changed().items()}
+        writes = [Del(path) if value is None else Put(path, value) for path, value in changed.items()]
+        agents = sorted(name for name, one in programs.programs.items() if one.name)
+        followed = {"record": record and str(record.dot), "agents": agents}
+        if followed != await acknowledgement(client, programs.host):
+            writes.append(Put(HOSTS / (programs.host,), followed))
+        if writes:
+            await client.batch(writes, idempotent=True)
+
+
+async def forget_removed(programs: Lineup, roots: Collection[Path]) -> None:
+    """Delete the reports of the agents that a host has run, unless they are still among the house's `roots`.
+
+    A removed agent loses its rights before it stops, so it cannot say so itself.
+    """
+    async with connect(f"unix:{programs.socket}", author="kv up", patient=True) as client:
+        before = await acknowledgement(client, programs.host) or {"agents": []}
+        removed = [root for root in map(root_of, before["agents"]) if root not in roots]
+        for top in (place / root[1:] for root in removed for place in (STATUS, ERRORS, CLAIMS)):
+            async with client.tree(top) as rows:
+                if reports := [Del(row.path) async for row in rows]:
+                    await client.batch(reports, idempotent=True)

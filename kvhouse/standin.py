@@ -5,7 +5,7 @@ A kind that declares no tie to the outside runs as it is, and any kind can name 
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
 from dataclasses import replace
 from functools import partial
 from typing import Any, Final
@@ -20,7 +20,6 @@ from kvagents.framework.planning.config import Config, Plan
 from kvagents.framework.planning.convert import IDENTITY
 from kvagents.framework.planning.declare import sources_of
 from kvagents.framework.readings.feed import Feed
-from kvagents.framework.running import registry, run
 from kvhouse.checks import Checked
 from kvnode.core.path import Path
 from kvnode.data.kinds import kinds
@@ -99,15 +98,9 @@ async def _obey(feed: Feed | None, value: Any) -> Any:
     return value
 
 
-def simulated(name: str) -> AgentKind[Any]:
+def simulated(real: AgentKind[Any]) -> AgentKind[Any]:
     """Return the kind to run in a simulation."""
-    real = registry.load(name)
     if (own := real.simulated()) is not None:
         return own
-    made: AgentKind[Any] = type(f"StandIn{name.title()}", (StandIn,), {"kind": name, "reads": real.reads})(real)
+    made: AgentKind[Any] = type("StandIn", (StandIn,), {"kind": real.kind, "reads": real.reads})(real)
     return made
-
-
-def main(kind: str, words: Sequence[str]) -> int:
-    """Run the stand-in for an agent, with the arguments of ``kv agent run KIND``."""
-    return run.main(simulated(kind), words)

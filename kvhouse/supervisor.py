@@ -21,7 +21,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any, Final, NoReturn, Self
 
-from kvnode.cli.errors import CliError, Exit, complain
+from kvnode.cli.errors import CliError, Exit, complain, explain, unwrap
 from kvnode.cli.main import main as kv_main
 
 FIRST_PAUSE_S: Final = 1.0
@@ -29,7 +29,7 @@ LONGEST_PAUSE_S: Final = 30.0
 """The pause before a restart doubles up to this, and starts over once a program has run this long."""
 STOP_S: Final = 30.0
 POLL_S: Final = 0.05
-_SIGNALS: Final = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGCHLD)
+_SIGNALS: Final = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGCHLD, signal.SIGUSR1)
 _PR_SET_PDEATHSIG: Final = 1
 _PR_SET_NAME: Final = 15
 
@@ -45,6 +45,8 @@ class Program:
     name: str
     main: Callable[[], int]
     stage: int = 0
+    prints: bool = False
+    """True if it shares the standard output of the supervisor."""
     pid: int | None = None
     started: float = 0.0
     pause_s: float = 0.0
@@ -57,6 +59,16 @@ class Program:
 def next_pause_s(last_s: float, ran_s: float) -> float:
     """Return the pause before a program is restarted, given the last pause and how long it then ran."""
     return FIRST_PAUSE_S if ran_s > LONGEST_PAUSE_S else min(max(last_s * 2, FIRST_PAUSE_S), LONGEST_PAUSE_S)
+
+
+def reporting(work: Callable[[], int | None]) -> int:
+    """Run a step in a child process, which reports errors as ``kv`` does."""
+    try:
+        return work() or Exit.OK
+    except Exception as error:
+        code, text = explain(unwrap(error))
+        complain(text)
+        return code
 
 
 def kv(words: Sequence[str]) -> Callable[[], int]:
@@ -75,6 +87,7 @@ class Supervisor:
     def __init__(self) -> None:
         self._programs: Final[list[Program]] = []
         self._is_stopping = False
+        self._is_woken = False
         self._woken, self._waker = socket.socketpair()
         self._handlers: dict[int, Any] = {}
 
@@ -88,8 +101,7 @@ class Supervisor:
         return self
 
     def __exit__(self, sort: type[BaseException] | None, *_: object) -> bool:
-        for stage in sorted({program.stage for program in self._programs}, reverse=True):
-            self._stop([program for program in self._programs if program.stage == stage])
+        self.stop(list(self._programs))
         signal.set_wakeup_fd(-1)
         for number, handler in self._handlers.items():
             signal.signal(number, handler)
@@ -103,9 +115,12 @@ class Supervisor:
         self._fork(program)
         return program
 
-    def run_once(self, name: str, main: Callable[[], int]) -> int:
-        """Run a function in a child, and return its exit code. Raises Stopped."""
-        return self.finish(self.start(Program(name, main, sys.maxsize)))
+    def stop(self, programs: Sequence[Program]) -> None:
+        """Stop programs for good, the higher stages first."""
+        for stage in sorted({program.stage for program in programs}, reverse=True):
+            self._stop([program for program in programs if program.stage == stage])
+        for program in programs:
+            self._programs.remove(program)
 
     def finish(self, program: Program) -> int:
         """Wait for a program that is not to be restarted, and return its exit code. Raises Stopped."""
@@ -118,15 +133,16 @@ class Supervisor:
         return Exit.FAILED if status < 0 else status
 
     def receive(self, line: socket.socket) -> bytes:
-        """Read from a child until it ends or stops sending. Raises Stopped."""
+        """Read a line from a child. It is empty if the child has ended. Raises Stopped."""
         received = b""
-        while True:
+        while not received.endswith(b"\n"):
             if line not in select.select([line, self._woken], [], [])[0]:
                 self._wait(0)
             elif part := line.recv(1 << 16):
                 received += part
             else:
-                return received
+                return b""
+        return received
 
     def wait_until(self, program: Program, is_ready: Callable[[], bool]) -> None:
         """Wait for a program to be ready. Raises CliError if it ends first, or Stopped."""
@@ -136,9 +152,9 @@ class Supervisor:
                 code = Exit.USAGE if program.status == Exit.USAGE else Exit.FAILED
                 raise CliError(f"the {program.name} cannot start; see the messages above", code)
 
-    def keep_running(self) -> NoReturn:
-        """Restart each program that ends. Raises Stopped."""
-        while True:
+    def keep_running(self) -> None:
+        """Restart each program that ends, until SIGUSR1 asks for attention. Raises Stopped."""
+        while not self._is_woken:
             now = time.monotonic()
             for program in self._programs:
                 if program.pid is None and program.due is None:
@@ -147,6 +163,7 @@ class Supervisor:
                     self._fork(program)
             dues = [program.due - now for program in self._programs if program.due is not None]
             self._wait(max(min(dues), 0) if dues else None)
+        self._is_woken = False
 
     def _schedule(self, program: Program, now: float) -> None:
         program.pause_s = next_pause_s(program.pause_s, now - program.started)
@@ -156,7 +173,8 @@ class Supervisor:
         complain(f"{program.name} {how}; restarting it in {program.pause_s:g} s")
 
     def _on_signal(self, number: int, _: object) -> None:
-        self._is_stopping |= number != signal.SIGCHLD
+        self._is_woken |= number == signal.SIGUSR1
+        self._is_stopping |= number not in (signal.SIGCHLD, signal.SIGUSR1)
 
     def _wait(self, timeout_s: float | None) -> None:
         if not self._is_stopping:
@@ -208,7 +226,8 @@ class Supervisor:
             os.setsid()
             with open(os.devnull, "r+b") as nothing:  # standard output is for the parent's lines alone
                 os.dup2(nothing.fileno(), 0)
-                os.dup2(nothing.fileno(), 1)
+                if not program.prints:
+                    os.dup2(nothing.fileno(), 1)
             if sys.platform == "linux":
                 libc = ctypes.CDLL(None)
                 libc.prctl(_PR_SET_NAME, program.name.encode(), 0, 0, 0)

@@ -1,47 +1,78 @@
-"""``kv up --install``: one sandboxed systemd unit for each program of a host."""
+"""``kv up --install``: one sandboxed systemd unit for each program of a host, and one for its steward."""
 
 from __future__ import annotations
 
 import grp
 import sys
-import time
-from collections.abc import Callable, Iterator, Mapping
+import zlib
+from collections.abc import Collection, Mapping
 from pathlib import Path as FilePath
 from typing import Final
 
+import msgspec
+
 from kvagents.framework.running import registry
-from kvhouse.hosts import MOUNTED, Layout, Lineup
+from kvhouse.hosts import MOUNTED, Layout, folder_kind, user_of_program
+from kvhouse.launching import command_line
+from kvhouse.lineup import NODE, WATCHER, Description, Lineup, Request
 from kvnode.cli.errors import CliError
+from kvnode.cli.key_files import admin_folder
 from kvnode.service import install as service
 from kvnode.service.install import InstallPlan, Places, is_below_home
-from kvnode.service.unit import HOUSE_MARK, AgentUnit, Unit
+from kvnode.service.unit import HOUSE_MARK, AgentUnit, Unit, steward_text
 from kvnode.service.whereabouts import code
 
-POLL_S: Final = 0.2
+STEWARD: Final = "kvhouse-"
 _WORDS: Final = ("up", "--install")
 
 
-def wanted_units(layout: Layout, programs: Lineup) -> dict[str, str]:
+def wanted_units(request: Request, layout: Layout, programs: Lineup) -> dict[str, str]:
     """Return the text of each unit by its name, the node's first."""
     start, user = [sys.executable, "-m", "kvnode"], layout.places.user
     homes, groups = is_below_home(sys.executable, code()), {group.gr_name for group in grp.getgrall()}
-    devices = ["serial"] if programs.has_serial_peer else []
-    node = Unit(layout.name, [*start, *programs.node], user, homes, devices, groups, of_house=True)
-    found = {node.file_name: node.text()}
-    for one in programs.services:
-        unit = AgentUnit(
-            one.kind,
-            one.name,
-            [*start, *one.words],
-            user,
-            homes,
-            registry.load(one.kind).devices if one.name else (),
-            groups,
-            of_house=True,
-            mounts=[(str(layout.socket_of(one.user).parent), str(MOUNTED))],
-        )
-        found[unit.file_name] = unit.text()
-    return found
+    node, shared = programs.programs[NODE], programs.shared()
+    words = command_line(node)
+    unit = Unit(
+        layout.name,
+        [sys.executable, "-m", "kvhouse.compact", programs.file] if shared else [*start, *words],
+        user,
+        homes,
+        ["serial"] if any(word.startswith("--peer=serial:") for word in words) else [],
+        groups,
+        of_house=True,
+        guests=[layout.folder_of(folder_kind(one), one.name).name for one in shared.values() if one is not node],
+    )
+    found = {unit.file_name: unit.text() + _revision(shared.values())}
+    for one in programs.programs.values():
+        if one.kind not in (NODE, WATCHER) and not one.is_shared:
+            agent = AgentUnit(
+                folder_kind(one),
+                one.name,
+                [*start, *command_line(one)],
+                user,
+                homes,
+                registry.load(one.kind).devices if one.name else (),
+                groups,
+                of_house=True,
+                mounts=[(str(layout.socket_of(user_of_program(one)).parent), str(MOUNTED))],
+            )
+            found[agent.file_name] = agent.text() + _revision([one] if one.secrets else [])
+    how = ["--user" if user else "--system", *(["--compact"] if request.compact else [])]
+    how += ["--free-ports"] if request.free_ports else []
+    command = [*start, "up", str(request.folder.absolute()), "--host", layout.name, "--install", "--follow", *how]
+    places = {"XDG_CONFIG_HOME": admin_folder().parents[1]}
+    if user:
+        places["XDG_STATE_HOME"] = layout.places.state.parent
+    return found | {_steward_unit(layout): steward_text(layout.name, command, places, user=user)}
+
+
+def _revision(programs: Collection[Description]) -> str:
+    """Return a comment that changes with all that a service reads at its start, so that it is restarted."""
+    return f"# Revision {zlib.crc32(msgspec.json.encode(list(programs))):08x}\n" if programs else ""
+
+
+def _steward_unit(layout: Layout) -> str:
+    return f"{STEWARD}{layout.name}.service"
 
 
 def unwanted_units(places: Places, wanted: Mapping[str, str]) -> list[FilePath]:
@@ -67,34 +98,29 @@ def check_possible(places: Places, wanted: Mapping[str, str], *, start: bool) ->
     )
 
 
-def install(places: Places, wanted: Mapping[str, str], apply: Callable[[], None], *, start: bool) -> Iterator[str]:
-    """Write, remove and start units, and yield a line for each file. `apply` runs once the node is up.
-
-    A running service is restarted only if its unit has changed.
-    """
+def remove_others(places: Places, wanted: Mapping[str, str]) -> None:
+    """Stop and remove the units that the house no longer has."""
     for file in unwanted_units(places, wanted):
         service.remove(places, file.name, file.name, ())
-        yield f"removed {file}"
+        sys.stdout.write(f"removed {file}\n")
+
+
+def install(places: Places, wanted: Mapping[str, str], *, start: bool = True) -> None:
+    """Write units, and start all but the steward's. A running service is restarted only if its unit has changed."""
     files = {places.units / name: text for name, text in wanted.items()}
     changed = [file for file, text in files.items() if not file.exists() or file.read_text(encoding="utf-8") != text]
     service.write(InstallPlan([(file, files[file]) for file in changed], []), places, _WORDS)
-    yield from (f"wrote {file}" for file in changed)
-    if service.RUNNING.is_dir():
+    sys.stdout.write("".join(f"wrote {file}\n" for file in changed))
+    sys.stdout.flush()
+    if changed and service.RUNNING.is_dir():
         service.run([places.systemctl("daemon-reload")])
-    if not start:
-        return
-    service.run([places.systemctl("enable", *wanted)])
-    node, *others = [places.systemctl("restart" if file in changed else "start", file.name) for file in files]
-    service.run([node])
-    apply()
-    service.run(others)
+    if start:
+        programs = [file for file in files if not file.name.startswith(STEWARD)]
+        service.run([places.systemctl("enable", "--no-reload", *wanted)])
+        service.run([places.systemctl("restart" if file in changed else "start", file.name) for file in programs])
 
 
-def wait_for(servers: Mapping[str, Callable[[], bool]], timeout_s: float) -> None:
-    """Wait until each server listens. Raises CliError."""
-    deadline = time.monotonic() + timeout_s
-    for name, listens in servers.items():
-        while not listens():
-            if time.monotonic() > deadline:
-                raise CliError(f"the {name} does not start; see journalctl -u 'kv*'")
-            time.sleep(POLL_S)
+def steward(layout: Layout, verb: str) -> None:
+    """Start or stop the service that follows the tree, if it is installed."""
+    if (layout.places.units / _steward_unit(layout)).exists():
+        service.run([layout.places.systemctl(verb, _steward_unit(layout))])

@@ -10,7 +10,7 @@ import asyncclick as click
 from kvhouse.commands.shared import ask_first, folder_argument, planning, show_plan, yes_option
 from kvnode.cli.command import command
 from kvnode.cli.durations import DURATION
-from kvnode.cli.errors import Exit, complain, usage
+from kvnode.cli.errors import Exit, usage
 from kvnode.cli.render import Output
 from kvnode.cli.settings import settings_of
 from kvnode.cli.text import printable
@@ -23,7 +23,7 @@ MAX_SINCE_S: Final = 3660 * 86_400
     help="""Check the house in DIR, and show how the tree differs from it. Nothing is written.
 
     Each difference has a sign: + to add, ~ to change, - to delete, ! changed outside the files, and ? only in the tree.
-    The exit code is 0 without changes, 1 with changes, and 2 if the files have mistakes, which needs no node.""",
+    The exit code is 0 if files and tree agree, 1 if not, and 2 if the files have mistakes, which needs no node.""",
     examples=("kv plan house", "kv plan house --since 7d"),
 )
 @folder_argument
@@ -44,15 +44,15 @@ async def plan(ctx: click.Context, folder: FilePath, since: float | None) -> Exi
     if replayed is not None and out.human:
         for line in replayed.lines():
             out.line(printable(line))
-    return Exit.NOT_FOUND if found.size else Exit.OK
+    return Exit.NOT_FOUND if found.size or found.kept else Exit.OK
 
 
 @command(
     "apply",
-    help="""Make the tree equal to the house in DIR, in one atomic batch, and give each agent the rights it needs.
+    help="""Put the changes of the house in DIR into effect, in one atomic batch. Agents start and stop as needed.
 
-    Entries that were removed from the files are deleted, with the values and commands of their bindings. Entries that
-    were never in the files are kept. If an entry was changed outside the files, nothing is applied.""",
+    Entries that were removed from the files are deleted, with the values and commands of their bindings. Edits outside
+    the files, as on the page, are kept. If an entry was changed in both places, nothing is applied.""",
     examples=("kv apply house", "kv apply house --yes --force"),
 )
 @folder_argument
@@ -61,17 +61,16 @@ async def plan(ctx: click.Context, folder: FilePath, since: float | None) -> Exi
 @click.pass_context
 async def apply(ctx: click.Context, folder: FilePath, yes: bool, force: bool) -> None:
     """See the help text above."""
-    from kvhouse import applying
+    from kvhouse import applying, readiness
 
-    async with planning(settings_of(ctx), folder) as (link, found):
+    async with planning(settings_of(ctx), folder, force=force) as (link, found):
         show_plan(Output(settings_of(ctx).format), found)
         if not force:
             applying.refuse_drift(found)
         if found.size:
             ask_first("apply these changes?", yes=yes)
-        await applying.apply(link, found)
-    added = sorted({path[:3] for path in found.checked.house.entries} - {path[:3] for path in found.tree.rows}, key=str)
-    added = [root for root in added if root in found.checked.house.agents]
-    if added and found.tree.records:
-        names = ", ".join(f"{root[1]}/{root[2]}" for root in added)
-        complain(f"to start {names}, restart kv up, or repeat kv up --install")
+        with link.limit():
+            before = await readiness.acknowledgement(link.client, link.client.node)
+        await applying.apply(link, found, again=before is not None)
+        if before is not None:
+            await readiness.wait_for_host(link.client, before)

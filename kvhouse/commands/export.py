@@ -8,6 +8,7 @@ import asyncclick as click
 
 from kvhouse.commands.shared import folder_argument
 from kvnode.cli.command import command
+from kvnode.cli.errors import CliError, Exit
 from kvnode.cli.render import Output
 from kvnode.cli.session import session
 from kvnode.cli.settings import settings_of
@@ -16,39 +17,56 @@ from kvnode.cli.text import printable
 
 @command(
     "export",
-    help="""Write the configuration that the tree has and DIR lacks to a new file in DIR, and print its name.
+    help="""Write the configuration that was made outside the files, as on the page, back to DIR.
 
-    The file is house.yaml, or else exported-N.yaml. Existing files are never edited. Run kv apply afterwards, so that
-    later edits of the file count as changes.""",
+    An edited entry is changed where it stands, and comments are kept. New entries go to a new file, house.yaml or else
+    exported-N.yaml. What devices have announced stays out: each is one line.""",
     examples=("kv export house",),
 )
 @folder_argument
 @click.pass_context
 async def export(ctx: click.Context, folder: FilePath) -> None:
     """See the help text above."""
-    from kvagents.framework.cli.into import flow_text, section_text
     from kvagents.framework.running.survey import survey
-    from kvhouse.applying import load, read_tree, rows_below
-    from kvhouse.compiling import House
-    from kvhouse.folder import files_in
+    from kvhouse import applying, exporting
+    from kvhouse.compiling import House, compile_house
+    from kvhouse.errors import Invalid
+    from kvhouse.folder import files_in, merge, read_texts, write_texts
+    from kvhouse.tree import read_tree, rows_below
+    from kvnode.client import ABSENT
     from kvnode.core.path import Path
+    from kvnode.data.about import ABOUT
     from kvnode.data.applied import without_state
+    from kvnode.data.yamlout import to_flow
 
-    is_new = not files_in(folder)
-    house = House() if is_new else load(folder)
+    texts = read_texts(folder) if files_in(folder) else {}
+    house = compile_house(merge(texts)) if texts else House()
     async with session(ctx) as link:
-        tree = await read_tree(link)
-        nodes = list(await rows_below(link, Path(("@", "nodes"))))
-    lacking = {path: without_state(path, value) for path, value in tree.values.items() if path not in house.entries}
-    unprovided = survey(lacking | house.entries).unprovided(house.values)
-    plain = {use.target: None for use, _ in unprovided if use.entry in lacking and isinstance(use.target, Path)}
-    hosts = f"hosts:\n  {flow_text(nodes[0][-1])}: {{}}\n" if is_new and len(nodes) == 1 else ""
-    out = Output(settings_of(ctx).format)
-    if not lacking and not is_new:
-        out.one({"file": None, "entries": 0}, lambda: "nothing to export")
-        return
-    file = _create(folder, hosts + section_text("values", plain) + section_text("entries", lacking))
-    out.one({"file": str(file), "entries": len(lacking)}, lambda: printable(str(file)))
+        tree = await read_tree(link, house.entries)
+        values = tree.values
+        decided = applying.decided(values)
+        recorded = {path for record in tree.records for path in record} if texts else set()
+        lacking = {path: value for path, value in decided.items() if path not in house.entries and path not in recorded}
+        edits = {path: without_state(path, values.get(path, ABSENT)) for path in applying.edited_in_tree(house, tree)}
+        for path in [path for path in lacking if path[:2] == ABOUT and Path(path[2:]) in house.values]:
+            edits[path] = lacking.pop(path)
+        changed = exporting.written_back(house, texts, edits)
+        unprovided = survey(house.entries | tree.values).unprovided(house.values)
+        needed = [use.target for use, _ in unprovided if use.entry in lacking or use.entry in edits]
+        text = exporting.new_file(lacking, {path: {} for path in needed if isinstance(path, Path)}, house)
+        if not texts and len(nodes := list(await rows_below(link, Path(("@", "nodes"))))) == 1:
+            text = f"hosts:\n  {to_flow(nodes[0][-1])}: {{}}\n{text}"
+        try:
+            after = compile_house(merge({**texts, **changed, "the new file": text}))
+        except Invalid as error:
+            raise CliError(f"nothing was exported: an edit does not fit the files: {error}", Exit.REFUSED) from None
+        write_texts(changed, {})
+        new = _create(folder, text) if text or not texts else None
+        if texts:
+            await applying.record_export(link, tree, after, [*lacking, *edits], lacking)
+    files = [*changed, *([] if new is None else [str(new)])]
+    row = {"file": new and str(new), "edited": list(changed), "entries": len(lacking) + len(edits)}
+    Output(settings_of(ctx).format).one(row, lambda: "\n".join(map(printable, files)) or "nothing to export")
 
 
 def _create(folder: FilePath, text: str) -> FilePath:

@@ -32,10 +32,10 @@ from kvnode.core.path import Path
 @click.pass_context
 async def rename(ctx: click.Context, old: Path, new: Path, folder: FilePath, yes: bool) -> None:
     """See the help text above."""
-    from kvhouse.applying import read_tree, rows_below
     from kvhouse.folder import files_in, read_texts
     from kvhouse.moving import carry_out, plan_move
     from kvhouse.renaming import Rename
+    from kvhouse.tree import read_tree, rows_below
 
     if old.is_below(new) or new.is_below(old):
         raise usage("OLD and NEW must not be the same, nor lie below one another")

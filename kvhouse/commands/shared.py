@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import sys
 from collections.abc import AsyncIterator, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
@@ -19,6 +20,7 @@ from kvnode.data.prompts import confirm
 
 if TYPE_CHECKING:
     from kvhouse.applying import ApplyPlan
+    from kvhouse.compiling import House
 
 FOLDER: Final = click.Path(path_type=FilePath)
 folder_argument: Final = click.argument("folder", metavar="[DIR]", type=FOLDER, default=".")
@@ -26,13 +28,18 @@ yes_option: Final = click.option("--yes", is_flag=True, help="Do not ask for con
 
 
 @asynccontextmanager
-async def planning(settings: GlobalOptions, folder: FilePath) -> AsyncIterator[tuple[CommandSession, ApplyPlan]]:
+async def planning(
+    settings: GlobalOptions, folder: FilePath, *, force: bool = False
+) -> AsyncIterator[tuple[CommandSession, ApplyPlan]]:
     """Connect, and compare a house with the tree. Mistakes in the files are reported even without a node."""
-    from kvhouse.applying import load, make_plan, read_tree, without_gc
+    from kvhouse.applying import load, make_plan, without_gc
     from kvhouse.checks import check
+    from kvhouse.founding import read_secrets
+    from kvhouse.tree import read_tree
     from kvnode.client import KvError
 
     house = load(folder)
+    read_secrets(folder, house)
     async with AsyncExitStack() as stack:
         try:
             link = await stack.enter_async_context(open_session(settings))
@@ -41,9 +48,23 @@ async def planning(settings: GlobalOptions, folder: FilePath) -> AsyncIterator[t
                 warn(check(house).warnings)
             complain(f"{folder} has no mistakes, but comparing it with the tree needs a node")
             raise
+        _check_on_this_host(house, folder, link.client.node)
         with without_gc():
             tree = await read_tree(link, house.entries)
-        yield link, make_plan(house, tree)
+        yield link, make_plan(house, tree, force=force)
+
+
+def _check_on_this_host(house: House, folder: FilePath, node: str) -> None:
+    """Raise Invalid if ``kv up`` runs the node on this machine, and could not start the house's programs here."""
+    from kvhouse.errors import Invalid
+    from kvhouse.hosts import Layout, Settings, lineup
+    from kvhouse.options import check_here
+
+    for layout in (Layout.of(node, os.environ, user=user) for user in (True, False)):
+        if node in house.hosts and os.path.exists(layout.settings):
+            settings = Settings.of(house, house.hosts[node], folder)
+            if problems := list(check_here(house.hosts[node], lineup(settings, layout, settings.agents), layout, None)):
+                raise Invalid(problems)
 
 
 def warn(warnings: Sequence[str]) -> None:
@@ -63,12 +84,16 @@ def show_plan(out: Output, plan: ApplyPlan, more: dict[str, Any] | None = None) 
     for sign, path in plan.changes:
         if sign == DRIFT:
             row = plan.tree.rows.get(path)
-            complain(f"{path} was " + (f"written by {row.author} on {row.node}" if row else "deleted in the tree"))
+            how = f"written by {row.principal or row.author} on {row.node}" if row else "deleted in the tree"
+            complain(f"{path} was {how}" + ("; it stays so, and kv export writes it back" if path in plan.kept else ""))
     if plan.counted and plan.regranted and plan.tree.records:
         complain(f"this changes the rights of {', '.join(plan.regranted)}")
 
     def as_data() -> dict[str, Any]:
-        changes = [{"sign": sign, "entry": str(path)} for sign, path in plan.changes]
+        changes = [
+            {"sign": sign, "entry": str(path)} | ({"kept": True} if path in plan.kept else {})
+            for sign, path in plan.changes
+        ]
         return {"changes": changes, "repairs": plan.repairs, "rights": plan.regranted, "count": plan.size}
 
     out.one(None if out.human else as_data() | (more or {}), lambda: printable("\n".join(lines), multiline=True))

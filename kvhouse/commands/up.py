@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable
 from functools import partial
 from pathlib import Path as FilePath
 
@@ -19,8 +18,9 @@ from kvnode.cli.errors import usage
     local=True,
     help="""Run this host of the house in DIR: its node, MQTT broker, web interface and agents, until SIGTERM or Ctrl-C.
 
-    The first start founds a secured cluster and applies the house. Later starts leave the tree as it is; use kv apply
-    for changes. Each agent is a process with only the rights that its entries need, and is restarted if it dies.""",
+    The first start founds a secured cluster and applies the house. Later starts run what was last applied, even if the
+    files have a mistake. Agents start and stop as kv apply and the page change the house. Each is a process with the
+    rights that it needs, and is restarted if it dies.""",
     examples=(
         "kv up house",
         "kv up house --simulate",
@@ -41,6 +41,7 @@ from kvnode.cli.errors import usage
 )
 @click.option("--start/--no-start", default=True, help="With --install: start them (default), or only write the files.")
 @click.option("--dry-run", is_flag=True, help="With --install: print the units without changing anything.")
+@click.option("--follow", is_flag=True, hidden=True, help="With --install: keep the services in step with the tree.")
 async def up(
     folder: FilePath,
     host: str | None,
@@ -52,28 +53,23 @@ async def up(
     start: bool,
     dry_run: bool,
     compact: bool = False,
+    follow: bool = False,
 ) -> AfterLoop:
     """See the help text above."""
     from kvhouse import foreground
+    from kvhouse.lineup import Request
 
     if simulate and (install or invitation):
         raise usage("--simulate cannot be combined with --install or --invitation")
-    if compact and (simulate or install):
-        raise usage("--compact cannot be combined with --simulate or --install")
+    if compact and simulate:
+        raise usage("--compact cannot be combined with --simulate")
     if not install and (user is not None or dry_run or not start):
         raise usage("--user, --system, --no-start and --dry-run need --install")
-    request = foreground.Request(folder, host, invitation, free_ports, compact)
-
-    def set_up(request: foreground.Request) -> tuple[foreground.Startup, Callable[[], None]]:
-        from kvhouse import running
-
-        return running.set_up(request)
-
-    if not (install or simulate):
-        return AfterLoop(partial(foreground.run, request, set_up))
+    if user is None:
+        user = not install or os.geteuid() != 0
+    request = Request(folder, host, invitation, free_ports, compact, simulate, install, user)
+    if follow or not install:
+        return AfterLoop(partial(foreground.run, request))
     from kvhouse import running
 
-    if install:
-        user = os.geteuid() != 0 if user is None else user
-        return AfterLoop(partial(running.install, request, user=user, start=start, dry_run=dry_run))
-    return AfterLoop(partial(running.simulate, request))
+    return AfterLoop(partial(running.install, request, start=start, dry_run=dry_run))

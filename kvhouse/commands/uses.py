@@ -26,7 +26,7 @@ from kvnode.core.path import Path
 async def uses(ctx: click.Context, path: Path) -> Exit:
     """See the help text above."""
     from kvagents.framework.running.survey import survey
-    from kvhouse.applying import read_tree, rows_below
+    from kvhouse.tree import read_tree, rows_below
 
     async with session(ctx) as link:
         tree, existing = await read_tree(link), await rows_below(link, path)

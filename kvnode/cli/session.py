@@ -2,14 +2,11 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import AsyncIterable, AsyncIterator, Iterator
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, contextmanager
 from typing import TYPE_CHECKING, Final, TypeVar
 
 import anyio
-
-from kvnode.data.holds import as_program
 
 from .address import node_address
 from .errors import CliError, Exit
@@ -77,7 +74,5 @@ async def open_client(address: str, timeout_s: float) -> AsyncIterator[Client]:
     from kvnode.client import connect
 
     identity = None if address.startswith("unix:") else own_identity()
-    job = os.environ.get("KV_JOB")
-    author = AUTHOR if job is None else as_program(f"job/{job}")
-    async with connect(address, author=author, timeout=timeout_s, identity=identity) as client:
+    async with connect(address, author=AUTHOR, timeout=timeout_s, identity=identity) as client:
         yield client

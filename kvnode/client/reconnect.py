@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import random as _random
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
@@ -13,6 +14,7 @@ import msgspec
 from kvnode.codec import client_messages as p
 from kvnode.codec.client import WireError, decode_answer, framed
 from kvnode.codec.framing import FrameDecoder, FrameError
+from kvnode.data.holds import as_program
 from kvnode.transport.address import Address
 from kvnode.transport.base import Connection, ConnectionClosed, DialFailed, Transport
 from kvnode.transport.tasks import background_tasks
@@ -57,6 +59,8 @@ async def connect(
     if not addresses:
         raise refused("bad_request", "no address was given")
     auth = None if login is None else p.Auth("password", msgspec.msgpack.encode(login))
+    if job := os.environ.get("KV_JOB"):  # the agent that runs jobs sets it, and their commands are not a person's
+        author = as_program(f"job/{job}")
     hello = p.ClientHello(p.PROTOCOL_MIN, p.PROTOCOL_MAX, SOFTWARE, author, auth)
     session = Session(options)
     connecting = Reconnect(session, addresses, transport or TcpTransport(), hello, random, identity)

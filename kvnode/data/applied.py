@@ -2,7 +2,9 @@
 
 The hashes are grouped by parent path, which keeps the record of a large house within the size of one value::
 
-    @.house    {"format": 1, "entries": {"agent.rules.house": {"hall": "5d41402abc4b"}}}
+    @.house    {"format": 1, "entries": {"agent.rules.house": {"hall": "5d41402abc4b"}}, "hosts": {...}}
+
+``hosts`` lists the agents of each host, such as ``rules/house``. Release 0.3 neither writes nor reads it.
 """
 
 from __future__ import annotations
@@ -42,10 +44,15 @@ def digest(path: Path, value: Any) -> str:
 
 def record_of(entries: Mapping[Path, Any]) -> dict[str, Any]:
     """Return the value of :data:`RECORD` for these entries."""
+    return record_with({path: digest(path, value) for path, value in entries.items()})
+
+
+def record_with(hashes: Mapping[Path, str]) -> dict[str, Any]:
+    """Return the value of :data:`RECORD` for these hashes."""
     groups: dict[str, dict[str, str]] = {}
-    for path, value in entries.items():
+    for path, found in hashes.items():
         parent, _, name = str(path).rpartition(".")
-        groups.setdefault(parent, {})[name] = digest(path, value)
+        groups.setdefault(parent, {})[name] = found
     return {"format": FORMAT, "entries": groups}
 
 

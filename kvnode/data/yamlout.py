@@ -11,6 +11,8 @@ import re
 from typing import Any, Final
 
 _PLAIN: Final = re.compile(r"[A-Za-z][A-Za-z0-9_/]*(?:[ .~-][A-Za-z0-9_/]+)*")
+_WORDS: Final = re.compile(r"[A-Za-z](?:[\w./() <>=!+*-]*[\w)])?|[0-9]+ ?[a-z]{1,3}|[0-9]+(?:/[0-9]+)+")
+"""Text that may stand unquoted in a line that people edit, such as a condition, a duration or a group address."""
 _RESERVED: Final = frozenset({"null", "true", "false", "yes", "no", "on", "off", "y", "n", "nan", "inf"})
 _UNPRINTABLE: Final = re.compile("[\x7f-\x9f\u2028\u2029\ufeff\ufffe\uffff]")
 
@@ -22,6 +24,16 @@ def to_yaml(value: Any, indent: int = 0) -> str:
     if isinstance(value, list) and value:
         return "\n".join(item_of_list(item, indent) for item in value)
     return " " * indent + _scalar(value)
+
+
+def to_flow(value: Any) -> str:
+    """Format `value` on one line."""
+    if isinstance(value, dict):
+        return "{" + ", ".join(f"{_scalar(str(key))}: {to_flow(item)}" for key, item in value.items()) + "}"
+    if isinstance(value, list):
+        return f"[{', '.join(map(to_flow, value))}]"
+    is_words = isinstance(value, str) and _WORDS.fullmatch(value) and value.lower() not in _RESERVED
+    return str(value) if is_words else _scalar(value)
 
 
 def item_of_list(value: Any, indent: int = 0) -> str:

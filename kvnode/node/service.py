@@ -28,11 +28,12 @@ from kvnode.core.replica import Replica
 from kvnode.data.clock import SYSTEM, Clock
 from kvnode.data.line_writer import writer_to
 from kvnode.data.logs import FLUSH_TIMEOUT_S, RecentLines, set_up_logging
+from kvnode.node.agent_sockets import serve_each_agent
 from kvnode.node.clients.admin import Inspector
 from kvnode.node.clients.limits import ClientLimits
 from kvnode.node.clients.server import ClientServer
 from kvnode.node.config.load import Settings
-from kvnode.node.config.model import NodeConfig
+from kvnode.node.config.model import EACH_AGENT, NodeConfig
 from kvnode.node.diagnosis.doctor import Doctor
 from kvnode.node.diagnosis.metrics import metrics_of, reasons_not_ready
 from kvnode.node.lead.candidate import Candidate
@@ -175,6 +176,8 @@ class Node:
             users = {str(found.path): found.user for found in self.config.user_sockets}
             for listener in self._listeners:
                 tasks.start_soon(self._serve, listener, users.get(listener.address.path))
+            for each in (found for found in self.config.user_sockets if found.user == EACH_AGENT):
+                tasks.start_soon(serve_each_agent, each, self.membership, self._serve)
             _log.info("ready", extra={"address": str(self.address), "entries": len(self.replica.tree)})
             ready(self.address)
             self._manager.tell("READY=1", f"STATUS=serving on {self.address}")

@@ -20,7 +20,7 @@ from kvnode.core.path import Path as TreePath
 from kvnode.core.replica import Replica
 from kvnode.data.clock import SYSTEM, Clock
 from kvnode.data.versions import installed_version
-from kvnode.node.config.model import SERVICE_SOCKET_DIR, NodeConfig
+from kvnode.node.config.model import EACH_AGENT, SERVICE_SOCKET_DIR, NodeConfig
 from kvnode.node.config.view import expand_view
 from kvnode.security.identity import Identity, IdentityError
 from kvnode.store.base import Store, StoreError, StoreReadOnly
@@ -119,7 +119,7 @@ async def listening(config: NodeConfig, identity: Identity | None = None) -> Asy
         own = await _local_socket(config, transport)
         if own is not None:
             listeners.append(own)
-        for found in config.user_sockets:
+        for found in (one for one in config.user_sockets if one.user != EACH_AGENT):
             local = TcpTransport(socket_mode=found.mode)
             listeners.append(await local.listen(Address("unix", path=str(found.path))))
         yield listeners

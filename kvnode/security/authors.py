@@ -37,5 +37,4 @@ def _poses(label: str, others: set[str], rights: Rights) -> bool:
         return False  # its own name as an agent; a broker is an operator, and names its clients
     if "-".join(words[:2]) in others:
         return True
-    is_agent = any(rule.mode == WRITE and rule.pattern.prefix[:3] == _STATUS for rule in rights.rules)
-    return not is_agent and (is_automatic(label) or not others.isdisjoint(words))
+    return not rights.is_agent and (is_automatic(label) or not others.isdisjoint(words))

@@ -62,6 +62,11 @@ class Rights:
         self.readable: Final[set[bytes]] = set()
         """A cache for callers: the keys of paths that :meth:`reads` has allowed."""
 
+    @property
+    def is_agent(self) -> bool:
+        """True if the user may report the status of an agent or a server."""
+        return any(rule.mode == WRITE and rule.pattern.prefix[:3] == _STATUS for rule in self.rules)
+
     def may(self, path: tuple[str | int, ...], mode: str) -> bool:
         """Return whether the user may read or write this path, as given by `mode`."""
         if self.operator:

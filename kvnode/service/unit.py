@@ -6,7 +6,7 @@ other. Instead, all agents run in one slice, and each node is ordered before tha
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
@@ -100,6 +100,8 @@ class Unit:
     devices: Sequence[str] = ()
     groups: Collection[str] = ()
     of_house: bool = False
+    guests: Sequence[str] = ()
+    """The folders of the agents and servers that run in its process."""
 
     @property
     def file_name(self) -> str:
@@ -111,6 +113,8 @@ class Unit:
         lines = ("Type=notify", f"WatchdogSec={WATCHDOG_S}", "TimeoutStartSec=infinity", "TimeoutStopSec=30")
         order = ("# Agents start after the node, and stop before it.", f"Before={_agent_slice(user=self.user)}")
         own = [*_NODE, *_device_lines(self.devices, self.groups)]
+        for folder in self.guests:
+            own += _own_folder(folder)
         if self.devices:
             own += [
                 "# Give the node any serial key files that root created.",
@@ -151,19 +155,49 @@ class AgentUnit:
 
     def text(self) -> str:
         """The unit file."""
-        state = f"kvagents/{self.folder}"
         own = (
             "# A user that exists only while the service runs.",
             "DynamicUser=yes",
-            f"StateDirectory={state}",
             "StateDirectoryMode=0700",
-            "# Give the agent any files that root created, such as a key or secrets.yaml.",
-            f"ExecStartPre=+/bin/chown -R --reference=%S/private/{state} %S/private/{state}",
+            *_own_folder(self.folder),
             *_device_lines(self.devices, self.groups),
             *(f"BindReadOnlyPaths={folder}:{place}" for folder, place in self.mounts),
         )
         lines = ("Type=exec", "TimeoutStopSec=30", f"Slice={_agent_slice(user=self.user)}")
         return _text(self, f"kvnode agent {self.kind}/{self.name}".rstrip("/"), self.by, (), lines, own)
+
+
+def _own_folder(folder: str) -> list[str]:
+    state = f"kvagents/{folder}"
+    return [
+        f"StateDirectory={state}",
+        "# Give the agent any files that root created, such as a key or secrets.yaml.",
+        f"ExecStartPre=+/bin/chown -R --reference=%S/private/{state} %S/private/{state}",
+    ]
+
+
+def steward_text(name: str, command: Sequence[str], environment: Mapping[str, object], *, user: bool) -> str:
+    """Return the unit that follows the tree for the host `name`. It writes units, so it has no sandbox."""
+    text = [
+        HOUSE_MARK,
+        "[Unit]",
+        f"Description=kvnode steward of {name}",
+        f"After=kvnode-{name}.service",
+        "StartLimitIntervalSec=0",
+        "",
+        "[Service]",
+        f"ExecStart={' '.join(map(quoted, command))}",
+        *(f"Environment={quoted(f'{key}={value}')}" for key, value in environment.items()),
+        "Type=exec",
+        "KillMode=mixed",
+        "Restart=always",
+        "RestartSec=10",
+        *_BOTH,
+        "",
+        "[Install]",
+        f"WantedBy={'default.target' if user else 'multi-user.target'}",
+    ]
+    return "\n".join(text) + "\n"
 
 
 def _agent_slice(*, user: bool) -> str:
@@ -219,5 +253,5 @@ def _text(
 
 def quoted(word: str) -> str:
     """Quote one word of a command line for systemd (systemd.service(5), "Command lines")."""
-    text = word.replace("\\", "\\\\").replace("%", "%%").replace("$", "$$").replace('"', '\\"')
+    text = word.replace("\\", "\\\\").replace("%", "%%").replace("$", "$$").replace('"', '\\"').replace("\n", "\\n")
     return f'"{text}"' if not text or any(c in text for c in " \t;'\"\\") else text

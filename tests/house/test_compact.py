@@ -4,23 +4,34 @@ from __future__ import annotations
 
 import json
 import logging
+from contextlib import asynccontextmanager
 
 import anyio
 import pytest
 import trio.testing
 
-from kvhouse.compact import Guest, guest_of, log_apart, running
-from kvnode.cli.errors import CliError
+from kvagents.framework.running.server import Launch
+from kvhouse.compact import Guests, log_apart
 from kvnode.data.logs import set_up_logging
 
 log = logging.getLogger("kvagents.guest")
+
+
+@asynccontextmanager
+async def running(programs: list[Launch]):
+    async with anyio.create_task_group() as tasks:
+        guests = Guests(tasks)
+        for program in programs:
+            guests.start(program.name, program)
+        yield
+        await guests.stop([program.name for program in programs])
 
 
 def test_a_failing_program_is_restarted_alone_with_growing_pauses(capsys: pytest.CaptureFixture[str]) -> None:
     starts: dict[str, list[float]] = {"sound": [], "faulty": []}
     stopped = []
 
-    def program(name: str) -> Guest:
+    def program(name: str) -> Launch:
         async def main() -> None:
             starts[name].append(anyio.current_time() - began)
             if name == "faulty" and len(starts[name]) < 4:
@@ -30,7 +41,7 @@ def test_a_failing_program_is_restarted_alone_with_growing_pauses(capsys: pytest
             finally:
                 stopped.append(name)
 
-        return Guest(name, main)
+        return Launch(name, "info", main)
 
     async def host() -> None:
         nonlocal began
@@ -58,8 +69,8 @@ def test_each_program_logs_under_its_own_name_and_level(capsys: pytest.CaptureFi
             log.debug("detail")
             log.info("ready")
 
-    guests = [Guest("rules/house", main, "debug"), Guest("web", main, "warning")]
-    log_apart(set_up_logging("info", name="attic"), "info", guests)
+    guests = [Launch("rules/house", "debug", main), Launch("web", "warning", main)]
+    log_apart(set_up_logging("info", name="attic"), "info", has_debug=True)
     anyio.run(host)
     lines = [json.loads(line) for line in capsys.readouterr().err.splitlines()]
     assert [(line.get("agent") or line["node"], line["message"]) for line in lines] == [
@@ -68,10 +79,3 @@ def test_each_program_logs_under_its_own_name_and_level(capsys: pytest.CaptureFi
         ("web", "trouble"),
         ("attic", "ready"),
     ]
-
-
-def test_a_wrong_option_stops_the_start(capsys: pytest.CaptureFixture[str]) -> None:
-    assert guest_of("web", ["web", "--log-level=error"]).log_level == "error"
-    with pytest.raises(CliError, match="the web cannot start"):
-        guest_of("web", ["web", "--keyfile=key.pem"])
-    assert "--keyfile needs --certfile" in capsys.readouterr().err

@@ -17,7 +17,8 @@ from kvhouse.compiling import compile_house
 from kvhouse.documents import parse
 from kvhouse.errors import Invalid
 from kvhouse.folder import merge
-from kvhouse.hosts import Layout, lineup
+from kvhouse.hosts import Layout, Settings, lineup
+from kvhouse.lineup import Request
 from kvhouse.renaming import Rename, with_keys
 from kvhouse.schema import house_schema
 from kvnode.cli.errors import CliError
@@ -70,6 +71,12 @@ def test_the_files_of_a_host_are_not_looked_for_in_the_working_folder() -> None:
         ("while: motion", "while: heater.power > 1", "written in full, such as home.heater.power"),
         ("Berlin", "Berln", "line 2: zone: expected a time zone, such as Europe/Berlin; did you mean Europe/Berlin?"),
         ("{listen:", "{lisen:", "line 5: attic: web: lisen: unknown option; did you mean listen?"),
+        ("web: {", "web: {keyfile: key.pem, ", "line 5: attic: web: --keyfile needs --certfile"),
+        ("    web:", "    broker: {will_grace: soon}\n    web:", "line 5: attic: broker: will_grace: 'soon' is not"),
+        ("    web:", "    broker: {listen: 'localhost:27590'}\n    web:", "listen: the node listens on port 27590 too"),
+        ("    web:", "    node: {peer: 'a:b:c'}\n    web:", "line 5: attic: node: --peer"),
+        ("    web:", "    node: {data: here}\n    web:", "line 5: attic: node: data: kv up sets this option itself"),
+        ("    web:", "    rules: {log-level: loud}\n    web:", "line 5: attic: rules: log-level: expected one of"),
         ("hosts:\n", "hosts:\n  cellar:\n", "no host runs this agent"),
         ("entries:", "entries:\n  agent.knx.house.x: {address: 1/0/2, dest: home.pump, kind: switch}", "home.pump too"),
     ],
@@ -152,15 +159,18 @@ def test_a_rename_changes_paths_and_nothing_else() -> None:
     assert parse("", with_keys(text, {(3, "homes.b"): {"id": "x.y"}}))[0]["values"]["homes.b"] == {"id": "x.y"}
 
 
-def test_units_are_written_and_those_no_longer_wanted_removed(tmp_path: FilePath, monkeypatch) -> None:
+def test_units_are_written_and_those_no_longer_wanted_removed(tmp_path: FilePath, monkeypatch, capsys) -> None:
     monkeypatch.setattr("kvnode.service.install.RUNNING", tmp_path / "no-systemd")
     layout = Layout("attic", Places(False, tmp_path, tmp_path / "etc", FilePath("/var/lib/kvnode")))
     (tmp_path / "kvagent-mine.service").write_text("# made by hand\n")
     for text in (TEXT, TEXT.replace("  series: {keep: 400d}\n", "")):
         house = checked(text).house
-        wanted = units.wanted_units(layout, lineup(house, house.hosts["attic"], tmp_path, layout))
-        lines = list(units.install(layout.places, wanted, pytest.fail, start=False))
-    assert lines == [f"removed {tmp_path}/kvagent-series-house.service", f"wrote {tmp_path}/kvnode-attic.service"]
+        settings = Settings.of(house, house.hosts["attic"], tmp_path)
+        wanted = units.wanted_units(Request(tmp_path), layout, lineup(settings, layout, settings.agents))
+        capsys.readouterr()
+        units.remove_others(layout.places, wanted)
+        units.install(layout.places, wanted, start=False)
+    assert capsys.readouterr().out == f"removed {tmp_path}/kvagent-series-house.service\n"
     assert (tmp_path / "kvagent-mine.service").exists()
     assert "BindReadOnlyPaths=/var/lib/kvnode/attic/sockets/knx-house:" in wanted["kvagent-knx-house.service"]
 

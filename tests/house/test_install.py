@@ -42,12 +42,12 @@ def test_a_house_as_user_services(kv_here: Kv, root: Path) -> None:
     assert done.code == 0, done.err
     units = {file.stem: file for file in (root / "systemd/user").iterdir()}
     agents = {f"kvagent-{name}" for name in ("mqtt", "web", "rules-house", "series-house")}
-    assert units.keys() == {"kvnode-house", *agents}
+    assert units.keys() == {"kvnode-house", "kvhouse-house", *agents}
     assert {mode(file) for file in units.values()} == {0o600}
     rules, node = units["kvagent-rules-house"].read_text(), units["kvnode-house"].read_text()
     socket = root / "kvnode/house/sockets/rules-house.sock"
     assert f"--node=unix:{socket}" in rules
-    assert f"rules-house:600={socket}" in node
+    assert f"*:600={socket.parent}/*.sock" in node
     assert mode(socket.parent) == mode(root / "kvagents") == 0o700
     for text in (rules, node):
         assert "WantedBy=default.target" in text

@@ -9,32 +9,27 @@ import pytest
 
 from kvhouse import readiness
 from kvnode.core.path import Path
-from kvnode.data.applied import RECORD
 from kvnode.data.sources import Source
 from tests.support.virtual_node import VirtualNode, anyio_backend
 
 __all__ = ["anyio_backend"]
 pytestmark = pytest.mark.anyio
 
-ENTRY = "agent.knx.house.lamp"
-APPLIED = {str(RECORD): {}, ENTRY: {}}
-DECLARED = {"@.sources.lamp": Source("knx/house", Path.parse(ENTRY)).value()}
+DECLARED = {"@.sources.lamp": Source("knx/house", Path.parse("agent.knx.house.lamp")).value()}
 NO_PROCESS = 2**22 + 1
 
 
 @pytest.mark.parametrize(
     ("entries", "pid", "gives_up"),
     [
-        pytest.param(APPLIED | DECLARED, os.getpid(), False, id="declared by an earlier run"),
-        pytest.param(APPLIED, NO_PROCESS, False, id="dead agent"),
-        pytest.param({str(RECORD): {}}, os.getpid(), False, id="only in the files"),
-        pytest.param(APPLIED, os.getpid(), True, id="hung agent"),
-        pytest.param({}, os.getpid(), True, id="joining without its peer"),
+        pytest.param(DECLARED, os.getpid(), False, id="declared by an earlier run"),
+        pytest.param({}, NO_PROCESS, False, id="dead agent"),
+        pytest.param({}, os.getpid(), True, id="hung agent"),
     ],
 )
 async def test_the_wait_ends(entries, pid, gives_up, monkeypatch, capsys):
     node, start = VirtualNode(entries), anyio.current_time()
     monkeypatch.setattr(readiness, "connect", lambda *_, **__: node.connect())
-    await readiness.wait_for_points("node.sock", {"knx/house": {"lamp": ENTRY}}, {"knx/house": pid})
+    await readiness.wait_for_points("node.sock", {"knx/house": [Path(("lamp",))]}, {"knx/house": pid})
     assert anyio.current_time() - start == pytest.approx(readiness.PATIENCE_S if gives_up else 0, abs=0.5)
     assert ("knx/house take no commands yet" in capsys.readouterr().err) == gives_up

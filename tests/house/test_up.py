@@ -135,7 +135,7 @@ def test_a_simulated_house_is_changed_exported_and_renamed(root: Path) -> None:
         file.write_text(file.read_text().replace("while: motion", "while: not motion").replace("  home.pump", "#"))
         assert "hall would now set home.porch.lamp" in machine.kv("plan", house, "--since", "1h", code=1)
         machine.kv("set", "@.about.home.away", '{"name": "Gone"}')
-        assert "! @.about.home.away" in machine.kv("apply", house, "--yes", code=4)
+        assert "! @.about.home.away" in machine.kv("plan", house, code=1)
         machine.kv("apply", house, "--yes", "--force")
         machine.kv("get", "home.pump", code=1)
     assert not (machine.root / "kvagents").exists()

@@ -115,6 +115,10 @@ class AgentKind(ABC, Generic[Spec]):
         values = [flow.rules.fail_safe for flow in self.flows(spec) if isinstance(flow, Output)]
         return [f"fail_safe = {literal_text(value)}" for value in values if value is not NOTHING]
 
+    def decisions(self, root: Path, entries: Mapping[Path, Any]) -> Mapping[Path, Any]:
+        """The entries as people have decided them, for the files of a house. Those left out are the agent's own."""
+        return entries
+
     def review(self, path: Path, entries: dict[Path, Any], tree: dict[Path, Any]) -> list[str]:
         """Say why the entry at `path` would be rejected or ignored. `tree` has the entries that `reads` names."""
         config = Config(Path(path[:3]), entries, tree)

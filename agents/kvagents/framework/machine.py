@@ -23,6 +23,8 @@ class Machine:
     data: Path
     secrets: Path | None = None
     options: Mapping[str, Any] = field(default_factory=dict)
+    node: str = ""
+    """The address of its first node."""
 
     def secret(self, name: str) -> Mapping[str, Any]:
         """Look up the secrets of a host or device by its configured name; empty if there are none.

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 from collections import deque
 from collections.abc import AsyncIterator, Mapping
 from contextlib import ExitStack, suppress
@@ -12,7 +13,7 @@ from typing import Any, Final
 
 import anyio
 
-from kvagents.framework import Failed, Link, WatchItem
+from kvagents.framework import Failed, Link, Machine, WatchItem
 from kvagents.framework.toolbox.binding_state import BindingState, binding_state
 from kvagents.framework.toolbox.text import printable
 from kvagents.job.config import EACH, Spec
@@ -177,7 +178,7 @@ class _Runner:
                 [str(find_program(link.machine.options.get("programs"), spec.program)), *spec.args],
                 cwd=link.machine.data / "work",
                 stdin=self._stdin,
-                variables={"KV_JOB": self._name, "KV_CAUSE": cause},
+                variables={"KV_JOB": self._name, "KV_CAUSE": cause, **_own_node(link.machine)},
                 secrets={str(key): str(value) for key, value in link.machine.secret(spec.program).items()},
                 timeout_s=spec.timeout_s,
             )
@@ -216,3 +217,8 @@ class _Runner:
             with anyio.move_on_after(KEEP_ALIVE_S):
                 await ended.wait()
         yield self._record.value()
+
+
+def _own_node(machine: Machine) -> dict[str, str]:
+    """Let a program use the agent's socket, and so its rights, unless the environment names a node."""
+    return {"KV_NODE": machine.node} if machine.node.startswith("unix:") and "KV_NODE" not in os.environ else {}

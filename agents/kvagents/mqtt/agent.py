@@ -83,6 +83,12 @@ class Mqtt(AgentKind[Spec]):
         else:
             yield Use(path, WRITES, Path((EXACT,)), below=True)
 
+    def decisions(self, root: Path, entries: Mapping[Path, Any]) -> Mapping[Path, Any]:
+        """Leave out what devices have announced. A request to adopt it stands for each device."""
+        from kvagents.mqtt.adoption.entries import without_announcements
+
+        return without_announcements(entries)
+
     def value_attribute(self, attributes: Mapping[str, Any], *, takes_commands: bool) -> Literal["dest", "state"]:
         """A value without a topic to read shows its last command."""
         return "state" if takes_commands and attributes.keys().isdisjoint(("topic", "entity")) else "dest"

@@ -5,13 +5,15 @@ from __future__ import annotations
 import io
 import os
 import platform
+from collections.abc import Sequence
 from importlib import import_module
+from importlib.util import find_spec
 from pathlib import Path as FilePath
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 import asyncclick as click
 
-from kvagents.framework.cli.console import LOG_LEVELS, AgentGroup, address_option, command, console_of
+from kvagents.framework.cli.console import LOG_LEVELS, AgentGroup, address_option, command, console_of, nodes_of
 from kvagents.framework.cli.systemd import (
     DRY_RUN,
     MODE,
@@ -22,10 +24,11 @@ from kvagents.framework.cli.systemd import (
     remove_service,
     words_of,
 )
-from kvagents.framework.running.process import HOST
-from kvagents.framework.running.run import DEFAULT_NODE, NODE_VARIABLE
 from kvnode.data.after_loop import AfterLoop
 from kvnode.service.install import Places
+
+if TYPE_CHECKING:
+    from kvagents.framework.running.server import Launch
 
 PORT: Final = 27580
 LISTEN: Final = f"127.0.0.1:{PORT}"
@@ -58,42 +61,51 @@ OPTIONS: Final = (
 )
 
 
-async def _web(ctx: click.Context, /, **given: Any) -> AfterLoop | None:
-    return None if ctx.invoked_subcommand else _prepared(ctx, **given)
+async def _web(ctx: click.Context, /, node: tuple[str, ...], **given: Any) -> AfterLoop | None:
+    return None if ctx.invoked_subcommand else AfterLoop(launch(nodes_of(ctx, node), **given).run)
 
 
-def _prepared(ctx: click.Context, log_level: str, **given: Any) -> AfterLoop:
-    """Check the options, then import and prepare the server."""
-    listen = address_option("--listen", given["listen"], PORT)
-    if listen.kind != "tcp":
+def launch(
+    node: Sequence[str],
+    listen: str = LISTEN,
+    host: Sequence[str] = (),
+    develop: bool = False,
+    log_level: str = "warning",
+    **files: str | None,
+) -> Launch:
+    """Check the options of ``kv web``, and prepare the server. Raises UsageError."""
+    from kvagents.framework.running.server import Launch
+
+    address = address_option("--listen", listen, PORT)
+    if address.kind != "tcp":
         raise click.UsageError("--listen: expected HOST:PORT")
-    general = getattr(ctx.find_root().obj, "node", None)
-    nodes = list(given["node"]) or [general or os.environ.get(NODE_VARIABLE) or DEFAULT_NODE]
-    for text in nodes:
+    for text in node:
         address_option("--node", text, None)
-    if given["keyfile"] and not given["certfile"]:
+    certfile, keyfile, data, admin_key = (FilePath(name) if name else None for name in map(files.get, _FILES))
+    if keyfile and not certfile:
         raise click.UsageError("--keyfile needs --certfile")
-    if not listen.is_loopback and not (given["certfile"] or given["data"]):
+    if not address.is_loopback and not (certfile or data):
         raise click.UsageError(
-            f"other machines can reach {listen}, so it needs HTTPS: give --certfile FILE, or --data DIR to generate "
+            f"other machines can reach {address}, so it needs HTTPS: give --certfile FILE, or --data DIR to generate "
             "a certificate"
         )
-    try:
+    if find_spec("aiohttp") is None:
+        raise click.UsageError("No module named 'aiohttp'; install it with pip install 'kvnode[web]'")
+
+    async def main() -> None:
         _import_aiohttp()
         from kvagents.web.serve import Options, prepared
-    except ModuleNotFoundError as error:
-        raise click.UsageError(f"{error}; install it with pip install 'kvnode[web]'") from None
-    certfile, keyfile, data, admin_key = (FilePath(given[key]) if given[key] else None for key in _FILES)
-    here = platform.node()
-    names = () if listen.is_loopback else (here, f"{here}.local")
-    options = Options(listen, nodes, given["host"], certfile, keyfile, data, given["develop"], names, admin_key)
-    return prepared(options, log_level)
+
+        here = platform.node()
+        names = () if address.is_loopback else (here, f"{here}.local")
+        options = Options(address, node, host, certfile, keyfile, data, develop, names, admin_key)
+        await prepared(options, log_level).main()
+
+    return Launch("web", log_level, main)
 
 
 def _import_aiohttp() -> None:
     """Import aiohttp's server. Its client would load all root certificates twice, which takes 2 MB."""
-    if HOST.get() is not None:  # another program in this process may need the client
-        return
     before = os.environ.get("SSL_CERT_FILE")
     os.environ["SSL_CERT_FILE"] = os.devnull
     try:
@@ -109,7 +121,8 @@ async def _install(ctx: click.Context, user: bool | None, start: bool, dry_run: 
     given |= {key: os.path.abspath(given[key]) for key in _FILES if given[key]}  # noqa: ASYNC240  # no file is touched
     server = Service("web", "", ["web", *words_of(OPTIONS, given)], by="kv web", needs_data=True)
     refuse_own_files(places, server, {f"--{key.replace('_', '-')}": given[key] for key in _FILES})
-    _prepared(ctx, **given | {"data": given["data"] or "."})  # only checks the options
+    checked: dict[str, Any] = given | {"data": given["data"] or "."}
+    launch(**checked)  # only checks the options
     await install_server(console_of(ctx), places, server, start=start, dry_run=dry_run)
 
 

@@ -19,8 +19,7 @@ from aiohttp import web
 from anyio.abc import TaskStatus
 
 from kvagents.framework import STATUS_EVERY_S, CannotServe, report_health, say_goodbye
-from kvagents.framework.running.process import until_signal
-from kvagents.framework.running.server import first_node, load_reporter, run_server
+from kvagents.framework.running.server import Launch, first_node, load_reporter
 from kvagents.web.app import make_app
 from kvagents.web.assets import Assets, installed_pages
 from kvagents.web.certificate import CertificateError, context_of
@@ -29,7 +28,6 @@ from kvagents.web.remembered import Remembered
 from kvagents.web.visitors import AUTHOR, Visitors
 from kvnode.client import Address, Client, connect
 from kvnode.client.identity import Identity, identity_in
-from kvnode.data.after_loop import AfterLoop
 from kvnode.data.clock import until_next
 from kvnode.data.host_port import join_host
 
@@ -55,16 +53,15 @@ class Options:
     """The folder of the admin key that signs invitations."""
 
 
-def prepared(options: Options, log_level: str) -> AfterLoop:
-    """Prepare the server to run on its own event loop."""
-    return AfterLoop(lambda: run_server("web", log_level, partial(_until_signal, options)))
+def prepared(options: Options, log_level: str) -> Launch:
+    """Prepare the server, which prints its address once it listens."""
 
+    async def main() -> None:
+        async with anyio.create_task_group() as tasks:
+            sys.stdout.write(f"kvnode web ready on {await tasks.start(serve, options)}\n")
+            sys.stdout.flush()
 
-async def _until_signal(options: Options) -> None:
-    async with until_signal() as tasks:
-        url = await tasks.start(serve, options)
-        sys.stdout.write(f"kvnode web ready on {url}\n")
-        sys.stdout.flush()
+    return Launch("web", log_level, main)
 
 
 async def serve(options: Options, *, task_status: TaskStatus[str] = anyio.TASK_STATUS_IGNORED) -> None:

@@ -15,7 +15,7 @@ from kvnode.cli.session import session
 from kvnode.cli.settings import settings_of
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Mapping
 
     from kvnode.node.config.load import Settings
 
@@ -139,7 +139,7 @@ async def run(
     ctx: click.Context, /, config: FilePath | None, show_config: bool, insecure: bool, **options: Any
 ) -> AfterLoop | None:
     """See the help text above."""
-    settings = _load(options | {"config": config, "insecure": insecure})
+    settings = settings_from(options | {"config": config, "insecure": insecure})
     if show_config:
         _show(Output(settings_of(ctx).format), settings)
         return None
@@ -147,18 +147,14 @@ async def run(
     return AfterLoop(lambda: _serve(settings))
 
 
-async def settings_for(arguments: Sequence[str]) -> Settings:
-    """Return the settings of ``kv node run`` with these arguments. Raises CliError or UsageError."""
-    async with await run.make_context("kv node run", list(arguments)) as ctx:
-        return _load(ctx.params)
-
-
-def _load(options: dict[str, Any]) -> Settings:
+def settings_from(options: Mapping[str, Any]) -> Settings:
+    """Return the settings for the parsed options of ``kv node run``. Raises CliError."""
     from kvnode.node.config.load import ConfigError, load
 
-    flags = {key: options[option] for key, option in SETTINGS.items()} | {"insecure": options["insecure"] or None}
+    flags = {key: options.get(option) for key, option in SETTINGS.items()}
+    flags["insecure"] = options.get("insecure") or None
     try:
-        return load(options["config"], flags=flags)
+        return load(options.get("config"), flags=flags)
     except ConfigError as exc:
         raise CliError("the configuration is invalid", Exit.USAGE, lines=exc.lines) from None
 

@@ -13,6 +13,8 @@ Compress = Literal["auto", "always", "never"]
 """The values accepted for the obsolete `compress` setting."""
 
 SERVICE_SOCKET_DIR: Final = Path("/run/kvnode")
+EACH_AGENT: Final = "*"
+"""The user of a socket that exists once for each agent. It stands for the user's name in the path, too."""
 
 
 @dataclass(frozen=True, slots=True)

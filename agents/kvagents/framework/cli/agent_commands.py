@@ -5,13 +5,12 @@ from __future__ import annotations
 import json
 from collections.abc import Sequence
 from datetime import UTC, datetime
-from functools import partial
 from importlib.metadata import EntryPoint
 from typing import Any, Final
 
 import asyncclick as click
 
-from kvagents.framework.cli.console import AgentGroup, Console, PathParam, command, console_of
+from kvagents.framework.cli.console import AgentGroup, Console, PathParam, command, console_of, nodes_of
 from kvagents.framework.cli.install import install, uninstall
 from kvagents.framework.cli.new import new
 from kvagents.framework.cli.overview import read_status
@@ -20,10 +19,8 @@ from kvagents.framework.cli.take import take
 from kvagents.framework.planning.config import Config, Problem
 from kvagents.framework.running import registry
 from kvagents.framework.running.agent import ROOT, AgentKind
-from kvagents.framework.running.run import checked_addresses, machine_of, options_of, run_until_signal
-from kvagents.framework.running.server import run_server
+from kvagents.framework.running.run import agent_launch
 from kvagents.framework.tree.reads import values_below
-from kvnode.client.identity import identity_in
 from kvnode.core.path import ROOT as TREE
 from kvnode.core.path import Path, Pattern
 from kvnode.data.about import ABOUT
@@ -34,16 +31,10 @@ from kvnode.data.sources import SOURCES
 
 def _run_command(kind: AgentKind[Any]) -> click.Command:
     async def run(ctx: click.Context, agent_name: str, log_level: str, **given: Any) -> AfterLoop:
-        general = getattr(ctx.find_root().obj, "node", None)
-        nodes = given.pop("node") or ([general] if general else [])
         try:
-            overrides, machine = options_of(kind, given), machine_of(kind, agent_name, given)
-            addresses = checked_addresses(kind, agent_name, nodes)
-            identity_in(machine.data)
+            return AfterLoop(agent_launch(kind, agent_name, nodes_of(ctx, given["node"]), log_level, given).run)
         except ValueError as error:
             raise click.UsageError(str(error)) from None
-        main = partial(run_until_signal, kind, agent_name, addresses, overrides, machine=machine)
-        return AfterLoop(partial(run_server, f"{kind.kind}/{agent_name}", log_level, main))
 
     text = (
         f"Run an agent: {kind.summary}.\n\nIts configuration is stored at and below agent.{kind.kind}.NAME. "

@@ -12,6 +12,7 @@ A command is an entry point of the group ``kvnode.commands``. Its module imports
 
 from __future__ import annotations
 
+import os
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequence
 from contextlib import AbstractAsyncContextManager, AbstractContextManager
 from pathlib import Path as FilePath
@@ -121,6 +122,12 @@ def load_kind(name: str) -> AgentKind[Any]:
         return registry.load(name)
     except registry.RegistryError as error:
         raise click.ClickException(str(error)) from None
+
+
+def nodes_of(ctx: click.Context, given: Sequence[str]) -> list[str]:
+    """Return the nodes for a program that runs for good: its own ``--node``, the global one, or the default."""
+    general = getattr(ctx.find_root().obj, "node", None)
+    return list(given) or [general or os.environ.get("KV_NODE") or "127.0.0.1:27590"]
 
 
 def address_option(option: str, text: str, port: int | None) -> Address:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import re
 from collections.abc import Mapping
 from pathlib import Path as FilePath
@@ -14,6 +13,7 @@ from kvagents.framework.cli.console import Console
 from kvnode.core.path import Path
 from kvnode.data.plural import counted
 from kvnode.data.value_text import to_data
+from kvnode.data.yamlout import to_flow
 
 INTO: Final = click.Option(
     ["--into"],
@@ -21,14 +21,11 @@ INTO: Final = click.Option(
     metavar="DIR",
     help="Write a new file in the folder of a house, for kv apply, instead of writing the tree.",
 )
-_UNPRINTABLE: Final = re.compile("[\x7f-\x9f\u2028\u2029\ufeff\ufffe\uffff]")
-"""Characters that JSON allows in a string, but YAML rejects or takes for a line break."""
 
 
 def flow_text(value: Any) -> str:
     """Return a value as one line of YAML."""
-    text = json.dumps(to_data(value), ensure_ascii=False)
-    return _UNPRINTABLE.sub(lambda found: f"\\u{ord(found[0]):04x}", text)
+    return to_flow(to_data(value))
 
 
 def section_text(name: str, items: Mapping[Path, Any]) -> str:

@@ -8,7 +8,6 @@ import logging
 import signal
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
-from contextvars import ContextVar
 from typing import Final
 
 import anyio
@@ -18,9 +17,6 @@ log: Final = logging.getLogger(__name__)
 
 START_S: Final = 10.0
 """Objects that exist this long after the start are treated as permanent."""
-HOST: Final[ContextVar[Callable[[str, Callable[[], Awaitable[None]]], None] | None]] = ContextVar("host", default=None)
-"""Set in a process that runs several programs. A program passes it its log level and main function instead of running
-them, and leaves signals to it."""
 
 
 def run_loop(main: Callable[[], Awaitable[None]]) -> None:
@@ -31,10 +27,6 @@ def run_loop(main: Callable[[], Awaitable[None]]) -> None:
 @asynccontextmanager
 async def until_signal() -> AsyncIterator[TaskGroup]:
     """Yield a task group. The end of the block waits for SIGINT or SIGTERM, then cancels the tasks."""
-    if HOST.get() is not None:
-        async with anyio.create_task_group() as tasks:
-            yield tasks
-            await anyio.sleep_forever()
     with anyio.open_signal_receiver(signal.SIGINT, signal.SIGTERM) as signals:
         async with anyio.create_task_group() as tasks:
             tasks.start_soon(_freeze_start)

@@ -6,6 +6,7 @@ import argparse
 import logging
 import os
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from functools import partial
 from pathlib import Path as FilePath
 from typing import Any, Final
@@ -19,11 +20,11 @@ from kvagents.framework.running.agent import Agent, AgentKind, Option
 from kvagents.framework.running.farewell import FAREWELL_S as FAREWELL_S
 from kvagents.framework.running.farewell import say_goodbye
 from kvagents.framework.running.health import report_health
-from kvagents.framework.running.process import run_loop, until_signal
+from kvagents.framework.running.process import until_signal
+from kvagents.framework.running.server import Launch
 from kvnode.client import KvError, Options, connect, parse_address
 from kvnode.client.identity import Identity, identity_in
 from kvnode.core.path import Path
-from kvnode.data.logs import set_up_logging
 
 log = logging.getLogger(__name__)
 
@@ -105,18 +106,26 @@ def checked_addresses(kind: AgentKind[Any], name: str, nodes: Sequence[str]) -> 
     return addresses
 
 
+def agent_launch(
+    kind: AgentKind[Any], name: str, nodes: Sequence[str], log_level: str, given: Mapping[str, Any]
+) -> Launch:
+    """Check an agent's options, which are `given` as texts, and prepare it. Raises ValueError."""
+    overrides, machine = options_of(kind, given), machine_of(kind, name, given)
+    addresses = checked_addresses(kind, name, nodes)
+    identity_in(machine.data)
+    machine = replace(machine, node=addresses[0])
+    return Launch(f"{kind.kind}/{name}", log_level, partial(serve, kind, name, addresses, overrides, machine=machine))
+
+
 def main(kind: AgentKind[Any], argv: Sequence[str] | None = None) -> int:
     """The command line of one kind of agent; returns the exit status."""
     parser = _parser(kind)
     args = parser.parse_args(argv)
-    set_up_logging(args.log_level, name=f"{kind.kind}/{args.name}", kind="agent")
     try:
-        machine = machine_of(kind, args.name, vars(args))
-        run = partial(run_until_signal, kind, args.name, args.node or (), options_of(kind, vars(args)), machine=machine)
-        run_loop(run)
+        launch = agent_launch(kind, args.name, args.node or (), args.log_level, vars(args))
     except ValueError as error:
         parser.error(str(error))
-    return 0
+    return launch.run()
 
 
 def _parser(kind: AgentKind[Any]) -> argparse.ArgumentParser:

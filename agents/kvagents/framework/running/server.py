@@ -1,15 +1,16 @@
-"""Servers such as the MQTT broker and the web server: they have no bindings, but log and report as agents do."""
+"""How a program starts, alone or beside others, and the reports of servers such as the broker and the web server."""
 
 from __future__ import annotations
 
 import logging
-from collections.abc import Awaitable, Callable
-from typing import Final
+from collections.abc import Awaitable, Callable, Coroutine
+from dataclasses import dataclass
+from typing import Any, Final
 
 import anyio
 
 from kvagents.framework.errors import CannotServe, Unreachable
-from kvagents.framework.running.process import HOST, run_loop
+from kvagents.framework.running.process import run_loop, until_signal
 from kvagents.framework.supervision.supervise import first_error
 from kvagents.framework.tree.reporter import Reporter
 from kvnode.client import Client, KvError
@@ -22,11 +23,25 @@ log: Final = logging.getLogger(__name__)
 RETRY_S: Final = 1.0
 
 
+@dataclass(frozen=True)
+class Launch:
+    """An agent or a server whose options have been checked. `main` runs until it is cancelled."""
+
+    name: str
+    log_level: str
+    main: Callable[[], Coroutine[Any, Any, None]]
+
+    def run(self) -> int:
+        """Run it in this process until SIGINT or SIGTERM. Raises Unreachable if it cannot start."""
+        return run_server(self.name, self.log_level, self._until_signal)
+
+    async def _until_signal(self) -> None:
+        async with until_signal() as tasks:
+            tasks.start_soon(self.main)
+
+
 def run_server(name: str, log_level: str, main: Callable[[], Awaitable[None]]) -> int:
     """Run `main` on a new event loop and return the exit status. Raises Unreachable if the server cannot start."""
-    if (host := HOST.get()) is not None:
-        host(log_level, main)
-        return 0
     set_up_logging(log_level, name=name, kind="agent")
     try:
         run_loop(main)

@@ -20,6 +20,9 @@ from kvnode.data.about import ABOUT
 from .devices import AnnouncedDevice
 
 READ_ONLY: Final = "read-only: its commands are not understood"
+_ADOPTED_KEYS: Final = frozenset(
+    {"dest", "src", "kind", "unit", "category", "stale_after", "entity_id", "part", "entity", "device", "announced"}
+)
 
 
 class ProposedEntry(NamedTuple):
@@ -53,6 +56,27 @@ def _path_in(entry: Mapping[str, Any], key: str) -> Path | None:
 def area_of(device: AnnouncedDevice, dest: Path) -> dict[Path, Any]:
     """Return the annotation for a device that suggests an area."""
     return {ABOUT / dest: {"name": device.name, "area": device.details["area"]}} if "area" in device.details else {}
+
+
+def without_announcements(entries: Mapping[Path, Any]) -> dict[Path, Any]:
+    """Replace the entries that adoption would write again as they are by one request for each device."""
+    kept = {path: entry for path, entry in entries.items() if not _is_as_announced(path, entry)}
+    requested = {entry.get("adopt_device") for entry in kept.values() if isinstance(entry, dict)}
+    for path in entries.keys() - kept.keys():
+        device = entries[path]["device"]
+        if device["id"] not in requested:
+            kept[path.parent] = {**kept.get(path.parent, {}), "adopt_device": device["id"], "dest": str(device["path"])}
+    return kept
+
+
+def _is_as_announced(path: Path, entry: Any) -> bool:
+    if not isinstance(entry, dict) or not entry.keys() <= _ADOPTED_KEYS or len(path) < 5:
+        return False
+    device, point = _path_in(map_in(entry, "device"), "path"), _path_in(entry, "dest")
+    if device is None or point is None or not point.is_below(device) or "id" not in entry["device"]:
+        return False
+    has_its_name = "_".join(map(str, point[len(device) :])) == path[-1]
+    return has_its_name and map_in(entry, "announced").get("checksum") == _checksum(entry.get("entity"))
 
 
 class Adoption:

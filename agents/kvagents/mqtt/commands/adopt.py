@@ -111,7 +111,7 @@ async def _adopt(
     auto: bool = False,
     into: FilePath | None = None,
 ) -> None:
-    from kvagents.mqtt.adoption.entries import ProposedEntry
+    from kvagents.mqtt.adoption.entries import ProposedEntry, without_announcements
     from kvagents.mqtt.session.topics import FilterError, fits, parse_filter
     from kvnode.data.about import ABOUT
 
@@ -147,7 +147,7 @@ async def _adopt(
     shown = [_shown(row) for row in rows if row.path[0] != "@" or row.entry is None]
     console.show(("ENTRY", "VALUE AT"), shown, empty="nothing new was announced at these topics")
     if into is not None and not dry_run and (entries := {row.path: row.entry for row in rows if row.entry}):
-        write_into(console, into, f"mqtt-{agent}", entries)
+        write_into(console, into, f"mqtt-{agent}", without_announcements(entries))
 
 
 async def _stored(kv: Client, rows: list[ProposedEntry], timeout_s: float) -> list[ProposedEntry]:

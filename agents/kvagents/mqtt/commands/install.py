@@ -19,7 +19,7 @@ from kvagents.framework.cli.systemd import (
     remove_service,
     words_of,
 )
-from kvagents.mqtt.commands.serve import serve
+from kvagents.mqtt.commands.serve import launch, serve
 from kvnode.service.install import Places
 
 _FILES: Final = ("users", "acl", "certfile", "keyfile", "cafile", "data")
@@ -30,8 +30,7 @@ async def _install(ctx: click.Context, user: bool | None, start: bool, dry_run: 
     given |= {key: os.path.abspath(given[key]) for key in _FILES if given[key]}  # noqa: ASYNC240  # no file is touched
     broker = Service("mqtt", "", ["mqtt", "serve", *words_of(serve.params, given)], by="kv mqtt", needs_data=True)
     refuse_own_files(places, broker, {f"--{key}": given[key] for key in _FILES})
-    assert serve.callback is not None
-    await serve.callback(**given | {"data": str(folder_of(places, "mqtt", ""))})  # only checks the options
+    launch(**given | {"data": str(folder_of(places, "mqtt", ""))})  # only checks the options
     await install_server(console_of(ctx), places, broker, start=start, dry_run=dry_run, operator=True)
 
 

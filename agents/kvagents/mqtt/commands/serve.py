@@ -2,27 +2,32 @@
 
 from __future__ import annotations
 
-import os
-from typing import Any, Final
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Any, Final
 
 import asyncclick as click
 
-from kvagents.framework.cli.console import LOG_LEVEL, address_option, command
+from kvagents.framework.cli.console import LOG_LEVEL, address_option, command, nodes_of
 from kvagents.mqtt.ports import PORT, TLS_PORT, WEBSOCKET_PORT
 from kvnode.client import Address
 from kvnode.data.after_loop import AfterLoop
 
+if TYPE_CHECKING:
+    from kvagents.framework.running.server import Launch
+
 
 async def _serve(ctx: click.Context, node: tuple[str, ...], **given: Any) -> AfterLoop:
-    from kvagents.framework.running.run import DEFAULT_NODE, NODE_VARIABLE
+    return AfterLoop(launch(nodes_of(ctx, node), **given).run)
+
+
+def launch(node: Sequence[str], **given: Any) -> Launch:
+    """Check the options of ``kv mqtt serve``, and prepare the broker. Raises UsageError."""
     from kvagents.mqtt.commands.serve_run import prepared
 
-    general = getattr(ctx.find_root().obj, "node", None)
-    nodes = list(node) or [general or os.environ.get(NODE_VARIABLE) or DEFAULT_NODE]
-    for text in nodes:
+    for text in node:
         address_option("--node", text, None)
     listen = {
-        key: [address_option(f"--{key.replace('_', '-')}", text, port) for text in given.pop(key)]
+        key: [address_option(f"--{key.replace('_', '-')}", text, port) for text in given.pop(key, ())]
         for key, port in (
             ("listen", PORT),
             ("tls_listen", TLS_PORT),
@@ -32,23 +37,23 @@ async def _serve(ctx: click.Context, node: tuple[str, ...], **given: Any) -> Aft
     }
     if not any(listen.values()):
         listen["listen"] = [Address("tcp", "127.0.0.1", PORT)]
-    if (listen["tls_listen"] or listen["tls_websocket"]) and not (given["certfile"] or given["data"]):
+    if (listen["tls_listen"] or listen["tls_websocket"]) and not (given.get("certfile") or given.get("data")):
         raise click.UsageError(
             "a TLS listener needs a certificate: give --certfile FILE, or --data DIR to generate one there"
         )
-    if given["cafile"] and not given["certfile"]:
+    if given.get("cafile") and not given.get("certfile"):
         raise click.UsageError("--cafile needs --certfile")
-    if given["allow_anonymous"] and not given["users"]:
+    if given.get("allow_anonymous") and not given.get("users"):
         raise click.UsageError("--allow-anonymous needs --users; to admit anyone, pass --insecure")
     plain, encrypted = listen["listen"] + listen["websocket"], listen["tls_listen"] + listen["tls_websocket"]
-    without_client_certificates = plain if given["cafile"] else plain + encrypted
+    without_client_certificates = plain if given.get("cafile") else plain + encrypted
     open_ones = [address for address in without_client_certificates if not address.is_loopback]
-    if open_ones and not (given["users"] or given["insecure"] or given["cluster_users"]):
+    if open_ones and not (given.get("users") or given.get("insecure") or given.get("cluster_users")):
         raise click.UsageError(
             f"other machines can reach {open_ones[0]}: require a login with --cluster-users or --users FILE, or pass "
             "--insecure to let anyone read and write everything"
         )
-    return prepared(listen, nodes, **given)
+    return prepared(listen, node, **given)
 
 
 def _listen(option: str, text: str) -> click.Option:

@@ -1,4 +1,4 @@
-"""Runs the broker for ``kv mqtt serve`` on its own event loop until a signal arrives. Imported lazily."""
+"""Runs the broker for ``kv mqtt serve``. Imported lazily."""
 
 from __future__ import annotations
 
@@ -9,12 +9,12 @@ from functools import partial
 from pathlib import Path as FilePath
 from typing import Final
 
-from kvagents.framework.running.process import until_signal
-from kvagents.framework.running.server import run_server
+import anyio
+
+from kvagents.framework.running.server import Launch
 from kvagents.mqtt.io.listeners import Certificate, ListenAddress
 from kvagents.mqtt.io.serve import Options, serve
 from kvnode.client import Address
-from kvnode.data.after_loop import AfterLoop
 
 log: Final = logging.getLogger(__name__)
 
@@ -23,19 +23,19 @@ def prepared(
     listen: Mapping[str, Sequence[Address]],
     nodes: Sequence[str],
     *,
-    certfile: str | None,
-    keyfile: str | None,
-    cafile: str | None,
-    users: str | None,
-    data: str | None,
-    name: str | None,
-    log_level: str,
-    insecure: bool,
-    cluster_users: bool,
+    certfile: str | None = None,
+    keyfile: str | None = None,
+    cafile: str | None = None,
+    users: str | None = None,
+    data: str | None = None,
+    name: str | None = None,
+    log_level: str = "info",
+    insecure: bool = False,
+    cluster_users: bool = False,
     will_grace: float | None = None,
     acl: str | None = None,
     allow_anonymous: bool = False,
-) -> AfterLoop:
+) -> Launch:
     """Prepare the broker. `listen` maps each listener option to its addresses."""
     places = [
         ListenAddress(a, "tls" in way, "websocket" in way) for way, addresses in listen.items() for a in addresses
@@ -55,11 +55,11 @@ def prepared(
         acl=acl_file,
         anonymous=allow_anonymous,
     )
-    return AfterLoop(lambda: run_server("mqtt", log_level, partial(_until_signal, options)))
+    return Launch("mqtt", log_level, partial(_run, options))
 
 
-async def _until_signal(options: Options) -> None:
-    async with until_signal() as tasks:
+async def _run(options: Options) -> None:
+    async with anyio.create_task_group() as tasks:
         addresses = await tasks.start(partial(serve, options))
         log.info("listening", extra={"address": ", ".join(map(str, addresses)), "nodes": ", ".join(options.nodes)})
         gc.freeze()  # objects created during startup live forever, so the collector can skip them

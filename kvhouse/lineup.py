@@ -1,0 +1,69 @@
+"""The programs of a host, as typed descriptions. The supervisor holds them for good, so this module is light."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from pathlib import Path as FilePath
+from typing import Any, Final
+
+import msgspec
+
+NODE: Final = "node"
+WATCHER: Final = "watcher"
+SHARED: Final = "house"
+"""The name of the process that programs share with ``--compact``."""
+
+
+@dataclass(frozen=True)
+class Request:
+    """The arguments of ``kv up``. `user` is False for system services."""
+
+    folder: FilePath
+    host: str | None = None
+    invitation: FilePath | None = None
+    free_ports: bool = False
+    compact: bool = False
+    simulate: bool = False
+    install: bool = False
+    user: bool = True
+
+
+class Description(msgspec.Struct, frozen=True):
+    """A program: an agent, or without `name` the node, the broker, the web server or the watcher."""
+
+    kind: str
+    name: str
+    options: dict[str, Any]
+    """Its options, as a house file names them."""
+    is_shared: bool = False
+    """True if it runs in the node's process."""
+    is_simulated: bool = False
+    secrets: int = 0
+    """The time at which its secrets were changed, so that new ones make another description."""
+
+    @property
+    def stage(self) -> int:
+        """Programs start in this order, and stop in the opposite one."""
+        return 0 if self.kind == NODE else 2 if self.name else 1
+
+
+class Lineup(msgspec.Struct, frozen=True):
+    """All programs of a host, by name. An agent's is ``KIND/NAME``."""
+
+    host: str
+    socket: str
+    programs: dict[str, Description]
+    listeners: dict[str, str]
+    """The first address of each server."""
+    url: str
+    file: str
+    """The file from which a shared process reads this."""
+
+    def shared(self) -> dict[str, Description]:
+        """Return the programs that run in one process."""
+        return {name: one for name, one in self.programs.items() if one.is_shared}
+
+
+def decoded(data: bytes) -> Lineup:
+    """Parse a lineup's JSON."""
+    return msgspec.json.decode(data, type=Lineup)

@@ -1,0 +1,261 @@
+"""Makes a host run what the tree says: at its start, and after each change of the configuration.
+
+The steward is a short-lived process, so its imports cost no lasting memory. It reads the host's own files at the start
+and after an apply, signs the agents' rights if it has the admin key, and hands a lineup to whatever runs programs. A
+mistake in the files is reported, and the host goes on with the settings that it had.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import platform
+import sys
+from collections.abc import Callable, Collection, Mapping
+from contextlib import AbstractAsyncContextManager, nullcontext, suppress
+from dataclasses import replace
+from typing import Final
+
+import msgspec
+
+from kvagents.framework.running.survey import Survey, survey
+from kvhouse import applying, founding, readiness, roster, standin
+from kvhouse.checks import check
+from kvhouse.compiling import Host, House
+from kvhouse.errors import Invalid
+from kvhouse.hosts import (
+    LOOPBACK,
+    PORTS,
+    SETTINGS_SUFFIX,
+    Layout,
+    Settings,
+    choose_host,
+    lineup,
+    name_of,
+    root_of,
+)
+from kvhouse.lineup import WATCHER, Description, Lineup, Request
+from kvhouse.options import check_here, check_options
+from kvhouse.tree import Tree, read_tree
+from kvhouse.watcher import fingerprint
+from kvnode.cli.address import is_served
+from kvnode.cli.admin import Admin, is_admin, load_admin
+from kvnode.cli.errors import CliError, Exit, complain
+from kvnode.cli.ports import free_port
+from kvnode.cli.session import CommandSession, open_session
+from kvnode.cli.settings import GlobalOptions
+from kvnode.client import Put
+from kvnode.core.path import Path
+from kvnode.data.private_files import write_private
+from kvnode.service.install import Places
+from kvnode.store.sqlite import FILE_NAME
+
+PATIENCE_S: Final = 60.0
+
+Start = Callable[[Lineup], Mapping[str, int | None]]
+"""Makes exactly these programs run, waits for the node, and returns the processes that it knows, by name."""
+
+
+class Steward:
+    """One round for a host. `before` is the lineup that runs, if this is not the start. Raises CliError."""
+
+    def __init__(self, request: Request, before: Lineup | None = None) -> None:
+        self._request: Final = request
+        self._before: Final = before
+        self._mistakes: Final[dict[Path, str]] = {}
+        self._house: House | None = None
+        """The files, if this round has read them and the host can use them."""
+        self._has_read = before is None
+        self._free: Final = {name: f"{LOOPBACK}:{free_port()}" for name in PORTS} if request.free_ports else None
+        if before is None:
+            self._take_files(self._saved(request.host))
+        else:
+            self._use(self._saved(before.host))
+
+    # -- the host's own files ------------------------------------------------------------------------------------
+
+    def _saved(self, name: str | None) -> Settings | None:
+        """Return the last usable settings of the named host, or else of the sole one, or else of this machine."""
+        found = {}
+        for file in Places.of(self._request.user, os.environ).configs.glob(f"*{SETTINGS_SUFFIX}"):
+            with suppress(OSError, msgspec.DecodeError):
+                settings = msgspec.json.decode(file.read_bytes(), type=Settings)
+                if settings.folder == str(self._request.folder.absolute()):
+                    found[settings.name] = settings
+        if name is None and len(found) == 1:
+            return next(iter(found.values()))
+        return found.get(name or platform.node().partition(".")[0])
+
+    def _use(self, settings: Settings | None) -> None:
+        if settings is None:
+            raise CliError("the saved settings of this host are gone; restart kv up")
+        self._settings = settings
+        self.layout = Layout.of(settings.name, os.environ, user=self._request.user)
+        is_elsewhere = self._before is not None and self._before.socket != str(self.layout.socket)
+        if self._request.simulate and (is_elsewhere or (self._before is None and is_served(self.layout.socket))):
+            self.layout = replace(self.layout, runtime=None)  # the real house is running
+
+    def _take_files(self, saved: Settings | None) -> None:
+        """Use the settings of the files, or the `saved` ones if the files have a mistake that concerns the host."""
+        try:
+            house = applying.load(self._request.folder)
+            host = self._host_in(house, self._request.host if saved is None else saved.name)
+            own = Settings.of(house, host, self._request.folder)
+            self._use(msgspec.structs.replace(own, agents=(saved.agents if saved else {}) | own.agents))
+            self._check(house, host)
+        except CliError as error:
+            if saved is None or error.exit == Exit.REFUSED:
+                raise
+            self._use(saved)
+            self._report(error)
+        else:
+            self._house = house
+
+    def _host_in(self, house: House, name: str | None) -> Host:
+        if not self._request.simulate:
+            return choose_host(house, self._request.host or (name if name in house.hosts else None))
+        name = choose_host(house, name).name if self._request.host else next(iter(house.hosts))
+        return Host(name, agents=dict.fromkeys(house.agents))
+
+    def _check(self, house: House, host: Host) -> None:
+        if self._before is None and not (self.layout.data / FILE_NAME).exists():
+            check(house, is_complete=not host.has_peer)
+        elif problems := check_options(house):
+            raise Invalid(problems)
+        if not self._request.simulate:
+            founding.read_secrets(self._request.folder, house)
+        listening = None if self._before is None else self._before.listeners
+        if problems := list(check_here(host, self.lineup(self._settings.agents), self.layout, listening)):
+            raise Invalid(problems)
+
+    def _report(self, error: CliError) -> None:
+        lines = error.lines or (str(error),)
+        complain("\n".join([*lines, "the house runs as it was last applied"]))
+        more = f" (and {len(lines) - 1} more; see kv plan)" if len(lines) > 1 else ""
+        self._mistakes[readiness.FILES] = f"{lines[0]}{more}"
+
+    def lineup(self, agents: Collection[str], light: Collection[str] = ()) -> Lineup:
+        """Describe the host with these agents. The `light` ones may share a process."""
+        settings = self._settings
+        if self._free is not None:
+            settings = settings.at(self._free if self._before is None else self._before.listeners)
+        shared = [*PORTS, *light] if self._request.compact else []
+        found = lineup(settings, self.layout, agents, shared, simulate=self._request.simulate)
+        for name, program in found.programs.items():
+            if sys.stderr.isatty() and not self._request.install:  # people want to read only of trouble
+                program.options.setdefault("log-level", "warning")
+            found.programs[name] = msgspec.structs.replace(program, secrets=founding.secrets_time(self.layout, program))
+        return found
+
+    def planned(self) -> Lineup:
+        """Describe the host by its files alone, for when no node can be asked."""
+        agents = self._settings.agents if self._house is None else roster.placement(self._house)[self.layout.name]
+        found = survey(self._house.entries if self._house else {}, map(root_of, agents))
+        return self.lineup(agents, [name_of(root) for root in found.kinds if roster.is_light(found, root)])
+
+    def provide(self) -> None:
+        """Create the host's keys, secrets and folders, and save its settings."""
+        founding.make_folders(self.layout)
+        if not self._request.simulate:
+            if self._before is None:
+                founding.give_key(self._settings, self.layout, self._request.invitation, self.lineup(()).url)
+            if self._house is not None:
+                founding.give_secrets(self._request.folder, self._house, self.layout)
+        write_private(self.layout.settings, msgspec.json.encode(self._settings))
+
+    # -- the tree ------------------------------------------------------------------------------------------------
+
+    def settle(self, start: Start) -> Lineup:
+        """Bring the running node's host up to date, and wait until its agents take commands."""
+        tree, found, wanted = asyncio.run(self._plan())
+        pids = start(wanted)
+        points: dict[str, list[Path]] = {}
+        for path, source in found.points.items():
+            if source.agent in wanted.programs:
+                points.setdefault(source.agent, []).append(path)
+        asyncio.run(readiness.wait_for_points(wanted.socket, points, pids))
+        asyncio.run(readiness.forget_removed(wanted, found.kinds))
+        asyncio.run(readiness.acknowledge(wanted, tree.record, self._mistakes, has_read=self._has_read))
+        return wanted
+
+    def _session(self) -> AbstractAsyncContextManager[CommandSession]:
+        options = GlobalOptions()
+        options.node, options.timeout_s = f"unix:{self.layout.socket}", PATIENCE_S
+        return open_session(options)
+
+    async def _plan(self) -> tuple[Tree, Survey, Lineup]:
+        async with self._session() as link:
+            if self._before is None and self._settings.has_peer:
+                await readiness.wait_for_record(link.client)
+            if self._before is not None and not await readiness.is_followed(link.client, self.layout.name):
+                self._has_read = True
+                self._take_files(self._settings)
+                self.provide()
+            if self._house is not None:
+                await self._compare(link, self._house)
+            may_sign = not self._request.simulate and is_admin() and "view" not in self._settings.servers["node"]
+            admin = Admin(link, load_admin()) if may_sign else None
+            async with nullcontext() if admin is None else admin.turn():
+                tree = await read_tree(link)
+                placed = self._placed(tree)
+                applied = {root_of(name) for names in placed.values() for name in names}
+                found = survey(tree.values, applied)
+                if admin is not None and tree.record is not None and tree.held is not None:
+                    await applying.change_rights(link, admin, tree.held | roster.rights(found, tree, applied))
+        agents = self._agents(tree, found, placed, applied)
+        wanted = self.lineup(agents, [name for name in agents if roster.is_light(found, root_of(name))])
+        watching = {"socket": wanted.socket, "seen": fingerprint(tree.watched), "supervisor": os.getppid()}
+        wanted.programs[WATCHER] = Description(
+            WATCHER, "", watching, self._request.compact and not self._request.install
+        )
+        return tree, found, wanted
+
+    async def _compare(self, link: CommandSession, house: House) -> None:
+        """Apply the house to a new cluster. Later starts never do, so that an old checkout cannot roll it back."""
+        if self._before is not None or self._settings.has_peer:
+            return
+        await applying.keep_history(link)
+        tree, folder = await read_tree(link, house.entries), self._request.folder
+        try:
+            plan = applying.make_plan(house, tree)
+            if tree.record is None:
+                applying.refuse_drift(plan)
+                await applying.apply(link, plan)
+                if self._request.simulate and (inputs := standin.first_inputs(plan.checked)):
+                    await link.client.batch([Put(path, value) for path, value in inputs.items()])
+            elif plan.size:
+                complain(f"the tree differs from {folder}; see kv plan {folder}")
+        except CliError as error:
+            if not tree.rows:
+                raise
+            self._report(error)
+
+    def _placed(self, tree: Tree) -> dict[str, list[str]]:
+        """Return the applied agents of each host. The record of release 0.3 does not say, so the files do."""
+        here, placed = self.layout.name, dict(tree.placement or {})
+        if self._request.simulate:
+            return {here: [name for names in placed.values() for name in names]}
+        if here not in placed:
+            recorded = {name_of(Path(path[:3])) for one in tree.records for path in one if _is_of_agent(path)}
+            held = tree.held or {}
+            known = [name for name in self._settings.agents if tree.record is None or name.replace("/", "-") in held]
+            placed |= {here: known, "": sorted(recorded - set(known))}
+        return placed
+
+    def _agents(self, tree: Tree, found: Survey, placed: Mapping[str, list[str]], applied: set[Path]) -> list[str]:
+        running = [root_of(name) for name, one in (self._before.programs if self._before else {}).items() if one.name]
+        agents = []
+        for root in (*map(root_of, placed[self.layout.name]), *roster.loose_agents(found, tree, applied, running)):
+            name = name_of(root)
+            if root not in found.kinds:
+                self._mistakes[root] = next(problem.message for problem in found.problems if problem.path == root)
+            elif roster.is_tied(found, root) and name not in self._settings.agents and not self._request.simulate:
+                how = f"name it in the files on {self.layout.name}, and run kv apply"
+                self._mistakes[root] = f"{name} opens devices or runs programs, so only files can start it; {how}"
+            else:
+                agents.append(name)
+        return agents
+
+
+def _is_of_agent(path: Path) -> bool:
+    return len(path) > 2 and path[0] == "agent"

@@ -1,0 +1,60 @@
+"""Wakes the supervisor of a host when the configuration in the tree is no longer the one that it has acted on."""
+
+from __future__ import annotations
+
+import hashlib
+import os
+import signal
+from collections.abc import Mapping
+from functools import partial
+from typing import Final
+
+import anyio
+
+from kvagents.framework.running.server import Launch
+from kvhouse.lineup import WATCHER
+from kvnode.client import Change, Reading, Uptodate, connect
+from kvnode.core.path import Path
+from kvnode.data.applied import RECORD
+from kvnode.data.outcomes import unmarked
+
+QUIET_S: Final = 0.2
+"""Changes that come within this time wake the supervisor once."""
+
+
+def is_by_its_agent(entry: Reading | Change) -> bool:
+    """Return True for an entry that the agent which it configures has written itself, as when it adopts a device."""
+    path = entry.path
+    if len(path) < 3 or path[0] != "agent":
+        return False
+    if entry.principal is not None:
+        return entry.principal == f"{path[1]}-{path[2]}"
+    return unmarked(entry.author) == f"{path[1]}/{path[2]}"
+
+
+def fingerprint(entries: Mapping[Path, Reading | Change]) -> str:
+    """Identify the record of the last apply and the agents' entries that people have written."""
+    watched = (one for path, one in entries.items() if path == RECORD or path[0] == "agent")
+    dots = sorted(str(one.dot) for one in watched if not is_by_its_agent(one))
+    return hashlib.sha256(" ".join(dots).encode()).hexdigest()[:16]
+
+
+def launch(socket: str, seen: str, supervisor: int) -> Launch:
+    """Prepare the watcher. `seen` is the fingerprint that the process `supervisor` has acted on."""
+    return Launch(WATCHER, "warning", partial(_watch, socket, seen, supervisor))
+
+
+async def _watch(socket: str, seen: str, supervisor: int) -> None:
+    entries: dict[Path, Change] = {}
+    is_complete = False
+    async with connect(f"unix:{socket}", patient=True) as client, client.follow(["agent.#", str(RECORD)]) as stream:
+        while True:
+            for item in await stream.take():
+                is_complete |= isinstance(item, Uptodate)
+                if isinstance(item, Change) and item.deleted:
+                    entries.pop(item.path, None)
+                elif isinstance(item, Change):
+                    entries[item.path] = item
+            if is_complete and fingerprint(entries) != seen:
+                await anyio.sleep(QUIET_S)
+                os.kill(supervisor, signal.SIGUSR1)
