@@ -20,7 +20,8 @@ from kvagents.framework.planning.config import Config, Plan
 from kvagents.framework.planning.convert import IDENTITY
 from kvagents.framework.planning.declare import sources_of
 from kvagents.framework.readings.feed import Feed
-from kvhouse.checks import Checked
+from kvagents.framework.running.survey import Survey
+from kvhouse.compiling import House
 from kvnode.core.path import Path
 from kvnode.data.kinds import kinds
 from kvnode.data.sources import ACTION, Source
@@ -46,12 +47,11 @@ def first_value(source: Source) -> Any:
     return value if convert is None else convert(value)
 
 
-def first_inputs(checked: Checked) -> dict[Path, Any]:
+def first_inputs(house: House, found: Survey) -> dict[Path, Any]:
     """Return a first value for each input that has a kind but no agent, since nobody else would set it. Pure."""
-    found = checked.survey
     inputs = {use.target for use in found.uses if use.is_needed} - found.points.keys()
     values = {}
-    for path, item in checked.house.values.items():
+    for path, item in house.values.items():
         given = item.value or {}
         if path in inputs and "kind" in given:
             options = tuple(given.get("options", ()))

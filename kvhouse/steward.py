@@ -221,7 +221,7 @@ class Steward:
             if tree.record is None:
                 applying.refuse_drift(plan)
                 await applying.apply(link, plan)
-                if self._request.simulate and (inputs := standin.first_inputs(plan.checked)):
+                if self._request.simulate and (inputs := standin.first_inputs(house, plan.checked.survey)):
                     await link.client.batch([Put(path, value) for path, value in inputs.items()])
             elif plan.size:
                 complain(f"the tree differs from {folder}; see kv plan {folder}")
