@@ -13,6 +13,7 @@ from pathlib import Path
 import pytest
 
 from tests.integration.build_context import ROOT, copy_build_context
+from tests.support import offered
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(400)]
 
@@ -30,10 +31,6 @@ print(json.dumps({
     "agents": sorted(entry.name for entry in entry_points(group="kvnode.agents")),
 }))
 """
-
-
-FOR_OTHERS = {"kvnode/testing/__init__.py", "kvnode/testing/console.py", "kvnode/testing/processes.py"}
-"""What tests of other packages may use; simulator, torture and the like stay here."""
 
 
 @pytest.fixture(scope="module")
@@ -71,8 +68,7 @@ def test_it_holds_the_sources_and_nothing_else(wheel: Path) -> None:
     expected = {
         name.removeprefix("agents/").removeprefix("firmware/").replace("schema/", "kvnode/schema/") for name in tracked
     }
-    own = {name for name in expected if name.startswith("kvnode/testing/") and "/house/" not in name} - FOR_OTHERS
-    assert expected - inside == own
+    assert expected <= inside
     assert not [name for name in inside if "__pycache__" in name or name.endswith(".pyc")]
     assert {"kvnode/py.typed", "kvagents/py.typed", "kvnode/schema/node.schema.json"} <= inside
 
@@ -104,6 +100,9 @@ def test_it_works_installed(wheel: Path, tmp_path: Path) -> None:
     assert {"key": "name", "value": "a", "origin": "--name"} in map(json.loads, listed.splitlines())
     run([*uv, f"{wheel}[all]"], tmp_path)
     run([python, "-B", "-c", IMPORT_ALL], tmp_path)
+    assert "seed 1: ok" in run([python, "-m", "kvnode.testing.sim", "--seed", "1"], tmp_path)
+    run([python, "-m", "kvnode.testing.torture", "--help"], tmp_path)
+    run([python, "-P", offered.__file__, "check"], tmp_path)  # nothing that a release has offered is gone
 
 
 IMPORT_ALL = """

@@ -1,27 +1,14 @@
-"""What programs imported from release 0.2 goes on working under its old name."""
+"""Modules and classes that have moved keep their old names."""
 
 from __future__ import annotations
 
 import subprocess
 import sys
 from importlib import import_module
-from pathlib import Path
 
 import pytest
 
 from kvnode import moved
-
-SURFACE = dict(
-    line.split(": ")
-    for line in (Path(__file__).parents[1] / "fixtures" / "public-names.txt").read_text(encoding="utf-8").splitlines()
-)
-"""Each module of that release, and the names that it defined, but for loggers and a few constants without a purpose."""
-
-
-@pytest.mark.parametrize("module", SURFACE)
-def test_old_names_are_found(module: str) -> None:
-    found = import_module(module)
-    assert [name for name in SURFACE[module].split() if not hasattr(found, name)] == []
 
 
 def test_an_old_name_is_the_same_thing() -> None:

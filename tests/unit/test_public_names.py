@@ -1,43 +1,44 @@
-"""Every name that commit a67adb14 offered still works, with the parameters that it had."""
+"""The list of offered names, which tests/integration/test_wheel.py checks against the installed wheel."""
 
 from __future__ import annotations
 
-import inspect
+import re
 from importlib import import_module
-from pathlib import Path
 
 import pytest
 
 import kvagents.framework
-
-NAMES = dict(
-    line.split(": ")
-    for line in (Path(__file__).parents[1] / "fixtures" / "names-a67adb14.txt").read_text(encoding="utf-8").splitlines()
-)
-"""Made by ``python -m tests.support.public_names CHECKOUT``."""
+from tests.support import offered
+from tests.support.releases import VERSIONS
 
 
-def is_offered(module: object, text: str) -> bool:
-    dotted, _, parameters = text.removesuffix(")").partition("(")
-    found = module
-    for name in dotted.split("."):
-        if not hasattr(found, name):
-            return any(name in getattr(base, "__annotations__", ()) for base in getattr(found, "__mro__", ()))
-        found = getattr(found, name)
-    if not parameters:
-        return True
-    wanted = parameters.split(",")
-    return [name for name in inspect.signature(found).parameters if name in wanted] == wanted
+def test_the_list_covers_every_release() -> None:
+    text = offered.LIST.read_text(encoding="utf-8")
+    assert [version for version in VERSIONS if f"# new in {version}\n" not in text] == []
 
 
-def test_all_names_are_offered() -> None:
-    missing = [
-        f"{module}.{name}"
-        for module, names in NAMES.items()
-        for name in names.split()
-        if not is_offered(import_module(module), name)
+def test_the_manual_explains_each_sort_in_the_list() -> None:
+    manual = (offered.ROOT / "docs/reference/compatibility.md").read_text(encoding="utf-8")
+    table = manual.partition("## What is offered")[2].partition("\n## ")[0]
+    explained = {sort for row in re.findall(r"^\| (`.*?) \|", table, re.MULTILINE) for sort in re.findall(r"\w+", row)}
+    assert explained == {line.split()[0] for line in offered.listed()}
+
+
+def test_the_check_notices_what_is_gone() -> None:
+    gone = [
+        "command kv dance",
+        "option kv set --loudly",
+        "exit USAGE 99",
+        "attribute agent-knx colour",
+        "route PATCH /entries/{path}",
+        "entry @.nothing",
+        "module kvnode.nothing",
+        "program kvnode.client",
+        "name kvnode.client:Nothing",
+        "name kvnode.client:Client.nothing",
+        "name kvnode.client:Client.set(value,path)",
     ]
-    assert missing == []
+    assert offered.missing([*gone, "name kvnode.client:Client.set(path,value)", "option kv set --raw"]) == gone
 
 
 def test_a_moved_module_is_the_same_under_both_names() -> None:

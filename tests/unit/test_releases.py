@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import json
 import random
-import subprocess
-import sys
 import time
 from collections.abc import Callable
 from hashlib import sha256
@@ -24,9 +22,7 @@ from kvnode.core.effects import Loaded, Now
 from kvnode.core.replica import Replica
 from kvnode.core.ticks import Known
 from kvnode.store.wal_store import WalStore
-from kvnode.testing.processes import environment
-from tests.support.releases import RELEASES, VERSIONS, Frame, copied_store, environment_of, frames, unpacked, wheel_of
-from tests.support.surface import surface
+from tests.support.releases import RELEASES, VERSIONS, Frame, copied_store, frames, wheel_of
 
 pytestmark = pytest.mark.parametrize("version", VERSIONS)
 
@@ -34,25 +30,6 @@ pytestmark = pytest.mark.parametrize("version", VERSIONS)
 def test_the_wheel_is_the_one_that_the_readme_names(version: str) -> None:
     text = (RELEASES / "README.md").read_text(encoding="utf-8")
     assert sha256(wheel_of(version).read_bytes()).hexdigest() in text
-
-
-# -- what programs and people rely on ------------------------------------------------------------------------
-
-
-TAKEN_BACK: frozenset[str] = frozenset()
-"""What a release had and today's code has not. Each needs a line in CHANGELOG.md, and before 1.0 only a good reason."""
-
-
-def test_nothing_that_a_release_offered_is_gone(version: str, tmp_path: Path) -> None:
-    """Names, options, settings and exit codes. What they mean is tested where they are."""
-    program = Path(__file__).parents[1] / "support" / "surface.py"
-    env = environment(environment_of(unpacked(version, tmp_path)))
-    told = subprocess.run([sys.executable, str(program)], env=env, capture_output=True, text=True, check=True).stdout
-    then, now = json.loads(told), surface()
-    assert then.keys() == now.keys()
-    assert len(then["commands"]) > 100
-    gone = {f"{kind}: {name}" for kind, names in then.items() for name in set(names) - set(now[kind])}
-    assert gone == TAKEN_BACK
 
 
 # -- stores --------------------------------------------------------------------------------------------------

@@ -1,0 +1,285 @@
+"""The list of all that releases have offered, as docs/reference/compatibility.md defines it.
+
+    python -m tests.support.offered add VERSION COMMIT    add what is new in a release to the list
+    python tests/support/offered.py check                 print what the installed kvnode lacks of the list
+
+Each line of the list is a sort and a name. A release is described by its own code, so this file uses only what every
+release has.
+"""
+
+from __future__ import annotations
+
+import ast
+import inspect
+import json
+import os
+import pkgutil
+import re
+import shutil
+import subprocess
+import sys
+import tempfile
+from collections.abc import Iterator
+from contextlib import suppress
+from enum import EnumType
+from importlib import import_module
+from importlib.util import find_spec
+from pathlib import Path
+from typing import Any
+
+ROOT = Path(__file__).parents[2]
+LIST = ROOT / "tests/fixtures/releases/offered.txt"
+WHOLE = ("kvnode.client", "kvnode.data")
+"""Every public name in these packages is offered."""
+HOUSE = "kvnode.testing.house"
+"""All that this package exports is offered."""
+FRAMEWORK = "kvagents.framework"
+"""A name in this package is offered if a guide for plug-ins mentions it, even without its module."""
+NEVER_CONSTRUCTED = {"Link"}
+"""Plug-ins are handed instances of these classes, so their constructors are not offered."""
+_DOTTED = r"\b(?:kvnode|kvagents|kvhouse)(?:\.[A-Za-z]\w*)+"
+
+
+# -- commands, settings, routes and entries --------------------------------------------------------------------
+
+
+def _commands() -> Iterator[str]:
+    import asyncclick as click
+
+    from kvnode.cli.errors import Exit
+    from kvnode.cli.main import root
+
+    def below(command: click.Command, words: str) -> Iterator[str]:
+        yield f"command {words}"
+        options = [name for one in command.params if isinstance(one, click.Option) for name in one.opts]
+        yield from (f"option {words} {name}" for name in options)
+        for name in command.list_commands(context) if isinstance(command, click.Group) else ():
+            yield from below(command.get_command(context, name), f"{words} {name}")
+
+    context = click.Context(root())
+    yield from below(context.command, "kv")
+    yield from (f"exit {code.name} {code.value}" for code in Exit)
+
+
+def _attributes(schema: Any, file: Path, followed: set[tuple[Path, str]]) -> Iterator[str]:
+    """Yield the names of all properties in a schema, and in those that it refers to."""
+    if isinstance(schema, list):
+        for inner in schema:
+            yield from _attributes(inner, file, followed)
+    elif isinstance(schema, dict):
+        yield from schema.get("properties", ())
+        yield from _attributes(list(schema.values()), file, followed)
+        other, _, pointer = schema.get("$ref", "").partition("#")
+        if other and (other := file.with_name(other), pointer) not in followed:
+            followed.add((other, pointer))
+            target = json.loads(other.read_text(encoding="utf-8"))
+            for key in pointer.split("/")[1:]:
+                target = target[key]
+            yield from _attributes(target, other, followed)
+
+
+def _schemas() -> Iterator[str]:
+    from ruamel.yaml import YAML
+
+    package = Path(import_module("kvnode").__file__).parent
+    folder = package / "schema" if (package / "schema").exists() else package.with_name("schema")
+    for file in folder.glob("*.schema.json"):
+        names = _attributes(json.loads(file.read_text(encoding="utf-8")), file, set())
+        yield from (f"attribute {file.name.partition('.')[0]} {name}" for name in names)
+    for file in folder.glob("http.yaml"):
+        for route, methods in YAML(typ="safe").load(file)["paths"].items():
+            yield from (f"route {method.upper()} {route}" for method in methods if method != "parameters")
+
+
+def _entries(checkout: Path) -> Iterator[str]:
+    for file in checkout.glob("docs/reference/subtrees.md"):
+        yield from (f"entry {path}" for path in re.findall(r"`(@(?:\.[a-z_]+)+)", file.read_text(encoding="utf-8")))
+
+
+def interfaces(checkout: Path) -> set[str]:
+    """Return the lines for all but Python's names. Only the ``@`` entries come from the checkout, from its manual."""
+    return {*_commands(), *_schemas(), *_entries(checkout)}
+
+
+# -- Python's names --------------------------------------------------------------------------------------------
+
+
+def _modules(package: str) -> Iterator[Any]:
+    yield (top := import_module(package))
+    for found in pkgutil.walk_packages(top.__path__, f"{package}."):
+        if "._" not in found.name and ".example" not in found.name:
+            yield import_module(found.name)
+
+
+def _defined(module: Any) -> Iterator[str]:
+    """Yield the public names that a module defines or exports."""
+    yield from getattr(module, "__all__", ())
+    for node in ast.parse(inspect.getsource(module) if Path(module.__file__).stat().st_size else "").body:
+        targets = getattr(node, "targets", None) or [getattr(node, "target", node)]
+        names = (getattr(target, "id", None) or getattr(target, "name", "") for target in targets)
+        yield from (name for name in names if name[:1].isalpha() and name != "log")
+
+
+def _members(cls: type) -> set[str]:
+    own = [base for base in cls.__mro__ if base.__module__.startswith("kv")]
+    return {name for base in own for name in (*vars(base), *vars(base).get("__annotations__", ())) if name[0] != "_"}
+
+
+def _parameters(thing: Any) -> list[str]:
+    if hasattr(thing, "__struct_fields__"):  # its signature would evaluate the annotations
+        return list(thing.__struct_fields__)
+    if inspect.isfunction(thing) or inspect.ismethod(thing) or inspect.isclass(thing):
+        with suppress(ValueError, TypeError):
+            found = inspect.signature(thing).parameters.values()
+            return [
+                one.name
+                for one in found
+                if one.name != "self" and one.kind in (one.POSITIONAL_OR_KEYWORD, one.KEYWORD_ONLY)
+            ]
+    return []
+
+
+def _described(module: str, name: str, mentioned: set[str] | None) -> Iterator[str]:
+    """Yield the lines for a name, and for the members of a class: those that are `mentioned`, or with None all."""
+
+    def line(dotted: str, thing: Any) -> str:
+        is_own = str(getattr(thing, "__module__", "")).startswith("kv") and not isinstance(thing, EnumType)
+        parameters = _parameters(thing) if is_own and dotted not in NEVER_CONSTRUCTED else []
+        return f"name {module}:{dotted}" + (f"({','.join(parameters)})" if parameters else "")
+
+    thing = getattr(import_module(module), name)
+    if inspect.ismodule(thing):
+        yield f"module {module}.{name}"
+        return
+    yield line(name, thing)
+    for member in _members(thing) if inspect.isclass(thing) else ():
+        if mentioned is None or member in mentioned:
+            yield line(f"{name}.{member}", getattr(thing, member, None))
+
+
+def _texts(checkout: Path) -> Iterator[str]:
+    """Yield the manual, the examples and the lists for plug-ins. Of the internals, only the code counts."""
+    for file in (checkout / "README.md", *checkout.glob("docs/**/*.md"), *checkout.glob("docs/examples/**/*.py")):
+        text = file.read_text(encoding="utf-8")
+        yield "\n".join(re.findall(r"```.*?```", text, re.DOTALL)) if "internals" in file.parts else text
+    yield f"{FRAMEWORK} {import_module(FRAMEWORK).__doc__}"
+
+
+def _is_module(name: str) -> bool:
+    try:
+        return find_spec(name) is not None
+    except (ImportError, AttributeError):
+        return False
+
+
+def _spelled_out(text: str) -> Iterator[tuple[str, str]]:
+    """Yield each module that a text imports or names in full, with a name in it or an empty one."""
+    for module, names in re.findall(rf"from ({_DOTTED}|kvnode) import (\([^)]*\)|.*)", text):
+        yield from ((module, name) for name in re.findall(r"(?<!as )\b\w+", names))
+    for dotted in re.findall(_DOTTED, text):
+        module, name = dotted, ""
+        while not _is_module(module):
+            module, _, name = module.rpartition(".")
+        if "." in module:
+            yield module, name
+
+
+def _mentioned(checkout: Path) -> Iterator[str]:
+    """Yield the lines for all that the manual, the examples and the lists for plug-ins mention."""
+    texts = list(_texts(checkout))
+    guides = "\n".join(text for text in texts if re.search(rf"{FRAMEWORK}|from kv\S+ import", text))
+    code = " ".join(re.findall(r"```python.*?```|`[^`\n]+`", guides, re.DOTALL))
+    examples = " ".join(file.read_text(encoding="utf-8") for file in checkout.glob("docs/examples/**/*.py"))
+    members = {*re.findall(r"\w+", code), *re.findall(r"(?:\.|def )(\w+)", examples)}
+    quoted = set(re.findall(r"(?<!`)``?(\w+)[(`]", "\n".join(text for text in texts if FRAMEWORK in text)))
+
+    names = {pair for text in texts for pair in _spelled_out(text)}
+    names |= {(FRAMEWORK, name) for row in getattr(import_module(FRAMEWORK), "_PUBLIC", {}).values() for name in row}
+    names |= {(module.__name__, name) for module in _modules(FRAMEWORK) for name in quoted & set(_defined(module))}
+    for module, name in names:
+        if _is_module(module):
+            yield f"module {module}"
+            if name and hasattr(import_module(module), name):
+                yield from _described(module, name, members)
+    programs = {name for text in texts for name in re.findall(rf"-m ({_DOTTED})", text)}
+    yield from (f"program {name}" for name in programs if _is_module(name))
+
+
+def python_names(checkout: Path) -> set[str]:
+    """Return the lines for the modules, programs and names of the kvnode that is first on the path."""
+    whole = [(module.__name__, name) for package in WHOLE for module in _modules(package) for name in _defined(module)]
+    if _is_module(HOUSE):
+        whole += [(HOUSE, name) for name in import_module(HOUSE).__all__]
+    return {*(line for module, name in whole for line in _described(module, name, None)), *_mentioned(checkout)}
+
+
+def _exists(sort: str, text: str) -> bool:
+    """Return True if a module, a program or a name is there, and takes the listed parameters in their order."""
+    module, _, rest = text.partition(":")
+    if not _is_module(module):
+        return False
+    if sort == "program":
+        return find_spec(module).submodule_search_locations is None or _is_module(f"{module}.__main__")
+    thing = import_module(module)
+    dotted, _, parameters = rest.removesuffix(")").partition("(")
+    for name in dotted.split(".") if dotted else ():
+        if not hasattr(thing, name):
+            return inspect.isclass(thing) and name in _members(thing)
+        thing = getattr(thing, name)
+    wanted = parameters.split(",") if parameters else []
+    return [name for name in _parameters(thing) if name in wanted] == wanted
+
+
+# -- the list --------------------------------------------------------------------------------------------------
+
+
+def listed() -> list[str]:
+    """Return the lines of the list."""
+    return [line for line in LIST.read_text(encoding="utf-8").splitlines() if line and not line.startswith("#")]
+
+
+def missing(lines: list[str]) -> list[str]:
+    """Return those lines that the kvnode which is first on the path does not offer."""
+    present = interfaces(ROOT)
+
+    def is_offered(line: str) -> bool:
+        sort, _, text = line.partition(" ")
+        return _exists(sort, text) if sort in ("module", "program", "name") else line in present
+
+    return [line for line in lines if not is_offered(line)]
+
+
+def add(version: str, commit: str) -> None:
+    """Build the wheel of a commit, and append what it is the first to offer."""
+    with tempfile.TemporaryDirectory() as folder:
+        work = Path(folder)
+        subprocess.run(["git", "archive", "--output", work / "source.tar", commit], cwd=ROOT, check=True)
+        shutil.unpack_archive(work / "source.tar", work / "source")
+        build = [sys.executable, "-m", "build", "--wheel", "--no-isolation", "--outdir", work, work / "source"]
+        subprocess.run(build, check=True, capture_output=True)
+        shutil.unpack_archive(next(work.glob("*.whl")), work / "wheel", "zip")
+        env = os.environ | {"PYTHONPATH": str(work / "wheel"), "PYTHONSAFEPATH": "1"}
+        lines = subprocess.check_output([sys.executable, __file__, "describe", work / "source"], env=env, text=True)
+    new = sorted(set(lines.splitlines()) - set(listed()))
+    if version == "0.1.0":  # its client's inner modules were rewritten before 0.2.0 made the first promise
+        new = [
+            line for line in new if not line.startswith(("name kvnode.client.mirror:", "name kvnode.client.session:"))
+        ]
+    with LIST.open("a", encoding="utf-8") as file:
+        file.write("\n".join([f"\n# new in {version}", *new, ""]))
+
+
+def main(words: list[str]) -> None:
+    match words:
+        case ["add", version, commit]:
+            add(version, commit)
+        case ["describe", checkout]:
+            sys.stdout.write("\n".join(interfaces(Path(checkout)) | python_names(Path(checkout))))
+        case ["check"]:
+            sys.exit("\n".join(missing(listed())) or None)
+        case _:
+            sys.exit(__doc__)
+
+
+if __name__ == "__main__":
+    main(sys.argv[1:])
