@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import shlex
 import shutil
 import sys
 from collections.abc import Callable, Iterator
@@ -89,7 +90,7 @@ class Host:
         return {name.removesuffix(".service") for name in names}
 
     def pids(self) -> set[str]:
-        return set(self("systemctl show --property=MainPID --value 'kv*.service'").split())
+        return set(self("systemctl show --property=MainPID --value 'kvnode*' 'kvagent*'").split())
 
     def power_off(self) -> None:
         self._podman("stop", "--time=120", self._id)  # systemd's signal for an orderly shutdown
@@ -134,7 +135,14 @@ def check_rule(sensor: Host, relay: Host) -> None:
 def test_one_host_is_changed_rebooted_and_restored(new_host: Callable[[str], Host], tmp_path: Path) -> None:
     series, secrets = tmp_path / "house/series.yaml", tmp_path / "house/secrets.yaml"
     (tmp_path / "house/hosts.yaml").write_text("hosts: {attic: {}}\n")
-    wanted = {"kvnode-attic", *SERVERS, "kvagent-gpio-house", "kvagent-rules-house", "kvagent-series-house"}
+    wanted = {
+        "kvnode-attic",
+        "kvhouse-attic",
+        *SERVERS,
+        "kvagent-gpio-house",
+        "kvagent-rules-house",
+        "kvagent-series-house",
+    }
     attic = new_host("attic")
     assert "kvnode attic up" in attic("kv up /mnt/house --install")
     check_rule(attic, attic)
@@ -142,7 +150,7 @@ def test_one_host_is_changed_rebooted_and_restored(new_host: Callable[[str], Hos
 
     series.write_text("agents: {series: {keep: 400d}}\n")
     secrets.write_text("series: {db.lan: {password: words}}\n")
-    attic("kv apply /mnt/house --yes; kv up /mnt/house --install")
+    assert "started series/house" in attic("kv apply /mnt/house --yes 2>&1")
     check_rule(attic, attic)
     eventually(attic, "kv series list | grep home.contact", timeout_s=60)
     assert attic.units() == wanted
@@ -175,8 +183,7 @@ def test_one_host_is_changed_rebooted_and_restored(new_host: Callable[[str], Hos
 
     series.unlink()
     secrets.unlink()
-    report = spare("kv apply /mnt/house --yes; kv up /mnt/house --install")
-    assert "removed /etc/systemd/system/kvagent-series-house.service" in report
+    assert "stopped series/house" in spare("kv apply /mnt/house --yes 2>&1")
     assert spare("systemctl list-units --all --no-legend 'kvagent-series*'; find /etc/systemd -name '*series*'") == ""
     check_rule(spare, spare)
     assert spare.units() == wanted - {"kvagent-series-house"}
@@ -191,8 +198,8 @@ def test_two_hosts_share_a_rule_and_reboot(new_host: Callable[[str], Host], tmp_
 
     def check_all() -> None:
         check_rule(attic, cellar)
-        assert attic.units() == {"kvnode-attic", *SERVERS, "kvagent-rules-house"}
-        assert cellar.units() == {"kvnode-cellar", *SERVERS, "kvagent-gpio-house"}
+        assert attic.units() == {"kvnode-attic", "kvhouse-attic", *SERVERS, "kvagent-rules-house"}
+        assert cellar.units() == {"kvnode-cellar", "kvhouse-cellar", *SERVERS, "kvagent-gpio-house"}
 
     check_all()
     cellar.pulse(7)
@@ -217,3 +224,45 @@ def test_two_hosts_share_a_rule_and_reboot(new_host: Callable[[str], Host], tmp_
     cellar("kv restore /mnt/cellar.tar; kv up /mnt/house --install")
     check_all()
     cellar.until("home.pulses", "12")
+
+
+def test_a_compact_host_gets_a_new_agent_and_reboots(new_host: Callable[[str], Host], tmp_path: Path) -> None:
+    (tmp_path / "house/hosts.yaml").write_text("hosts: {attic: {}}\n")
+    attic = new_host("attic")
+    attic("kv up /mnt/house --install --compact")
+    check_rule(attic, attic)
+    attic("""kv set agent.series.house '{"pattern": "home.#"}'""")
+    eventually(attic, "kv series list | grep home.contact", timeout_s=90)
+    attic.power_off()
+    attic.boot()
+    eventually(attic, "kv series list | grep home.contact", timeout_s=90)
+    check_rule(attic, attic)
+    assert attic.units() == {"kvnode-attic", "kvhouse-attic", "kvagent-gpio-house"}
+
+
+USER_MANAGER = """
+useradd --create-home --uid 1500 eva; cp -r /mnt/house /home/eva; chown -R eva /home/eva
+mkdir -p /etc/systemd/system/user@.service.d
+printf '[Service]\\nEnvironment=XDG_RUNTIME_DIR=/run/user/1500\\n' > /etc/systemd/system/user@.service.d/runtime.conf
+systemctl daemon-reload; systemctl start user@1500
+"""
+
+
+def test_a_user_installs_a_house_without_root(new_host: Callable[[str], Host], tmp_path: Path) -> None:
+    (tmp_path / "house/hosts.yaml").write_text("hosts: {attic: {}}\n")
+    attic = new_host("attic")
+    attic(USER_MANAGER)
+
+    def eva(script: str) -> str:
+        return attic(f"runuser -u eva -- env XDG_RUNTIME_DIR=/run/user/1500 sh -ec {shlex.quote(f'cd; {script}')}")
+
+    def check_rule_of_eva() -> None:
+        for value in ("true", "false"):
+            eventually(eva, f"kv set home.wet {value}; test $(kv get home.contact) = {value}", timeout_s=60)
+
+    assert "kvnode attic up" in eva("kv up house --install")
+    check_rule_of_eva()
+    assert "started series/house" in eva("echo 'agents: {series: {}}' > house/more.yaml; kv apply house --yes 2>&1")
+    attic("systemctl restart user@1500")
+    check_rule_of_eva()
+    eva("systemctl --user is-active kvagent-series-house")
