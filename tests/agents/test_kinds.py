@@ -15,6 +15,7 @@ from typing import Any
 import asyncclick as click
 import pytest
 
+import kvagents.framework
 from kvagents.framework.running import registry
 from kvagents.framework.testing.contract import OUTPUT_CONTRACT, survives_a_loss_of_its_bus
 from kvnode.data.entry_points import COMMANDS, installed
@@ -120,3 +121,19 @@ def test_the_help_of_kv_says_what_each_command_is_for(kv_here):
     agents = kv_here("--help").out.partition("Agents:")[2]
     assert "1-Wire" in agents
     assert "(from kvnode)" not in agents
+
+
+def test_built_in_agents_import_only_the_declared_names_of_the_framework():
+    declared = [f"kvagents.framework.{module}." for module in kvagents.framework.MODULES]
+    strays = []
+    for file in (ROOT / "agents/kvagents").rglob("*.py"):
+        for node in ast.walk(ast.parse(file.read_bytes())) if "framework" not in file.parts else ():
+            if isinstance(node, ast.ImportFrom) and (node.module or "").startswith("kvagents.framework."):
+                names = [f"{node.module}.{alias.name}." for alias in node.names]
+                strays += [f"{file.name}: {name}" for name in names if not name.startswith(tuple(declared))]
+    assert strays == []
+
+
+@pytest.mark.parametrize("kind", [entry.name for entry in installed("kvnode.agents")])
+def test_it_declares_its_role(kind: str):
+    assert registry.load(kind).role is not None

@@ -1,0 +1,60 @@
+"""The manual's polled driver, as a plug-in in a real house."""
+
+from __future__ import annotations
+
+import re
+import socketserver
+import threading
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from tests.support.houses import RealHouse, real_house
+
+__all__ = ["real_house"]
+pytestmark = [pytest.mark.integration, pytest.mark.cold_start, pytest.mark.timeout(400)]
+PAGE = (Path(__file__).parents[2] / "docs/how-to/write-an-agent.md").read_text(encoding="utf-8")
+DRIVER = re.search(r'```python title="valves.py"\n(.*?)```', PAGE, re.DOTALL)[1]
+HOUSE = re.search(r"```text\n(agents:\n  valves.*?)```", PAGE, re.DOTALL)[1]
+
+
+class Box(socketserver.StreamRequestHandler):
+    def handle(self) -> None:
+        _, channel, *value = self.rfile.readline().decode().split()
+        if value:
+            self.server.channels[channel] = value[0]
+        self.wfile.write(f"{self.server.channels[channel]}\n".encode())
+
+
+@pytest.fixture
+def box() -> Iterator[socketserver.TCPServer]:
+    with socketserver.TCPServer(("127.0.0.1", 0), Box) as server:
+        server.channels = {"3": "12"}
+        thread = threading.Thread(target=server.serve_forever)
+        thread.start()
+        yield server
+        server.shutdown()
+        thread.join()
+
+
+def test_it_is_read_commanded_and_made_safe(real_house: RealHouse, box, tmp_path: Path, monkeypatch) -> None:
+    assert len(DRIVER.splitlines()) < 60
+    (tmp_path / "valves.py").write_text(DRIVER)
+    (tmp_path / "valves-1.dist-info").mkdir()
+    (tmp_path / "valves-1.dist-info/METADATA").write_text("Metadata-Version: 2.1\nName: valves\nVersion: 1\n")
+    (tmp_path / "valves-1.dist-info/entry_points.txt").write_text("[kvnode.agents]\nvalves = valves:Valves\n")
+    monkeypatch.setenv("PYTHONPATH", str(tmp_path))
+    house, port = real_house, box.server_address[1]
+    house.write(HOUSE.replace("channel: 3, ", ""))
+    assert "channel: this attribute is required" in house.kv("plan", ".", code=2)
+    house.write(HOUSE.replace("box.lan, interval: 10", f"127.0.0.1, port: {port}, interval: 0.2"))
+    with house.up("--compact"):
+        house.until("home.bath.valve", 12)
+        house.kv("set", "home.bath.valve", "40")
+        assert box.channels == {"3": "40.0"}
+        box.channels["3"] = "garbage"
+        house.until("@.errors.valves.house.home-bath-valve", lambda error: error["code"] == "bad_value")
+        box.channels["3"] = "41"
+        house.until("home.bath.valve", 41)
+    assert box.channels == {"3": "0.0"}
