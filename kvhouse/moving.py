@@ -28,6 +28,7 @@ from kvnode.client import ABSENT, Del, Put, Reading
 from kvnode.core.path import Path, Pattern
 from kvnode.data.about import ABOUT
 from kvnode.data.private_files import rewrite
+from kvnode.data.roles import Role
 from kvnode.data.sources import SOURCES
 from kvnode.security.statements import GRANT
 
@@ -140,7 +141,8 @@ def _complete(
             is_output = isinstance(entry, dict) and entry.get("mode") in ("write", "pulse")
             more.setdefault(use.entry, {})["state" if is_output else "dest"] = str(rename.path(use.target))
     by_file: dict[str, dict[tuple[int, str], dict[str, Any]]] = {}
-    for path in moved:
+    is_relayed = any(kind.role is Role.RELAY for kind in before.kinds.values())
+    for path in moved if is_relayed else ():  # only another system, such as Home Assistant, knows a value by its ID
         if (item := house.values.get(rename.path(path))) is not None:
             by_file.setdefault(item.where.file, {})[item.where.line, item.where.key] = {"id": str(path)}
         else:
