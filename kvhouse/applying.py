@@ -26,7 +26,9 @@ from kvnode.cli.session import WRITE_GRACE_S, CommandSession
 from kvnode.client import ABSENT, AckTimeout, CasFailed, Del, Put, Refused
 from kvnode.codec.values import pack
 from kvnode.core.path import Path
+from kvnode.data.about import ABOUT
 from kvnode.data.applied import PAUSED, RECORD, digest, record_of, record_with, without_state
+from kvnode.data.literals import literal_text
 from kvnode.data.sources import SOURCES
 
 MAX_CHANGES: Final = 10_000
@@ -87,6 +89,19 @@ class ApplyPlan:
         return found
 
     @property
+    def meanings(self) -> dict[Path, list[str]]:
+        """The lines that show how each new or changed entry of the files has been read."""
+        house, found = self.checked.house, self.checked.survey
+        meanings = {}
+        for path in (path for _, path in self.counted if path in house.entries and path[:3] in found.plans):
+            root = Path(path[:3])
+            lines = [f"{key} = {literal_text(value)}" for key, value in house.reworded.get(path, {}).items()]
+            if (spec := found.plans[root].plan.bindings.get(path)) is not None:
+                lines += found.kinds[root].meaning(spec)
+            meanings[path] = lines
+        return meanings
+
+    @property
     def size(self) -> int:
         """The number of things to change."""
         return len(self.counted) + len(self.repairs)
@@ -102,10 +117,10 @@ def decided(entries: Mapping[Path, Any]) -> dict[Path, Any]:
     return found
 
 
-def make_plan(house: House, tree: Tree, *, force: bool = False) -> ApplyPlan:
+def make_plan(house: House, tree: Tree, *, force: bool = False, declared: Collection[Path] = ()) -> ApplyPlan:
     """Check a house, and merge it with the tree and the last apply. With `force`, the files win. Pure.
 
-    Raises CliError.
+    `declared` are the points in the tree. Raises CliError.
     """
     with without_gc():
         differences = _differences(house, tree)
@@ -123,7 +138,7 @@ def make_plan(house: House, tree: Tree, *, force: bool = False) -> ApplyPlan:
         own = {path for path in hidden if path.parent in removed}  # such as the points of a removed device
         changes += [Change(DELETE, path) for path in sorted(own, key=lambda path: path.key)]
         staying = {path: tree.rows[path].value for path in (*foreign, *kept) if path in tree.rows and path not in own}
-        checked = check(house, staying)
+        checked = check(house, staying, declared=declared)
         found = checked.survey
         if deleted := kept - tree.rows.keys():
             left = {path: value for path, value in (house.entries | staying).items() if path not in deleted}
@@ -187,6 +202,13 @@ def entry_writes(plan: ApplyPlan, *, again: bool = False) -> list[Put | Del]:
     if again or old_record is None or old_record.conflict or old_record.value != record:
         writes.append(Put(RECORD, record, old_record or ABSENT))
     return writes
+
+
+def lost_negations(plan: ApplyPlan) -> list[Path]:
+    """Return the entries that release 0.3 has applied without the ``!`` at the start of a condition. Pure."""
+    entries, rows = plan.checked.house.entries, plan.tree.rows
+    changed = (path for sign, path in plan.counted if sign == CHANGE and path in rows)
+    return [path for path in changed if repr(entries[path]).replace("'! ", "'") == repr(rows[path].value)]
 
 
 def left_behind(plan: ApplyPlan) -> list[Path]:
@@ -273,6 +295,10 @@ async def apply(link: CommandSession, plan: ApplyPlan, *, again: bool = False) -
     writes = [*entry_writes(plan, again=again), *map(Del, left_behind(plan))]
     must_sign = plan.regranted or (plan.tree.lacks_servers and is_admin())
     await write(link, writes, plan.rights if must_sign else None)
+    for path, about in plan.checked.house.entries.items():
+        if path.is_below(ABOUT) and isinstance(about, dict) and "initial" in about:
+            with link.limit(WRITE_GRACE_S), suppress(CasFailed):  # the helper has a value already
+                await link.client.set(Path(path[len(ABOUT) :]), about["initial"], expect=ABSENT)
 
 
 async def keep_history(link: CommandSession) -> None:

@@ -19,6 +19,7 @@ from kvhouse.compiling import House
 from kvhouse.errors import Invalid
 from kvhouse.options import check_options
 from kvnode.core.path import Path
+from kvnode.data.about import ABOUT
 from kvnode.data.holds import far_rules
 from kvnode.data.kinds import kinds
 from kvnode.data.literals import FORMULA, UNMATCHED, word_of
@@ -111,6 +112,7 @@ def _across_rules(entries: Mapping[Path, Any], found: Survey) -> Iterator[Proble
         return
     own = {path: value for path, value in entries.items() if path.is_below(RULES) and len(path) > len(RULES)}
     sources = {SOURCES / path: source.value() for path, source in found.points.items()}
+    sources |= {path: value for path, value in entries.items() if path.is_below(ABOUT)}
     reported = {problem.path for problem in found.problems}
     for problem in registry.load("rules").plan(Config(RULES, own, sources)).problems:
         if problem.code == "conflict" and problem.path not in reported:

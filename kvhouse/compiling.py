@@ -23,7 +23,7 @@ from kvnode.data.about import ABOUT, About
 from kvnode.data.applied import RECORD
 from kvnode.data.kinds import KindError
 from kvnode.data.kinds import kind as find_kind
-from kvnode.data.literals import WORDS, Domain, Misfit, word_of
+from kvnode.data.literals import Domain, Misfit, word_of
 from kvnode.data.points import describe
 from kvnode.data.schemas import read_schema
 from kvnode.data.spelling import did_you_mean
@@ -313,8 +313,6 @@ def _check_own(given: Mapping[str, Any]) -> None:
             raise Mistake(f"expected {_EXPECTED[_OWN[key]]}", key)
     if not isinstance(given.get("set", False), (bool, str)):
         raise Mistake("expected true, or the path that takes the commands", "set")
-    if isinstance(given.get("set"), str) and (hint := did_you_mean(given["set"], WORDS)):
-        raise Mistake(f"expected true, or the path that takes the commands{hint}", "set")
     if "kind" not in given:
         return
     try:

@@ -53,7 +53,7 @@ def first_inputs(house: House, found: Survey) -> dict[Path, Any]:
     values = {}
     for path, item in house.values.items():
         given = item.value or {}
-        if path in inputs and "kind" in given:
+        if path in inputs and "kind" in given and "initial" not in given:
             options = tuple(given.get("options", ()))
             values[path] = first_value(Source("", path, kind=given["kind"], unit=given.get("unit"), options=options))
     return {path: value for path, value in values.items() if value is not None}

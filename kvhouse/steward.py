@@ -225,6 +225,8 @@ class Steward:
                     await link.client.batch([Put(path, value) for path, value in inputs.items()])
             elif plan.size:
                 complain(f"the tree differs from {folder}; see kv plan {folder}")
+                for path in applying.lost_negations(plan):
+                    self._mistakes[readiness.FILES] = f"{path} runs without the ! of its condition; run kv apply"
         except CliError as error:
             if not tree.rows:
                 raise

@@ -16,6 +16,7 @@ from kvnode.cli.render import Output
 from kvnode.cli.session import CommandSession, open_session
 from kvnode.cli.settings import GlobalOptions
 from kvnode.cli.text import printable
+from kvnode.core.path import Path
 from kvnode.data.prompts import confirm
 
 if TYPE_CHECKING:
@@ -35,8 +36,9 @@ async def planning(
     from kvhouse.applying import load, make_plan, without_gc
     from kvhouse.checks import check
     from kvhouse.founding import read_secrets
-    from kvhouse.tree import read_tree
+    from kvhouse.tree import read_tree, rows_below
     from kvnode.client import KvError
+    from kvnode.data.sources import SOURCES
 
     house = load(folder)
     read_secrets(folder, house)
@@ -51,7 +53,8 @@ async def planning(
         _check_on_this_host(house, folder, link.client.node)
         with without_gc():
             tree = await read_tree(link, house.entries)
-        yield link, make_plan(house, tree, force=force)
+            declared = [Path(path[len(SOURCES) :]) for path in await rows_below(link, SOURCES)]
+        yield link, make_plan(house, tree, force=force, declared=declared)
 
 
 def _check_on_this_host(house: House, folder: FilePath, node: str) -> None:
@@ -78,7 +81,10 @@ def show_plan(out: Output, plan: ApplyPlan, more: dict[str, Any] | None = None) 
     from kvhouse.changes import DRIFT
 
     warn(plan.checked.warnings)
-    lines = [f"{sign} {path}" for sign, path in plan.changes]
+    meanings = plan.meanings
+    lines = []
+    for sign, path in plan.changes:
+        lines += [f"{sign} {path}", *(f"    {line}" for line in meanings.get(path, ()))]
     lines += [f"{DRIFT} {repair}" for repair in plan.repairs]
     lines.append(f"{plan.size} to change" if plan.size else "no changes")
     for sign, path in plan.changes:
@@ -94,7 +100,8 @@ def show_plan(out: Output, plan: ApplyPlan, more: dict[str, Any] | None = None) 
             {"sign": sign, "entry": str(path)} | ({"kept": True} if path in plan.kept else {})
             for sign, path in plan.changes
         ]
-        return {"changes": changes, "repairs": plan.repairs, "rights": plan.regranted, "count": plan.size}
+        read = {str(path): lines for path, lines in meanings.items() if lines}
+        return {"changes": changes, "repairs": plan.repairs, "rights": plan.regranted, "count": plan.size, "read": read}
 
     out.one(None if out.human else as_data() | (more or {}), lambda: printable("\n".join(lines), multiline=True))
 

@@ -65,7 +65,7 @@ def test_words_and_durations():
     [
         ("pump: on", "pump: ture", 'line 15: pump: do: home.shed.pump: expected on or off, not "ture"'),
         ("fail_safe: off", "fail_safe: of", 'line 9: home.shed.pump: modbus: fail_safe: expected on or off, not "of"'),
-        ("set: yes", "set: ture", "line 9: home.shed.pump: set: .*did you mean true"),
+        ("set: yes", "set: ture", "line 9: home.shed.pump: modbus: src: .*did you mean true"),
         ("initial: Eco", "initial: away", "line 7: home.shed.mode: initial: expected one of eco, comfort"),
         ("! rain", "!rain", "line 13: .* write not rain"),
         ("pump: on", "home.shed: off", "nothing provides home.shed; .* as in light in home.shed"),

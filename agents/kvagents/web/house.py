@@ -119,6 +119,7 @@ async def check(request: web.Request, visitor: Visitor) -> web.Response:
     """``POST check``: validate a configuration with the given entries changed. Null removes an entry."""
     from kvagents.framework import Config
     from kvagents.framework.running import registry
+    from kvagents.framework.running.survey import planned
 
     asked = await object_in(request)
     kind, name, given = asked.get("kind"), asked.get("name"), asked.get("entries", {})
@@ -141,7 +142,7 @@ async def check(request: web.Request, visitor: Visitor) -> web.Response:
     for pattern in loaded.reads:
         tree |= await entries_below(visitor, ROOT, Pattern(pattern))
     config = Config(root, {path: value for path, value in entries.items() if value is not None}, tree)
-    plan = await anyio.to_thread.run_sync(loaded.plan, config)
+    plan = (await anyio.to_thread.run_sync(planned, loaded, config)).plan
     problems = [{"path": str(p.path), "key": p.key, "code": p.code, "message": p.message} for p in plan.problems]
     return answer({"problems": problems, "bindings": len(plan.bindings)})
 

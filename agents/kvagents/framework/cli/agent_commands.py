@@ -19,6 +19,7 @@ from kvagents.framework.cli.take import take
 from kvagents.framework.planning.config import Config, Problem
 from kvagents.framework.running import registry
 from kvagents.framework.running.agent import ROOT, AgentKind
+from kvagents.framework.running.bindings import planned
 from kvagents.framework.running.run import agent_launch
 from kvagents.framework.tree.reads import values_below
 from kvnode.core.path import ROOT as TREE
@@ -95,7 +96,7 @@ async def _check(
             entries[root / below] = json.loads(text)
         except ValueError as error:
             raise click.UsageError(f"--entry {below}: {text!r} is not valid JSON: {error}") from None
-    plan = loaded.plan(Config(root, entries, others))
+    plan = planned(loaded, Config(root, entries, others)).plan
     if not alone and not plan.problems:
         await _warn_of_unknown_paths(console, root, entries)
     console.show(

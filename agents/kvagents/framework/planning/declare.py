@@ -12,6 +12,7 @@ from kvnode.core.path import Path
 from kvnode.data.kinds import kinds
 from kvnode.data.literals import MISFIT, Domain, Misfit
 from kvnode.data.sources import ACTION, LEVEL, Source
+from kvnode.data.spelling import did_you_mean
 
 
 def sources_of(agent: str, flows: Iterable[Input | Output | None]) -> dict[Path, Source]:
@@ -51,7 +52,7 @@ def _source(agent: str, flow: Input | Output, output: Output | None) -> Source:
 
 
 def misfits(flows: Iterable[Input | Output | None]) -> Iterator[Problem]:
-    """Find the values in ``table`` and ``fail_safe`` that do not fit their point.
+    """Find the values in ``table``, ``fail_safe`` and ``src`` that do not fit their point.
 
     Each is reported below its entry, because the binding runs all the same.
     """
@@ -65,6 +66,8 @@ def misfits(flows: Iterable[Input | Output | None]) -> Iterator[Problem]:
             if wanted.type is None and not flow.takes_text and isinstance(flow.rules.fail_safe, str):
                 yield Problem(flow.path / "fail_safe", "expected on, off or a number, not a text", code=MISFIT)
             checks.append(("fail_safe", wanted, flow.rules.fail_safe))
+        if isinstance(flow, Output) and len(flow.src) == 1 and (hint := did_you_mean(str(flow.src), ("true", "false"))):
+            yield Problem(flow.path / "src", f"{flow.src} is taken as the path for commands{hint}", code=MISFIT)
         for key, wanted, value in checks:
             try:
                 wanted.fit(value)

@@ -17,7 +17,8 @@ from kvagents.framework.planning.use import WRITES as WRITES
 from kvagents.framework.planning.use import Role, Tie, uses_of
 from kvagents.framework.planning.use import Use as Use
 from kvagents.framework.running import registry
-from kvagents.framework.running.bindings import Planned, planned
+from kvagents.framework.running.bindings import Planned
+from kvagents.framework.running.bindings import planned as planned
 from kvnode.core.path import Path, PathError, Pattern
 from kvnode.data.sources import SOURCES, Source
 from kvnode.data.spelling import did_you_mean

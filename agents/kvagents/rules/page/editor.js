@@ -10,6 +10,8 @@ const CAUSES = {
   for: ["For at least", "5 min"],
   until: ["Until", "temp > 21"],
   linger: ["Stay active for", "5 min"],
+  repeat: ["Repeat every", "10 min"],
+  random: ["Shift at random by up to", "20 min"],
   hands: ["Keep a change by hand for", "2 h"],
 };
 const LISTS = { do: "Then", else: "When that ends" };

@@ -1,7 +1,7 @@
 // A rule in everyday words.
 
-/** Quoted text, a name or path, or a comparison. */
-const TOKEN = /'[^']*'|"[^"]*"|(?<![\d.])[\p{L}_][\p{L}\p{N}_.]*|[<>!=]=|[<>]/gu;
+/** Quoted text, the unit of a number, a name or path, or a comparison. */
+const TOKEN = /'[^']*'|"[^"]*"|\d ?(?!(?:and|or|not|if|else|in)\b)[°\p{L}][\p{L}/²³]*|(?<![\d.])[\p{L}_][\p{L}\p{N}_.]*|[<>!=]=|[<>]/gu;
 const NAME = String.raw`[\p{L}_][\p{L}\p{N}_.]*`;
 const OPERAND = String.raw`'[^']*'|"[^"]*"|-?[\d.]+|${NAME}`;
 /** A name, its negation or a plain comparison, standing alone between connectives. Otherwise a token. */
@@ -9,7 +9,7 @@ const CLAUSE = new RegExp(
   String.raw`(?<=(?:^|\band|\bor|\bnot)[\s(]*)(?<![\p{L}\p{N}_.])(not\s+)?(?!not\b)(${NAME})(?:\s*([<>!=]=|[<>])\s*(${OPERAND}))?(?=[\s)]*(?:$|(?<=[\s)])(?:and|or)\b))|${TOKEN.source}`,
   "gu",
 );
-const BUILT_IN = ["value", "old", "hour", "day_of_week", "sun", "true", "false", "abs", "min", "max", "round", "known", "holds", "in", "if", "else"];
+const BUILT_IN = ["value", "old", "hour", "day_of_week", "day_of_month", "month_of_year", "sun", "true", "false", "next", "abs", "min", "max", "round", "known", "holds", "in", "if", "else"];
 const COMPARISONS = { "<": "{a} is below {b}", ">": "{a} is above {b}", "<=": "{a} is at most {b}", ">=": "{a} is at least {b}", "==": "{a} is {b}", "!=": "{a} is not {b}" };
 const TIMES = /\b(sunrise|sunset|every|mon|tue|wed|thu|fri|sat|sun)\b/g;
 const DAYS = ["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
@@ -47,6 +47,7 @@ export function explain({ t, values, locale }, rule, pointAt) {
   /** @param {string} text */
   function token(text) {
     if (Object.hasOwn(WORDS, text)) return WORDS[text];
+    if (["on", "off", "yes", "no"].includes(text) && !pointOf(text)) return text;
     if (!/^[\p{L}_]/u.test(text) || (BUILT_IN.includes(text) && !rule.use?.[text])) return text;
     if (pathOf(text)) inputs.add(pathOf(text));
     return called(text);
@@ -105,6 +106,7 @@ export function explain({ t, values, locale }, rule, pointAt) {
     if (step === null || typeof step !== "object") return [wait(step)];
     return Object.entries(step).flatMap(([name, value]) => {
       if (name === "event") return Object.entries(value ?? {}).map(sent);
+      if (name === "restore" && typeof value !== "boolean") return [t("restore {name}", { name: listed(value).map(called).join(", ") })];
       if (pathOf(name)?.endsWith(FADE) && value?.seconds !== undefined) return [fade(pathOf(name).slice(0, -FADE.length), value)];
       const isSwitched = typeof value === "boolean" && (values.kinds[pointOf(name)?.kind]?.states?.[1] ?? "on") === "on";
       if (!isSwitched) return [t("set {name} to {value}", { name: called(name), value: shown(value, pathOf(name)) })];
@@ -148,6 +150,8 @@ export function explain({ t, values, locale }, rule, pointAt) {
     ...(start.length ? [sentence(start, "do" in rule ? actions("do") : "")] : []),
     ...Object.entries(rule.compute ?? {}).map(computed),
     ...("else" in rule ? [sentence(end, actions("else"))] : []),
+    ...(rule.repeat ? [sentence([t("repeat every {time}", { time: duration(rule.repeat) }), ...clause("until", (one) => t("until {condition}", { condition: condition(one) }))], "")] : []),
+    ...(rule.random ? [t("The times vary by up to {time}.", { time: duration(rule.random) })] : []),
     ...(rule.hands ? [t("A change by hand stays for {time}.", { time: duration(rule.hands) })] : []),
     ...(rule.level === "safety" ? [t("This is a safety rule: nobody can override it.")] : []),
   ];

@@ -151,6 +151,8 @@ export const GERMAN = {
   "Sensor": "Sensor", "Thermostat": "Thermostat", "Something else": "Etwas anderes", "Names for values": "Namen für Werte", "Add a value": "Wert hinzufügen", "Formulas": "Formeln",
   "Conditions": "Bedingungen", "Add a condition": "Bedingung hinzufügen", "While": "Solange", "During": "In der Zeit", "At": "Um", "When this changes": "Bei Änderung von", "Only if": "Nur falls",
   "For at least": "Mindestdauer", "Stay active for": "Nachlaufzeit", "Keep a change by hand for": "Änderung von Hand gilt", "Then": "Dann", "When that ends": "Wenn das endet",
+  "Repeat every": "Wiederholen alle", "Shift at random by up to": "Zufällig verschieben um bis zu", "repeat every {time}": "alle {time} wiederholen", "until {condition}": "bis {condition}",
+  "restore {name}": "{name} wiederherstellen", "The times vary by up to {time}.": "Die Zeiten schwanken um bis zu {time}.",
   "Wait": "Warten", "Send to {name}": "An {name} senden", "Remove {name}": "{name} entfernen", "this action": "Diese Aktion",
 
   // Values
