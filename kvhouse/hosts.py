@@ -112,6 +112,14 @@ class Settings(msgspec.Struct, frozen=True):
         agents = {name_of(root): _options(item, folder) for root, item in host.agents.items()}
         return cls(str(folder), host.name, servers, agents)
 
+    @classmethod
+    def read(cls, file: FilePath) -> Settings | None:
+        """Return the settings that a host has saved, or None if the file cannot be used."""
+        try:
+            return msgspec.json.decode(file.read_bytes(), type=cls)
+        except (OSError, msgspec.DecodeError):
+            return None
+
     @property
     def has_peer(self) -> bool:
         """True if the host joins a cluster, rather than founding one."""

@@ -12,10 +12,11 @@ import os
 import platform
 import sys
 from collections.abc import Callable, Collection, Mapping
-from contextlib import AbstractAsyncContextManager, nullcontext, suppress
+from contextlib import AbstractAsyncContextManager, nullcontext
 from dataclasses import replace
 from typing import Final
 
+import anyio
 import msgspec
 
 from kvagents.framework.running.survey import Survey, survey
@@ -23,6 +24,7 @@ from kvhouse import applying, founding, readiness, roster, standin
 from kvhouse.checks import check
 from kvhouse.compiling import Host, House
 from kvhouse.errors import Invalid
+from kvhouse.grants import user_of
 from kvhouse.hosts import (
     LOOPBACK,
     PORTS,
@@ -45,12 +47,16 @@ from kvnode.cli.ports import free_port
 from kvnode.cli.session import CommandSession, open_session
 from kvnode.cli.settings import GlobalOptions
 from kvnode.client import Put
+from kvnode.client.points import visible
 from kvnode.core.path import Path
+from kvnode.data.applied import RECORD
 from kvnode.data.private_files import write_private
+from kvnode.security.statements import USER
 from kvnode.service.install import Places
 from kvnode.store.sqlite import FILE_NAME
 
 PATIENCE_S: Final = 60.0
+SIGNING_S: Final = 5.0
 
 Start = Callable[[Lineup], Mapping[str, int | None]]
 """Makes exactly these programs run, waits for the node, and returns the processes that it knows, by name."""
@@ -78,10 +84,9 @@ class Steward:
         """Return the last usable settings of the named host, or else of the sole one, or else of this machine."""
         found = {}
         for file in Places.of(self._request.user, os.environ).configs.glob(f"*{SETTINGS_SUFFIX}"):
-            with suppress(OSError, msgspec.DecodeError):
-                settings = msgspec.json.decode(file.read_bytes(), type=Settings)
-                if settings.folder == str(self._request.folder.absolute()):
-                    found[settings.name] = settings
+            settings = Settings.read(file)
+            if settings is not None and settings.folder == str(self._request.folder.absolute()):
+                found[settings.name] = settings
         if name is None and len(found) == 1:
             return next(iter(found.values()))
         return found.get(name or platform.node().partition(".")[0])
@@ -187,6 +192,7 @@ class Steward:
         async with self._session() as link:
             if self._before is None and self._settings.has_peer:
                 await readiness.wait_for_record(link.client)
+            record = await visible(link.client, RECORD)  # before the files, so that a later apply brings another round
             if self._before is not None and not await readiness.is_followed(link.client, self.layout.name):
                 self._has_read = True
                 self._take_files(self._settings)
@@ -202,9 +208,15 @@ class Steward:
                 found = survey(tree.values, applied)
                 if admin is not None and tree.record is not None and tree.held is not None:
                     await applying.change_rights(link, admin, tree.held | roster.rights(found, tree, applied))
-        agents = self._agents(tree, found, placed, applied)
+            if record is not None:
+                tree.record = record
+            agents = self._agents(tree, found, placed, applied)
+            is_waiting = tree.held is not None and await self._lack_rights(link, agents)
+        self._forget_others(placed[self.layout.name])
         wanted = self.lineup(agents, [name for name in agents if roster.is_light(found, root_of(name))])
         watching = {"socket": wanted.socket, "seen": fingerprint(tree.watched), "supervisor": os.getppid()}
+        if is_waiting:
+            watching["seen"] = ""
         wanted.programs[WATCHER] = Description(
             WATCHER, "", watching, self._request.compact and not self._request.install
         )
@@ -231,6 +243,28 @@ class Steward:
             if not tree.rows:
                 raise
             self._report(error)
+
+    async def _lack_rights(self, link: CommandSession, agents: Collection[str]) -> bool:
+        """Give the host with the admin key a moment to admit new agents, and report those that it has not."""
+        deadline = anyio.current_time() + SIGNING_S
+        while True:
+            trust = await link.client.trust.get()
+            lacking = [name for name in agents if trust and trust.value(USER, user_of(root_of(name))) is None]
+            if not lacking or anyio.current_time() > deadline:
+                break
+            await anyio.sleep(SIGNING_S / 20)
+        for name in lacking:
+            self._mistakes[root_of(name)] = f"{name} has no rights yet; start the host that has the admin key"
+        return bool(lacking)
+
+    def _forget_others(self, placed: Collection[str]) -> None:
+        """Forget the agents that neither the files nor the last apply have, so they are no longer allowed."""
+        if self._house is not None and not self._request.simulate:
+            own = {*placed, *roster.placement(self._house)[self.layout.name]}
+            agents = {name: options for name, options in self._settings.agents.items() if name in own}
+            write_private(
+                self.layout.settings, msgspec.json.encode(msgspec.structs.replace(self._settings, agents=agents))
+            )
 
     def _placed(self, tree: Tree) -> dict[str, list[str]]:
         """Return the applied agents of each host. The record of release 0.3 does not say, so the files do."""

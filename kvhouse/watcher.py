@@ -20,6 +20,7 @@ from kvnode.data.outcomes import unmarked
 
 QUIET_S: Final = 0.2
 """Changes that come within this time wake the supervisor once."""
+RETRY_S: Final = 20.0
 
 
 def is_by_its_agent(entry: Reading | Change) -> bool:
@@ -40,11 +41,17 @@ def fingerprint(entries: Mapping[Path, Reading | Change]) -> str:
 
 
 def launch(socket: str, seen: str, supervisor: int) -> Launch:
-    """Prepare the watcher. `seen` is the fingerprint that the process `supervisor` has acted on."""
+    """Prepare the watcher. `seen` is the fingerprint that the process `supervisor` has acted on.
+
+    If that is empty, the supervisor waits for something else, and is woken now and then.
+    """
     return Launch(WATCHER, "warning", partial(_watch, socket, seen, supervisor))
 
 
 async def _watch(socket: str, seen: str, supervisor: int) -> None:
+    while not seen:
+        await anyio.sleep(RETRY_S)
+        os.kill(supervisor, signal.SIGUSR1)
     entries: dict[Path, Change] = {}
     is_complete = False
     async with connect(f"unix:{socket}", patient=True) as client, client.follow(["agent.#", str(RECORD)]) as stream:

@@ -50,23 +50,26 @@ async def planning(
                 warn(check(house).warnings)
             complain(f"{folder} has no mistakes, but comparing it with the tree needs a node")
             raise
-        _check_on_this_host(house, folder, link.client.node)
+        _check_on_this_host(house, folder, link)
         with without_gc():
             tree = await read_tree(link, house.entries)
             declared = [Path(path[len(SOURCES) :]) for path in await rows_below(link, SOURCES)]
         yield link, make_plan(house, tree, force=force, declared=declared)
 
 
-def _check_on_this_host(house: House, folder: FilePath, node: str) -> None:
+def _check_on_this_host(house: House, folder: FilePath, link: CommandSession) -> None:
     """Raise Invalid if ``kv up`` runs the node on this machine, and could not start the house's programs here."""
     from kvhouse.errors import Invalid
     from kvhouse.hosts import Layout, Settings, lineup
     from kvhouse.options import check_here
 
+    node = link.client.node
     for layout in (Layout.of(node, os.environ, user=user) for user in (True, False)):
-        if node in house.hosts and os.path.exists(layout.settings):
-            settings = Settings.of(house, house.hosts[node], folder)
-            if problems := list(check_here(house.hosts[node], lineup(settings, layout, settings.agents), layout, None)):
+        saved = Settings.read(layout.settings) if link.address == f"unix:{layout.socket}" else None
+        if node in house.hosts and saved is not None:
+            settings, listening = Settings.of(house, house.hosts[node], folder), lineup(saved, layout, ()).listeners
+            programs = lineup(settings, layout, settings.agents)
+            if problems := list(check_here(house.hosts[node], programs, layout, listening)):
                 raise Invalid(problems)
 
 

@@ -183,3 +183,27 @@ def test_a_host_starts_from_settings_of_format_1(real_house: RealHouse) -> None:
     units = house.kv("up", house.folder, "--install", "--user", "--dry-run")
     assert "web --listen=127.0.0.1:28580" in units
     assert "agent run knx house" in units
+
+
+@pytest.mark.proof
+def test_a_host_without_the_admin_key_says_that_a_new_agent_waits(real_house: RealHouse) -> None:
+    attic = RealHouse(real_house.root / "a", "attic")
+    cellar = RealHouse(real_house.root / "b", "cellar")
+    hosts = {
+        one.host: {name: {"listen": f"127.0.0.1:{port}"} for name, port in one.ports.items()} for one in (attic, cellar)
+    }
+    hosts["cellar"]["node"]["peer"] = hosts["attic"]["node"]["listen"]
+    for host in (attic, cellar):
+        host.write(f"hosts: {json.dumps(hosts)}\n{SHED}")
+    invitation = real_house.root / "invitation"
+    with attic.up("--host", "attic", "--compact") as founder:
+        attic.kv("cluster", "invite", "cellar", "--file", invitation)
+        with cellar.up("--host", "cellar", "--invitation", invitation), sync.connect(cellar.address) as client:
+            founder.terminate()
+            founder.wait()
+            client.set("home.shed.temp", 1)
+            client.set("agent.rules.house.frost", {"in": "home.shed", "while": "temp < 4", "do": {"heater": True}})
+            wait_for(lambda: "rules/house has no rights yet" in str(open_errors(cellar)), "the error")
+            with attic.up("--host", "attic", "--compact"):
+                cellar.until("home.shed.heater", True)
+                cellar.until("@.errors.house.cellar.agent.rules.house", lambda error: error["resolved"])

@@ -21,7 +21,7 @@ def root(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> Ite
     with tempfile.TemporaryDirectory(prefix="kv") as folder:  # short enough for sockets
         for name in ("STATE", "AGENT_STATE"):
             monkeypatch.setattr(install, name, f"{folder}/{name}")
-        for name in ("SYSTEM_UNITS", "RUNNING"):
+        for name in ("SYSTEM_UNITS", "SYSTEM_CONFIGS", "RUNNING"):
             monkeypatch.setattr(install, name, Path(folder, name))
         for name in ("XDG_CONFIG_HOME", "XDG_STATE_HOME", "XDG_RUNTIME_DIR"):
             monkeypatch.setenv(name, folder)
