@@ -90,7 +90,7 @@ async def holds(client: Entries, top: Path) -> list[Hold]:
     ]
     for where, record in records.items():
         src, decision = _subject(where), Decision.from_record(record)
-        if decision is not None and decision.hold is not None:
+        if decision is not None and decision.hold is not None and decision.via is None:
             found.append(Hold(point_of.get(src, src), "hand", decision.goal, decision.by or "", decision.until))
     for mode, _ in _manual_modes(records):
         reading = await visible(client, mode)

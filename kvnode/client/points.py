@@ -15,7 +15,7 @@ from kvnode.data.about import ABOUT
 from kvnode.data.clock import SYSTEM
 from kvnode.data.errors import ERRORS
 from kvnode.data.holds import HOLDS, Decision
-from kvnode.data.outcomes import Outcome, Result, record_of, unmarked
+from kvnode.data.outcomes import ON_ITS_WAY, Outcome, Result, record_of, unmarked
 from kvnode.data.points import TYPES, Point, Points
 from kvnode.data.quality import Verdict
 from kvnode.data.sources import SOURCES, STATUS, Source
@@ -114,7 +114,8 @@ async def read_point(client: Entries, path: Path) -> PointState:
     points.take(record, entry and entry.value)
     decision = Decision.from_record(entry and entry.value)
     holder = None if decision is None else decision.safety
-    safety = None if holder is None else await visible(client, HOLDS / point.command / (holder,))
+    held = point.command if decision is None else decision.via or point.command
+    safety = None if holder is None else await visible(client, HOLDS / held / (holder,))
     result = None if command is None else points.result(path, command, now)
     return PointState(point, reading, verdict, command, result, decision, safety)
 
@@ -136,11 +137,15 @@ async def outcomes(client: Entries, points: Points, dots: Mapping[Path, Dot], wa
             async with client.follow(waiting.patterns(), events=False) as stream:
                 grace_ends, deadline = anyio.current_time() + GRACE_S, limit.deadline
                 while open_ := waiting.open():
-                    are_likely = all(waiting.result(path).outcome is not Outcome.PENDING for path in open_)
+                    are_likely = not any(_is_open(waiting.result(path)) for path in open_)
                     limit.deadline = min(deadline, grace_ends) if are_likely else deadline
                     for item in await stream.take():
                         waiting.take(item)
     return {path: waiting.result(path) for path in dots}
+
+
+def _is_open(result: Result) -> bool:
+    return result.outcome is Outcome.PENDING or result == ON_ITS_WAY
 
 
 class _Waiting:
@@ -172,7 +177,8 @@ class _Waiting:
         for path in self._sources.keys() - self._answered.keys():
             last, newest = self._points.last(path), self._newest.get(self._sources[path].set)
             if last is not None and last.dot == str(self._dots[path]):
-                self._answered[path] = last.result
+                if last.result != ON_ITS_WAY:
+                    self._answered[path] = last.result
             elif last is not None and newest is not None and self._is_live and last.dot == str(newest.dot):
                 replaced = Result(Outcome.OVERRULED, f"a command by {unmarked(newest.author)} has replaced it")
                 self._answered[path] = last.result if last.result.outcome is Outcome.OVERRULED else replaced

@@ -158,8 +158,12 @@ class Decision:
     sent: Any = None
     found: Any = None
     """The last value written to the device, and the last one that it reported."""
+    via: Path | None = None
+    """The command path of the safety hold, or else of the choice, if that is at another part of the device."""
+    outdated: str | None = None
+    """Set once a newer wish for another part has contradicted this part's. It is the ID of the write at that time."""
     busy: bool = False
-    """True while a command that has failed is being retried."""
+    """True while a command that has an outcome is still being tried."""
     fail_safe: bool = False
     """True if the output has a fail-safe value that no lapse of its commands triggers."""
 
@@ -183,11 +187,12 @@ class Decision:
 
 
 _TYPES: Final[dict[str, type | tuple[type, ...]]] = {
-    **dict.fromkeys(("choice", "by", "safety"), str),
+    **dict.fromkeys(("choice", "by", "safety", "outdated"), str),
     **dict.fromkeys(("since", "until"), datetime),
     **dict.fromkeys(("goal", "sent", "found"), object),
     **dict.fromkeys(("busy", "fail_safe"), bool),
     "hold": (int, float),
+    "via": Path,
 }
 
 

@@ -80,6 +80,10 @@ class Result:
         return f"{self.outcome}: {self.message}" if self.message else str(self.outcome)
 
 
+ON_ITS_WAY: Final = Result(Outcome.SENT, "the device may take a while")
+"""The result for a slow device, such as a lock, until it has answered. A caller with time waits for the next one."""
+
+
 @dataclass(frozen=True, slots=True)
 class Last:
     """The result of the command written as `dot`.

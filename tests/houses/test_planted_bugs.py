@@ -12,8 +12,9 @@ from typing import Any, NamedTuple
 
 import pytest
 
-from kvagents.framework.driving.output_control import Control
-from kvagents.framework.driving.output_policy import Apply
+from kvagents.framework.driving.machine import DeviceMachine
+from kvagents.framework.driving.parts import Part
+from kvnode.data.holds import Mark
 from kvnode.data.quality import FRESH
 from kvnode.testing.house.generate import generate
 from kvnode.testing.house.laws import LAWS
@@ -22,6 +23,7 @@ from kvnode.testing.house.search import breaches, shrink
 Replace = Callable[[Callable[..., Any]], Callable[..., Any]]
 COUNTER = "kvagents.framework.toolbox.counter"
 DRIVING = "kvagents.framework.driving"
+MACHINE = f"{DRIVING}.machine.DeviceMachine"
 SHORT = 16
 
 
@@ -43,11 +45,11 @@ def yields(value: Any) -> Replace:
 
 
 def repeats(original: Callable[..., Any]) -> Callable[..., Any]:
-    def stands(self: Control, what: Apply, now: float) -> None:
-        self._rules = replace(self._rules, repeat_s=5)
-        original(self, what, now)
+    def accepted(self: DeviceMachine, part: Part, answer: Any) -> None:
+        original(self, part, answer)
+        part.repeat_at = part.tried_at + 5
 
-    return stands
+    return accepted
 
 
 def inverts(original: Callable[..., Any]) -> Callable[..., Any]:
@@ -58,17 +60,15 @@ BUGS = {
     "a wish expires like a command": Bug(
         1469,
         "outputs_settle",
-        {f"{DRIVING}.decider.Decider._mark": lambda original: lambda self, order: type(original(self, order))()},
+        {f"{DRIVING}.drive._order": lambda original: lambda item: replace(original(item), mark=Mark())},
     ),
     "retries go on after a wall switch": Bug(
-        183, "choices_stand", {f"{DRIVING}.output_control.Control.give_up": returns(None)}
+        183, "choices_stand", {f"{MACHINE}._give_up": returns(None), f"{MACHINE}._confirm": returns(None)}
     ),
-    "a hand hold stops no rule": Bug(215, "holds_hold", {f"{DRIVING}.arbiter.Arbiter.objection": returns(None)}),
-    "the device's agent ignores safety holds": Bug(
-        466, "interlocks_hold", {f"{DRIVING}.decider.Decider.impose": returns(None)}
-    ),
+    "a hand hold stops no rule": Bug(215, "holds_hold", {"kvnode.data.holds.Decision.admits": returns(True)}),
+    "the device's agent ignores safety holds": Bug(466, "interlocks_hold", {f"{MACHINE}._ruler": returns(None)}),
     "the rules place no safety hold": Bug(466, "interlocks_hold", {"kvagents.rules.safety.Safety.writes": returns({})}),
-    "a write is repeated for ever": Bug(404, "retries_end", {f"{DRIVING}.output_control.Control.stands": repeats}),
+    "a write is repeated for ever": Bug(404, "retries_end", {f"{MACHINE}.accepted": repeats}),
     "a restart forgets which commands were done": Bug(
         1356, "actions_run_once", {f"{DRIVING}.outputs.Outputs.load": yields(None)}
     ),
@@ -76,12 +76,12 @@ BUGS = {
         2000,
         "actions_run_once",
         {
-            f"{DRIVING}.output_control.Control.hear": lambda original: (
-                lambda self, command, now, wall, **lease: original(self, command, now, command.written, **lease)
+            f"{MACHINE}._command": lambda original: (
+                lambda self, part, order: original(self, part, replace(order, written=self._wall))
             )
         },
     ),
-    "outcomes are not recorded": Bug(1916, "commands_work", {f"{DRIVING}.outputs.Outputs.answer": returns(None)}),
+    "outcomes are not recorded": Bug(1916, "commands_work", {f"{DRIVING}.parts.Part.answer": returns(None)}),
     "every value counts as fresh": Bug(1983, "fresh_is_true", {"kvnode.data.quality._of_source": returns(FRESH)}),
     "a reading has the wrong sign": Bug(
         1282, "fresh_is_true", {"kvagents.framework.planning.convert.Converter.to_tree": inverts}
@@ -95,7 +95,7 @@ BUGS = {
         "counters_grow",
         {f"{COUNTER}.stored_count": yields(0), f"{COUNTER}.Counter._catch_up": returns(None)},
     ),
-    "there is no fail-safe value": Bug(559, "leases_end", {f"{DRIVING}.output_policy.Commands.lost": returns(None)}),
+    "there is no fail-safe value": Bug(559, "leases_end", {f"{MACHINE}._fall_back": returns(None)}),
     "steps of the clock go unnoticed": Bug(
         372, "delays_last", {"kvnode.data.clock.StepDetector.observe": returns(0.0)}
     ),

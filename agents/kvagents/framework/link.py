@@ -14,8 +14,8 @@ import anyio
 import anyio.lowlevel
 
 from kvagents.framework.claims.seat import Seat
-from kvagents.framework.driving.device_turns import DeviceTurns, FollowedTurns
-from kvagents.framework.driving.output_control import Control
+from kvagents.framework.driving.device_turns import FollowedTurns
+from kvagents.framework.driving.machine import DeviceMachine
 from kvagents.framework.driving.outputs import Outputs
 from kvagents.framework.driving.turns import Turn
 from kvagents.framework.errors import Failed
@@ -175,6 +175,20 @@ class Link:
         if path == self.path and self._run.is_up:
             self._run.has_reported = True
         self.reporter.lacks(path, code, message)
+
+    def offline(self, code: str, message: str, *, cause: object = None) -> None:
+        """Report that the binding's device is known to be away, until :meth:`online`.
+
+        Its output gets the wish or hold in force when it returns. Bindings with the same `cause` share one error.
+        """
+        self._run.has_reported |= self._run.is_up
+        self.reporter.offline(self.path, code, message, cause or self.path)
+        self.outputs.away(self.path, message)
+
+    def online(self) -> None:
+        """Report that the binding's device is within reach."""
+        self.works(self.path)
+        self.outputs.away(self.path, None)
 
     def works(self, path: Path) -> None:
         """Report that the part configured at `path` works. Has no effect while the node refuses its values."""
@@ -412,14 +426,6 @@ class Link:
 
     # -- outputs -----------------------------------------------------------------------------------------------
 
-    async def control(self, output: Output) -> Control:
-        """Return the controller of this output, as used by :func:`~kvagents.framework.driving.drive.drive`."""
-        return await self._services.outputs.control(output)
-
-    def turns_of_device(self, path: Path) -> DeviceTurns:
-        """Return the turns that this agent publishes at `path` for the writers of its device."""
-        return self._services.outputs.turns(path)
-
-    def carried_out(self, src: Path, written: datetime, dot: str = "") -> None:
-        """Record that the command written to `src` at the given time, as `dot`, was executed."""
-        self._services.outputs.carried_out(src, written, dot)
+    async def control(self, output: Output) -> DeviceMachine:
+        """Return the state machine of this output, as used by :func:`~kvagents.framework.driving.drive.drive`."""
+        return self._services.outputs.machine(output)

@@ -9,11 +9,11 @@ import anyio
 
 from kvagents.framework import ConversionError, Failed, Feed, Link, WatchItem
 from kvagents.framework.driving.drive import drive
+from kvagents.framework.planning.habits import PATIENCE_S
 from kvagents.knx.bus import Heard, KnxConnection
 from kvagents.knx.config import KnxPoint
 from kvagents.knx.datapoints import Payload, address_text
 from kvnode.client import Change
-from kvnode.core.path import Path
 
 ANSWER_S: Final = 3.0
 """How long to wait for an actuator to report its new state."""
@@ -47,6 +47,11 @@ class _Served:
         self._asked: anyio.Event | None = None
         self._ends: Final[list[Callable[[], None]]] = []
         self._failed_reads = 0
+        is_reported = point.input is not None and point.state_address != point.address
+        kind = point.input.kind if point.input is not None and is_reported else None
+        is_slow = kind == ("lock" if point.confirm else "cover")
+        self._patience_s: Final = PATIENCE_S[kind] if kind is not None and is_slow else 0.0
+        """For a slow device. No write waits for its report."""
 
     def begin(self) -> None:
         """Subscribe to the point's addresses, and have its state read."""
@@ -75,7 +80,15 @@ class _Served:
                 if point.respond:
                     tasks.start_soon(self._answer)
                 if point.output is not None:
-                    await drive(self._link, point.output, self._set, cooldown_s=point.cooldown_s)
+                    await drive(
+                        self._link,
+                        point.output,
+                        self._set,
+                        answer_s=ANSWER_S if self._patience_s and point.confirm else 0.0,
+                        patience_s=self._patience_s,
+                        ask=self._ask,
+                        cooldown_s=point.cooldown_s,
+                    )
                 await anyio.sleep_forever()
         finally:
             self.end()
@@ -105,11 +118,8 @@ class _Served:
     def _hear_command(self, heard: Heard) -> None:
         """A wall switch has spoken to the device, so no earlier command may be repeated."""
         if heard.payload is not None and not heard.is_answer:
-            self._overtake(self._point.path, *self._point.siblings)
-
-    def _overtake(self, *entries: Path) -> None:
-        for entry in entries:
-            self._link.outputs.overtake(entry)
+            for entry in (self._point.path, *self._point.siblings):
+                self._link.outputs.operated(entry)
 
     @property
     def _is_button(self) -> bool:
@@ -136,7 +146,6 @@ class _Served:
         except ValueError as error:
             raise Failed("value", str(error)) from None
         heard = self._heard = anyio.Event()
-        self._overtake(*point.siblings)
         await self._bus.write(point.address, payload)
         if point.state_address == point.address:
             self._state = self._reported = payload
@@ -144,7 +153,12 @@ class _Served:
                 self._feed.tell(value)  # the bus does not echo our own telegrams
             return None
         is_action = point.output is not None and point.output.rules.is_action
-        return await self._confirmation(value, payload, heard) if point.confirm and not is_action else None
+        is_prompt = point.confirm and not is_action and not self._patience_s
+        return await self._confirmation(value, payload, heard) if is_prompt else None
+
+    async def _ask(self) -> None:
+        if self._point.read_s is not None:
+            await self._bus.read(self._point.state_address)
 
     async def _confirmation(self, value: Any, payload: Payload, heard: anyio.Event) -> Any:
         """Wait until the actuator's state is `payload`. Returns `value` then, or else the value that it settled on.

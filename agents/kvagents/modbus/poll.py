@@ -76,6 +76,7 @@ class Reader:
     def take(self) -> None:
         """Process a completed read."""
         words, self.words, self.failures = self.words, {}, 0
+        self.link.outputs.away(self.point.path, None)
         value = value_of(self.point, words)
         if value is None:
             self.feed.unavailable()
@@ -143,6 +144,8 @@ class Poller:
         finally:
             del self._readers[point.path]
             self._schedule.drop(point.path)
+            if link.is_needed:
+                link.outputs.away(point.path, f"the connection to {point.line} is lost")
 
     async def run(self) -> None:
         """Read until cancelled. Raises :class:`Lost`."""
@@ -281,9 +284,10 @@ class Poller:
             self._failed(_served(readers, request), error, began)
             return
         self._schedule.failed([reader.point.path for reader in readers], began, anyio.current_time())
+        message = error.message if isinstance(error, Refused) else "does not answer"
         for reader in readers:
             reader.words = {}
-        message = error.message if isinstance(error, Refused) else "does not answer"
+            reader.link.outputs.away(reader.point.path, f"unit {request.unit} at {reader.point.line}: {message}")
         for path, reader in {reader.point.unit_path: reader for reader in readers}.items():
             self._reported.setdefault(request.unit, set()).add(path)
             reader.link.failed(path, error.code, f"unit {request.unit} at {reader.point.line}: {message}")

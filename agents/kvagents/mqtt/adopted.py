@@ -14,17 +14,19 @@ from anyio import to_thread
 
 from kvagents.framework import Failed, Feed, Link, WatchItem
 from kvagents.framework.driving.drive import ANSWER_S, drive
-from kvagents.mqtt.config import Adopted
+from kvagents.framework.planning.habits import TRAVEL_S
+from kvagents.mqtt.config import Adopted, TopicValue
 from kvagents.mqtt.fields import NOTHING, message_of
 from kvagents.mqtt.own_events import OwnEvents
 from kvagents.mqtt.platforms import Context
 from kvagents.mqtt.platforms.availability import Availability
-from kvagents.mqtt.platforms.parts import TopicReader
+from kvagents.mqtt.platforms.parts import TopicReader, Write
 from kvagents.mqtt.session.topics import fits
 from kvagents.mqtt.templates.renderer import NeedsWorker, Renderer, TemplateFailed, render_at_once
 from kvagents.mqtt.tree.large import is_head
 from kvagents.mqtt.tree.paths import EXACT, path_of, topic_of
 from kvagents.mqtt.tree.payloads import payload_of
+from kvagents.mqtt.tree.records import AT_MOST_ONCE
 from kvnode.client import Change, EventItem, KvError, Quality, Uptodate
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM
@@ -82,30 +84,41 @@ async def serve_adopted(spec: Adopted, link: Link, shared: Shared) -> None:
             tasks.start_soon(point.read)
             if spec.refresh and spec.input is not None:
                 tasks.start_soon(point.refresh)
-            if spec.output is not None:
+            if spec.output is not None and spec.part.write is not None:
                 if any(key.endswith("_template") and ("command" in key or "set_" in key) for key in spec.entity):
                     tasks.start_soon(shared.start_worker)
-                answers = spec.input is not None and spec.part.answers
-                await drive(link, spec.output, point.command, answer_s=ANSWER_S if answers else 0.0)
+                await drive(
+                    link,
+                    spec.output,
+                    partial(point.command, spec.part.write),
+                    answer_s=ANSWER_S if spec.input and spec.part.answers and not spec.part.travels else 0.0,
+                    patience_s=TRAVEL_S if spec.input and spec.part.travels else None,
+                    sleeps=spec.retain,
+                    ask=point.ask,
+                    join=spec.part.join and partial(point.command, spec.part.join),
+                    tells_absence=bool(spec.availability),
+                )
 
 
-async def publish(link: Link, events: OwnEvents, path: Path, payload: str | bytes, *, retain: bool) -> None:
-    """Publish a command. Raises :class:`Failed`."""
+async def publish(
+    link: Link, events: OwnEvents, spec: Adopted | TopicValue, path: Path, payload: str | bytes, *, retain: bool
+) -> None:
+    """Publish a command. Raises :class:`Failed`, also if the device is known to be away.
+
+    Unless it is retained, no queue on its way may keep an action, or a level that would be sent again.
+    """
     if retain:
         if await link.write({path: payload}) is None:
             raise Failed("no_node", "cannot publish the command: no node is reachable")
         return
-    try:
-        await events.send(link, path, payload)
-    except KvError as error:
-        raise Failed(error.code, f"cannot publish the command: {error}") from None
-
-
-def require_reachable(link: Link) -> None:
-    """Fail a command that was not retained, if the device is known to be out of reach."""
     cause = link.reporter.cause_at(link.path)
     if cause is not None and cause.quality is Quality.LOST:
         raise Failed("offline", cause.reason)
+    is_once = spec.input is not None or (spec.output is not None and spec.output.rules.is_action)
+    try:
+        await events.send(link, path, payload, f"{link.reporter.book.subsystem}{AT_MOST_ONCE}" if is_once else None)
+    except KvError as error:
+        raise Failed(error.code, f"cannot publish the command: {error}") from None
 
 
 class _Point:
@@ -198,35 +211,37 @@ class _Point:
         self._availability.note(heard.reader.filter, is_online, heard.time)
         if is_online and heard.is_live:
             self._is_back.set()
-        if was_offline and not self._availability.offline:
-            self._link.works(self._link.path)
+        if (was_offline or self._link.path in self._link.outputs.absent) and not self._availability.offline:
+            self._link.online()
             if self._last is None:
                 self._show(None)
         self._report_offline()
 
     def _report_offline(self) -> None:
         if topic := self._availability.offline:
-            self._link.failed(self._link.path, "offline", f"the device is offline, according to {topic}")
+            self._link.offline("offline", f"the device is offline, according to {topic}", cause=topic)
 
     async def refresh(self) -> None:
         """Ask the device for its state at the start, and whenever it comes online."""
         while True:
-            self._is_back, since = anyio.Event(), anyio.current_time()
+            self._is_back = anyio.Event()
             await anyio.sleep(REFRESH_AFTER_S)
-            for topic, payload in self._spec.refresh:
-                if self._shared.asked.get((topic, payload), -math.inf) < since + REFRESH_AFTER_S / 2:
-                    self._shared.asked[topic, payload] = anyio.current_time()
-                    with suppress(KvError):  # the device also reports by itself
-                        await self._shared.events.send(self._link, path_of(topic), payload)
+            await self.ask()
             await self._is_back.wait()
 
-    async def command(self, value: Any) -> None:
-        assert self._spec.part.write is not None
+    async def ask(self) -> None:
+        """Ask the device for its state, unless another of its points has just done so."""
+        for topic, payload in self._spec.refresh:
+            if self._shared.asked.get((topic, payload), -math.inf) < anyio.current_time() - REFRESH_AFTER_S / 2:
+                self._shared.asked[topic, payload] = anyio.current_time()
+                with suppress(KvError):  # the device also reports by itself
+                    await self._shared.events.send(self._link, path_of(topic), payload)
+
+    async def command(self, write: Write, value: Any) -> None:
         try:
-            messages = await self._shared.run(partial(self._spec.part.write, value), self._memory)
+            messages = await self._shared.run(partial(write, value), self._memory)
         except TemplateFailed as error:
             raise Failed("bad_value", error.message) from None  # another attempt would fail in the same way
+        spec = self._spec
         for topic, payload in messages:
-            await publish(self._link, self._shared.events, path_of(topic), payload, retain=self._spec.retain)
-        if not self._spec.retain and self._availability.offline:
-            require_reachable(self._link)
+            await publish(self._link, self._shared.events, spec, path_of(topic), payload, retain=spec.retain)

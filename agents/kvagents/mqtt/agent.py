@@ -30,11 +30,11 @@ from kvagents.framework import (
     plan_bindings,
 )
 from kvagents.framework.driving.drive import ANSWER_S, drive
-from kvagents.mqtt.adopted import MOST_WAITING, Shared, publish, require_reachable, serve_adopted
+from kvagents.framework.planning.habits import TRAVEL_S
+from kvagents.mqtt.adopted import MOST_WAITING, Shared, publish, serve_adopted
 from kvagents.mqtt.config import (
     Adopted,
     Bridge,
-    Command,
     Discovery,
     Spec,
     TopicValue,
@@ -123,9 +123,16 @@ async def _serve(path: Path, spec: TopicValue, link: Link, shared: Shared) -> No
         else:
             async with anyio.create_task_group() as tasks:
                 tasks.start_soon(listener.render, shared)
-                answers = spec.input is not None and spec.input.kind != "cover"  # a blind reports when it has arrived
-                apply = partial(_command, link, shared, spec.command)
-                await drive(link, spec.output, apply, answer_s=ANSWER_S if answers else 0.0)
+                is_blind = spec.input is not None and spec.input.kind == "cover"  # it reports when it has arrived
+                await drive(
+                    link,
+                    spec.output,
+                    partial(_command, link, shared, spec),
+                    answer_s=0.0 if spec.input is None or is_blind else ANSWER_S,
+                    patience_s=TRAVEL_S if is_blind else None,
+                    sleeps=spec.command.retain,
+                    tells_absence=spec.available is not None,
+                )
     finally:
         for end in ends:
             end()
@@ -197,10 +204,11 @@ class _Listener:
         if self._is_offline:
             self._report_offline()
         else:
-            self._link.works(self._path)
+            self._link.online()
 
     def _report_offline(self) -> None:
-        self._link.failed(self._path, "offline", f"the device is offline, according to {self._spec.available}")
+        topic = self._spec.available
+        self._link.offline("offline", f"the device is offline, according to {topic}", cause=topic)
 
 
 def _payload(item: WatchItem) -> Any:
@@ -210,10 +218,9 @@ def _payload(item: WatchItem) -> Any:
     return item.value if isinstance(item, Change) and not item.deleted else None
 
 
-async def _command(link: Link, shared: Shared, command: Command, value: Any) -> None:
-    """Publish a command. It fails if the device is known to be out of reach, unless it is retained for later."""
+async def _command(link: Link, shared: Shared, spec: TopicValue, value: Any) -> None:
+    command = spec.command
+    assert command is not None
     if command.template is not None:
         value = await shared.render(command.template, {"value": value})
-    await publish(link, shared.events, command.path, command_payload(value, command.field), retain=command.retain)
-    if not command.retain:
-        require_reachable(link)
+    await publish(link, shared.events, spec, command.path, command_payload(value, command.field), retain=command.retain)

@@ -12,7 +12,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
-from kvagents.framework.driving.fade import FADE
+from kvagents.framework.planning.fade import FADE
 from kvagents.mqtt.platforms import STATE, AnnouncedPart, parts_of
 from kvagents.mqtt.platforms import NotUnderstood as NotUnderstood
 from kvagents.mqtt.platforms.availability import availability_readers

@@ -8,7 +8,7 @@ from functools import cached_property
 from typing import Any, Final
 
 from kvagents.framework import Config, FullKv, values_below
-from kvagents.framework.driving.fade import FADE
+from kvagents.framework.planning.fade import FADE
 from kvnode.core.path import Path, Pattern
 from kvnode.data.about import ABOUT
 from kvnode.data.kinds import device_types, kind

@@ -43,7 +43,10 @@ class Listeners:
 
     def awaits_wish(self, command: Path, present: Fact, after: tuple[str, ...]) -> bool:
         """Return True if an agent would carry out a wish, and has finished with what `command` holds at `present`."""
-        return any(one.decision.admits(after) and _is_over(one, present) for one in self._of(command))
+        return any(
+            one.decision.admits(after) and one.decision.outdated is None and _is_over(one, present)
+            for one in self._of(command)
+        )
 
     def _of(self, command: Path) -> list[_Record]:
         return list(self._records.get(command, {}).values())

@@ -133,6 +133,9 @@ class Outbox:
         if holds and not await self._write_batch(pending, holds, pending.rule.author):  # apart: it takes another right
             pending.holds = holds | pending.holds
         events, pending.events = pending.events, []
+        for path in [path for path in writes if _is_late(pending, path)]:
+            del writes[path]
+            self._dropped(pending, f"the command to {path}", COMMAND_AGE_S)
         for author, batch in _batches(pending, writes).items():
             if self._is_node_away or not await self._write_batch(pending, batch, author):
                 pending.writes = batch | pending.writes
@@ -140,6 +143,10 @@ class Outbox:
             if await self._send(pending, events[0]):
                 del events[0]
         pending.events = events + pending.events
+
+    def _dropped(self, pending: Pending, what: str, limit_s: float) -> None:
+        pending.refusal = Trouble("late", f"{what} was dropped, because no node was reachable for {limit_s:g} s")
+        self._refused(pending)
 
     async def _write_batch(self, pending: Pending, batch: dict[Path, Any], author: str) -> bool:
         """Return False if no node is reachable."""
@@ -155,6 +162,7 @@ class Outbox:
     async def _send(self, pending: Pending, event: _Event) -> bool:
         """Return False if no node is reachable."""
         if loop_time() - event.given_at > EVENT_AGE_S:
+            self._dropped(pending, f"the event at {event.path}", EVENT_AGE_S)
             return True
         try:
             await pending.link.kv.send(event.path, event.value, author=pending.rule.author)
@@ -170,17 +178,23 @@ class Outbox:
         return True
 
 
+def _is_late(pending: Pending, path: Path) -> bool:
+    """A wish has no age. Any other command has, whatever its value: false unlocks a door."""
+    rule, origin = pending.rule, pending.origins.get(path)
+    if origin is None or rule.is_state or rule.computes or origin.author != rule.author:
+        return False
+    return loop_time() - origin.given_at > COMMAND_AGE_S
+
+
 def _batches(pending: Pending, writes: dict[Path, Any]) -> dict[str, dict[Path, Any]]:
-    """Group writes by their author, and leave out late commands that start something. The state comes last."""
+    """Group writes by their author. The state comes last."""
     rule = pending.rule
     state = state_of(rule.path)
     batches: dict[str, dict[Path, Any]] = {}
     for path, value in writes.items():
-        origin = pending.origins.get(path, _Origin(rule.author, loop_time()))
-        is_triggered = not rule.is_state and not rule.computes and origin.author == rule.author
-        is_late = is_triggered and loop_time() - origin.given_at > COMMAND_AGE_S
-        if path != state and not (is_late and value):
-            batches.setdefault(origin.author, {})[path] = value
+        if path != state:
+            author = pending.origins[path].author if path in pending.origins else rule.author
+            batches.setdefault(author, {})[path] = value
     if state in writes:
         last_author = next(reversed(batches), rule.author)
         batches.setdefault(last_author, {})[state] = writes[state]

@@ -147,7 +147,9 @@ async def test_confirmation(wire: Wire, entry: dict[str, Any], before: int, repo
         await anyio.sleep(4)
         assert kv.at("@.commands.knx.t.set")["last"]["outcome"] == outcome
         assert (kv.at(f"{ERROR}.command") or {}).get("code") == ("no_answer" if outcome == "failed" else None)
-        assert len(wire.sent) == (2 if outcome == "failed" else 1)
+        assert [one == GroupValueRead() for one in wire.sent] == (
+            [False, True, False] if outcome == "failed" else [False]
+        )
 
 
 BLIND = {"cover": {"move": "2/0/1", "stop": "2/1/1", "position": "2/2/1", "position_state": "2/3/1"}, "confirm": True}

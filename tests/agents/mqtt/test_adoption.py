@@ -32,7 +32,7 @@ from kvnode.client import connect
 from kvnode.core.path import Path
 from kvnode.testing.processes import NodeProcess
 from tests.agents.mqtt.announcements import ENTITIES, announcement, text_of
-from tests.agents.mqtt.test_contract import error_is, until, value_is
+from tests.agents.mqtt.test_contract import until, value_is
 
 ROOT, HOME = Path.parse("agent.mqtt.house"), Path(("home",))
 
@@ -372,7 +372,16 @@ async def test_the_agent_discovers_adopts_and_serves(node: NodeProcess, anyio_ba
             assert (await anext(commands)).value == '{"state":"OFF"}'
         await kv.set("mqtt.gateway", "offline")
         await kv.set("mqtt.things.bulb.there", "online")
-        await until(lambda: error_is(kv, "@.errors.mqtt.house.bulb.light_brightness", "offline"))
+
+        async def is_shown(errors: int) -> bool:
+            qualities = {
+                (await kv.point(path)).verdict.quality for path in ("home.bulb.light", "home.bulb.light.brightness")
+            }
+            async with kv.tree("@.errors.mqtt.house.bulb") as rows:
+                codes = [row.value["code"] async for row in rows if row.value["resolved"] is None]
+            return (qualities == {"lost"} if errors else "lost" not in qualities) and codes == ["offline"] * errors
+
+        await until(lambda: is_shown(1))
         await kv.set("mqtt.gateway", "online")
-        await until(lambda: error_is(kv, "@.errors.mqtt.house.bulb.light_brightness", None))
+        await until(lambda: is_shown(0))
         tasks.cancel_scope.cancel()

@@ -169,6 +169,18 @@ async def test_after_an_outage_only_the_latest_command_is_written():
     assert tree.written("home.lamp") == [2]
 
 
+@pytest.mark.parametrize("value", [True, False, 0])
+async def test_a_late_command_is_dropped_and_reported_whatever_its_value(value: Any):
+    tree = VirtualNode({RULE: {"at": "12:00:10", "zone": "UTC", "do": {"home.lock": value}}})
+    async with running(Rules(), tree):
+        tree.away = True
+        await anyio.sleep(80)
+        tree.away = False
+        await anyio.sleep(5)
+        assert tree.written("home.lock") == []
+        assert "the command to home.lock was dropped" in tree.error("rules.house.one")
+
+
 async def test_a_rule_that_fails_to_start_leaves_no_subscription(monkeypatch: pytest.MonkeyPatch):
     subscribed, subscribe = [], Link.subscribe
 

@@ -10,7 +10,7 @@ from kvagents.framework.errors import Failed
 from kvagents.framework.planning.attributes import STALE_HEARTBEATS, Input
 from kvagents.framework.planning.deadband import Filter, Written
 from kvagents.framework.planning.declare import sources_of
-from kvagents.framework.planning.output_rules import DEFAULT_COMMAND_AGE_S, NOTHING
+from kvagents.framework.planning.output_rules import DEFAULT_COMMAND_AGE_S
 from kvnode.data.clock import SYSTEM, loop_time
 from kvnode.data.sources import LEVEL
 
@@ -37,7 +37,7 @@ class Feed:
         if input.stale_after_s is not None:
             link.reporter.expects(input.dest)
         if input.set is not None:
-            link.outputs.reported(input.path, NOTHING)
+            link.outputs.expect(input)
 
     async def take(self, raw: Any) -> None:
         """Write the reading `raw`, or drop it if no node is reachable. A failure to convert or write it is

@@ -71,6 +71,9 @@ class Reporter(Watcher):
         self.book = ErrorBook(self.agent, root)
         self.points: Final = Declarations()
         self._unavailable: Final[dict[Path, Verdict]] = {}
+        self._offline: Final[dict[Path, tuple[str, str, object]]] = {}
+        """The entries whose error is that of another one, with its code, message and cause."""
+        self._error_of: Final[dict[object, Path]] = {}
         self._routes: Final[dict[Path, Path]] = {}
         self._heard_at: Final[dict[Path, float]] = {}
         """The time of the last reading of each point that can go stale."""
@@ -111,9 +114,22 @@ class Reporter(Watcher):
 
     def unavailable(self, path: Path) -> None:
         """Mark the readings of an entry as faulty until it works again, without an error: the device has none."""
-        if path not in self._unavailable:
+        if path not in self._unavailable or path in self._offline:
             self.works(path)
             self._unavailable[path] = Verdict(Quality.FAULT, NOT_AVAILABLE, self._wall())
+            self._wake.set()
+
+    def offline(self, path: Path, code: str, message: str, cause: object) -> None:
+        """Like :meth:`failed`, unless another entry has an error for the same cause. The readings are lost anyway."""
+        first = self._error_of.get(cause, path)
+        if first == path or first not in self.book or not self.book[first].is_open or self.book[first].code != code:
+            self._error_of[cause] = path
+            self._offline.pop(path, None)
+            self.failed(path, code, message)
+        elif path not in self._offline:
+            self.works(path)
+            self._offline[path] = code, message, cause
+            self._unavailable[path] = Verdict(Quality.LOST, message, self._wall())
             self._wake.set()
 
     def routed(self, entry: Path, through: Path | None) -> None:
@@ -140,6 +156,7 @@ class Reporter(Watcher):
         If the entry at `path` has a configuration problem, the record stays open and shows that problem.
         """
         self.points.settle(path)
+        self._offline.pop(path, None)
         if self._unavailable.pop(path, None) is not None or self.points.has_changed:
             self._wake.set()
         if self._held_back is not None:
@@ -200,7 +217,7 @@ class Reporter(Watcher):
             mended = path in config and self.book[path].resolved is not None
             if path not in self._problems and not mended and path not in connections and not is_below_any(path, tops):
                 self.dropped(path)
-        for waiting in (self._unavailable, self._routes, self._held_back or {}):
+        for waiting in (self._unavailable, self._offline, self._routes, self._held_back or {}):
             for path in [path for path in waiting if not is_below_any(path, tops)]:
                 del waiting[path]
 
@@ -258,6 +275,8 @@ class Reporter(Watcher):
         while True:
             if loop_time() >= look_at:
                 self._report_silence()
+                for path, shared in list(self._offline.items()):  # the entry that had their error may be gone
+                    self.offline(path, *shared)
                 await self.restate()
                 look_at = loop_time() + STATUS_EVERY_S
             self._wake = anyio.Event()

@@ -12,8 +12,18 @@ from anyio.streams.memory import MemoryObjectSendStream
 
 from kvagents.framework import Failed, Feed, Link, Lost, WatchItem, shown
 from kvagents.framework.driving.drive import drive
+from kvagents.framework.planning.habits import MAIN
 from kvagents.hass.adopted.config import CALLS, EVENTS, TRIGGERS, Adopted, ServiceCalls, is_allowed
-from kvagents.hass.adopted.parts import UNAVAILABLE, UNCHANGED, UNKNOWN, EntityState, has_occurred, to_unit, unit_of
+from kvagents.hass.adopted.parts import (
+    UNAVAILABLE,
+    UNCHANGED,
+    UNKNOWN,
+    EntityState,
+    has_occurred,
+    switch_light,
+    to_unit,
+    unit_of,
+)
 from kvagents.hass.adopted.states import EntityWatch, States
 from kvnode.client import EventItem, KvError
 from kvnode.core.path import Path
@@ -43,7 +53,10 @@ class AdoptedPoint:
                 await anyio.sleep_forever()
             else:
                 answer_s = 0.0 if self._feed is None or self._part.is_action else self._part.answer_s
-                await drive(self._link, self._spec.output, self._apply, answer_s=answer_s)
+                join = self._join if self._spec.domain == "light" else None
+                await drive(
+                    self._link, self._spec.output, self._apply, answer_s=answer_s, join=join, tells_absence=True
+                )
 
     def _reachable(self, state: EntityState | None) -> EntityState:
         if state is None:
@@ -65,8 +78,14 @@ class AdoptedPoint:
             state = self._reachable(after)
             value = UNCHANGED if self._part.is_event and not has_occurred(before, state) else self._read(state)
         except Failed as error:
-            self._link.failed(self._link.path, error.code, error.message)
+            if error.code == "unavailable":
+                flow = self._spec.input or self._spec.output
+                device = flow and flow.details.device
+                self._link.offline(error.code, error.message, cause=device.path if device else self._spec.entity)
+            else:
+                self._link.failed(self._link.path, error.code, error.message)
             return
+        self._link.outputs.away(self._link.path, None)
         if self._feed is None or value is UNCHANGED:
             self._link.works(self._link.path)
         elif value is None:
@@ -86,6 +105,13 @@ class AdoptedPoint:
             if self._read(self._reachable(self._states.state_of(self._watch))) == value:
                 return value
         return None
+
+    async def _join(self, values: dict[str, Any]) -> None:
+        """Set several parts of a light in one call."""
+        state = self._reachable(self._states.state_of(self._watch))
+        is_on = values.pop(MAIN, True) and values.get("brightness") != 0
+        service, data = switch_light(values, state) if is_on else ("turn_off", {})
+        await self._states.api.call(f"light.{service}", {**data, "entity_id": self._watch.entity})
 
 
 class ServiceBridge:

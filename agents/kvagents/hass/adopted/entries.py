@@ -11,7 +11,7 @@ from itertools import chain, count
 from typing import Any, Final
 
 from kvagents.framework import Failed, as_path
-from kvagents.framework.driving.fade import FADE
+from kvagents.framework.planning.fade import FADE
 from kvagents.hass.adopted.parts import PARTS, STATE, AdoptedPart, EntityState, is_numeric, to_unit, unit_of
 from kvagents.hass.adopted.states import is_exported
 from kvnode.core.path import Path

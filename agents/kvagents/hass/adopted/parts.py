@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from kvagents.framework import Failed, shown
-from kvagents.framework.driving.fade import FADE, Fade
+from kvagents.framework.planning.fade import FADE, Fade
 from kvnode.data.times import aware_time
 from kvnode.data.units import conversion
 
@@ -194,12 +194,19 @@ def _rgb(value: Any) -> list[int]:
 
 def _fade(value: Any, state: EntityState) -> Call:
     fade = Fade.from_value(value)
-    data: dict[str, Any] = {"transition": fade.seconds}
-    for name, given in fade.features.items():
+    return ("turn_on" if fade.is_on else "turn_off"), {"transition": fade.seconds} | switch_light(fade.features, state)[
+        1
+    ]
+
+
+def switch_light(features: Mapping[str, Any], state: EntityState) -> Call:
+    """Return the call that switches a light on, with these values for its parts."""
+    data: dict[str, Any] = {}
+    for name, given in features.items():
         call = PARTS["light"][name].call
         assert call is not None
         data |= call(given, state)[1]
-    return ("turn_on" if fade.is_on else "turn_off"), data
+    return "turn_on", data
 
 
 def _move_cover(value: Any, state: EntityState) -> Call:

@@ -32,7 +32,7 @@ from kvagents.mqtt.session import Message
 from kvagents.mqtt.tree.large import is_head
 from kvagents.mqtt.tree.paths import EXACT, TYPED, TopicError, path_of, topic_of
 from kvagents.mqtt.tree.payloads import exact_value, payload_of
-from kvagents.mqtt.tree.records import event_message, event_value, meta_of, parsed, read_meta
+from kvagents.mqtt.tree.records import AT_MOST_ONCE, event_message, event_value, meta_of, parsed, read_meta
 from kvagents.mqtt.tree.view import RETAINED
 from kvnode.client import AckTimeout, Change, Del, EventItem, KvError, NotFound, Put, Uptodate
 from kvnode.core.path import Path
@@ -133,7 +133,7 @@ class _Bridge:
             return
         if isinstance(item, EventItem):
             if item.author != self._author and (packet := self._packet(event_message(topic, item.value))):
-                self._outbox.add_live(packet)
+                self._outbox.add_live(packet, is_once=AT_MOST_ONCE in item.author)
         elif any(exchange.to_there(topic) for exchange in self._spec.exchanges):
             if topic in self._here and self._here[topic].dot == item.dot:
                 return  # a repeated snapshot

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections import Counter, deque
 from collections.abc import Callable, Sequence
 from datetime import datetime
@@ -18,6 +19,8 @@ from kvnode.client import Change
 
 MOST_WAITING: Final = 10_000
 """Maximum number of live messages queued for the remote broker. The oldest are dropped first."""
+ONCE_WITHIN_S: Final = 3.0
+"""A command for a device is dropped if it cannot be sent within this time."""
 MOST_TRIES: Final = 3
 """A message is dropped when its topic has ended this many connections: MQTT 3.1.1 has no other way to refuse it."""
 MOST_SUSPECTS: Final = 1_000
@@ -42,7 +45,7 @@ class Outbox:
         self._report: Final = report
         self._retained: dict[str, _Retained] = {}
         """The newest unconfirmed message of each local topic."""
-        self._live: deque[Publish] = deque(maxlen=MOST_WAITING)
+        self._live: deque[tuple[Publish, float]] = deque(maxlen=MOST_WAITING)
         self._wake = anyio.Event()
         self._tries: Counter[str] = Counter()
         self._given_up: dict[str, Change | None] = {}
@@ -51,9 +54,12 @@ class Outbox:
         self._refused: str | None = None
         """The remote topic of the last dropped message, until a message to it is accepted."""
 
-    def add_live(self, packet: Publish) -> None:
-        """Queue a message that is not retained."""
-        self._live.append(packet)
+    def add_live(self, packet: Publish, *, is_once: bool = False) -> None:
+        """Queue a message that is not retained. One that `is_once` waits neither here nor at the remote broker."""
+        if is_once:
+            self._live.append((msgspec.structs.replace(packet, qos=0), anyio.current_time() + ONCE_WITHIN_S))
+        else:
+            self._live.append((packet, math.inf))
         self._wake.set()
 
     def add_retained(self, topic: str, packet: Publish, change: Change | None) -> None:
@@ -78,12 +84,12 @@ class Outbox:
             live = len(self._live)
             await self._send_retained(client)
             for _ in range(live):
-                packet = self._live.popleft()
+                packet, good_until = self._live.popleft()
                 try:
-                    if not self._gives_up(packet):
+                    if anyio.current_time() < good_until and not self._gives_up(packet):
                         await self._send(client, [packet])
                 except BaseException:
-                    self._live.appendleft(packet)
+                    self._live.appendleft((packet, good_until))
                     raise
             await self._wake.wait()
 

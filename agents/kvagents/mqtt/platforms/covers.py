@@ -85,7 +85,7 @@ def cover(settings: EntitySettings) -> Iterator[AnnouncedPart]:
     position = ("position_topic", "position_template")
     readers = settings.readers(*position, in_field("position", numbers(span.percent)), **limits)
     write = _positioner(settings.sender("set_position_topic", "set_position_template"), span, "position", limits)
-    yield AnnouncedPart(STATE, readers, write, "cover", answers=False)
+    yield AnnouncedPart(STATE, readers, write, "cover", travels=True)
 
     if settings.has("tilt_status_topic") or settings.has("tilt_command_topic"):
         tilt = span_of(limits["tilt_min"], limits["tilt_max"])
@@ -97,7 +97,7 @@ def cover(settings: EntitySettings) -> Iterator[AnnouncedPart]:
         write = _positioner(
             settings.sender("tilt_command_topic", "tilt_command_template"), tilt, "tilt_position", limits
         )
-        yield AnnouncedPart("tilt", readers, write, "percent", answers=False)
+        yield AnnouncedPart("tilt", readers, write, "percent", travels=True)
 
     send = settings.sender("command_topic")
     up, down, stop = (_payload(settings, name) for name in ("open", "close", "stop"))
@@ -125,16 +125,16 @@ def valve(settings: EntitySettings) -> Iterator[AnnouncedPart]:
 
         move = _positioner(send, span, "position", limits)
         fully = None if move is None else lambda value, context: move(100 if truth(value) else 0, context)
-        yield AnnouncedPart(STATE, settings.readers(*value, position(bool), **limits), fully, "switch", answers=False)
+        yield AnnouncedPart(STATE, settings.readers(*value, position(bool), **limits), fully, "switch", travels=True)
         yield AnnouncedPart(
-            "position", settings.readers(*value, position(int), **limits), move, "percent", answers=False
+            "position", settings.readers(*value, position(int), **limits), move, "percent", travels=True
         )
     else:
         states = {settings.text("state_open", "open"): True, settings.text("state_closed", "closed"): False}
         opened, closed = _payload(settings, "open"), _payload(settings, "close")
         write = None if opened is None or closed is None else writer(send, either(opened, closed))
         yield AnnouncedPart(
-            STATE, settings.readers(*value, in_field("state", words(states)), **limits), write, "switch", answers=False
+            STATE, settings.readers(*value, in_field("state", words(states)), **limits), write, "switch", travels=True
         )
         if write is None and (only := opened or closed) is not None:
             yield AnnouncedPart("open" if opened else "close", (), presser(send, only), "button", is_action=True)

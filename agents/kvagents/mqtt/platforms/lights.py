@@ -11,7 +11,8 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Any, Final
 
-from kvagents.framework.driving.fade import FADE, Fade
+from kvagents.framework.planning.fade import FADE, Fade
+from kvagents.framework.planning.habits import MAIN
 from kvagents.mqtt.fields import NOTHING
 
 from .colours import MODES, NAMES, from_mode, rgb_of, scaled, to_mode
@@ -89,16 +90,17 @@ def light(settings: EntitySettings) -> Iterator[AnnouncedPart]:
     def effect(value: Any, context: Context) -> Messages:
         return schema.on(context, effect=one_of(settings.texts("effect_list"))(value))
 
-    yield AnnouncedPart(STATE, readers[STATE], switch, "light", notes=notes)
+    part = partial(AnnouncedPart, join=partial(_join, settings, schema), notes=notes)
+    yield part(STATE, readers[STATE], switch, "light")
     if "brightness" in readers:
-        yield AnnouncedPart("brightness", readers["brightness"], dim, "brightness", notes=notes)
+        yield part("brightness", readers["brightness"], dim, "brightness")
     if "colour_temp" in readers:
-        yield replace(_colour_temp(settings, schema), notes=notes)
+        yield replace(_colour_temp(settings, schema), **part.keywords)
     if "colour" in readers:
-        yield AnnouncedPart("colour", readers["colour"], colour, answers=False, notes=notes)
+        yield part("colour", readers["colour"], colour)
     if "effect" in readers and settings.texts("effect_list"):
         effects = settings.texts("effect_list")
-        yield AnnouncedPart("effect", readers["effect"], effect, "choice", options=effects, answers=False, notes=notes)
+        yield part("effect", readers["effect"], effect, "choice", options=effects, answers=False)
     if schema.fades and "brightness" in readers:
         yield AnnouncedPart(FADE, write=partial(_fade, settings, schema), is_action=True)
 
@@ -107,14 +109,27 @@ def _fade(settings: EntitySettings, schema: _Schema, value: Any, context: Contex
     fade = Fade.from_value(value)
     if not fade.is_on:
         return schema.off(context, transition=fade.seconds)
-    features = {name: given for name, given in fade.features.items() if name in schema.readers}
+    return _turn_on(settings, schema, fade.features, context, transition=fade.seconds)
+
+
+def _join(settings: EntitySettings, schema: _Schema, values: dict[str, Any], context: Context) -> Messages:
+    is_on = truth(values.get(MAIN, True)) and values.get("brightness") != 0
+    return _turn_on(settings, schema, values, context) if is_on else schema.off(context)
+
+
+def _turn_on(
+    settings: EntitySettings, schema: _Schema, values: dict[str, Any], context: Context, **more: Any
+) -> Messages:
+    features = {name: given for name, given in values.items() if name in schema.readers}
+    if "effect" in features:
+        features["effect"] = one_of(settings.texts("effect_list"))(features["effect"])
     if "brightness" in features:
         features["brightness"] = max(1, _level(within(features["brightness"], 0, 100)))
     if "colour_temp" in features:
         features["colour_temp"] = _in_its_unit(settings, int(within(features["colour_temp"], 1, _MIRED)))
     if "colour" in features:
         features["colour"] = rgb_of(features["colour"])
-    return schema.on(context, transition=fade.seconds, **features)
+    return schema.on(context, **more, **features)
 
 
 def _in_its_unit(settings: EntitySettings, kelvin: int) -> int:

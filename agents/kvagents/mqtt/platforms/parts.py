@@ -63,7 +63,11 @@ class AnnouncedPart:
     is_event: bool = False
     is_action: bool = False
     answers: bool = True
-    """False if the device's report cannot confirm a command, because it comes late or is inexact."""
+    """False if the device's report cannot confirm a command."""
+    travels: bool = False
+    """True if that report comes only when a motor has arrived."""
+    join: Write | None = None
+    """Sets this part together with others. It takes their values by name."""
     notes: tuple[TopicReader, ...] = ()
     """Readers that only fill the memory, for commands that depend on another part."""
 

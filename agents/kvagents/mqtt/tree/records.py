@@ -27,6 +27,8 @@ _NAMES: Final = {
     "correlation_data": Property.CORRELATION_DATA,
     "user_properties": Property.USER_PROPERTY,
 }
+AT_MOST_ONCE: Final = " [at most once]"
+"""Marks the author of a command that must not wait for its device: it is published at QoS 0."""
 _QOS: Final = (1, 2)
 
 
@@ -86,8 +88,10 @@ def event_value(message: Message) -> Any:
     return {"payload": payload, **named(message.properties)} if message.properties else payload
 
 
-def event_message(topic: str, value: Any) -> Message:
-    """Convert an event to a message. The original QoS is unknown, so QoS 1 is assumed."""
+def event_message(topic: str, value: Any, author: str = "") -> Message:
+    """Convert an event to a message. The original QoS is unknown, so QoS 1 is assumed, unless its author says."""
+    if AT_MOST_ONCE in author:
+        return Message(topic, payload_of(value))
     if isinstance(value, dict) and "payload" in value and value.keys() <= {"payload", *_NAMES}:
         return Message(topic, payload_of(value["payload"]), 1, False, properties_of(value))
     return Message(topic, payload_of(value), 1)

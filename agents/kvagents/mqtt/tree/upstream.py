@@ -331,7 +331,7 @@ class TreeUpstream:
             elif isinstance(item, EventItem):
                 topic = topic_of(item.path) if item.path else None
                 if topic is not None and not self._view.typed.repeats_a_write(item.path, item.author):
-                    self.broker.deliver(event_message(topic, item.value))
+                    self.broker.deliver(event_message(topic, item.value, item.author))
             elif isinstance(item, Uptodate):
                 self._caught_up(item.patterns)
         if self._is_caught_up:

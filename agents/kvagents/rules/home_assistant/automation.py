@@ -7,7 +7,7 @@ from dataclasses import dataclass, field, replace
 from itertools import groupby, islice, takewhile
 from typing import Any, Final
 
-from kvagents.framework.driving.fade import FADE
+from kvagents.framework.planning.fade import FADE
 from kvagents.rules.home_assistant.actions import (
     SCRIPTS,
     Branch,

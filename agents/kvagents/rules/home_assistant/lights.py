@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, Final
 
-from kvagents.framework.driving.fade import FADE, MAX_SECONDS
+from kvagents.framework.planning.fade import FADE, MAX_SECONDS
 from kvagents.rules.home_assistant.entities import Entities
 from kvagents.rules.home_assistant.scope import Scope
 from kvagents.rules.home_assistant.settings import setting

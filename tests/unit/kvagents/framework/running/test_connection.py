@@ -12,7 +12,7 @@ import anyio
 import pytest
 
 from kvagents.framework.driving.drive import drive
-from kvagents.framework.driving.output_control import Control
+from kvagents.framework.driving.machine import DeviceMachine
 from kvagents.framework.errors import Failed
 from kvagents.framework.link import Link
 from kvagents.framework.planning.attributes import Output, read_output
@@ -183,7 +183,7 @@ async def test_the_record_of_a_command_stays_while_another_output_obeys_it():
 
 async def test_outputs_at_rest_do_not_wake_up():
     kv, kind = house(fail_safe=False), Lamps()
-    with patch.object(Control, "next", autospec=True, side_effect=Control.next) as woke:
+    with patch.object(DeviceMachine, "next", autospec=True, side_effect=DeviceMachine.next) as woke:
         async with running(kv, kind):  # type: ignore[arg-type]  # any kind will do
             kv.put("set.l0", True)
             await anyio.sleep(1)

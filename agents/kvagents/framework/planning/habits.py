@@ -1,0 +1,124 @@
+"""The habits of each type of device: which parts belong together, what implies what, and how long it takes. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import Any, Final
+
+from kvagents.framework.errors import Failed, shown
+from kvagents.framework.planning.deadband import is_number
+from kvagents.framework.planning.fade import FADE, Fade
+from kvnode.core.path import Path
+from kvnode.data.kinds import device_types
+from kvnode.data.outcomes import Outcome, Result
+from kvnode.data.sources import PartOf
+
+MAIN: Final = ""
+"""The name of the part that stands for the whole device, such as a lamp's switch or a blind's position."""
+STOP: Final = "stop"
+TRAVEL_S: Final = 120.0
+"""The time in which a blind or a motorised valve gets from one end to the other."""
+PATIENCE_S: Final = {"lock": 12.0, "cover": TRAVEL_S, "setpoint": 30.0, "climate": 30.0}
+"""The time that a kind of value may take. For all others, the bus is the slower part."""
+ASLEEP_S: Final = 3600.0
+"""The time for which a device such as a radiator valve may sleep. Its silence is not a failure until then."""
+
+_COUPLED: Final = {
+    "light": ("brightness", "colour_temp", "colour", "effect", FADE),
+    "fan": ("speed", "preset"),
+    "cover": ("tilt", "move", STOP),
+    "climate": ("setpoint", "preset"),
+}
+"""The parts that act on the same thing as the main one. The outputs of a charger, say, are independent."""
+_UNMISTAKABLE: Final = {
+    **{(name, name): name for name in ("brightness", "colour_temp", "move")},
+    ("switch", "light"): MAIN,
+    ("position", "cover"): MAIN,
+}
+"""The names and kinds of points that are parts of the path above them, even if no agent says so."""
+_DIMMERS: Final = ("brightness", "speed")
+_TOLERANCES: Final = {"brightness": 1, "speed": 1, "percent": 1, "cover": 2, "colour": 5}
+_ONE_MIRED: Final = 0.01
+"""The largest step between two colour temperatures, as a fraction."""
+
+
+def place_of(point: Path, kind: str | None, device: PartOf | None) -> tuple[Path, str]:
+    """Return the device that shares its holds and choices with a point, and the name of the point in it."""
+    name = str(point[-1])
+    if device is not None and device.type in _COUPLED and point.parent == device.path:
+        if name == device_types()[device.type].main:
+            return device.path, MAIN
+        if name in _COUPLED[device.type]:
+            return device.path, name
+    found = _UNMISTAKABLE.get((name, kind or ""))
+    return (point, MAIN) if found is None else (point.parent, found)
+
+
+@dataclass(frozen=True, slots=True)
+class Habits:
+    """The habits of the part `name`.
+
+    An outcome waits `answer_s` for a report, and the value is sent again after `patience_s`. Without any patience,
+    reports do not confirm commands.
+    """
+
+    name: str = MAIN
+    kind: str | None = None
+    answer_s: float = 0.0
+    patience_s: float = 0.0
+    sleeps: bool = False
+
+    @property
+    def asleep_s(self) -> float:
+        """The time for which silence is not a failure."""
+        return ASLEEP_S if self.patience_s and (self.sleeps or self.kind in ("setpoint", "climate")) else 0.0
+
+    @property
+    def surely_switches(self) -> bool:
+        """True if :meth:`power` holds on every bus. A KNX lamp takes a colour and stays off."""
+        return self.name in (*_DIMMERS, FADE)
+
+    def power(self, value: Any) -> bool | None:
+        """Return True if this value switches the device on, False if off, and None if neither."""
+        if self.name == MAIN:
+            return value if isinstance(value, bool) else None
+        if self.name in _DIMMERS:
+            return value > 0 if is_number(value) else None
+        if (fade := self._fade(value)) is not None:
+            return fade.is_on
+        return True if self.name in ("colour_temp", "colour", "effect") else None
+
+    def duration_s(self, value: Any) -> float:
+        """Return for how long this value goes on changing the other parts."""
+        if (fade := self._fade(value)) is not None:
+            return fade.seconds
+        return TRAVEL_S if self.kind in ("cover", "move") else 0.0
+
+    def _fade(self, value: Any) -> Fade | None:
+        with suppress(Failed):
+            return Fade.from_value(value) if self.name == FADE else None
+        return None
+
+    def is_close(self, wanted: Any, found: Any) -> bool:
+        """Return True if `found` is `wanted` as the device rounds it."""
+        if isinstance(wanted, Mapping) and isinstance(found, Mapping):
+            return wanted.keys() == found.keys() and all(self.is_close(wanted[key], found[key]) for key in wanted)
+        if not (is_number(wanted) and is_number(found)) or (self.name in _DIMMERS and 0 in (wanted, found)):
+            return bool(wanted == found)
+        sort = self.kind or self.name
+        return bool(abs(wanted - found) <= (wanted * _ONE_MIRED if sort == "colour_temp" else _TOLERANCES.get(sort, 0)))
+
+
+def difference(wanted: Any, found: Any) -> Result:
+    """Return the outcome for a device that was set to `wanted`, and reports something else.
+
+    Another number or colour is the closest that the device can do. Any other difference means that it did not obey.
+    """
+    outcome = Outcome.ADJUSTED if _is_gradual(wanted) and _is_gradual(found) else Outcome.FAILED
+    return Result(outcome, f"was set to {shown(wanted)} but reports {shown(found)}", found)
+
+
+def _is_gradual(value: Any) -> bool:
+    return all(map(is_number, value.values())) if isinstance(value, Mapping) else is_number(value)
