@@ -46,6 +46,7 @@ nav:
           - Link nodes over a serial line: how-to/serial.md
           - Hold only part of the tree: how-to/partial-replica.md
       - Migrate:
+          - Move from Home Assistant: how-to/move-from-home-assistant.md
           - Move from moat-kv: how-to/move-from-moat.md
           - Replace mosquitto: how-to/replace-mosquitto.md
           - Import data: how-to/import.md

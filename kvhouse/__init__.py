@@ -16,6 +16,7 @@ roster      the agents of a house, in the files or only in the tree
 tree        read the configuration in the tree
 applying    merge it with the files, and write the changes in one batch
 exporting   write the tree's edits back into the files
+importing   make a house from the folder of a Home Assistant
 replay      run changed rules on the recorded past
 hosts       a host's settings and folders
 lineup      the descriptions of its programs

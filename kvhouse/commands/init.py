@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import json
 import os
+from collections.abc import Mapping
 from importlib.resources import files
 from pathlib import Path as FilePath
-from typing import Final
+from tempfile import TemporaryDirectory
+from typing import Any, Final
 from zoneinfo import available_timezones
 
 import asyncclick as click
@@ -26,37 +28,87 @@ SCHEMA_FILE: Final = "house.schema.json"
     local=True,
     help="""Write a small, commented house to DIR. It runs as it is, without any device.
 
+    With --from, the house is converted from Home Assistant's knx, modbus and mqtt sections, and its helpers, scenes and
+    automations. import-report.txt lists what is left to do, and what was left out. No node is needed.
+
     Also writes a JSON Schema, which gives editors completion, and a .gitignore that keeps secrets.yaml out of git.""",
-    examples=("kv init house", "kv init house --schema"),
+    examples=("kv init house", "kv init house --from /srv/homeassistant", "kv init house --schema"),
 )
 @folder_argument
 @click.option("--schema", "only_schema", is_flag=True, help="Only write the schema again, as after an upgrade.")
+@click.option(
+    "--from", "source", type=click.Path(path_type=FilePath), metavar="FOLDER", help="The folder of a Home Assistant."
+)
+@click.option("--zone", metavar="ZONE", help="The time zone, such as Europe/Berlin.")
+@click.option("--place", metavar="LAT,LON", help="With --from: latitude and longitude, for sunrise and sunset.")
 @click.pass_context
-async def init(ctx: click.Context, folder: FilePath, only_schema: bool) -> None:
+async def init(
+    ctx: click.Context,
+    folder: FilePath,
+    only_schema: bool,
+    source: FilePath | None = None,
+    zone: str | None = None,
+    place: str | None = None,
+) -> None:
     """See the help text above."""
-    written = [str(file) for file in _write(folder, only_schema=only_schema)]
-    lines = [*(f"wrote {file}" for file in written), *([] if only_schema else [f"next: kv up {folder}"])]
-    Output(settings_of(ctx).format).one({"files": written}, lambda: "\n".join(map(printable, lines)))
+    _check_options(folder, source, zone, only_schema=only_schema)
+    texts: dict[str, str] = {}
+    report: dict[str, Any] = {}
+    lines: list[str] = []
+    if source is not None:
+        from kvhouse.importing.house import REPORT, import_house
+        from kvhouse.importing.source import read_source
+
+        location = ({"zone": zone} if zone else {}) | ({"place": _place(place)} if place else {})
+        found = import_house(read_source(source), location, _local_zone())
+        texts = found.texts
+        report = {"imported": found.counts, "to_do": found.to_do, "left": found.left, "differences": found.differences}
+        lines = [f"{what}: {count}" for what, count in found.counts.items()]
+        lines.append(f"read {folder / REPORT}: {len(found.to_do)} to do, {len(found.left)} left out")
+        lines.append(f"next: kv up {folder} --simulate")
+    elif not only_schema:
+        starter = (files("kvhouse") / "starter.yaml").read_text(encoding="utf-8")
+        texts = {"house.yaml": starter.replace("ZONE", zone or _local_zone())}
+        lines = [f"next: kv up {folder}"]
+    written = [str(file) for file in _write(folder, texts)]
+    lines = [*(f"wrote {file}" for file in written), *lines]
+    Output(settings_of(ctx).format).one({"files": written} | report, lambda: "\n".join(map(printable, lines)))
 
 
-def _write(folder: FilePath, *, only_schema: bool) -> list[FilePath]:
-    from kvhouse.folder import SECRETS, files_in
-    from kvhouse.schema import house_schema
+def _check_options(folder: FilePath, source: FilePath | None, zone: str | None, *, only_schema: bool) -> None:
+    from kvhouse.folder import files_in
 
-    texts = {SCHEMA_FILE: json.dumps(house_schema(), indent=1, ensure_ascii=False) + "\n"}
     if folder.exists() and not folder.is_dir():
         raise usage(f"{folder} is not a folder")
-    if not only_schema:
-        if found := files_in(folder):
-            raise usage(f"{folder} has a house already, in {found[0].name}; choose another folder")
-        starter = (files("kvhouse") / "starter.yaml").read_text(encoding="utf-8")
-        texts = {"house.yaml": starter.replace("ZONE", _local_zone()), **texts}
-        if not (folder / ".gitignore").exists():
-            texts[".gitignore"] = f"{SECRETS}\n"
+    if only_schema and source is not None:
+        raise usage("--schema cannot be combined with --from")
+    if not only_schema and (found := files_in(folder)):
+        raise usage(f"{folder} has a house already, in {found[0].name}; choose another folder")
+    if zone is not None and zone not in available_timezones():
+        raise usage("--zone takes a time zone, such as Europe/Berlin")
+
+
+def _place(text: str) -> list[float]:
+    try:
+        latitude, longitude = map(float, text.split(","))
+    except ValueError:
+        raise usage("--place takes latitude and longitude, such as 52.5,13.4") from None
+    return [latitude, longitude]
+
+
+def _write(folder: FilePath, house: Mapping[str, str]) -> list[FilePath]:
+    """Write the files of a house, if any, with those that go with them. After a failure, none of them is left."""
+    from kvhouse.folder import SECRETS
+    from kvhouse.schema import house_schema
+
+    texts = {**house, SCHEMA_FILE: json.dumps(house_schema(), indent=1, ensure_ascii=False) + "\n"}
+    if house and not (folder / ".gitignore").exists():
+        texts[".gitignore"] = f"{SECRETS}\n"
     folder.mkdir(parents=True, exist_ok=True)
-    for name, text in texts.items():
-        (folder / name).write_text(text, encoding="utf-8")
-    return [folder / name for name in texts]
+    with TemporaryDirectory(dir=folder, prefix=".") as scratch:
+        for name, text in texts.items():
+            FilePath(scratch, name).write_text(text, encoding="utf-8")
+        return [FilePath(scratch, name).replace(folder / name) for name in texts]
 
 
 def _local_zone() -> str:

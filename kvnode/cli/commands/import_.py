@@ -31,7 +31,7 @@ group: Final = KvGroup(
         "redis": Lazy("import_files:redis", "Import a JSON dump of Redis."),
         "mosquitto": Lazy("import_files:mosquitto", "Import the output of mosquitto_sub."),
     },
-    help="Import data from another system.",
+    help="Import data from another system.\n\nFor the folder of a Home Assistant, use kv init --from.",
     examples=("kv import moat state.save --dry-run", "kv import csv house.csv --below home"),
 )
 

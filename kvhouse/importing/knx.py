@@ -1,0 +1,286 @@
+"""Converts Home Assistant's ``knx:`` section. An entity with an unknown key is left out, since it might mean more."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping
+from typing import Any, Final
+
+from xknx.dpt.dpt import DPTBase
+
+from kvagents.knx.config import DEFAULT_PORT
+from kvagents.knx.datapoints import kind_of, type_number
+from kvagents.modbus.importing.draft import flag, number, require_known
+from kvagents.mqtt.platforms.meanings import BINARY_KINDS, meaning_of
+from kvagents.rules.home_assistant.syntax import listed, mapping
+from kvhouse.importing.draft import STATE, Draft, Part
+from kvnode.data.host_port import join_host
+from kvnode.data.kinds import kinds
+
+NO_GATEWAY: Final = "knx.invalid"
+_COSMETIC: Final = {
+    *("name", "unique_id", "default_entity_id", "device", "entity_category", "device_class", "state_class", "mode"),
+    *("step", "temperature_step", "min_kelvin", "max_kelvin", "always_callback", "ignore_internal_state"),
+    *("travelling_time_up", "travelling_time_down", "operation_modes", "controller_modes"),
+}
+_EXTRAS: Final = {
+    *("context_timeout", "individual_colors", "min", "max", "min_temp", "max_temp", "default_controller_mode"),
+    *("setpoint_shift_mode", "setpoint_shift_min", "setpoint_shift_max"),
+    *("fan_max_step", "fan_speed_mode", "fan_zero_mode"),
+}
+"""Keys for further features, as is any unused address. The other parts of the entity mean the same without them."""
+_WEATHER: Final = {
+    **{f"brightness_{side}": "9.004" for side in ("north", "east", "south", "west")},
+    **{f"{what}_alarm": "1.005" for what in ("rain", "frost", "wind")},
+    "temperature": "9.001",
+    "wind_speed": "9.005",
+    "wind_bearing": "5.003",
+    "air_pressure": "9.006",
+    "humidity": "9.007",
+    "day_night": "1.024",
+}
+
+
+def add_knx(draft: Draft) -> None:
+    """Add the entities of all ``knx:`` sections, and their agent."""
+    settings: dict[str, Any] = {}
+    for key, given in draft.source.items("knx"):
+        if key in _DOMAINS or key == "knx":
+            draft.add_all("knx", key, draft.source.revealed(given), _convert)
+        elif key in ("tunneling", "routing"):
+            revealed = draft.source.revealed(given)
+            settings = {"connection_type": key} | (revealed if isinstance(revealed, dict) else {})
+        else:
+            hint = "; see Buttons and displays in the KNX guide" if key in ("expose", "event") else ""
+            draft.left.append(f"knx: {key}: not imported{hint}")
+    for stored in draft.source.integrations:
+        if stored.get("domain") == "knx":
+            settings = mapping(stored.get("data"))
+    draft.left += [f"knx: {id}: it is not in the YAML files" for id in draft.unmatched("knx")]
+    if any(entity.section == "knx" for entity in draft.entities):
+        draft.agents["knx"] = _bus(settings, draft.to_do)
+
+
+def _bus(settings: Mapping[str, Any], to_do: list[str]) -> dict[str, Any]:
+    how, host, port = str(settings.get("connection_type")), settings.get("host"), settings.get("port", DEFAULT_PORT)
+    if how.startswith("routing"):
+        bus: dict[str, Any] = {"routing": settings.get("multicast_group") or True}
+    elif how.startswith("tunneling") and isinstance(host, str) and isinstance(port, int):
+        bus = {"host": host if port == DEFAULT_PORT else join_host(host, port)}
+        bus |= {"transport": "tcp"} if "tcp" in how else {}
+    else:
+        to_do.append(f"In house.yaml, replace {NO_GATEWAY} with the KNX gateway, which kv knx scan finds.")
+        return {"host": NO_GATEWAY}
+    if how.endswith("secure"):
+        to_do.append("Put the keys for KNX IP Secure in secrets.yaml.")
+        bus["secure"] = True
+    return bus
+
+
+class _Settings:
+    """The settings of an entity. It remembers which keys have been used."""
+
+    def __init__(self, given: Mapping[str, Any]) -> None:
+        self.given: Final = given
+        self.used: Final = {"sync_state", "respond_to_read"}
+        self.notes: Final[list[str]] = []
+
+    def get(self, key: str, default: Any = None) -> Any:
+        self.used.add(key)
+        return self.given.get(key, default)
+
+    def inverted(self, key: str, *, usually: bool = False) -> dict[str, Any]:
+        self.used.add(key)
+        return {"invert": True} if flag(self.given, key) != usually else {}
+
+    def part(self, name: str, command: str, state: str, kind: str | None, dpt: str, **more: Any) -> Iterator[Part]:
+        """Yield the part whose addresses are at the keys `command` and `state`, if it has any.
+
+        Like Home Assistant, it asks only a state address for its value, since actuators may obey other answers.
+        """
+        address, state_address = self._address(command), self._address(state)
+        if address is None and state_address is None:
+            return
+        known = kinds().get(kind or "")
+        own = {"kind": kind, "unit": more.pop("unit", None), "set": True if address else None}
+        is_scaled = known is not None and known.knx is not None and known.knx.type == dpt and known.knx.scale != 1
+        shown_unit = _unit_of(dpt) if is_scaled else None
+        binding = {
+            "address": address or state_address,
+            "state_address": state_address if address and state_address != address else None,
+            "dpt": None if known and known.knx and known.knx.type == dpt else dpt,
+            "respond": True if address and flag(self.given, "respond_to_read") else None,
+            "read": self._read_s() if state_address else None if kind in ("move", "button") else False,
+        }
+        yield Part(name, _present(own), "knx", _present(binding) | more, shown_unit)
+
+    def _address(self, key: str) -> str | None:
+        first, *passive = listed(self.get(key)) or [None]
+        if passive:
+            self.notes.append(f"does not listen to {', '.join(map(str, passive))}")
+        return None if first is None else str(first)
+
+    def _read_s(self) -> float | None:
+        given = str(self.given.get("sync_state", True)).lower().split()
+        if given[-1:] and given[-1].isdecimal():
+            return None if given == ["1"] else int(given[-1]) * 60 or False
+        return {"init": 0, "false": False, "no": False, "off": False}.get(" ".join(given))
+
+
+def _present(attributes: Mapping[str, Any]) -> dict[str, Any]:
+    return {key: value for key, value in attributes.items() if value is not None}
+
+
+def _unit_of(dpt: str) -> str | None:
+    transcoder = DPTBase.parse_transcoder(dpt)
+    return None if transcoder is None else transcoder.unit or None
+
+
+def _convert(domain: str, given: Mapping[str, Any]) -> tuple[list[Part], list[str]]:
+    settings = _Settings(given)
+    parts = list(_DOMAINS[domain](settings)) if domain in _DOMAINS else []
+    rest = sorted(given.keys() - settings.used - _COSMETIC)
+    require_known(dict.fromkeys(rest), _EXTRAS | {key for key in rest if key.endswith("_address")})
+    if not parts or (domain == "light" and parts[0].name != STATE):
+        raise ValueError("it has no address that can be used")
+    return parts, [*settings.notes, *([f"lacks {', '.join(rest)}"] if rest else [])]
+
+
+def _binary_sensor(settings: _Settings) -> Iterator[Part]:
+    kind = BINARY_KINDS.get(str(settings.get("device_class")))
+    known = kinds()[kind].knx if kind else None
+    return settings.part(
+        STATE, "", "state_address", kind, known.type if known else "1.002", **settings.inverted("invert")
+    )
+
+
+def _typed(settings: _Settings, name: str, command: str, state: str, dpt: str) -> Iterator[Part]:
+    """A type with a kind of its own is converted to that kind's unit. Any other keeps the unit of Home Assistant."""
+    kind, unit = kind_of(dpt), settings.get("unit_of_measurement", _unit_of(dpt))
+    meant = meaning_of(str(settings.get("device_class", "")), str(unit or ""), is_setting=bool(command)).kind
+    if kind not in (None, "choice") and unit == _unit_of(dpt):
+        known = kinds()[meant].knx if meant else None
+        return settings.part(name, command, state, meant if known and known.type == dpt else kind, dpt)
+    if kind not in (None, "choice", "count"):
+        raise ValueError(f"its unit {unit} is not that of the type {dpt}")
+    kind = meant or ("count" if kind and not unit else None)
+    is_usual = kind is not None and kinds()[kind].unit == unit
+    return settings.part(name, command, state, kind, dpt, unit=None if is_usual else unit)
+
+
+def _sensor(settings: _Settings) -> Iterator[Part]:
+    return _typed(settings, STATE, "", "state_address", type_number(settings.get("type")))
+
+
+def _settable(dpt: str | None) -> Callable[[_Settings], Iterator[Part]]:
+    return lambda settings: _typed(settings, STATE, "address", "state_address", type_number(settings.get("type", dpt)))
+
+
+def _weather(settings: _Settings) -> Iterator[Part]:
+    for name, dpt in _WEATHER.items():
+        yield from _typed(settings, name, "", f"address_{name}", dpt)
+
+
+def _switch(settings: _Settings) -> Iterator[Part]:
+    return settings.part(STATE, "address", "state_address", "switch", "1.001", **settings.inverted("invert"))
+
+
+def _light(settings: _Settings) -> Iterator[Part]:
+    yield from settings.part(STATE, "address", "state_address", "light", "1.001")
+    yield from settings.part("brightness", *_pair("brightness"), "brightness", "5.001")
+    mode = str(settings.get("color_temperature_mode", "absolute")).lower()
+    if dpt := {"absolute": "7.600", "absolute_float": "9"}.get(mode):
+        yield from settings.part("colour_temp", *_pair("color_temperature"), "colour_temp", dpt)
+    yield from settings.part("colour", *_pair("color"), None, "232.600")
+
+
+def _pair(name: str) -> tuple[str, str]:
+    return f"{name}_address", f"{name}_state_address"
+
+
+def _cover(settings: _Settings) -> Iterator[Part]:
+    """Home Assistant counts both position and tilt from closed, and KNX from open. The kind cover turns it round."""
+    yield from settings.part("position", *_pair("position"), "cover", "5.001", **settings.inverted("invert_position"))
+    yield from settings.part("move", "move_long_address", "", "move", "1.008", **settings.inverted("invert_updown"))
+    settings.used.add("move_short_address")
+    stop = "stop_address" if "stop_address" in settings.given else "move_short_address"
+    yield from settings.part("stop", stop, "", "button", "1.007")
+    tilt = settings.inverted("invert_angle", usually=True)
+    yield from settings.part("tilt", *_pair("angle"), "percent", "5.001", confirm=False, **tilt)
+
+
+def _climate(settings: _Settings) -> Iterator[Part]:
+    """A thermostat with a setpoint shift is set through that, so its setpoint is only read here."""
+    yield from settings.part("temperature", "", "temperature_address", "temperature", "9.001")
+    command, state = _pair("target_temperature")
+    is_shifted = "setpoint_shift_address" in settings.given
+    yield from settings.part("setpoint", "" if is_shifted else command, state, "setpoint", "9.001")
+    mode = str(settings.given.get("setpoint_shift_mode")).upper()
+    if mode in ("DPT9002", "DPT6010"):
+        settings.used.add("setpoint_shift_mode")
+        step = {"scale": number(settings.given, "temperature_step", 0.1)} if mode == "DPT6010" else {}
+        dpt = "6.010" if step else "9.002"
+        yield from settings.part("shift", *_pair("setpoint_shift"), None, dpt, unit="K", **step)
+    yield from settings.part("preset", *_pair("operation_mode"), None, "20.102")
+    yield from settings.part("power", *_pair("on_off"), "switch", "1.001", **settings.inverted("on_off_invert"))
+    yield from settings.part("valve", "", "command_value_state_address", "percent", "5.001")
+    yield from settings.part("humidity", "", "humidity_state_address", "humidity", "9.007")
+
+
+def _fan(settings: _Settings) -> Iterator[Part]:
+    yield from settings.part(STATE, *_pair("switch"), "fan", "1.001")
+    if settings.get("max_step"):
+        most = number(settings.given, "max_step")
+        steps = {"expr": f"floor(value * 100 / {most})", "inverse": f"ceil(value * {most} / 100)"}
+        yield from settings.part("speed", "address", "state_address", "percent", "5.010", **steps)
+    else:
+        yield from settings.part("speed", "address", "state_address", "percent", "5.001")
+    yield from settings.part("oscillation", *_pair("oscillation"), "switch", "1.001")
+
+
+def _select(settings: _Settings) -> Iterator[Part]:
+    if settings.get("payload_length") != 1:
+        raise ValueError("only a payload_length of 1 is supported")
+    options = [mapping(one) for one in listed(settings.get("options"))]
+    table = {str(number(one, "payload")): str(one.get("option")) for one in options}
+    return settings.part(STATE, "address", "state_address", "choice", "5.010", table=table)
+
+
+def _sender(settings: _Settings, dpt: str, payload: Any) -> Iterator[Part]:
+    """A button that always sends the same payload. Other payloads at its address are not presses."""
+    for part in settings.part(STATE, "address", "", "button", dpt, action=True, expr="True", inverse=str(payload)):
+        yield part._replace(is_write_only=True)
+
+
+def _scene(settings: _Settings) -> Iterator[Part]:
+    settings.used.add("scene_number")
+    return _sender(settings, "17.001", number(settings.given, "scene_number"))
+
+
+def _button(settings: _Settings) -> Iterator[Part]:
+    if "value" in settings.given:
+        settings.used.add("value")
+        return _sender(settings, type_number(settings.get("type")), number(settings.given, "value"))
+    payload, length = settings.get("payload", 1), settings.get("payload_length", 0)
+    if length != 1 and (length, payload) not in ((0, 0), (0, 1)):
+        raise ValueError("only a payload of one bit or one byte is supported")
+    return _sender(settings, "5.010" if length else "1.017", payload)
+
+
+_DOMAINS: Final[Mapping[str, Callable[[_Settings], Iterator[Part]]]] = {
+    "binary_sensor": _binary_sensor,
+    "button": _button,
+    "climate": _climate,
+    "cover": _cover,
+    "date": _settable("11.001"),
+    "datetime": _settable("19.001"),
+    "fan": _fan,
+    "light": _light,
+    "number": _settable(None),
+    "scene": _scene,
+    "select": _select,
+    "sensor": _sensor,
+    "switch": _switch,
+    "text": _settable("16.001"),
+    "time": _settable("10.001"),
+    "weather": _weather,
+}

@@ -1,0 +1,78 @@
+"""Converts Home Assistant's ``modbus:`` section: each hub becomes a connection, and each point a value."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from functools import partial
+from typing import Any, Final
+
+from kvagents.modbus.importing.home_assistant import (
+    DEFAULT_INTERVAL_S,
+    PLATFORMS,
+    connection_problem,
+    line_of,
+    points_of,
+    with_copies,
+)
+from kvagents.mqtt.platforms.meanings import BINARY_KINDS
+from kvagents.rules.home_assistant.definitions import sections
+from kvagents.rules.home_assistant.syntax import Unreadable, listed
+from kvhouse.importing.draft import STATE, Draft, Part, slug
+from kvnode.data.host_port import join_host
+
+_TIMEOUT_S: Final = 3
+"""Home Assistant's default."""
+
+
+def add_modbus(draft: Draft) -> None:
+    """Add all hubs, with their entities."""
+    for domain, section in sections(draft.source.folder.config):
+        for hub in listed(draft.source.revealed(section)) if domain == "modbus" else ():
+            if isinstance(hub, dict):
+                _add_hub(draft, hub)
+            else:
+                draft.left.append(f"modbus: {hub.reason if isinstance(hub, Unreadable) else 'a hub is not a map'}")
+
+
+def _add_hub(draft: Draft, hub: Mapping[str, Any]) -> None:
+    name = slug(hub.get("name", "hub"))
+    while (key := f"modbus.house.{name}") in draft.agents:
+        name += "_2"
+    line, problems = line_of(hub)
+    draft.left += [f"modbus: {name}: {problem}" for problem in problems]
+    count = len(draft.entities)
+    for platform in PLATFORMS:
+        entities = list(with_copies(platform, hub.get(platform)))
+        draft.add_all("modbus", PLATFORMS[platform].domain, entities, partial(_convert, hub, platform, key))
+    if len(draft.entities) > count:
+        pace = {"timeout": _TIMEOUT_S, "interval": DEFAULT_INTERVAL_S}
+        draft.agents[key] = _address(hub, name, draft.to_do) | pace | line
+
+
+def _address(hub: Mapping[str, Any], name: str, to_do: list[str]) -> dict[str, Any]:
+    host, port = hub.get("host"), hub.get("port", 502)
+    framing = {"framing": "rtu"} if hub.get("type") == "rtuovertcp" else {}
+    if hub.get("type") == "serial" and isinstance(port, str):
+        return {"port": port}
+    if isinstance(host, str) and str(port).isdecimal():
+        return {"host": join_host(host, int(port))} | framing
+    to_do.append(f"In house.yaml, replace the host of modbus.house.{name} with its address.")
+    return {"host": f"{name}.invalid".replace("_", "-")} | framing
+
+
+def _convert(
+    hub: Mapping[str, Any], platform: str, agent: str, domain: str, given: Mapping[str, Any]
+) -> tuple[list[Part], list[str]]:
+    if problem := connection_problem(hub):
+        raise ValueError(problem)
+    points, lacking = points_of(platform, given)
+    parts = []
+    for suffix, point in points.items():
+        write = point.pop("write", False)
+        own = {key: point.pop(key) for key in ("kind", "unit") if key in point} | ({"set": True} if write else {})
+        if domain == "binary_sensor" and str(given.get("device_class")) in BINARY_KINDS:
+            own["kind"] = BINARY_KINDS[given["device_class"]]
+        usual = {"interval": DEFAULT_INTERVAL_S, "unit_id": 1, "register_type": "holding"}
+        binding = {key: value for key, value in point.items() if usual.get(key) != value}
+        parts.append(Part(suffix.lstrip(".") or STATE, own, agent, binding, is_write_only=write == "only"))
+    return parts, [f"lacks {', '.join(lacking)}"] if lacking else []

@@ -1,0 +1,43 @@
+"""Converts Home Assistant's ``mqtt:`` section. The agent reads an entity's settings just as Home Assistant does."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from kvagents.mqtt.discovery import NotUnderstood, entity_of, part_binding, parts_in
+from kvagents.mqtt.platforms import left_out
+from kvagents.rules.home_assistant.syntax import Secret
+from kvhouse.importing.draft import STATE, Draft, Part
+from kvnode.core.path import ROOT
+
+
+def add_mqtt(draft: Draft) -> None:
+    """Add the entities of all ``mqtt:`` sections."""
+    for key, given in draft.source.items("mqtt"):
+        if not (isinstance(given, (str, int, Secret)) or key.endswith("_message")):
+            draft.add_all("mqtt", key, given, _convert)
+        else:
+            draft.left.append(f"mqtt: {key}: it is a setting of the connection")
+    if any(entity.section == "mqtt" for entity in draft.entities):
+        draft.to_do.append("Connect the MQTT devices to this house's broker, or bridge theirs: see kv mqtt import.")
+    if draft.unmatched("mqtt"):
+        draft.to_do.append("Devices that announce themselves by MQTT are not in the files: see kv mqtt adopt.")
+
+
+def _convert(domain: str, given: Mapping[str, Any]) -> tuple[list[Part], list[str]]:
+    entity = entity_of("", domain, "", domain, given)
+    try:
+        announced = parts_in(entity)
+    except (NotUnderstood, TypeError) as error:
+        raise ValueError(str(error)) from None
+    parts: list[Part] = []
+    for name, part in announced.items():
+        whole = part_binding(entity, part, ROOT, ROOT)
+        own = {key: whole[key] for key in ("kind", "unit") if key in whole} | ({"set": True} if part.write else {})
+        binding = {} if name == STATE else {"part": name}
+        binding |= {key: whole[key] for key in ("category", "stale_after") if key in whole}
+        binding["entity"] = {"platform": domain} | whole["entity"]
+        shown_unit = given.get("unit_of_measurement") if name == STATE else None
+        parts.append(Part(name, own, "mqtt", binding, shown_unit))
+    return parts, [f"lacks {what}" for what in left_out(given)]
