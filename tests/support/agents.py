@@ -6,23 +6,33 @@ import logging
 from abc import ABC, abstractmethod
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager
-from functools import partial
-from operator import eq
+from pathlib import Path as FilePath
+from tempfile import TemporaryDirectory
 from typing import Any, ClassVar, Self
 
-import anyio
 import pytest
 
-from kvagents.framework.running.agent import Agent, AgentKind
-from kvagents.framework.running.run import machine_of
-from kvagents.framework.testing.contract import CONTRACT, PATIENCE_S, QUICK, Check, until
-from kvnode.client import connect
+from kvagents.framework.running.agent import AgentKind
+from kvagents.framework.testing.contract import CONTRACT, PATIENCE_S, Check
 from kvnode.core.path import Path
-from kvnode.security.agent_rights import agent_rules
-from kvnode.security.identity import Identity
-from kvnode.security.keys import PrivateKey
+from kvnode.testing.house import HouseNode
 from kvnode.testing.processes import NodeProcess
-from tests.integration.test_secured_cluster import ADMIN_KEY, cluster
+
+
+@contextmanager
+def house_node() -> Iterator[HouseNode]:
+    """A secured node, not yet started, in a folder whose path is short enough for sockets."""
+    with TemporaryDirectory(prefix="kv") as folder:
+        node = HouseNode("n", FilePath(folder))
+        try:
+            yield node
+        finally:
+            node.kill()
+
+
+def name_for(check: Check) -> str:
+    """The name of a check's agent. A house limits its length."""
+    return check.__name__[:24]
 
 
 class AgentBench(ABC):
@@ -45,6 +55,8 @@ class AgentBench(ABC):
         self.name = name
         self.address = node.address
         self.environ: Mapping[str, str] = {}
+        if isinstance(node, HouseNode):
+            self.apply = node.apply
 
     def start_node(self) -> None:
         if not self._node.is_running:
@@ -77,7 +89,7 @@ class AgentBench(ABC):
 @pytest.mark.anyio
 @pytest.mark.integration
 class AgentContract:
-    """Base of ``class TestContract`` in tests/agents/KIND/test_contract.py; tests/agents/conftest.py has the node."""
+    """Base of ``class TestContract`` in tests/agents/KIND/test_contract.py; its node is secured, as in a house."""
 
     bench_type: ClassVar[type[AgentBench]]
     backend: ClassVar[tuple[str, dict[str, Any]]] = ("trio", {})
@@ -87,43 +99,30 @@ class AgentContract:
 
     def pytest_generate_tests(self, metafunc: pytest.Metafunc) -> None:
         if "check" in metafunc.fixturenames:
-            checks = self.checks[:1] if metafunc.function.__name__ == "test_its_own_rights_suffice" else self.checks
-            metafunc.parametrize("check", checks, ids=[check.__name__ for check in checks])
+            metafunc.parametrize("check", self.checks, ids=[check.__name__ for check in self.checks])
 
     @pytest.fixture
     def anyio_backend(self) -> tuple[str, dict[str, Any]]:
         return self.backend
 
-    @pytest.fixture
-    def bench(self, node: NodeProcess, check: Check) -> Iterator[AgentBench]:
-        with self.bench_type(node, check.__name__).opened() as made:
+    @pytest.fixture(scope="class")
+    @classmethod
+    def node(cls) -> Iterator[HouseNode]:
+        with house_node() as made:
             yield made
+
+    @pytest.fixture
+    def bench(self, node: HouseNode, check: Check) -> Iterator[AgentBench]:
+        with self.bench_type(node, name_for(check)).opened() as made:
+            yield made
+
+    @pytest.fixture(autouse=True)
+    def _nothing_is_denied(self, caplog: pytest.LogCaptureFixture) -> Iterator[None]:
+        """Agents carry on after many refusals, so a missing right need not fail a check."""
+        caplog.set_level(logging.DEBUG, "kvagents")
+        yield
+        lines = [record.getMessage() for record in caplog.get_records("call")]
+        assert [line for line in lines if "you may not" in line or "grants are missing" in line] == []
 
     async def test_contract(self, bench: AgentBench, check: Check) -> None:
         await check(bench)
-
-    @pytest.mark.proof
-    @pytest.mark.parametrize("node", ["its own"], indirect=True)
-    async def test_its_own_rights_suffice(self, node: NodeProcess, bench: AgentBench, tmp_path, caplog) -> None:
-        """In a secured cluster, with the rules of ``kv user add --agent`` and a grant for ordinary values."""
-        caplog.set_level(logging.DEBUG, "kvagents")
-        (trust, keys), key = cluster("n", plain=True), PrivateKey.generate()  # the bench has no key
-        values = [[["#"], ["agent.#"], mode] for mode in ("read", "write")]
-        trust.sign(ADMIN_KEY, "user", "agent", {"key": key.public}, 5)
-        trust.sign(ADMIN_KEY, "grant", "agent", {"rules": agent_rules(bench.kind.kind, bench.name) + values}, 5)
-        node.kill()
-        Identity.create(node.data, keys["n"], trust)
-        bench.start_node()
-        async with (
-            connect(node.address) as kv,
-            connect(node.listen, identity=Identity.create(tmp_path / "agent", key, trust)) as own,
-            anyio.create_task_group() as tasks,
-        ):
-            assert own.user == "agent"
-            machine = machine_of(bench.kind, bench.name, getattr(bench, "options", {}))
-            agent = Agent(bench.kind, bench.name, own, overrides=bench.good, policy=QUICK, machine=machine)
-            tasks.start_soon(agent.run)
-            for _ in range(2):
-                await until(kv, bench.reading, partial(eq, bench.change()))
-            tasks.cancel_scope.cancel()
-        assert "may not" not in caplog.text

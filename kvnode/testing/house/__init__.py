@@ -6,8 +6,9 @@
 
 from .devices import Device
 from .house import House, run_house
+from .node import HouseNode
 from .programs import Program
 from .scenario import ScenarioError, play
 from .wiring import Channel
 
-__all__ = ["Channel", "Device", "House", "Program", "ScenarioError", "play", "run_house"]
+__all__ = ["Channel", "Device", "House", "HouseNode", "Program", "ScenarioError", "play", "run_house"]

@@ -20,32 +20,40 @@ class Authority:
     """The admin of a cluster."""
 
     def __init__(self) -> None:
-        self._key, self._trust = new_cluster(b"the recovery code of a test")
+        self._key, self.trust = new_cluster(b"the recovery code of a test")
         self._nodes: Final[list[Identity]] = []
         self._agents: Final[dict[str, PrivateKey]] = {}
-        self._trust.sign(self._key, USER, OWNER, {"operator": True}, 0)
+        self.trust.sign(self._key, USER, OWNER, {"operator": True}, 0)
+
+    def invite_node(self, name: str, folder: FilePath) -> Identity:
+        """Put a node's key into its data folder."""
+        key = issue_key(self.trust, self._key, NODE, name, {})
+        self._publish()
+        return Identity.create(folder, key, self.trust.copy())
 
     def admit_node(self, name: str, folder: FilePath) -> Identity:
-        """Give a node its key."""
-        key = issue_key(self._trust, self._key, NODE, name, {})
-        self._publish()
-        self._nodes.append(Identity.create(folder, key, self._trust.copy()))
+        """Give a key to a node that runs in this process, and keep it up to date."""
+        self._nodes.append(self.invite_node(name, folder))
         return self._nodes[-1]
 
-    def admit_agent(self, user: str, folder: FilePath) -> None:
-        """Put the key of an agent's user into its data folder. All instances of the agent share it."""
+    def add_agent(self, user: str) -> PrivateKey:
+        """Add the user of an agent, unless it exists, and return its key. All instances of the agent share it."""
         if user not in self._agents:
-            self._agents[user] = issue_key(self._trust, self._key, USER, user, {"groups": [GROUP + user]})
-        self._publish()
-        Identity.create(folder, self._agents[user], self._trust)
+            self._agents[user] = issue_key(self.trust, self._key, USER, user, {"groups": [GROUP + user]})
+            self._publish()
+        return self._agents[user]
+
+    def admit_agent(self, user: str, folder: FilePath) -> None:
+        """Put the key of an agent's user into its data folder."""
+        Identity.create(folder, self.add_agent(user), self.trust)
 
     def grant(self, rights: Mapping[str, Any]) -> None:
         """Replace the rules of these users."""
         for user, rules in rights.items():
-            if self._trust.value(GRANT, GROUP + user) != {"rules": rules}:
-                self._trust.sign(self._key, GRANT, GROUP + user, {"rules": rules}, 0)
+            if self.trust.value(GRANT, GROUP + user) != {"rules": rules}:
+                self.trust.sign(self._key, GRANT, GROUP + user, {"rules": rules}, 0)
         self._publish()
 
     def _publish(self) -> None:
         for node in self._nodes:
-            node.take(self._trust)
+            node.take(self.trust)

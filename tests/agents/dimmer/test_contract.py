@@ -18,10 +18,13 @@ from kvagents.framework.testing.contract import CONTRACT, OUTPUT_CONTRACT, QUICK
 from kvagents.framework.tree.questions import ask
 from kvnode.client import connect
 from kvnode.core.path import Path
-from kvnode.testing.processes import NodeProcess, environment
-from tests.support.agents import AgentBench, AgentContract
+from kvnode.testing.house import HouseNode
+from kvnode.testing.processes import environment
+from tests.support.agents import AgentBench, AgentContract, name_for
+from tests.support.houses import RealHouse, real_house
 from tests.support.threaded import ThreadedServer
 
+__all__ = ["real_house"]
 EXAMPLE = FilePath(__file__).parents[3] / "docs" / "examples" / "kvnode-agent-dimmer"
 
 
@@ -42,7 +45,7 @@ class DimmerBench(AgentBench):
     bad_key = "lamp"
     commands = (70, 30)
 
-    def __init__(self, node: NodeProcess, name: str, site: FilePath) -> None:
+    def __init__(self, node: HouseNode, name: str, site: FilePath) -> None:
         from kvagent_dimmer.agent import Dimmer  # not to be had when this module is imported
         from kvagent_dimmer.box import SimulatedBox
 
@@ -78,16 +81,17 @@ class TestContract(AgentContract):
     checks = (*CONTRACT, *OUTPUT_CONTRACT)
 
     @pytest.fixture
-    def bench(self, node: NodeProcess, check: Check, site: FilePath) -> Iterator[DimmerBench]:
-        with DimmerBench(node, check.__name__, site).opened() as made:
+    def bench(self, node: HouseNode, check: Check, site: FilePath) -> Iterator[DimmerBench]:
+        with DimmerBench(node, name_for(check), site).opened() as made:
             yield made
 
-    async def test_it_sets_its_lamps(self, site: FilePath, node: NodeProcess) -> None:
+    async def test_it_sets_its_lamps(self, site: FilePath, node: HouseNode) -> None:
         with DimmerBench(node, "house", site).opened() as bench:
             bench.start_node()
             lamp = {"src": "home.lamp.set", "state": "home.lamp.is", "scale": 0.01, "fail_safe": 0}
-            async with connect(bench.address, author="test") as kv:
-                agent = Agent(bench.kind, "house", kv, overrides={**bench.good, **lamp}, policy=QUICK)
+            address = await node.apply(bench.kind, "house", {**bench.good, **lamp})
+            async with connect(bench.address, author="test") as kv, connect(address) as own:
+                agent = Agent(bench.kind, "house", own, policy=QUICK)
                 async with anyio.create_task_group() as tasks:
                     tasks.start_soon(agent.run)
                     await kv.set("home.lamp.set", 0.4)
@@ -105,34 +109,34 @@ class TestContract(AgentContract):
                     tasks.cancel_scope.cancel()
             assert bench.box.levels[3] == 0, "the fail-safe value"
 
-    async def test_a_box_that_wants_a_pin(self, site: FilePath, node: NodeProcess, tmp_path: FilePath) -> None:
+    async def test_a_box_that_wants_a_pin(self, site: FilePath, node: HouseNode, tmp_path: FilePath) -> None:
         with DimmerBench(node, "cellar", site).opened() as bench:
             bench.start_node()
             bench.box.pin = "1234"
             secrets = tmp_path / "secrets.yaml"
             secrets.write_text(f"{bench.good['box']}: {{pin: 1234}}\n")
             secrets.chmod(0o600)
-            async with connect(bench.address, author="test") as kv, anyio.create_task_group() as tasks:
-                machine = Machine(tmp_path)
-                agent = Agent(bench.kind, "cellar", kv, overrides=bench.good, policy=QUICK, machine=machine)
+            address = await node.apply(bench.kind, "cellar", bench.good)
+            async with connect(bench.address) as kv, connect(address) as own, anyio.create_task_group() as tasks:
+                agent = Agent(bench.kind, "cellar", own, policy=QUICK, machine=Machine(tmp_path))
                 tasks.start_soon(agent.run)
                 wanted = bench.change()
                 await until(kv, bench.reading, lambda value: value == wanted)
                 tasks.cancel_scope.cancel()
 
-    async def test_a_lamp_that_is_on_while_it_is_dark(self, site: FilePath, node: NodeProcess) -> None:
+    async def test_a_lamp_that_is_on_while_it_is_dark(self, site: FilePath, node: HouseNode) -> None:
         from kvagent_dimmer.dusk import Dusk
 
         if not node.is_running:
             node.start()
+        address = await node.apply(Dusk(), "door", {"daylight": "garden.lux", "lamp": "home.door.set", "limit": 20})
         async with (
             connect(node.address, author="test") as kv,
-            connect(node.address, author="dusk/door") as own,
+            connect(address, author="dusk/door") as own,
             anyio.create_task_group() as tasks,
         ):
-            rule = {"daylight": "garden.lux", "lamp": "home.door.set", "limit": 20}
             await kv.set("garden.lux", 5)
-            tasks.start_soon(Agent(Dusk(), "door", own, overrides=rule, policy=QUICK).run)
+            tasks.start_soon(Agent(Dusk(), "door", own, policy=QUICK).run)
             for lux, level in ((5, 100), (500, 0), (1, 100)):
                 await kv.set("garden.lux", lux)
                 await until(kv, Path.parse("home.door.set"), lambda value, level=level: value == level)  # type: ignore[misc]
@@ -140,6 +144,36 @@ class TestContract(AgentContract):
             async with ask(kv, "dusk/door", "why", {}) as parts:
                 assert [part async for part in parts] == [{"daylight": 1, "is": "fresh", "limit": 20}]
             tasks.cancel_scope.cancel()
+
+
+def test_in_a_house_dusk_switches_a_dimmer(site: FilePath, real_house: RealHouse, monkeypatch) -> None:
+    from kvagent_dimmer.box import SimulatedBox
+
+    monkeypatch.setenv("PYTHONPATH", str(site))
+    box, house = SimulatedBox(), real_house
+    server = ThreadedServer(box.serve)
+    house.write(f"""
+agents:
+  dimmer: {{box: "127.0.0.1:{server.port}"}}
+  dusk.house.door: {{daylight: garden.lux, lamp: home.door.set, limit: 20}}
+values:
+  garden.lux: {{}}
+  home.door: {{set: true, dimmer: {{lamp: 3}}}}
+""")
+    server.start()
+    try:
+        with house.up("--compact"):
+            for lux, level in ((5, 100), (500, 0)):
+                house.kv("set", "garden.lux", lux)
+                house.until("home.door", level)
+                assert box.levels[3] == level
+            house.kv("hold", "home.door", 40, "--for", "1h")
+            house.kv("set", "garden.lux", 1)
+            house.until("home.door.set", 100)
+            assert "dusk/house" in house.kv("why", "home.door")
+            assert box.levels[3] == 40, "a plug-in's command is not a person's, and ends no hold"
+    finally:
+        server.stop()
 
 
 def test_its_command_lists_the_lamps_of_a_box(site: FilePath) -> None:

@@ -18,8 +18,9 @@ from kvagents.mqtt.codec import Connect, Subscription
 from kvagents.mqtt.io.client import connected
 from kvagents.mqtt.session import Message
 from kvagents.mqtt.tree.records import named
-from kvnode.client import Address, Client, EventItem, connect, sync
+from kvnode.client import Address, Client, EventItem, Put, connect, sync
 from kvnode.core.path import Path
+from kvnode.testing.house import HouseNode
 from kvnode.testing.processes import NodeProcess
 from tests.agents.mqtt.other_broker import OtherBroker
 from tests.support.agents import AgentBench, AgentContract
@@ -74,9 +75,7 @@ class TestContract(AgentContract):
     backend = ("asyncio", {"use_uvloop": True})
     checks = tuple(check for check in CONTRACT if check is not of_two_agents_on_one_bus_one_drives)
 
-    async def test_a_bridge_brings_both_sides_together(
-        self, node: NodeProcess, caplog: pytest.LogCaptureFixture
-    ) -> None:
+    async def test_a_bridge_brings_both_sides_together(self, node: HouseNode, caplog: pytest.LogCaptureFixture) -> None:
         if not node.is_running:
             node.start()
         broker = OtherBroker()
@@ -90,10 +89,9 @@ class TestContract(AgentContract):
                 await kv.set("@.mqtt.retained.bridge.here", meta)
                 await kv.set("mqtt.bridge.here", "y")
                 bridge = {"bridge": f"127.0.0.1:{broker.port}", "topics": ["bridge/# both 1"]}
-                await kv.set("agent.mqtt.bridge", bridge)
                 plug = {"topic": "bridge/live", "dest": "home.plug", "command_topic": "bridge/set", "src": "home.set"}
                 await kv.set("agent.mqtt.bridge.plug", plug)
-                async with connect(node.address, author="agent") as own:
+                async with connect(await node.apply(Mqtt(), "bridge", bridge)) as own:
                     tasks.start_soon(Agent(Mqtt(), "bridge", own, policy=QUICK).run)
                     await _exchanged(kv, broker)
                     tasks.cancel_scope.cancel()
@@ -101,7 +99,7 @@ class TestContract(AgentContract):
             broker.stop()
         assert not [record for record in caplog.records if record.exc_info], "a lost broker is an ordinary failure"
 
-    async def test_a_bridge_passes_on_deletions_made_while_it_was_down(self, node: NodeProcess) -> None:
+    async def test_a_bridge_passes_on_deletions_made_while_it_was_down(self, node: HouseNode) -> None:
         if not node.is_running:
             node.start()
         broker, topics = OtherBroker(), ("kept", "here", "there")
@@ -109,9 +107,9 @@ class TestContract(AgentContract):
             broker.publish(f"down/{name}", "x")
         broker.start()
         try:
-            async with connect(node.address, author="test") as kv, connect(node.address, author="agent") as own:
+            entry = {"bridge": f"127.0.0.1:{broker.port}", "topics": ["down/# both 1"]}
+            async with connect(node.address) as kv, connect(await node.apply(Mqtt(), "down", entry)) as own:
                 await kv.set("mqtt.down.own", "y")
-                await kv.set("agent.mqtt.down", {"bridge": f"127.0.0.1:{broker.port}", "topics": ["down/# both 1"]})
                 async with anyio.create_task_group() as tasks:
                     tasks.start_soon(Agent(Mqtt(), "down", own, policy=QUICK).run)
                     await until(lambda: _shares(kv, 4))
@@ -130,7 +128,7 @@ class TestContract(AgentContract):
 
     @pytest.mark.parametrize("fate", ["kept", "dropped"])
     async def test_a_bridge_keeps_what_it_has_sent(
-        self, node: NodeProcess, fate: str, monkeypatch: pytest.MonkeyPatch
+        self, node: HouseNode, fate: str, monkeypatch: pytest.MonkeyPatch
     ) -> None:
         if not node.is_running:
             node.start()
@@ -149,10 +147,9 @@ class TestContract(AgentContract):
         broker.publish(f"{fate}/theirs", "x")
         broker.start()
         try:
-            async with connect(node.address, author="test") as kv, connect(node.address, author="agent") as own:
+            entry = {"bridge": f"127.0.0.1:{broker.port}", "topics": [f"{fate}/# both 1"]}
+            async with connect(node.address) as kv, connect(await node.apply(Mqtt(), fate, entry)) as own:
                 await kv.set(f"mqtt.{fate}.own", "y")
-                entry = {"bridge": f"127.0.0.1:{broker.port}", "topics": [f"{fate}/# both 1"]}
-                await kv.set(f"agent.mqtt.{fate}", entry)
                 async with anyio.create_task_group() as tasks:
                     tasks.start_soon(Agent(Mqtt(), fate, own, policy=QUICK).run)
                     await until(lambda: _shares(kv, 2, fate))
@@ -166,7 +163,7 @@ class TestContract(AgentContract):
         finally:
             broker.stop()
 
-    async def test_values_of_messages(self, node: NodeProcess) -> None:
+    async def test_values_of_messages(self, node: HouseNode) -> None:
         if not node.is_running:
             node.start()
         entries = {
@@ -183,13 +180,13 @@ class TestContract(AgentContract):
                 "available": "z2m/lamp/availability",
             },
         }
+        async with connect(node.address) as kv:
+            await kv.batch([Put(path, value) for path, value in entries.items()])
         async with (
             connect(node.address, author="test") as kv,
-            connect(node.address, author="agent") as own,
+            connect(await node.apply(Mqtt(), "house", entries["agent.mqtt.house"])) as own,
             anyio.create_task_group() as tasks,
         ):
-            for path, value in entries.items():
-                await kv.set(path, value)
             await kv.set("mqtt.z2m.attic", json.dumps({"temperature": 21.5, "battery": 90}))
             tasks.start_soon(Agent(Mqtt(), "house", own, policy=QUICK).run)
             await until(lambda: value_is(kv, "home.temp", 21.5))

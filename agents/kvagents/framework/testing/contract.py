@@ -27,6 +27,7 @@ from kvagents.framework.tree.reads import value_at, values_below
 from kvnode.client import Change, Client, Del, Outcome, Quality, Uptodate, Verdict, connect
 from kvnode.core.path import Path
 from kvnode.data.errors import ERRORS
+from kvnode.data.outcomes import unmarked
 from kvnode.data.sources import SOURCES, STATUS, Source, source_of
 
 QUICK: Final = RetryPolicy(first_s=0.05, factor=1.2, longest_s=0.3, working_after_s=0.3)
@@ -45,6 +46,9 @@ class Bench(Protocol):
     a loss, set `patience_s` (default 30) to make checks wait longer. If the agent needs local options, such as
     ``--allow``, give their text values by name in `options`. Set `is_device` to false if its values stay good while
     its service is away.
+
+    To test the agent as a house runs it, secured and with derived rights, use a ``kvnode.testing.house.HouseNode``, and
+    give the bench that node's method as `apply`. A `name` then has at most 30 characters.
     """
 
     kind: AgentKind[Any]
@@ -117,13 +121,30 @@ async def _client(bench: Bench) -> AsyncIterator[Client]:
         yield kv
 
 
+async def _apply(bench: Bench, attributes: Mapping[str, Any], name: str = "") -> str:
+    """Set the agent's own entry, or that of the named one, and return the address at which it reaches the node."""
+    if hasattr(bench, "apply"):
+        return str(await bench.apply(bench.kind, name or bench.name, attributes))
+    async with _client(bench) as kv:
+        await kv.set(ROOT / (bench.kind.kind, name or bench.name), dict(attributes))
+    return bench.address
+
+
 @asynccontextmanager
-async def _running(bench: Bench, process: Process | None = None, **overrides: Any) -> AsyncIterator[Agent[Any]]:
-    """Run the agent in this process, and stop it as a signal would."""
-    given = {**bench.good, **overrides}
-    async with connect(bench.address, author=_agent(bench), patient=True) as kv:
-        machine = machine_of(bench.kind, bench.name, getattr(bench, "options", {}))
-        agent = Agent(bench.kind, bench.name, kv, overrides=given, policy=QUICK, process=process, machine=machine)
+async def _running(bench: Bench, process: Process | None = None, **more: Any) -> AsyncIterator[Agent[Any]]:
+    """Configure the agent with `more` than the good attributes, and run it."""
+    async with _client(bench) as kv:
+        given = await value_at(kv, _below(ROOT, bench)) or {}
+    async with _started(bench, await _apply(bench, {**given, **bench.good, **more}), bench.name, process) as agent:
+        yield agent
+
+
+@asynccontextmanager
+async def _started(bench: Bench, address: str, name: str, process: Process | None = None) -> AsyncIterator[Agent[Any]]:
+    """Run an agent in this process, and stop it as a signal would."""
+    async with connect(address, author=f"{bench.kind.kind}/{name}", patient=True) as kv:
+        machine = machine_of(bench.kind, name, getattr(bench, "options", {}))
+        agent = Agent(bench.kind, name, kv, policy=QUICK, process=process, machine=machine)
         async with anyio.create_task_group() as tasks:
             tasks.start_soon(agent.run)
             yield agent
@@ -173,8 +194,10 @@ def _is_open(record: Any) -> bool:
 
 async def starts_before_the_node(bench: Bench) -> None:
     """An agent waits for its node, and then does its work."""
+    bench.start_node()
+    address = await _apply(bench, bench.good)
     bench.kill_node()
-    async with _running(bench):
+    async with _started(bench, address, bench.name):
         await anyio.sleep(0.3)
         bench.start_node()
         async with _client(bench) as kv:
@@ -245,7 +268,7 @@ async def is_told_of_a_bad_configuration_and_takes_a_good_one(bench: Bench) -> N
     async with _running(bench, **bench.bad), _client(bench) as kv:
         record = await _until(bench, kv, _reports_at(ERRORS, bench), _is_open)
         assert record["message"].startswith(f"{root}: {bench.bad_key}: "), record["message"]
-        await kv.set(root, dict(bench.good))
+        await _apply(bench, bench.good)
         await _follows(bench, kv)
         await _until(bench, kv, _reports_at(ERRORS, bench), lambda value: not _is_open(value))
 
@@ -254,8 +277,7 @@ async def ends_in_order_on_sigterm(bench: Bench) -> None:
     """On SIGTERM, a working agent exits promptly, reports that it stopped, and prints no traceback."""
     bench.start_node()
     async with _client(bench) as kv:
-        await kv.set(_below(ROOT, bench), dict(bench.good))
-        process = _process(bench)
+        process = _process(bench, await _apply(bench, bench.good))
         try:
             await _follows(bench, kv)
             bench.change()
@@ -275,8 +297,8 @@ async def ends_in_order_on_sigterm(bench: Bench) -> None:
             assert claim.released
 
 
-def _process(bench: Bench) -> subprocess.Popen[str]:
-    command = [sys.executable, "-m", "kvnode", "agent", "run", bench.kind.kind, bench.name, "--node", bench.address]
+def _process(bench: Bench, address: str) -> subprocess.Popen[str]:
+    command = [sys.executable, "-m", "kvnode", "agent", "run", bench.kind.kind, bench.name, "--node", address]
     command += [f"--{key}={text}" for key, text in getattr(bench, "options", {}).items()]
     environ = {**os.environ, **bench.environ}
     return subprocess.Popen(command, env=environ, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True)
@@ -311,26 +333,27 @@ async def of_two_instances_one_drives(bench: Bench) -> None:
 async def of_two_agents_on_one_bus_one_drives(bench: Bench) -> None:
     """An agent of another name, configured for the same bus, stands by, says so, and takes over when it is free."""
     bench.start_node()
-    second = f"{bench.name}2"
-    async with _client(bench) as kv, connect(bench.address, author="second", patient=True) as own:
-        process, machine = Process("two", 1), machine_of(bench.kind, second, getattr(bench, "options", {}))
-        agent = Agent(bench.kind, second, own, overrides=bench.good, policy=QUICK, process=process, machine=machine)
-        async with anyio.create_task_group() as tasks:
-            async with _running(bench, Process("one", 1)):
+    second, is_over = f"{bench.name}2", anyio.Event()
+
+    async def run_second() -> None:
+        async with _started(bench, await _apply(bench, bench.good, second), second, Process("two", 1)):
+            await is_over.wait()
+
+    async with _client(bench) as kv, anyio.create_task_group() as tasks:
+        async with _running(bench, Process("one", 1)):
+            await _follows(bench, kv)
+            tasks.start_soon(run_second)
+            place = await _first_open(bench, kv, second)
+            record = (await kv.get(place)).value
+            assert record["code"] == "claimed"
+            assert record["message"].endswith(f" is driven by {_agent(bench)}")
+            await _follows(bench, kv)
+            assert unmarked((await kv.get(bench.reading)).author) == _agent(bench)
+        with anyio.fail_after(_patience_s(bench)):
+            while unmarked((await kv.get(bench.reading)).author) != f"{bench.kind.kind}/{second}":
                 await _follows(bench, kv)
-                tasks.start_soon(agent.run)
-                place = await _first_open(bench, kv, second)
-                record = (await kv.get(place)).value
-                assert record["code"] == "claimed"
-                assert record["message"].endswith(f" is driven by {_agent(bench)}")
-                await _follows(bench, kv)
-                assert (await kv.get(bench.reading)).author == _agent(bench)
-            with anyio.fail_after(_patience_s(bench)):
-                while (await kv.get(bench.reading)).author != "second":
-                    await _follows(bench, kv)
-            await _until(bench, kv, place, lambda value: not _is_open(value))
-            tasks.cancel_scope.cancel()
-        await agent.farewell(kv)
+        await _until(bench, kv, place, lambda value: not _is_open(value))
+        is_over.set()
 
 
 async def carries_out_a_command_given_while_it_restarts(bench: OutputBench) -> None:

@@ -1,4 +1,4 @@
-"""Run the agent contract against a simulated box and a real node."""
+"""Run the agent contract against a simulated box and a real node, which is secured as in a house."""
 
 from __future__ import annotations
 
@@ -14,7 +14,8 @@ from kvagent_dimmer.box import SimulatedBox
 from kvagents.framework.planning.config import Config
 from kvagents.framework.testing.contract import CONTRACT
 from kvnode.core.path import Path
-from kvnode.testing.processes import NodeProcess, free_port
+from kvnode.testing.house import HouseNode
+from kvnode.testing.processes import free_port
 
 
 class Bench:
@@ -23,8 +24,9 @@ class Bench:
     kind = Dimmer()
     bad_key = "lamp"
 
-    def __init__(self, node: NodeProcess, name: str) -> None:
+    def __init__(self, node: HouseNode, name: str) -> None:
         self.node, self.name, self.address = node, name, node.address
+        self.apply = node.apply
         self.environ: dict[str, str] = {}
         self.reading = Path(("lamps", name))
         self.port, self.level = free_port(), 0
@@ -57,8 +59,8 @@ class Bench:
 
 
 @pytest.fixture(scope="module")
-def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[NodeProcess]:
-    made = NodeProcess("test", tmp_path_factory.mktemp("node"))
+def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[HouseNode]:
+    made = HouseNode("test", tmp_path_factory.mktemp("node"))
     yield made
     made.kill()
 
@@ -66,8 +68,8 @@ def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[NodeProcess]:
 @pytest.mark.anyio
 @pytest.mark.parametrize("anyio_backend", ["asyncio"])
 @pytest.mark.parametrize("check", CONTRACT, ids=lambda check: check.__name__)
-async def test_contract(node: NodeProcess, check) -> None:
-    bench = Bench(node, check.__name__)
+async def test_contract(node: HouseNode, check) -> None:
+    bench = Bench(node, check.__name__[:24])
     bench.restore_bus()
     try:
         await check(bench)
