@@ -220,7 +220,7 @@ def test_an_agent_has_only_its_derived_rights() -> None:
 TWO_HOSTS = """
 hosts:
   attic: {rules: {}}
-  cellar: {node: {peer: attic}}
+  cellar: {node: {peer: "attic:27590"}}
 values:
   home.motion: {kind: motion}
   home.lamp: {kind: light}
