@@ -140,9 +140,12 @@ def _units(house: House, found: Survey) -> Iterator[Problem]:
 
 
 def _formulas_as_text(house: House, found: Survey) -> Iterator[Problem]:
-    """Find words and formulas that a rule writes to a value without a kind, which takes them as they are."""
+    """Find words, formulas and templates that a rule passes on as plain text, since nothing says otherwise."""
     for root, result in found.plans.items():
         for path, rule in result.plan.bindings.items() if root.is_below(RULES) else ():
+            for act in (act for step in (*rule.do, *rule.otherwise) for act in step.acts):
+                if isinstance(act.value, str) and "{{" in act.value:
+                    yield Problem(path, f"{act.path} gets {{{{ }}}} as it is: to fill it in, write {{template: ...}}")
             for write in rule.writes:
                 is_text = isinstance(write.value, str) and write.domain.type is None
                 is_declared = write.path in found.points or write.path in house.values

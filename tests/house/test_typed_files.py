@@ -83,6 +83,11 @@ def test_a_word_or_formula_for_a_value_without_a_kind_is_a_warning(value):
     assert f"home.shed.plain has no kind, so it gets the text '{value}'" in warning
 
 
+def test_a_message_with_braces_that_is_not_a_template_is_a_warning():
+    (warning,) = checked(HOUSE.replace("pump: on", 'event: {home.notify: "It is {{ temp }}"}')).warnings
+    assert warning.endswith("to fill it in, write {template: ...}")
+
+
 def test_the_mistake_of_an_entry_that_is_only_in_the_tree_blocks_nothing():
     (warning,) = checked(HOUSE, {P("agent.rules.house.old"): {"at": "07:00", "do": {"home.shed.rain": "of"}}}).warnings
     assert warning.startswith("agent.rules.house.old.do: home.shed.rain: expected on or off")

@@ -9,6 +9,7 @@ from functools import partial
 from typing import Any, Final
 
 from kvagents.framework import AttributeProblem
+from kvagents.framework.planning.expression import Expression
 from kvagents.framework.planning.time_attributes import read_seconds
 from kvagents.rules.catalogue import is_selection, takes_states
 from kvagents.rules.names import Names
@@ -38,12 +39,12 @@ class Actions:
 
     def formulas(self, given: Mapping[str, Any]) -> tuple[Step, ...]:
         """Parse ``compute``."""
-        writes = []
+        writes: list[Write] = []
         for name, text in given.items():
             path = self._names.target(self._key, name)
             if self._names.catalogue.point(path).source is not None:
                 raise AttributeProblem(self._key, f"{path} belongs to a device: compute a value of its own")
-            writes.append(Write(path, path, self._names.expression(self._key, text), domain=self._names.domain(path)))
+            writes += self._set(self._names.catalogue.point(path), self._names.expression(self._key, text))
         return (Step(0.0, tuple(writes)),)
 
     def steps(self, given: Any) -> tuple[Step, ...]:
@@ -130,11 +131,15 @@ class Actions:
     def _set(self, point: Point, value: Any) -> Iterator[Write]:
         """Yield the write, unless its value is a literal that does not fit."""
         write = self._write(point, value)
-        if not any(expressions_in(value)):
-            try:
+        is_literal = not any(expressions_in(value))
+        try:
+            if is_literal:
                 write = replace(write, value=write.domain.fit(value))
-            except Misfit as error:
-                self._names.report(self._key, f"{point.path}: {error}")
+            for result in value.literals if isinstance(value, Expression) else ():
+                write.domain.fit(result)
+        except Misfit as error:
+            self._names.report(self._key, f"{point.path}: {error}")
+            if is_literal:
                 return
         if type(write.value) in (int, float) and point.source is not None:  # its agent decides what becomes of it
             if point.min is not None and write.value < point.min:

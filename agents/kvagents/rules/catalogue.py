@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections import defaultdict
 from dataclasses import dataclass
 from functools import cached_property
 from typing import Any, Final
@@ -65,34 +66,30 @@ class Catalogue:
         return path in self._index.sources or (about is not None and bool(about.kind or about.unit or about.options))
 
     @cached_property
-    def _points(self) -> list[Point]:
+    def _below(self) -> dict[tuple[Any, ...], list[Point]]:
+        """The points at and below each path, and under ``("@", AREA)`` those of each area."""
+        below: dict[tuple[Any, ...], list[Point]] = defaultdict(list)
         paths = filter(self.__contains__, self._index.sources.keys() | self._index.abouts.keys())
-        return [self.point(path) for path in sorted(paths, key=lambda path: path.key)]
-
-    @cached_property
-    def _children(self) -> dict[Path, list[Point]]:
-        children: dict[Path, list[Point]] = {}
-        for point in self._points:
-            children.setdefault(Path(point.path[:-1]), []).append(point)
-        return children
+        for path in sorted(paths, key=lambda path: path.key):
+            point = self.point(path)
+            places = [path[:size] for size in range(len(path), -1, -1)]
+            abouts = (self._index.abouts.get(Path(place)) for place in places)
+            area = next((about.area.lower() for about in abouts if about is not None and about.area), None)
+            for place in (*places, ("@", area)):
+                below[place].append(point)
+        return below
 
     def select(self, text: str) -> Selection:
         """Resolve a pattern, or ``KIND in PLACE``, where PLACE is a path, a pattern or an area. Raises ValueError."""
         found = _KIND_IN_PLACE.fullmatch(text)
+        pattern = Pattern(text if found is None else f"{found['place']}.#")
+        points = [point for point in self._below[pattern.prefix] if pattern.matches(point.path)]
         if found is None:
-            pattern = Pattern(text)
-            return Selection(pattern, tuple(one for one in self._points if pattern.matches(one.path)), True)
-        wanted = kind(found["kind"])
-        of_kind = [point for point in self._points if point.kind is wanted]
-        pattern = Pattern(f"{found['place']}.#")
-        points = [point for point in of_kind if pattern.matches(point.path)]
-        if not points and (points := [one for one in of_kind if self._area_of(one.path) == found["place"].lower()]):
+            return Selection(pattern, tuple(points), is_open=True)
+        if not points and (points := self._below["@", found["place"].lower()]):
             pattern = Pattern.below(_shared_start(points))
-        return Selection(pattern, tuple(points), False)
-
-    def _area_of(self, path: Path) -> str | None:
-        above = (self._index.abouts.get(Path(path[:size])) for size in range(len(path), 0, -1))
-        return next((about.area.lower() for about in above if about is not None and about.area), None)
+        wanted = kind(found["kind"])
+        return Selection(pattern, tuple(point for point in points if point.kind is wanted), is_open=False)
 
     def label(self, point: Point) -> str:
         """Name a point in a message: by its own name, its device's, or its path."""
@@ -105,7 +102,7 @@ class Catalogue:
 
     def parts(self, device: Path) -> list[Point]:
         """Return the points directly below a path that are named like the parts of a device."""
-        return [point for point in self._children.get(device, ()) if point.path[-1] in _PARTS]
+        return [point for point in self._below[device] if point.path[:-1] == device and point.path[-1] in _PARTS]
 
     def missing_part(self, path: Path) -> str | None:
         """Describe the mistake if `path` is meant as a part of an agent's device, which does not have it."""

@@ -12,12 +12,14 @@ ABOUT = {
     "home.dry": "switch",
     "home.window": "open",
     "home.temp": "temperature",
+    "home.outside": "temperature",
     "home.power": "power",
     "home.pv": {"kind": "power", "unit": "kW"},
     "home.humidity": "humidity",
     "home.mode": {"kind": "choice", "options": ["off", "eco", "comfort"]},
 }
 VALUES = {"dry": True, "window": False, "temp": 20, "power": 2500, "pv": 1.5, "humidity": 70, "mode": "eco"}
+VALUES["outside"] = -20
 
 
 @pytest.mark.parametrize(
@@ -33,6 +35,7 @@ VALUES = {"dry": True, "window": False, "temp": 20, "power": 2500, "pv": 1.5, "h
         "abs(power - 2 kW) < 0.6 kW",
         "temp < 69 °F and humidity > 65 % and humidity % 7 == 0",
         "day_of_week == 'Thu'",
+        "outside < -3 °F and outside > -5 °F",
         "not plain and plain == false and 'ff' in plain",
     ],
 )
@@ -49,6 +52,7 @@ def test_a_condition_as_people_type_it(condition):
         ("home.dry > 50", "home.dry: expected on or off, not 50", True),
         ("pv > power", "pv is in kW, but power is in W", True),
         ("day_of_week == 'monday'", "expected one of mon, tue", True),
+        ("mode == 'eco' or 'comfort'", "or 'comfort' is always true", True),
         ("temp > 21,5", "write a decimal point", False),
         ("dry, window", "join conditions with and, or", False),
         ("temp = 21", "compare with ==", False),
@@ -108,6 +112,7 @@ def test_next_goes_round():
         ({"home.lamp.brightness": 50}, "home.lamp has no brightness"),
         ({"home.blind.postion": 50}, "home.blind has no postion; did you mean position?"),
         ({"home.blind.position": 255}, "home.blind.position: expected at most 100, not 255"),
+        ({"home.dry": {"expr": "5 if home.window else on"}}, "home.dry: expected on or off, not 5"),
         ({"home.temp": 21, "5": None}, "YAML ends a value at the comma before 5: write a decimal point"),
     ],
 )

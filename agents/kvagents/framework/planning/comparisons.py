@@ -61,7 +61,8 @@ def _complete(node: ast.AST, domains: Mapping[str, Domain]) -> None:
 
 def _converted(quantity: ast.Constant, parents: Mapping[ast.AST, ast.AST], domains: Mapping[str, Domain]) -> float:
     """Convert a quantity to the unit of the nearest name that measures the same."""
-    text = str(quantity.value)
+    is_negated = isinstance(sign := parents.get(quantity), ast.UnaryOp) and isinstance(sign.op, ast.USub)
+    text = f"-{quantity.value!s}" if is_negated else str(quantity.value)
     names: list[str] = []
     around = parents.get(quantity)
     while isinstance(around, _CALCULATIONS):
@@ -77,7 +78,7 @@ def _converted(quantity: ast.Constant, parents: Mapping[ast.AST, ast.AST], domai
             is_shifted = domain.fit(f"0 {text.partition(' ')[2]}") != 0
             is_plain = len(set(names)) <= 1 and not isinstance(parents.get(quantity), ast.BinOp)
             if domain.unit and (is_plain or not is_shifted):  # a difference in °F converts in another way
-                return number
+                return -number if is_negated else number
     units = " and ".join(dict.fromkeys(domains[name].unit or "no unit" for name in names if name in domains))
     raise Misfit(f"cannot convert {text}" + (f" to {units}" if units else ""))
 
@@ -85,6 +86,10 @@ def _converted(quantity: ast.Constant, parents: Mapping[ast.AST, ast.AST], domai
 def _mistakes(node: ast.AST, domains: Mapping[str, Domain]) -> Iterator[str]:
     if isinstance(node, ast.BinOp) and isinstance(node.op, (ast.Add, ast.Sub)):
         yield from _mixed_units(node.left, node.right, domains)
+    match node:
+        case ast.BoolOp(ast.Or(), [ast.Compare(ast.Name(one), [ast.Eq()]), ast.Constant(str(text)), *_]):
+            if one in domains and text in domains[one].options:
+                yield f"or {text!r} is always true: write {one} in (..., {text!r})"
     if not isinstance(node, ast.Compare):
         return
     for operator, (left, right) in zip(node.ops, pairwise([node.left, *node.comparators]), strict=True):

@@ -193,6 +193,15 @@ class Expression:
     def _list(self, node: ast.Tuple | ast.List) -> tuple[Any, ...]:
         return tuple(map(self._part, node.elts))
 
+    @property
+    def literals(self) -> list[Any]:
+        """The constants that it can yield as they are: ``'a'`` and ``'b'`` in ``'a' if x else 'b'``."""
+        results = [self._node]
+        for node in results:
+            if isinstance(node, ast.IfExp):
+                results += [node.body, node.orelse]
+        return [node.value for node in results if isinstance(node, ast.Constant)]
+
     @cached_property
     def meaning(self) -> str:
         """The expression as it was read."""
