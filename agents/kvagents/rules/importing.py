@@ -15,6 +15,7 @@ import asyncclick as click
 from kvagents.framework import Config, Failed, values_below
 from kvagents.framework.cli.console import Console, command, console_of
 from kvagents.framework.cli.into import INTO, write_into
+from kvagents.rules.catalogue import declarations
 from kvagents.rules.checks import IGNORED, read_plan
 from kvagents.rules.files import MAX_BYTES, entries_of, merged, read_document
 from kvagents.rules.home_assistant import Entities, Translation, automations_in, has_automations, translate
@@ -70,7 +71,8 @@ def _read_input(file: str) -> Any:
 
 async def _tree(client: Client, sources: Mapping[Path, Any], degrees: str | None) -> tuple[TreeFacts, dict[Path, Any]]:
     """Return the facts about adopted entities, and the entries of the agents that imported rules work with."""
-    parsed = {Path(path[len(SOURCES) :]): Source.from_value(value) for path, value in sources.items()}
+    declared = [path for path in sources if path.is_below(SOURCES)]
+    parsed = {Path(path[len(SOURCES) :]): Source.from_value(sources[path]) for path in declared}
     tree = TreeFacts({path: source for path, source in parsed.items() if source is not None})
     entries: dict[Path, Any] = {}
     for top in (*(RULES.parent / (kind,) for kind in ("mqtt", "hass", "notify")), STATUS / ("hass",)):
@@ -84,9 +86,8 @@ async def _tree(client: Client, sources: Mapping[Path, Any], degrees: str | None
 
 
 async def config_in_tree(client: Client, agent: str) -> tuple[dict[Path, Any], dict[Path, Any]]:
-    """The entries of an agent, and the sources of all values."""
-    entries = await values_below(client, RULES / (agent,))
-    return entries, await values_below(client, SOURCES)
+    """The entries of an agent, and the declarations of all values."""
+    return await values_below(client, RULES / (agent,)), await declarations(client)
 
 
 def _entity_map(file: str | None) -> dict[str, Path]:

@@ -36,7 +36,12 @@ def test_entities_resolve_to_the_given_points_and_the_rest_is_reported(tmp_path:
     assert house.settings == {"zone": "Europe/Berlin"}
     assert house.left == [("Dusk", "it needs --place")]
     assert list(house.unconnected) == [Path.parse("home.light.shed")]
-    assert house.values["home.input_select.mode"]["options"] == ["day", "night"]
+    assert house.values["home.input_select.mode"] == {
+        "kind": "choice",
+        "name": "Mode",
+        "options": ["day", "night"],
+        "initial": "night",
+    }
     home = House(house.rules, input_select__mode="night")
     home.until("08:00")
     home.send(Path.parse("home.scene.film"), True)

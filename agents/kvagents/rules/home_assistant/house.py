@@ -15,6 +15,8 @@ from kvagents.rules.home_assistant.folder import Folder
 from kvagents.rules.home_assistant.needs import Usage, needs_of
 from kvagents.rules.home_assistant.syntax import Unsupported, listed, require_readable
 from kvnode.core.path import Path
+from kvnode.data.about import ABOUT
+from kvnode.data.literals import Domain, Misfit
 from kvnode.data.sources import SOURCES, Source
 
 ROOT: Final = Path(("agent", "rules", "house"))
@@ -59,24 +61,27 @@ def house_of(
     scenes = {f"activate {scene}": HOME / tuple(scene.split(".")) for scene in definitions.scenes}
     entities = Entities(scenes, (), TreeFacts(sources, parts, dict(definitions.registry)), definitions)
     house = ImportedHouse(settings={**definitions.location, **location})
-    automations = automations_in(folder.config) or []
-    given = [*automations, *map(_scene_automation, definitions.scenes)]
-    declared = {SOURCES / path: source.value() for path, source in sources.items()}
-    own = {ROOT: house.settings}
-    translations = accepted(translate(given, entities), Config(ROOT, {}, declared), own)
-    house.automations, house.scenes = translations[: len(automations)], translations[len(automations) :]
-    house.rules = {name: rule for one in translations for name, rule in one.rules.items()}
-    house.left = [(one.title, one.problem) for one in translations if one.problem]
-
-    plan = read_plan(Config(ROOT, own | entries_for(ROOT, translations), declared))
-    needs = needs_of(translations, Usage.of(plan.bindings.values(), house.rules), (), entities, {})
-    house.unconnected = needs.unconnected
     for helper in definitions.helpers:
         try:
             if not entities.is_bound(helper):
                 house.values[str(entities.path(helper))] = _helper_value(helper, entities)
-        except Unsupported as error:
+        except (Unsupported, Misfit) as error:
             house.left.append((helper, str(error)))
+    automations = automations_in(folder.config) or []
+    given = [*automations, *map(_scene_automation, definitions.scenes)]
+    declared = {SOURCES / path: source.value() for path, source in sources.items()}
+    declared |= {ABOUT / Path.parse(path): value for path, value in house.values.items()}
+    own = {ROOT: house.settings}
+    translations = accepted(translate(given, entities), Config(ROOT, {}, declared), own)
+    house.automations, house.scenes = translations[: len(automations)], translations[len(automations) :]
+    house.rules = {name: rule for one in translations for name, rule in one.rules.items()}
+    house.left += [(one.title, one.problem) for one in translations if one.problem]
+
+    plan = read_plan(Config(ROOT, own | entries_for(ROOT, translations), declared))
+    needs = needs_of(translations, Usage.of(plan.bindings.values(), house.rules), (), entities, {})
+    house.unconnected = needs.unconnected
+    for path, value in needs.values.items():
+        house.values.setdefault(str(path), {"initial": value})
     buttons = [path for path, scene in zip(scenes.values(), house.scenes, strict=True) if scene.rules]
     house.values |= {str(path): {"kind": "button"} for path in buttons}
     return house
@@ -93,10 +98,12 @@ def _helper_value(helper: str, entities: Entities) -> dict[str, Any]:
     require_readable(given)
     if entities.definitions.has_date(helper):
         raise Unsupported("a helper with a date is not supported")
+    options = tuple(map(str, listed(given.get("options"))))
     value = {
         "kind": _HELPER_KINDS.get(helper.partition(".")[0]),
         "name": str(given.get("name") or "") or None,
-        "unit": given.get("unit_of_measurement"),
-        "options": [str(option) for option in listed(given.get("options"))] or None,
+        "unit": str(given.get("unit_of_measurement") or "") or None,
+        "options": list(options) or None,
+        "initial": Domain(options=options).fit(entities.definitions.initial(helper)),
     }
     return {key: item for key, item in value.items() if item is not None}
