@@ -8,6 +8,7 @@ module      job
 documents   parse a file, with the position of every key
 folder      merge the files of a folder
 compiling   turn values, rules and agents into entries of the tree
+placing     decide where agents and rules run
 options     check that a host's programs can start
 checks      find mistakes across agents
 changes     compare files, tree and the record of the last apply
@@ -22,6 +23,8 @@ hosts       a host's settings and folders
 lineup      the descriptions of its programs
 launching   start a program from its description
 founding    give a host its keys and secrets
+joining     keep a new card from founding a second house
+address     hold the house's own address on the lead
 steward     make a host run what the tree says
 watcher     notice when that changes
 readiness   say when a host has followed an apply

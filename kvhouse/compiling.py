@@ -8,15 +8,18 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Collection, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import cache
+from ipaddress import IPv4Address
 from typing import Any, Final, NamedTuple
 from zoneinfo import ZoneInfo, available_timezones
 
 from kvagents.framework import AgentKind, AttributeProblem, checker_for
 from kvagents.framework.running import registry
 from kvhouse.errors import Invalid, Where
-from kvhouse.folder import Item, Sections
+from kvhouse.folder import ADDRESS, Item, Sections
+from kvhouse.placing import place_agents
 from kvnode.codec.values import ValueCodecError, from_json
 from kvnode.core.path import Path, PathError
 from kvnode.data.about import ABOUT, About
@@ -62,6 +65,7 @@ class Host:
     name: str
     servers: dict[str, Item] = field(default_factory=dict)
     agents: dict[Path, Item | None] = field(default_factory=dict)
+    may_lead: bool = True
 
     @property
     def has_peer(self) -> bool:
@@ -79,6 +83,7 @@ class House:
     values: dict[Path, Item] = field(default_factory=dict)
     agents: dict[Path, Where] = field(default_factory=dict)
     hosts: dict[str, Host] = field(default_factory=dict)
+    address: str = ""
     reworded: dict[Path, dict[str, Any]] = field(default_factory=dict)
     """The attributes of each entry that were typed as texts, with the booleans and numbers that they stand for."""
 
@@ -155,8 +160,9 @@ class _Compiler:
         self._each("values", self._value)
         self._each("hosts", self._host)
         if not self._problems:
-            self._place_agents()
             self._add_zone()
+            self._add_address()
+            self._place_agents()
         if self._problems:
             raise Invalid(self._problems)
         return self._house
@@ -246,13 +252,18 @@ class _Compiler:
             raise Mistake(f"this cannot be the name of a host: {_NAME_RULE}")
         host = self._house.hosts[name] = Host(name)
         for key, options in _attributes(item.value).items():
+            if key == "lead":
+                if word_of(options) is None:
+                    raise Mistake("expected true or false", key)
+                host.may_lead = bool(word_of(options))
+                continue
             _attributes(options, key)
             own = Item(options, item.place_of(key))
             if key in SERVERS:
                 host.servers[key] = own
                 continue
             try:
-                root = agent_path(key, self._kinds, SERVERS)
+                root = agent_path(key, self._kinds, (*SERVERS, "lead"))
                 if len(root) > 3:
                     raise Mistake(f"a host runs whole agents, such as {Path(root[1:3])}")
                 self._add_agent(root, own.where)
@@ -261,21 +272,25 @@ class _Compiler:
             host.agents[root] = own
 
     def _place_agents(self) -> None:
-        hosts, items = self._house.hosts, self._sections.items["hosts"]
+        hosts = self._house.hosts
         if not hosts:
             hosts[DEFAULT_NAME] = Host(DEFAULT_NAME)
         if len(hosts) == 1:
             (host,) = hosts.values()
             host.agents = dict.fromkeys(self._house.agents) | host.agents
             return
-        for root, where in self._house.agents.items():
-            if not any(root in host.agents for host in hosts.values()):
-                key = root[1] if root[2] == DEFAULT_NAME else Path(root[1:])
-                self._problems.append(where.says(f"no host runs this agent; add {key}: {{}} to one of the hosts"))
-        first, *others = [name for name, host in hosts.items() if not host.has_peer] or [""]
-        for name in others:
-            message = f'all hosts but one need a peer, such as node: {{peer: "{first}:27590"}}'
-            self._problems.append(items[name].where.says(message))
+        self._problems.extend(place_agents(self._house))
+
+    def _add_address(self) -> None:
+        item = self._sections.settings.get(ADDRESS)
+        if item is None:
+            return
+        with suppress(ValueError):
+            address = IPv4Address(str(item.value).strip())
+            if not (address.is_loopback or address.is_multicast or address.is_unspecified or address.is_reserved):
+                self._house.address = str(address)
+                return
+        self._problems.append(item.where.says("expected a free IPv4 address, such as 192.168.1.10"))
 
     def _add_zone(self) -> None:
         zone = self._sections.zone

@@ -126,7 +126,7 @@ class Tour:
         await self._send(MOTION, True)
         await self._until(self._cellar, LAMP, True)
         self._stage.done("cellar has taken over the rules: someone is in the hall, and the lamp is on")
-        self._stage.done("(between real machines, the takeover takes up to 30 s)")
+        self._stage.done("(between real machines, the takeover takes about three seconds)")
 
     async def calm(self) -> None:
         """Bring the host back, and end the storm."""

@@ -16,6 +16,8 @@ from kvnode.data.spelling import did_you_mean
 
 SECTIONS: Final = ("hosts", "agents", "values", "rules", "entries")
 ZONE: Final = "zone"
+ADDRESS: Final = "address"
+SETTINGS: Final = (ZONE, ADDRESS)
 SECRETS: Final = "secrets.yaml"
 _SUFFIXES: Final = (".yaml", ".yml")
 
@@ -38,10 +40,15 @@ class Item(NamedTuple):
 
 @dataclass
 class Sections:
-    """The merged files: the items of each section by name, and the time zone."""
+    """The merged files: the items of each section by name, and the settings of the whole house."""
 
     items: dict[str, dict[str, Item]] = field(default_factory=lambda: {name: {} for name in SECTIONS})
-    zone: Item | None = None
+    settings: dict[str, Item] = field(default_factory=dict)
+
+    @property
+    def zone(self) -> Item | None:
+        """The time zone."""
+        return self.settings.get(ZONE)
 
 
 def files_in(folder: FilePath) -> list[FilePath]:
@@ -91,7 +98,7 @@ def merge(texts: Mapping[str, str]) -> Sections:
                 for name, value in document.items():
                     problems += _add(found, Item(value, Where(file, document.lines[name], name)))
             elif document is not None:
-                problems.append(Where(file, 1).says(f"expected sections: {', '.join((ZONE, *SECTIONS))}"))
+                problems.append(Where(file, 1).says(f"expected sections: {', '.join((*SETTINGS, *SECTIONS))}"))
     if problems:
         raise Invalid(problems)
     return found
@@ -100,11 +107,11 @@ def merge(texts: Mapping[str, str]) -> Sections:
 def _add(found: Sections, section: Item) -> list[str]:
     """Add a section, and return its problems."""
     name, where = section.where.key, section.where
-    if name == ZONE:
-        first, found.zone = found.zone, section
-        return [] if first is None or first.value == section.value else [_twice(where, first.where)]
+    if name in SETTINGS:
+        first = found.settings.setdefault(name, section)
+        return [] if first.value == section.value else [_twice(where, first.where)]
     if name not in SECTIONS:
-        known = (ZONE, *SECTIONS)
+        known = (*SETTINGS, *SECTIONS)
         return [where.says(f"unknown section{did_you_mean(name, known) or '; known are ' + ', '.join(known)}")]
     if section.value is None:
         return []

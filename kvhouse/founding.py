@@ -17,6 +17,7 @@ from kvhouse.documents import Map, events, parse
 from kvhouse.errors import Invalid, Where
 from kvhouse.folder import SECRETS, read_text
 from kvhouse.hosts import SERVER_USERS, SOCKETS, Layout, Settings, user_of_program
+from kvhouse.joining import keep_enclosures, refuse_second_house
 from kvhouse.lineup import Description, Lineup
 from kvnode.cli.admin import is_admin, load_admin, now_us, refuse_second_admin
 from kvnode.cli.admission import issue_key, new_cluster
@@ -63,10 +64,8 @@ def give_key(host: Settings, layout: Layout, invitation: FilePath | None, url: s
     if not has_key(layout):
         if invitation is not None:
             _join(host.name, layout, invitation)
-        elif host.has_peer:
-            how = f"kv cluster invite {host.name} --file FILE on the first host, and pass --invitation FILE here"
-            raise CliError(f"{host.name} has a peer, so it needs an invitation: run {how}", Exit.REFUSED)
         else:
+            refuse_second_house(host)
             _found(host.name, layout)
     file = admin_folder() / LINK_FILE
     if file.exists():  # the address may have changed
@@ -75,13 +74,15 @@ def give_key(host: Settings, layout: Layout, invitation: FilePath | None, url: s
 
 def _join(name: str, layout: Layout, file: FilePath) -> None:
     try:
-        key, trust = read_invitation(file.read_bytes())
+        data = file.read_bytes()
+        key, trust = read_invitation(data)
     except OSError as error:
         raise usage(f"{file}: {(error.strerror or str(error)).lower()}") from None
     except ValueError as error:
         raise usage(f"{file}: {error}") from None
     if trust.whose(key.public) != (NODE, name):
         raise CliError(f"{file} is not an invitation for the host {name}", Exit.REFUSED)
+    keep_enclosures(layout, data)
     Identity.create(layout.data, key, trust)
     complain(f"{name} has joined the cluster; delete {file}, which holds its key")
 

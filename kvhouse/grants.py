@@ -17,13 +17,13 @@ from kvhouse.hosts import SERVER_USERS
 from kvnode.cli.admin import Admin
 from kvnode.core.path import Path, Pattern
 from kvnode.security.agent_rights import agent_rules
-from kvnode.security.rights import READ, WRITE, Rights, rules_in
+from kvnode.security.rights import READ, WRITE, Rights, rights_of, rules_in
 from kvnode.security.statements import GRANT, USER
 from kvnode.security.trustset import TrustSet
 
 GROUP: Final = "house-"
 HOLDS: Final = Path(("@", "holds"))
-_WEB_REPORTS: Final = ("@.status.agent.web.#", "@.errors.web.#", "@.acknowledged.web.#")
+_WEB_REPORTS: Final = ("@.status.agent.web.#", "@.errors.web.#", "@.acknowledged.web.#", "@.logins.#")
 _CONFIGURATION: Final = ["agent.#"]
 _NOT_VALUES: Final = [*_CONFIGURATION, "web.#", "mqtt.#", "inv.#"]
 _ON_VALUES: Final[Mapping[Role | None, Sequence[str]]] = {
@@ -168,6 +168,8 @@ async def _admit_servers(admin: Admin) -> None:
     if admin.trust.value(USER, web) is None:
         await admin.grant(web, [[list(_WEB_REPORTS), [], mode] for mode in (READ, WRITE)])
         await admin.sign(USER, web, {"groups": []})
+    elif not rights_of(admin.trust, web).may(("@", "logins"), WRITE):  # signed by release 0.3
+        await admin.grant(web, [[["@.logins.#"], [], mode] for mode in (READ, WRITE)])
 
 
 def lacks_servers(trust: TrustSet) -> bool:

@@ -13,7 +13,7 @@ import msgspec
 from kvhouse.compiling import Host, House
 from kvhouse.folder import Item
 from kvhouse.launching import FILES, normalised
-from kvhouse.lineup import NODE, Description, Lineup
+from kvhouse.lineup import ADDRESS, NODE, Description, Lineup
 from kvnode.cli.address import SERVICE_DIR
 from kvnode.cli.errors import usage
 from kvnode.client import Address, parse_address
@@ -100,6 +100,11 @@ class Settings(msgspec.Struct, frozen=True):
     servers: dict[str, dict[str, Any]]
     agents: dict[str, dict[str, Any]]
     format: int = 1
+    address: str = ""
+    """The house's own address, if this host may hold it."""
+    founder: str = ""
+    """The one of several hosts that starts without an invitation."""
+    is_invited: bool = False
 
     @classmethod
     def of(cls, house: House, host: Host, folder: FilePath) -> Settings:
@@ -108,9 +113,13 @@ class Settings(msgspec.Struct, frozen=True):
         servers = {name: _options(host.servers.get(name), folder) for name in PORTS}
         for name, port in PORTS.items():
             is_shared = name == NODE and len(house.hosts) > 1
-            servers[name].setdefault("listen", f"[::]:{port}" if is_shared else f"{LOOPBACK}:{port}")
+            where = "[::]" if is_shared else WILDCARDS[0] if house.address and name != NODE else LOOPBACK
+            servers[name].setdefault("listen", f"{where}:{port}")
         agents = {name_of(root): _options(item, folder) for root, item in host.agents.items()}
-        return cls(str(folder), host.name, servers, agents)
+        founders = [one.name for one in house.hosts.values() if not one.has_peer]
+        founder = founders[0] if founders and len(house.hosts) > 1 else ""
+        address = house.address if host.may_lead else ""
+        return cls(str(folder), host.name, servers, agents, address=address, founder=founder)
 
     @classmethod
     def read(cls, file: FilePath) -> Settings | None:
@@ -123,16 +132,16 @@ class Settings(msgspec.Struct, frozen=True):
     @property
     def has_peer(self) -> bool:
         """True if the host joins a cluster, rather than founding one."""
-        return bool(self.servers[NODE].get("peer"))
+        return self.is_invited or bool(self.servers[NODE].get("peer"))
 
     def at(self, listeners: Mapping[str, str]) -> Settings:
-        """Return the settings with each server on one address only."""
+        """Return the settings with each server on one address only, and without the house's."""
         servers = {
             name: {key: value for key, value in own.items() if key not in (*BROKER_LISTENERS, "http")}
             | {"listen": listeners[name]}
             for name, own in self.servers.items()
         }
-        return msgspec.structs.replace(self, servers=servers)
+        return msgspec.structs.replace(self, servers=servers, address="")
 
     def listener(self, server: str) -> Address:
         """Return the first address of a server. Raises AddressError."""
@@ -157,6 +166,8 @@ def root_of(name: str) -> Path:
 
 def user_of_program(program: Description) -> str:
     """Return the user that an agent or a server acts as."""
+    if program.kind == ADDRESS and not program.name:
+        return SERVER_USERS["broker"]
     return f"{program.kind}-{program.name}" if program.name else SERVER_USERS[program.kind]
 
 
@@ -170,6 +181,8 @@ def lineup(
 ) -> Lineup:
     """Describe the node, the servers and these agents. Those named in `shared` run in one process. Pure."""
     programs = {name: Description(name, "", dict(settings.servers[name]), name in shared) for name in PORTS}
+    if settings.address:
+        programs[ADDRESS] = Description(ADDRESS, "", {"address": settings.address})
     for name in sorted(agents):
         kind, _, own = name.partition("/")
         programs[name] = Description(kind, own, dict(settings.agents.get(name, {})), name in shared, simulate)
@@ -194,7 +207,7 @@ def lineup(
         str(layout.socket),
         programs,
         {name: str(settings.listener(name)) for name in PORTS},
-        _url(settings.listener("web"), has_certificate="certfile" in settings.servers["web"]),
+        _url(settings),
         str(layout.places.configs / f"{layout.name}.lineup.json"),
     )
 
@@ -205,6 +218,8 @@ def local(listener: str) -> tuple[str, int]:
     return LOOPBACK if address.host in WILDCARDS else address.host, address.port
 
 
-def _url(address: Address, *, has_certificate: bool) -> str:
-    scheme = "http" if address.is_loopback and not has_certificate else "https"
-    return f"{scheme}://{join_host(platform.node() if address.host in WILDCARDS else address.host, address.port)}/"
+def _url(settings: Settings) -> str:
+    address = settings.listener("web")
+    scheme = "http" if address.is_loopback and "certfile" not in settings.servers["web"] else "https"
+    name = (settings.address or platform.node()) if address.host in WILDCARDS else address.host
+    return f"{scheme}://{join_host(name, address.port)}/"

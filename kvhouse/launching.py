@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import asyncclick as click
 
-from kvhouse.lineup import NODE, WATCHER, Description
+from kvhouse.lineup import ADDRESS, NODE, WATCHER, Description
 from kvnode.cli.errors import CliError
 from kvnode.data.spelling import did_you_mean
 
@@ -62,6 +62,10 @@ def launch_of(program: Description) -> Launch:
     try:
         if program.name:
             return _agent(program)
+        if program.kind == ADDRESS:
+            from kvhouse.address import keeper
+
+            return keeper.launch(program.options["address"], program.options["node"])
         if program.kind == WATCHER:
             from kvhouse.watcher import launch
 

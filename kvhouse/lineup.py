@@ -9,6 +9,7 @@ from typing import Any, Final
 import msgspec
 
 NODE: Final = "node"
+ADDRESS: Final = "address"
 WATCHER: Final = "watcher"
 SHARED: Final = "house"
 """The name of the process that programs share with ``--compact``."""
@@ -29,7 +30,7 @@ class Request:
 
 
 class Description(msgspec.Struct, frozen=True):
-    """A program: an agent, or without `name` the node, the broker, the web server or the watcher."""
+    """A program: an agent, or without `name` the node, the broker, the web server, or a helper."""
 
     kind: str
     name: str

@@ -36,6 +36,7 @@ from kvhouse.hosts import (
     name_of,
     root_of,
 )
+from kvhouse.joining import with_invited_peers
 from kvhouse.lineup import WATCHER, Description, Lineup, Request
 from kvhouse.options import check_here, check_options
 from kvhouse.tree import Tree, read_tree
@@ -107,6 +108,7 @@ class Steward:
             host = self._host_in(house, self._request.host if saved is None else saved.name)
             own = Settings.of(house, host, self._request.folder)
             self._use(msgspec.structs.replace(own, agents=(saved.agents if saved else {}) | own.agents))
+            self._use(with_invited_peers(self._settings, self.layout, self._request.invitation))
             self._check(house, host)
         except CliError as error:
             if saved is None or error.exit == Exit.REFUSED:
@@ -124,7 +126,7 @@ class Steward:
 
     def _check(self, house: House, host: Host) -> None:
         if self._before is None and not (self.layout.data / FILE_NAME).exists():
-            check(house, is_complete=not host.has_peer)
+            check(house, is_complete=not self._settings.has_peer)
         elif problems := check_options(house):
             raise Invalid(problems)
         if not self._request.simulate:

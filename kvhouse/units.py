@@ -14,7 +14,7 @@ import msgspec
 from kvagents.framework.running import registry
 from kvhouse.hosts import MOUNTED, Layout, folder_kind, user_of_program
 from kvhouse.launching import command_line
-from kvhouse.lineup import NODE, WATCHER, Description, Lineup, Request
+from kvhouse.lineup import ADDRESS, NODE, WATCHER, Description, Lineup, Request
 from kvnode.cli.errors import CliError
 from kvnode.cli.key_files import admin_folder
 from kvnode.service import install as service
@@ -45,16 +45,18 @@ def wanted_units(request: Request, layout: Layout, programs: Lineup) -> dict[str
     found = {unit.file_name: unit.text() + _revision(shared.values())}
     for one in programs.programs.values():
         if one.kind not in (NODE, WATCHER) and not one.is_shared:
+            is_address = one.kind == ADDRESS and not one.name
             agent = AgentUnit(
                 folder_kind(one),
                 one.name,
-                [*start, *command_line(one)],
+                _address_command(one) if is_address else [*start, *command_line(one)],
                 user,
                 homes,
                 registry.load(one.kind).devices if one.name else (),
                 groups,
                 of_house=True,
                 mounts=[(str(layout.socket_of(user_of_program(one)).parent), str(MOUNTED))],
+                moves_address=is_address,
             )
             found[agent.file_name] = agent.text() + _revision([one] if one.secrets else [])
     how = ["--user" if user else "--system", *(["--compact"] if request.compact else [])]
@@ -64,6 +66,10 @@ def wanted_units(request: Request, layout: Layout, programs: Lineup) -> dict[str
     if user:
         places["XDG_STATE_HOME"] = layout.places.state.parent
     return found | {_steward_unit(layout): steward_text(layout.name, command, places, user=user)}
+
+
+def _address_command(program: Description) -> list[str]:
+    return [sys.executable, "-m", "kvhouse.address", program.options["address"], program.options["node"]]
 
 
 def _revision(programs: Collection[Description]) -> str:

@@ -82,12 +82,15 @@ def warn(warnings: Sequence[str]) -> None:
 def show_plan(out: Output, plan: ApplyPlan, more: dict[str, Any] | None = None) -> None:
     """Print a plan. `more` is added to the machine-readable form."""
     from kvhouse.changes import DRIFT
+    from kvhouse.placing import what_stops
 
     warn(plan.checked.warnings)
     meanings = plan.meanings
     lines = []
     for sign, path in plan.changes:
         lines += [f"{sign} {path}", *(f"    {line}" for line in meanings.get(path, ()))]
+    for line in what_stops(plan.checked.house):
+        complain(line)
     lines += [f"{DRIFT} {repair}" for repair in plan.repairs]
     lines.append(f"{plan.size} to change" if plan.size else "no changes")
     for sign, path in plan.changes:

@@ -7,6 +7,7 @@ import re
 import secrets
 import sys
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final
 
@@ -19,10 +20,11 @@ from kvnode.security.agent_rights import agent_rules
 from kvnode.security.certificates import dialler
 from kvnode.security.codes import JOIN_BYTES, RECOVERY_BYTES, CodeError, read, written
 from kvnode.security.greeting import is_invited, join, welcome
-from kvnode.security.identity import Identity, IdentityError, invitation
+from kvnode.security.identity import Enclosures, Identity, IdentityError, invitation
 from kvnode.security.keys import PrivateKey
 from kvnode.security.statements import NODE, SETTING, USER
 from kvnode.security.trustset import TrustSet, add_admin, new_set
+from kvnode.service.install import Places
 from kvnode.transport.address import DEFAULT_PORT, AddressError, parse_address
 from kvnode.transport.base import ConnectionClosed, DialFailed
 from kvnode.transport.tcp import TcpTransport
@@ -99,7 +101,7 @@ async def wait_for(link: CommandSession, admin: Admin, names: Sequence[str], how
             click.echo(f"{knock.name} has joined")
 
 
-async def write_invitation(admin: Admin, kind: str, name: str, file: Path) -> None:
+async def write_invitation(admin: Admin, kind: str, name: str, file: Path, end: bytes = b"") -> None:
     """Admit a node or user with a new key, and write the key and the set to a new file."""
     key = PrivateKey.generate()
     try:
@@ -107,7 +109,18 @@ async def write_invitation(admin: Admin, kind: str, name: str, file: Path) -> No
     except OSError as error:
         raise usage(f"{file}: {(error.strerror or str(error)).lower()}") from None
     with os.fdopen(descriptor, "wb") as out:
-        out.write(invitation(key, await admin.admit(kind, name, key.public)))
+        out.write(invitation(key, await admin.admit(kind, name, key.public)) + end)
+
+
+async def enclosures_for(link: CommandSession, name: str) -> Enclosures:
+    """Collect the addresses of the other members, and the certificate that this host's page has made for itself."""
+    async with link.client.tree("@.nodes") as rows:
+        records = [row.value async for row in rows if row.path[-1] != name and isinstance(row.value, dict)]
+    peers = [address for record in records for address in record.get("addresses", ())]
+    for is_user in (True, False):
+        with suppress(OSError):
+            return Enclosures(peers, (Places.of(is_user, os.environ).agents / "web" / "web.pem").read_bytes())
+    return Enclosures(peers)
 
 
 async def read_code(given: str | None) -> bytes:

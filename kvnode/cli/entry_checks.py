@@ -39,6 +39,7 @@ _OTHERS: Final = [
     "holds",
     "hosts",
     "house",
+    "logins",
     "moat",
     "nodes",
     "partial",

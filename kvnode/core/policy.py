@@ -76,6 +76,11 @@ def in_conflict(siblings: Siblings) -> bool:
     return any(not v.is_tombstone for v in siblings)
 
 
+def is_undecided(siblings: Siblings) -> bool:
+    """Return whether the siblings conflict and differ. Equal values leave nothing for a person to decide."""
+    return in_conflict(siblings) and len({(v.is_tombstone, bytes(v.details.value)) for v in siblings}) > 1
+
+
 def was_lost(version: Version, siblings: Siblings) -> bool:
     """Return whether this is a lazy write beside a newer one by the same node, which must have lost it in a crash."""
     name = name_of(version.inc)

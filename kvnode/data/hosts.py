@@ -21,6 +21,8 @@ INSTANCE: Final = "instance"
 ANNOUNCE_EVERY_S: Final = 10.0
 SILENCE_S: Final = 3.0
 """A host that has not been heard for this long can be replaced."""
+HOST_DOWN: Final = "host_down"
+"""The error code for hosts that are not heard."""
 _AGENT_OF_AUTHOR: Final = re.compile(r"[^/]+/[^. ]+")
 
 

@@ -6,10 +6,12 @@ from collections.abc import Iterable, Sequence
 from dataclasses import asdict, dataclass
 from typing import Any, Final
 
+from kvnode.core.policy import is_undecided
 from kvnode.core.replica import Replica
 from kvnode.core.ticks import Known, is_volatile
 from kvnode.data.versions import is_compiled
 
+from .lead.entries import standings_in
 from .reports import Reports
 from .writer import Writer
 
@@ -56,9 +58,10 @@ def status_of(
         "current": replica.is_current,
         "view": None if state.view is None else [pattern.text for pattern in state.view],
         "peers": rows,
+        "hosts": _hosts(replica),
         "members": sorted(replica.members()),
         "entries": len(replica.tree) - _only_tombstones(replica),
-        "conflicts": len(state.conflicts),
+        "conflicts": sum(is_undecided(replica.tree.get(key)) for key in state.conflicts),
         "tombstones": state.tombstones,
         "quarantine": len(state.quarantine),
         "store": {
@@ -72,6 +75,22 @@ def status_of(
         "history": store.past_use.row(),
         "reports": [asdict(row) for row in reports],
     }
+
+
+def _hosts(replica: Replica) -> dict[str, Any]:
+    """Describe the election: this node's view, and the role and the pinned agents of each host."""
+    standings = standings_in(replica)
+    own = standings.get(replica.name)
+    if own is None or not own.active:
+        return {}
+    rows = {}
+    for name, standing in standings.items():
+        runs = [agent for agent in standing.agents if own.active.get(agent, name) == name]
+        role = "standby" if own.active.keys() & set(standing.agents) else "pinned"
+        if name != replica.name and (name in own.unheard or name not in replica.reachable()):
+            role, runs = "unheard", []
+        rows[name] = {"role": "lead" if name == own.lead else role, "runs": runs, "witnesses": list(standing.witnesses)}
+    return rows
 
 
 _SOFTWARE: Final = "software="

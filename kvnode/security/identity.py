@@ -13,9 +13,9 @@ from __future__ import annotations
 
 from base64 import b64decode, b64encode
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
-from typing import Final, Self
+from typing import Final, NamedTuple, Self
 
 from kvnode.data.private_files import make_private_folder, sync_directory, write_private
 
@@ -117,6 +117,33 @@ def _reading(trust_file: Path) -> Iterator[None]:
 def invitation(key: PrivateKey, trust: TrustSet) -> bytes:
     """Build the contents of a file for joining unattended. Anyone who holds it can act as that host."""
     return b"\n".join((key.pem().rstrip(), _BEGIN, b64encode(encode_all(list(trust))), _END, b""))
+
+
+class Enclosures(NamedTuple):
+    """The end of a host's invitation: where the members listen, and the key and certificate of their page."""
+
+    peers: list[str]
+    certificate: bytes = b""
+
+    def lines(self) -> bytes:
+        """Return the lines that follow the output of :func:`invitation`. Earlier releases ignore them."""
+        lines = [b"peer " + peer.encode() for peer in self.peers]
+        if self.certificate:
+            lines.append(b"page " + b64encode(self.certificate))
+        return b"".join(line + b"\n" for line in lines)
+
+
+def enclosures_of(data: bytes) -> Enclosures:
+    """Parse the end of an invitation, and skip what is damaged."""
+    peers, certificate = [], b""
+    for line in data.partition(_END)[2].splitlines():
+        with suppress(ValueError):
+            word, text = line.split()
+            if word == b"peer":
+                peers.append(text.decode())
+            elif word == b"page":
+                certificate = b64decode(text)
+    return Enclosures(peers, certificate)
 
 
 def read_invitation(data: bytes) -> tuple[PrivateKey, TrustSet]:

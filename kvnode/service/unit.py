@@ -33,6 +33,12 @@ _SANDBOX: Final = (
     "RemoveIPC=yes",
 )
 """Restrictions for system services only. A user's service manager cannot apply them."""
+_FOR_ADDRESSES: Final = (
+    "CapabilityBoundingSet=CAP_NET_ADMIN CAP_NET_RAW",
+    "AmbientCapabilities=CAP_NET_ADMIN CAP_NET_RAW",
+    "RestrictAddressFamilies=AF_PACKET",
+)
+"""systemd merges these with the other lines of the same names."""
 _BOTH: Final = (
     "NoNewPrivileges=yes",
     "LockPersonality=yes",
@@ -142,6 +148,7 @@ class AgentUnit:
     by: str = "kv agent"
     of_house: bool = False
     mounts: Sequence[tuple[str, str]] = ()
+    moves_address: bool = False
 
     @property
     def folder(self) -> str:
@@ -224,6 +231,8 @@ def _text(
     drivers = [f"modprobe@{module}.service" for key in unit.devices for module in DEVICES[key].modules]
     needs = " ".join(["network-online.target", *drivers])
     system = (*own, *_SANDBOX, f"ProtectHome={'read-only' if unit.homes else 'yes'}")
+    if isinstance(unit, AgentUnit) and unit.moves_address:
+        system += _FOR_ADDRESSES
     origin = HOUSE_MARK if unit.of_house else f"# Written by `{by} install`; `{by} uninstall` removes it."
     text = [
         f"{origin} Put changes in a drop-in:",

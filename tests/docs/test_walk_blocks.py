@@ -205,7 +205,7 @@ SETTINGS = {
     "reference/points": Setting((GPIO, GPIO_AGENT), {": 22": ": 2", "kv set home": "kv wait home.lamp && kv set home"}),
 }
 GUIDES = (
-    "automate back-up connect-an-esp32 describe-a-modbus-device house import move-from-moat partial-replica"
+    "add-a-host automate back-up connect-an-esp32 describe-a-modbus-device house import move-from-moat partial-replica"
     " replace-mosquitto scripts serial types"
 )
 """test_walk_guides.py follows these how-tos, and fails if it leaves out a command."""

@@ -82,7 +82,29 @@ def test_house(open_page: Callable[[str], Walk]) -> None:
     assert "agent.rules.house.hall" in host.type("kv uses home.hall.lamp")
     host.type("kv rename home.hall.lamp home.hall.ceiling --dir house", "--yes")
     assert "home.hall.ceiling" in (host.home / "house/house.yaml").read_text()
-    host.type("kv cluster invite cellar --file cellar.invitation")
+
+
+def test_add_a_host(open_page: Callable[[str], Walk]) -> None:
+    walk = open_page("add-a-host")
+    attic, cellar, card = (house_host(walk, name) for name in ("attic", "cellar", "card"))
+    for host, name in ((attic, "attic"), (cellar, "cellar"), (card, "attic")):
+        host.env["KV_NODE"] = f"unix:{host.home}/kvnode/{name}.sock"
+        (host.home / "house").mkdir()
+        rule = "values: {home.a: {}, home.b: {}}\nrules: {copy: {in: home, when: a, do: {b: true}}}\n"
+        (host.home / "house/house.yaml").write_text(f"{walk.blocks('yaml')[0]}\n{rule}")
+    first = attic.spawn("kv up house --host attic --free-ports")
+    first.find("( up: )")
+    attic.type("kv apply house", "--yes")
+    attic.type("kv cluster invite cellar --file cellar.invitation")
+    cellar.spawn("kv up house --host cellar --free-ports --invitation ../attic/cellar.invitation").find("( up: )")
+    cellar.until("kv status", r"attic +lead +- +rules/house[^$]*cellar +standby")
+    first.interrupt()
+    cellar.until("kv status", "cellar +lead +- +rules/house")
+    cellar.type("kv cluster recover", stdin=(attic.home / ".config/kvnode/admin/recovery-code").read_text())
+    cellar.type("kv cluster remove attic")
+    cellar.type("kv cluster invite attic --file attic.invitation")
+    card.spawn("kv up house --host attic --free-ports --invitation ../cellar/attic.invitation").find("( up: )")
+    card.until("kv status", r"attic +standby[^$]*cellar +lead +- +rules/house")
 
 
 def test_back_up(open_page: Callable[[str], Walk]) -> None:

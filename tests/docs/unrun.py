@@ -26,6 +26,10 @@ UNRUN: Final = {
     "examples/kvnode-agent-dimmer/README": dict.fromkeys(
         ("pip install --editable '.[test]'", "pytest", "kv agent run dimmer house --node 127.0.0.1:27590"), PLUG_IN
     ),
+    "how-to/add-a-host": {
+        "kv up house --install --invitation cellar.invitation": SERVICES,
+        "kv up house --install --invitation attic.invitation": SERVICES,
+    },
     "how-to/back-up": {"kv up house --install": SERVICES},
     "how-to/connect-an-esp32": {
         "pip install esptool": ESPTOOL,
@@ -34,7 +38,6 @@ UNRUN: Final = {
     },
     "how-to/house": {
         "kv up house --install": SERVICES,
-        "kv up house --install --invitation cellar.invitation": SERVICES,
         "docker build --target house --tag kvnode-house .": HOUSE_IMAGE,
         "docker run --network host --volume ./house:/house:ro --volume kvnode:/var/lib/house kvnode-house": HOUSE_IMAGE,
     },

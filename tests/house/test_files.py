@@ -77,7 +77,7 @@ def test_the_files_of_a_host_are_not_looked_for_in_the_working_folder() -> None:
         ("    web:", "    node: {peer: 'a:b:c'}\n    web:", "line 5: attic: node: --peer"),
         ("    web:", "    node: {data: here}\n    web:", "line 5: attic: node: data: kv up sets this option itself"),
         ("    web:", "    rules: {log-level: loud}\n    web:", "line 5: attic: rules: log-level: expected one of"),
-        ("hosts:\n", "hosts:\n  cellar:\n", "no host runs this agent"),
+        ("hosts:\n", "hosts:\n  cellar:\n", "to one of the hosts"),
         ("entries:", "entries:\n  agent.knx.house.x: {address: 1/0/2, dest: home.pump, kind: switch}", "home.pump too"),
     ],
 )

@@ -161,7 +161,7 @@ class _Sender:
         elif isinstance(item, EventItem) and any(pattern.matches(item.path) for pattern in self._patterns):
             self._take(item)
         elif isinstance(item, Change) and any(map(item.path.is_below, self._watched)):
-            self._troubles.take(item.path, ABSENT if item.deleted else item.value)
+            self._troubles.take(item.path, ABSENT if item.deleted else item.value, item.node)
         else:
             return
         self._wake.set()

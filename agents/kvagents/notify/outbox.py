@@ -197,7 +197,7 @@ class Outbox:
             known, severity = self.ledger.reported.get(key, 0), trouble.severity
             is_critical = severity is Severity.CRITICAL
             is_news = trouble.is_open and not trouble.is_muted and severity >= lowest and severity > known
-            if is_news and (is_critical or self._has_lasted(trouble, now)):
+            if is_news and (is_critical or trouble.is_prompt or self._has_lasted(trouble, now)):
                 message = Notification(
                     trouble.since, trouble.text, str(severity).title(), "urgent" if is_critical else "default"
                 )

@@ -9,11 +9,14 @@ from typing import Any, Final
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
 from kvnode.data.errors import ACKNOWLEDGED, ERRORS, Acknowledgement, ErrorRecord, Severity, acknowledgement_of
+from kvnode.data.hosts import HOST_DOWN
 from kvnode.data.sources import STATUS, state_of
 
 WATCHED: Final = (ERRORS, ACKNOWLEDGED, STATUS)
 CATCH_UP: Final = timedelta(seconds=90)
 """After connecting, other agents get this long to renew their status."""
+_SYMPTOMS: Final = ("input", "not_held")
+"""The errors of a controller whose devices are on a host that is down."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -25,7 +28,9 @@ class Trouble:
     since: datetime
     severity: Severity = Severity.ERROR
     is_muted: bool = False
-    """True if it was acknowledged, or cannot be confirmed at the moment."""
+    """True if it was acknowledged, cannot be confirmed at the moment, or is the symptom of a host that is down."""
+    is_prompt: bool = False
+    """True if its writer has waited long enough already."""
 
 
 class Troubles:
@@ -34,16 +39,20 @@ class Troubles:
     def __init__(self, channel: Path, now: datetime) -> None:
         self._channel: Final = channel
         self._entries: Final[dict[Path, Any]] = {}
+        self._nodes: Final[dict[Path, str]] = {}
+        """The node at which each entry was written."""
         self._link = self._link_trouble(True, now)
         self._blind_since = now
         self._onsets: dict[str, tuple[datetime, datetime]] = {}
         """For each trouble, the `since` that its writer gave, and that moment by this host's clock."""
 
-    def take(self, path: Path, value: Any) -> None:
+    def take(self, path: Path, value: Any, node: str = "") -> None:
         """Record a change below one of :data:`WATCHED`. `value` is ABSENT for a deletion."""
         if value is ABSENT:
             self._entries.pop(path, None)
+            self._nodes.pop(path, None)
         else:
+            self._nodes[path] = node
             self._entries[path] = ErrorRecord.from_value(value) if path.is_below(ERRORS) else value
 
     def connected(self, is_up: bool, now: datetime) -> None:
@@ -59,19 +68,23 @@ class Troubles:
         """Return all troubles, by a key that stays the same when one is resolved or reopens."""
         found = {"node": self._link}
         is_blind = self._link.is_open or now < self._blind_since + CATCH_UP
+        outages = {self._nodes[path] for path, value in self._entries.items() if _is_outage(value, now)}
         for path, value in self._entries.items():
             if isinstance(value, ErrorRecord) and value.path != self._channel:
                 seen = Acknowledgement.from_value(self._entries.get(acknowledgement_of(path)))
                 text = f"{Path(path[len(ERRORS) :])}: {value.message}"
                 is_muted = seen is not None and seen.covers(value)
+                is_muted |= bool(outages) and value.code in _SYMPTOMS
+                since = value.resolved or value.opened
                 found[str(path)] = Trouble(
-                    text, value.is_open, value.resolved or value.opened, value.severity, is_muted
+                    text, value.is_open, since, value.severity, is_muted, value.code == HOST_DOWN
                 )
             elif path.is_below(STATUS) and isinstance(value, dict):
                 is_lost = state_of(value, now) == "lost"
-                if isinstance(since := value.get("seen" if is_lost else "since"), datetime):
+                is_symptom = bool(outages) and self._nodes[path] not in outages
+                if isinstance(time := value.get("seen" if is_lost else "since"), datetime):
                     text = f"{Path(path[len(STATUS) :])}: the agent has stopped reporting"
-                    found[str(path)] = Trouble(text, is_lost, since, is_muted=is_blind)
+                    found[str(path)] = Trouble(text, is_lost, time, is_muted=is_blind or is_symptom)
         known, self._onsets = self._onsets, {}
         for key, trouble in found.items():
             is_known = key in known and known[key][0] == trouble.since
@@ -80,3 +93,10 @@ class Troubles:
 
     def _link_trouble(self, is_up: bool, now: datetime) -> Trouble:
         return Trouble(f"{Path(self._channel[1:3])}: cannot reach a node", not is_up, now)
+
+
+def _is_outage(value: Any, now: datetime) -> bool:
+    """Return True for the record of a host that is down, or whose agents are still starting."""
+    if not isinstance(value, ErrorRecord) or value.code != HOST_DOWN:
+        return False
+    return value.resolved is None or now < value.resolved + CATCH_UP

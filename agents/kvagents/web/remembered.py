@@ -1,7 +1,7 @@
-"""Logins that outlast a restart of the server.
+"""Logins that outlast a restart of the server, and a change of host.
 
 The node wants a user's password on each new connection. It is kept here, encrypted with a key that only the browser's
-cookie yields, so neither this file nor the cookie reveals it alone.
+cookie yields, so neither this file nor the cookie reveals it alone. A copy in the tree lets other hosts take over.
 """
 
 from __future__ import annotations
@@ -16,6 +16,8 @@ import anyio
 import anyio.to_thread
 import msgspec
 
+from kvnode.client import Client, KvError, NotFound
+from kvnode.core.path import Path as TreePath
 from kvnode.data.clock import SET_SINCE_S, SYSTEM, Clock
 from kvnode.data.private_files import write_private
 
@@ -25,6 +27,7 @@ if TYPE_CHECKING:
 log: Final = logging.getLogger(__name__)
 
 FILE: Final = "logins.json"
+LOGINS: Final = TreePath(("@", "logins"))
 KEPT_S: Final = 30 * 24 * 3600.0
 """An unused login ends after this time."""
 MAX_PER_USER: Final = 16
@@ -37,12 +40,18 @@ class _Login(msgspec.Struct):
     user: str
     sealed: bytes
     used: float
+    is_shared: bool = False
+    """True once the tree has had a copy. If that is gone, the user has logged out on another host."""
 
 
 class Remembered:
-    """The logins of browsers, by their cookies. Without a `folder` they are kept in memory only."""
+    """The logins of browsers, by their cookies. Without a `folder` they are kept in memory only.
 
-    def __init__(self, folder: Path | None = None, clock: Clock = SYSTEM) -> None:
+    With `kv`, they are shared with other hosts, as far as the node allows.
+    """
+
+    def __init__(self, folder: Path | None = None, clock: Clock = SYSTEM, kv: Client | None = None) -> None:
+        self._kv: Final = kv
         self._file: Final = None if folder is None else folder / FILE
         self._clock: Final = clock
         self._saving: Final = anyio.Lock()
@@ -57,10 +66,40 @@ class Remembered:
         """Remember a login. At the limit, the user loses the one that was used least recently."""
         own = [name for name, login in self._logins.items() if login.user == user]
         if len(own) >= MAX_PER_USER:
-            del self._logins[min(own, key=lambda name: self._logins[name].used)]
+            oldest = min(own, key=lambda name: self._logins[name].used)
+            del self._logins[oldest]
+            await self._share(oldest)
         sealed = _cipher(token).encrypt(_NONCE, secret.encode(), user.encode())
         self._logins[_name(token)] = _Login(user, sealed, self._clock.wall())
+        await self._share(_name(token))
         await self._save()
+
+    async def refresh(self, token: str) -> None:
+        """Learn of a login or a logout on another host."""
+        name = _name(token)
+        if self._kv is None or not token:
+            return
+        try:
+            self._logins[name] = msgspec.convert((await self._kv.get(LOGINS / (name,))).value, _Login)
+        except NotFound:
+            if name in self._logins and self._logins[name].is_shared:
+                del self._logins[name]
+        except (KvError, msgspec.ValidationError) as error:
+            log.debug("cannot read a login: %s", error)
+
+    async def _share(self, name: str) -> None:
+        """Write a login to the tree, or delete it there."""
+        if self._kv is None:
+            return
+        try:
+            if (login := self._logins.get(name)) is None:
+                await self._kv.delete(LOGINS / (name,))
+            else:
+                value = msgspec.structs.asdict(login) | {"is_shared": True}
+                await self._kv.set(LOGINS / (name,), value, ttl=KEPT_S)
+                login.is_shared = True
+        except KvError as error:
+            log.debug("cannot share a login: %s", error)
 
     def find(self, token: str) -> tuple[str, str] | None:
         """Return the user and the password for a cookie."""
@@ -81,11 +120,13 @@ class Remembered:
             return
         if abs(clock.wall() - login.used) > _SAVE_EVERY_S:
             login.used = clock.wall()
+            await self._share(_name(token))
             await self._save()
 
     async def forget(self, token: str) -> None:
         """End a login."""
         if self._logins.pop(_name(token), None) is not None:
+            await self._share(_name(token))
             await self._save()
 
     async def _save(self) -> None:

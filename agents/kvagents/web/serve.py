@@ -77,7 +77,7 @@ async def serve(options: Options, *, task_status: TaskStatus[str] = anyio.TASK_S
     async with AsyncExitStack() as stack:
         kv = await stack.enter_async_context(connect(options.nodes, author=AUTHOR, patient=True, identity=identity))
         async with anyio.create_task_group() as tasks:
-            remembered = Remembered(options.data)
+            remembered = Remembered(options.data, kv=kv if is_open else None)
             visitors = Visitors(kv, options.nodes, tasks, wants_login=is_open, identity=identity, remembered=remembered)
             hosts, names = (frozenset(map(name_of, given)) for given in (options.hosts, options.names))
             guard = Guard(hosts, any_address=is_open, names=names)

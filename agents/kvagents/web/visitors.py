@@ -186,6 +186,8 @@ class Visitors:
     async def _of_cookie(self, token: str, address: str) -> Visitor | None:
         """Return the session of a cookie, and open it again if the server has restarted."""
         visitor = self._sessions.get(_key("cookie", token))
+        if visitor is None:
+            await self._remembered.refresh(token)
         if visitor is None and (login := self._remembered.find(token)) is not None:
             try:
                 visitor = await self._open(_key("cookie", token), *login, address)

@@ -146,7 +146,7 @@ async def secure(ctx: click.Context, sure: bool, new: bool) -> None:
 @click.pass_context
 async def invite(ctx: click.Context, names: tuple[str, ...], file: Path | None) -> None:
     """See the help text above."""
-    from kvnode.cli.admission import wait_for, write_invitation
+    from kvnode.cli.admission import enclosures_for, wait_for, write_invitation
     from kvnode.security.statements import NODE
 
     check_names(names)
@@ -160,7 +160,7 @@ async def invite(ctx: click.Context, names: tuple[str, ...], file: Path | None) 
         elif admin.trust.value(NODE, names[0]) is not None:
             raise CliError(f"{names[0]} has already joined; run kv cluster remove {names[0]} first", Exit.REFUSED)
         else:
-            await write_invitation(admin, NODE, names[0], file)
+            await write_invitation(admin, NODE, names[0], file, (await enclosures_for(link, names[0])).lines())
             Output(settings_of(ctx).format).one(
                 {"file": str(file)}, lambda: f"wrote the invitation for {names[0]} to {file}"
             )

@@ -58,8 +58,19 @@ def _show(out: Output, found: dict[str, Any]) -> None:
         error = f": {store['error']}" if store.get("error") else ""
         lost = "; it lost data that has not been recovered from a peer yet" if store.get("doubted") else ""
         out.line(printable(f"store {store.get('state', '?')}{error}{lost}"))
+    _hosts(out, found.get("hosts", {}))
     _peers(out, found.get("peers", []))
     _reports(out, found.get("reports", []))
+
+
+def _hosts(out: Output, hosts: dict[str, dict[str, Any]]) -> None:
+    if not hosts:
+        return
+    out.line("")
+    table = Table(out, ("HOST", "ROLE", "WITNESSES", "RUNS"))
+    for name, host in hosts.items():
+        table.add(name, str(host["role"]), " ".join(host["witnesses"]) or "-", " ".join(host["runs"]) or "-")
+    table.end()
 
 
 def _peers(out: Output, peers: list[dict[str, Any]]) -> None:

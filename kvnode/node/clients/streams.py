@@ -15,7 +15,7 @@ from kvnode.codec.client import cost_of, ranges_of
 from kvnode.codec.client_messages import Chunk, Done, DumpRows, EventRow, EventRows, Fail, Message, Rows
 from kvnode.core.entry import Siblings, encode_record
 from kvnode.core.messages import Event
-from kvnode.core.policy import in_conflict
+from kvnode.core.policy import is_undecided
 from kvnode.core.ticks import Known
 from kvnode.node.errors import NodeError
 from kvnode.store.base import StoreError
@@ -114,7 +114,7 @@ class TreeStream(Stream):
         size = 0
         encoder, most = self._encoder, self.credits
         for key, siblings in self._cursor.next(self._replica):
-            wanted = in_conflict(siblings) if self._conflicts else encoder.reads(siblings)
+            wanted = is_undecided(siblings) if self._conflicts else encoder.reads(siblings)
             if not wanted:
                 continue
             row, row_bytes = encoder.part(key, siblings)

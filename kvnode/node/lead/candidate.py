@@ -7,29 +7,29 @@ from __future__ import annotations
 
 import logging
 import math
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import Any, Final
+from typing import Final
 
 import anyio
 import anyio.lowlevel
 import msgspec
 
-from kvnode.codec.values import ValueCodecError, pack, unpack
+from kvnode.codec.values import pack
 from kvnode.core.effects import Change, Notify, Now
 from kvnode.core.messages import Event
 from kvnode.core.path import Path
-from kvnode.core.policy import NEWEST, read
-from kvnode.data.hosts import ANNOUNCE_EVERY_S, CLAIMS, HOSTS, INSTANCE, Standing
+from kvnode.data.hosts import ANNOUNCE_EVERY_S, CLAIMS, HOST_DOWN, HOSTS, INSTANCE, Standing
 from kvnode.data.wakeup import Wakeup
 from kvnode.node.driver import Driver
+from kvnode.node.peers.manager import Peers
 
 from .election import BEAT_S, RETURN_S, SUSPECT_S, Beat, Election, Facts
+from .entries import FOLLOWED, devices_in, standings_in, value_of
 from .witnesses import Surroundings
 
-HOST_DOWN: Final = "host_down"
 DOWN_S: Final = 25.0
 """A host that is silent for this long is reported."""
 SLOW_BEAT_S: Final = 10.0
@@ -46,8 +46,6 @@ TICK_S: Final = 0.001
 MAX_WITNESSES: Final = 16
 AUTHOR: Final = "node"
 _BEATS: Final = Path(("@", "beat"))
-_NETWORK_BUSES: Final = Path(("@", "buses")) / ("tcp",)
-_FOLLOWED: Final = (HOSTS.key, _NETWORK_BUSES.key, Path(("@", "nodes")).key)
 _decode_beat: Final = msgspec.msgpack.Decoder(Beat).decode
 
 _log: Final = logging.getLogger(__name__)
@@ -63,12 +61,12 @@ class _Instance:
 
 
 class Candidate:
-    """The election at the node of `driver`. `redial` dials the named nodes at once."""
+    """The election at the node of `driver`."""
 
-    def __init__(self, driver: Driver, around: Surroundings, redial: Callable[[Sequence[str]], None]) -> None:
+    def __init__(self, driver: Driver, around: Surroundings, peers: Peers) -> None:
         self._driver: Final = driver
         self._around: Final = around
-        self._redial: Final = redial
+        self._peers: Final = peers
         self._name: Final = driver.replica.name
         self._wake: Final = Wakeup()
         self._wake_probes: Final = Wakeup()
@@ -92,7 +90,7 @@ class Candidate:
         async with anyio.create_task_group() as tasks:
             tasks.start_soon(self._probe_often)
             self._step()
-            self._redial(self._election.unheard(self._now_s()))
+            self._peers.redial(self._election.unheard(self._now_s()))
             while True:
                 self._wake.clear()
                 self._step()
@@ -124,7 +122,7 @@ class Candidate:
                 if self._election.hear(event.name, _decode_beat(event.value), self._now_s()):
                     self._wake.set()
         elif path[:2] == CLAIMS and path[4:] == (INSTANCE,) and event.name == self._name:
-            said = _value(event.value)
+            said = value_of(event.value)
             if isinstance(said, dict):
                 instance = _Instance(self._now_s(), bool(said.get("ready")), str(said.get("role")))
                 self._instances[f"{path[2]}/{path[3]}"] = instance
@@ -132,7 +130,7 @@ class Candidate:
                 self._wake.set()
 
     def _notice(self, changes: Sequence[Notify]) -> None:
-        if any(change.key.startswith(_FOLLOWED) for change in changes):
+        if any(change.key.startswith(FOLLOWED) for change in changes):
             self._has_tree_changed = True
             self._wake.set()
 
@@ -146,25 +144,13 @@ class Candidate:
 
     def _read_tree(self) -> Standing:
         """Read the other hosts and the devices of the agents. Return this host's entry."""
-        members = self._driver.replica.members()
-        found = {str(path[-1]): Standing.from_value(value) for path, value in self._entries(HOSTS)}
-        own = found.pop(self._name, None)
-        self._others = {host: one for host, one in found.items() if one and one.agents and host in members}
-        devices: dict[str, frozenset[str]] = {}
-        for path, claim in self._entries(_NETWORK_BUSES):
-            host, port = path[-2:]
-            if isinstance(claim, dict) and isinstance(port, int) and host not in members:
-                agent, witness = str(claim.get("holder")), self._around.witness_at(str(host), port)
-                if witness is not None:
-                    devices[agent] = devices.get(agent, frozenset()) | {witness}
-        if devices != self._devices:
-            self._devices, self._surveyed_at = devices, -math.inf
-        return own or Standing()
-
-    def _entries(self, top: Path) -> Iterator[tuple[Path, Any]]:
-        for key, siblings in self._driver.replica.tree.scan(top):
-            if (reading := read(siblings, NEWEST, 0, _value)) is not None:
-                yield Path.from_key(key), reading.value
+        others = standings_in(self._driver.replica)
+        own = others.pop(self._name, Standing())
+        devices = devices_in(self._driver.replica, self._around.witness_at)
+        if devices != self._devices or others.keys() != self._others.keys():
+            self._surveyed_at = -math.inf
+        self._others, self._devices = others, devices
+        return own
 
     # -- deciding ----------------------------------------------------------------------------------------------
 
@@ -177,11 +163,12 @@ class Candidate:
         if self._has_tree_changed:
             self._has_tree_changed = False
             stored = self._read_tree()
-        if not self._instances and not stored.agents:
+        if not self._instances and not self._standing.agents:
             return
         for host, at_ms in self._driver.heard_at.items():
             election.note_traffic(host, at_ms / 1000)
         election.step(self._facts(now_s), now_s, now.wall)
+        self._peers.keep_close(election.rivals())
         standing = self._new_standing(now)
         if standing.lead != self._standing.lead:
             _log.info("lead", extra={"host": standing.lead or "none"})
@@ -289,12 +276,5 @@ class Candidate:
         with anyio.move_on_after(PROBE_S):
             has_answered = await self._around.answers(witness)
         if self._election.probed(witness, has_answered, self._now_s()):
-            self._redial(self._election.unheard(self._now_s()))
+            self._peers.redial(self._election.unheard(self._now_s()))
         self._wake.set()
-
-
-def _value(data: bytes) -> Any:
-    try:
-        return unpack(data)
-    except ValueCodecError:
-        return None

@@ -49,6 +49,8 @@ class DialLimits:
     """The same delay after losing a link that was made by another route, and for a node on this machine."""
     serial_s: float = 0.5
     """The longest pause on a serial line, where the two ends meet only while both are dialling."""
+    urgent_s: float = 2.0
+    """The longest pause for a host that shares agents with this one. A new card there listens for these attempts."""
     look_s: float = 2.0
     """The interval for checking whether a node is still reachable through others."""
 

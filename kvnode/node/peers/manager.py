@@ -143,6 +143,10 @@ class Peers:
         """Return the local and the remote host of each link over a network."""
         return [(link.local_host, link.remote_host) for link in self._links.values() if link.remote_host]
 
+    def keep_close(self, names: set[str]) -> None:
+        """Dial these nodes directly and often, whenever they are not linked."""
+        self._targets.urgent = names
+
     def redial(self, names: Sequence[str]) -> None:
         """Dial these silent nodes at once. Their links are closed, since TCP may take long to try them again."""
         for link in list(self._links.values()):

@@ -65,7 +65,7 @@ class Targets:
         self._changed = anyio.Event()
         self._records_changed = anyio.Event()
         self._nudged = -NUDGE_EVERY_MS
-        self._urgent: set[str] = set()
+        self.urgent: set[str] = set()
         """The nodes that are dialled without waiting for another route."""
 
     def _target(self, addresses: tuple[Address, ...], name: str = "") -> Target:
@@ -101,7 +101,6 @@ class Targets:
 
     def hurry(self, names: Sequence[str]) -> None:
         """Dial these nodes at once. An unanswered attempt is given up, because the kernel repeats it ever later."""
-        self._urgent.update(names)
         for target in self._targets:
             if names and (target.name in names or not target.name):
                 target.backoff.reset()
@@ -166,7 +165,7 @@ class Targets:
                 patience_s += self._limits.yield_s * 10
             with anyio.move_on_after(patience_s) as waiting:
                 while not self._is_engaged(target):
-                    if target.name in self._urgent and not target.is_local:
+                    if target.name in self.urgent and not target.is_local:
                         return
                     await self._look_again()
             if waiting.cancelled_caught:
@@ -214,6 +213,8 @@ class Targets:
         return self._capped(target, target.backoff.failed(anyio.current_time()))
 
     def _capped(self, target: Target, pause_s: float) -> float:
+        if target.name in self.urgent:
+            pause_s = min(pause_s, self._limits.urgent_s)
         return min(pause_s, self._limits.serial_s) if target.is_serial else pause_s
 
     def _pause_after(self, target: Target, link: PeerLink) -> float:

@@ -19,10 +19,10 @@ from kvnode.core.path import Path, key_range_end
 from kvnode.core.policy import read
 from kvnode.core.replica import Replica
 from kvnode.data.errors import ErrorBook, Severity
+from kvnode.data.hosts import HOST_DOWN
 from kvnode.node import acks
 from kvnode.node.driver import Driver
 from kvnode.node.errors import NodeError, Stopping
-from kvnode.node.lead.candidate import HOST_DOWN
 
 from .clock_watch import CLOCK
 

@@ -259,3 +259,12 @@ def test_each_event_is_sent_exactly_once_within_the_size_limit(events: list[tupl
 def test_mistakes_are_named(entry: dict[str, Any], complaint: str):
     (problem,) = plan(entry).problems
     assert complaint in problem.message
+
+
+async def test_a_dead_host_is_reported_at_once_and_its_symptoms_are_not(phone: Phone):
+    async with phone.agent():
+        for name, code in (("host", "host_down"), ("rule", "input")):
+            record = ErrorRecord(name, Path((name,)), code, "down", Severity.ERROR, 1, wall(), wall(), wall(), None)
+            phone.tree.put(f"@.errors.{name}", record.value())
+        assert await phone.after(15) == ["Error host: down"]
+        assert await phone.after(300) == []

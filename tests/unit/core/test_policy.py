@@ -9,7 +9,7 @@ import pytest
 from kvnode.codec.values import pack, unpack
 from kvnode.core.entry import Siblings, Version, body_of, ordered
 from kvnode.core.path import Path, Pattern
-from kvnode.core.policy import NEWEST, Policy, Rules, in_conflict, live, read
+from kvnode.core.policy import NEWEST, Policy, Rules, in_conflict, is_undecided, live, read
 from kvnode.core.ticks import Dot, incarnation, volatile_twin
 
 NOW = 1_000_000
@@ -142,6 +142,12 @@ def test_values_side_by_side_are_a_conflict() -> None:
     assert in_conflict(siblings(value("A", 1), value("B", 1)))
     assert not in_conflict(siblings(value("A", 1)))
     assert not in_conflict(())
+
+
+def test_equal_values_leave_nothing_to_decide() -> None:
+    assert not is_undecided(siblings(value("A", 1), value("B", 1)))
+    assert is_undecided(siblings(value("A", 1), value("B", 2)))
+    assert is_undecided(siblings(value("A", 1), value("B", None)))
 
 
 def test_a_volatile_value_over_a_durable_tombstone_is_no_conflict() -> None:

@@ -34,10 +34,11 @@ from kvagents.framework.driving.outputs import Outputs
 from kvagents.framework.kind import AgentKind, Option, Spec
 from kvagents.framework.link import Life, Services
 from kvagents.framework.machine import Machine, default_data
-from kvagents.framework.planning.use import Role
+from kvagents.framework.planning.use import Role, Tie
 from kvagents.framework.running.bindings import STAND_BY_S, Bindings
 from kvagents.framework.running.config_watch import CAS_ATTEMPTS, QUIET_S, Configuration, override
 from kvagents.framework.running.recent_log import LOG_CALL, recent_log
+from kvagents.framework.running.relay import Relay
 from kvagents.framework.supervision.connection import Connections
 from kvagents.framework.supervision.retry import DEFAULT_POLICY, UNTRIED, RetryPolicy
 from kvagents.framework.tree.followed_points import FollowedPoints
@@ -149,6 +150,9 @@ class Agent(Generic[Spec]):
             while True:
                 async with anyio.create_task_group() as waiting:
                     waiting.start_soon(self._standby.mark, cast("FullKv", self._kv))
+                    if self._seat is not None and self.kind.tie is Tie.DIALLED:
+                        relay = Relay(self._kv, self.kind, self.root, self._seat)
+                        waiting.start_soon(relay.run, partial(self._retry, what="watch the configuration"))
                     await self._keeper.until(drives=True)
                     waiting.cancel_scope.cancel()
                 tasks.start_soon(self._standby.unmark, self._kv)

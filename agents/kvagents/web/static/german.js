@@ -173,6 +173,7 @@ export const GERMAN = {
 
   // Nodes
   "Cluster": "Verbund", "Version": "Version", "Store": "Speicher", "good": "in Ordnung", "Conflicts": "Konflikte", "Clients": "Clients", "catching up": "holt auf",
+  "leads": "führt", "stands by": "steht bereit", "runs its own agents": "betreibt eigene Agenten", "is not heard": "ist nicht zu hören",
   "Links": "Verbindungen", "Links, as {node} sees them": "Verbindungen aus Sicht von {node}", "{node} has no peers. To add one:": "{node} hat keine Nachbarn. So kommt einer hinzu:",
   "Node": "Knoten", "Changes behind": "Rückstand", "Clock ahead": "Uhr geht vor", "Address": "Adresse", "linked": "verbunden", "dialling": "verbindet", "Health": "Prüfung", "Check again": "Erneut prüfen",
   "Checking …": "Wird geprüft …", "No problems found.": "Keine Probleme gefunden.", "Only operators can see links and health.": "Nur Betreiber sehen Verbindungen und Prüfergebnisse.",

@@ -61,6 +61,22 @@ export default function nodes(kv) {
     </section>`;
   }
 
+  function drawHosts() {
+    const hosts = Object.entries(status.hosts ?? {});
+    if (!hosts.length) return nothing;
+    /** @type {Record<string, string>} */
+    const roles = { lead: t("leads"), standby: t("stands by"), pinned: t("runs its own agents"), unheard: t("is not heard") };
+    return html`<section class="card">
+      <h2>${t("Hosts")}</h2>
+      ${hosts.map(
+        ([name, host]) => html`<div class="item">
+          <span class="dot ${host.role === "unheard" ? "error" : ""}"></span>
+          <div><h3>${name} ${roles[host.role]}</h3><p class="quiet small">${host.runs.join(", ")}</p></div>
+        </div>`,
+      )}
+    </section>`;
+  }
+
   function drawPeers() {
     if (!status.peers?.length) return html`<section class="card"><h2>${t("Links")}</h2><p class="quiet">${t("{node} has no peers. To add one:", status)} <code>kv node run --peer HOST</code></p></section>`;
     return html`<section class="card">
@@ -97,7 +113,7 @@ export default function nodes(kv) {
     draw: () =>
       html`<div class="stack">
         <div class="page-head"><h1>${t("Nodes")}</h1></div>
-        ${status ? drawStatus() : nothing}
+        ${status ? html`${drawStatus()}${drawHosts()}` : nothing}
         ${kv.session.rules ? html`<p class="quiet">${t("Only operators can see links and health.")}</p>` : html`${status ? drawPeers() : nothing}${drawFindings()}`} ${drawCuts(20)}
       </div>`,
   };

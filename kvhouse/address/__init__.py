@@ -1,0 +1,1 @@
+"""The house's own IPv4 address, which follows the lead."""

@@ -1,0 +1,127 @@
+"""The program that holds the house's address. It stands for election like a roaming agent."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from functools import partial
+from ipaddress import IPv4Address
+from typing import Final
+
+import anyio
+
+from kvagents.framework.claims.seat import Seat
+from kvagents.framework.running.farewell import say_goodbye
+from kvagents.framework.running.server import Launch, first_node
+from kvagents.framework.tree.reads import values_below
+from kvagents.framework.tree.writer import write_all
+from kvhouse.address.interface import Interface
+from kvhouse.lineup import ADDRESS
+from kvnode.client import ABSENT, Client, KvError, connect
+from kvnode.core.path import Path
+from kvnode.data.clock import SYSTEM, until_next
+from kvnode.data.errors import ErrorBook
+from kvnode.data.hosts import HOSTS
+from kvnode.data.wakeup import Wakeup
+
+NAME: Final = f"{ADDRESS}/house"
+RENEW_S: Final = 1.0
+ANNOUNCEMENTS: Final = 3
+"""The address is announced this many times after each change among the hosts. Another lead may have had it."""
+PATIENCE_S: Final = 10.0
+"""A failure is reported after this time. A former lead may answer for a few seconds."""
+_RECORD: Final = Path((ADDRESS,))
+_NEEDS: Final = "this needs CAP_NET_ADMIN and CAP_NET_RAW, which sudo kv up --install provides"
+
+
+def launch(address: str, node: str) -> Launch:
+    """Prepare the program."""
+    return Launch(ADDRESS, "info", partial(_serve, IPv4Address(address), node))
+
+
+async def _serve(address: IPv4Address, node: str) -> None:
+    seat = None
+    try:
+        async with connect(node, author=NAME, patient=True) as kv, anyio.create_task_group() as tasks:
+            seat = Seat(kv, *NAME.split("/"))
+            keeper = _Keeper(kv, seat, address, await first_node(kv))
+            tasks.start_soon(seat.run)
+            await keeper.run()
+    finally:
+        if seat is not None:
+            await say_goodbye(seat.leave, [node], NAME, None)
+
+
+class _Keeper:
+    def __init__(self, kv: Client, seat: Seat, address: IPv4Address, host: str) -> None:
+        self._kv: Final = kv
+        self._seat: Final = seat
+        self._address: Final = address
+        self._book: Final = ErrorBook(Path((ADDRESS, host)))
+        self._changed: Final = Wakeup()
+        self._worked_at = SYSTEM.steady()
+        seat.on_change(self._changed.set)
+
+    async def run(self) -> None:
+        """Hold the address whenever this host is elected, until cancelled."""
+        with suppress(KvError):
+            for path, value in (await values_below(self._kv, self._book.top)).items():
+                self._book.adopt(path, value)
+        while True:
+            self._changed.clear()
+            try:
+                await self._take_turn(Interface(self._address))
+            except OSError as error:
+                await self._report(_NEEDS if isinstance(error, PermissionError) else error.strerror or str(error))
+                await self._changed.wait(RENEW_S if self._seat.is_here else PATIENCE_S)
+
+    async def _take_turn(self, interface: Interface) -> None:
+        interface.remove()  # on a standby, this shows early whether it could take over
+        if not self._seat.is_here:
+            await self._report(None)
+            await self._changed.wait()
+            self._worked_at = SYSTEM.steady()
+        elif (owner := await interface.other_owner()) is not None:
+            await self._report(f"the device {owner} answers for it; choose an address that DHCP does not hand out")
+            await self._changed.wait(0 if SYSTEM.steady() < self._worked_at + PATIENCE_S else PATIENCE_S)
+        else:
+            try:
+                await self._hold(interface)
+            finally:
+                with suppress(OSError):
+                    interface.remove()
+
+    async def _hold(self, interface: Interface) -> None:
+        announcements = ANNOUNCEMENTS
+        while self._seat.is_here and await self._node_answers():
+            interface.renew()
+            if announcements:
+                announcements -= 1
+                interface.announce()
+            await self._report(None)
+            self._changed.clear()
+            await self._changed.wait(until_next(RENEW_S))
+            if self._changed.is_set():
+                announcements = ANNOUNCEMENTS
+
+    async def _node_answers(self) -> bool:
+        """Return False if the node hangs, so that another host is about to take over."""
+        if NAME not in self._seat.standing.covered:
+            return True
+        with anyio.move_on_after(2 * RENEW_S), suppress(KvError):
+            await self._kv.get(HOSTS / (self._seat.node,))
+            return True
+        return False
+
+    async def _report(self, problem: str | None) -> None:
+        if problem is None:
+            self._worked_at = SYSTEM.steady()
+            self._book.works(_RECORD, SYSTEM.now())
+        elif SYSTEM.steady() >= self._worked_at + PATIENCE_S:
+            message = f"devices and bookmarks cannot reach this host at {self._address}: {problem}"
+            if not any(record.message == message for record in self._book.open()):
+                self._book.fail(_RECORD, ADDRESS, message, SYSTEM.now())
+        if changed := self._book.take_changed():
+            try:
+                await write_all(self._kv, {self._book.place(path): value or ABSENT for path, value in changed.items()})
+            except KvError:
+                self._book.not_written(changed)

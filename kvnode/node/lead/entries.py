@@ -1,0 +1,52 @@
+"""Reads the entries on which the election depends."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from typing import Any, Final
+
+from kvnode.codec.values import ValueCodecError, unpack
+from kvnode.core.path import Path
+from kvnode.core.policy import NEWEST, read
+from kvnode.core.replica import Replica
+from kvnode.data.hosts import HOSTS, Standing
+
+_NETWORK_BUSES: Final = Path(("@", "buses")) / ("tcp",)
+FOLLOWED: Final = (HOSTS.key, _NETWORK_BUSES.key, Path(("@", "nodes")).key)
+"""The beginnings of their keys."""
+
+
+def standings_in(replica: Replica) -> dict[str, Standing]:
+    """Return the entries of the members that have agents."""
+    found = {str(path[-1]): Standing.from_value(value) for path, value in _entries(replica, HOSTS)}
+    hosts = {replica.name, *replica.members()}
+    return {host: one for host, one in found.items() if one is not None and one.agents and host in hosts}
+
+
+def devices_in(replica: Replica, witness_at: Callable[[str, int], str | None]) -> dict[str, frozenset[str]]:
+    """Return the network devices that each agent dials, by its claims. A server on one of the hosts is not a device."""
+    devices: dict[str, frozenset[str]] = {}
+    for path, claim in _entries(replica, _NETWORK_BUSES):
+        host, port = path[-2:]
+        if not isinstance(claim, dict) or not isinstance(port, int):
+            continue
+        is_own_machine = host == str(claim.get("host")).partition("/")[0].lower()
+        witness = None if is_own_machine or host in replica.members() else witness_at(str(host), port)
+        if witness is not None:
+            agent = str(claim.get("holder"))
+            devices[agent] = devices.get(agent, frozenset()) | {witness}
+    return devices
+
+
+def _entries(replica: Replica, top: Path) -> Iterator[tuple[Path, Any]]:
+    for key, siblings in replica.tree.scan(top):
+        if (reading := read(siblings, NEWEST, 0, value_of)) is not None:
+            yield Path.from_key(key), reading.value
+
+
+def value_of(data: bytes) -> Any:
+    """Decode a value, or return None."""
+    try:
+        return unpack(data)
+    except ValueCodecError:
+        return None

@@ -1,0 +1,189 @@
+"""The devices of the house, each with a check that a person would make: does it work now?"""
+
+from __future__ import annotations
+
+import http.client
+import json
+import ssl
+import subprocess
+import sys
+import threading
+import time
+from collections import Counter
+from collections.abc import Callable
+from contextlib import suppress
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
+from typing import Any
+
+import anyio
+
+from kvagents.modbus.serve import listening
+from kvnode.client import KvError, sync
+from tests.agents.knx.with_knxd import INI
+from tests.failover.lan import ADDRESS, DEVICES, until
+from tests.support.zigbee2mqtt import CONTACT, Zigbee2Mqtt
+
+ANSWER_S = 0.3
+"""A check waits this long. The times that it measures are too long by up to this much."""
+HOUSE = f"""
+address: {ADDRESS}
+agents:
+  knx: {{host: {DEVICES}}}
+  modbus: {{host: "{DEVICES}:1502", interval: 0.25}}
+  ocpp: {{listen: "0.0.0.0:8887", dest: home}}
+  ocpp.house.car: {{id: garage}}
+  notify.house.phone: {{webhook: "http://{DEVICES}:8080/"}}
+values:
+  home.bell: {{kind: button, knx: {{address: 3/0/1, dpt: "1.001"}}}}
+  home.door: {{kind: button, set: true, knx: {{address: 1/0/1, dpt: "1.001", action: true}}}}
+  home.chime: {{kind: button, set: true, knx: {{address: 1/0/2, dpt: "1.001", action: true}}}}
+  home.surplus: {{modbus: {{register: 0, register_type: input}}}}
+  home.heater: {{set: true, modbus: {{register: 0, register_type: holding}}}}
+  home.window: {{kind: switch, mqtt: {{topic: zigbee2mqtt/window, field: contact}}}}
+rules:
+  door: {{in: home, when: bell, do: {{door: true}}}}
+  heater: {{in: home, when: surplus, do: {{heater: {{expr: value}}}}}}
+  window: {{in: home, when: window, do: {{chime: true}}}}
+"""
+SECRETS = 'ocpp: {garage: {password: "a-long-wallbox-password"}}\n'
+
+
+def soon(check: Callable[[], Any], seconds: float = ANSWER_S) -> bool:
+    end = time.monotonic() + seconds
+    while not check() and time.monotonic() < end:
+        time.sleep(0.01)
+    return bool(check())
+
+
+def in_background(work: Callable[..., Any], *arguments: Any) -> None:
+    threading.Thread(target=work, args=arguments, daemon=True).start()
+
+
+class Knxd:
+    """A real knxd, with knxtool as the bell and the door."""
+
+    def __init__(self, folder: Path) -> None:
+        socket = folder / "knxd"
+        (folder / "knxd.ini").write_text(INI.format(socket=socket).replace("interface = lo", "interface = switch"))
+        subprocess.Popen(["knxd", folder / "knxd.ini"], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+        until(socket.exists, "knxd")
+        self._url = f"local:{socket}"
+        self.presses = 0
+        self.writes = Counter[str]()
+        in_background(self._listen)
+
+    def _listen(self) -> None:
+        command = ["stdbuf", "-oL", "knxtool", "groupsocketlisten", self._url]
+        for line in subprocess.Popen(command, stdout=subprocess.PIPE, text=True).stdout:
+            if line.startswith("Write"):
+                self.writes[line.split()[4].rstrip(":")] += 1
+
+    def works(self, seconds: float = ANSWER_S) -> bool:
+        before = self.writes["1/0/1"]
+        self.presses += 1
+        subprocess.run(["knxtool", "groupswrite", self._url, "3/0/1", "1"], check=True, capture_output=True)
+        return soon(lambda: self.writes["1/0/1"] > before, seconds)
+
+
+class Modbus:
+    """A unit whose input a rule copies to its output."""
+
+    def __init__(self) -> None:
+        self._surplus = self._heater = 0
+        in_background(anyio.run, self._serve)
+
+    async def _serve(self) -> None:
+        async with listening(DEVICES, 1502) as units:
+            with units.serving(1, self):
+                await anyio.sleep_forever()
+
+    def read(self, table: Any, address: int, count: int) -> list[int]:
+        return [self._surplus if table.name == "INPUT" else self._heater] * count
+
+    async def write(self, table: Any, address: int, values: list[int]) -> None:
+        self._heater = values[0]
+
+    def works(self) -> bool:
+        before = self._heater
+        self._surplus += 1
+        return soon(lambda: self._heater > before)
+
+
+class Zigbee:
+    """The real Zigbee2MQTT at the house's address, with a window contact that rings a KNX chime."""
+
+    def __init__(self, folder: Path, login: tuple[str, str], bus: Knxd) -> None:
+        self._gateway = Zigbee2Mqtt(folder / "z2m", 1883, login, mqtt={"server": f"mqtt://{ADDRESS}:1883"})
+        self._gateway.start()
+        self._window = self._gateway.join(CONTACT, "window")
+        self._bus = bus
+        self._is_open = False
+
+    def works(self) -> bool:
+        before = self._bus.writes["1/0/2"]
+        self._is_open = not self._is_open
+        self._window.sense(self._is_open)
+        return soon(lambda: self._bus.writes["1/0/2"] > before, 2 * ANSWER_S)
+
+
+class Wallbox:
+    """A simulated wallbox that knows only the house's address. `node` takes the commands."""
+
+    def __init__(self, secrets: Path) -> None:
+        words = ["--host", ADDRESS, "--house", "--secrets", secrets]
+        command = [sys.executable, "-m", "kvagents.ocpp.simulated", *words]
+        subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+        self.node = ""
+        self._limit = 6
+
+    def works(self) -> bool:
+        self._limit = 6 + (self._limit - 5) % 10
+        with suppress(KvError), sync.connect(self.node) as client:
+            return str(client.command("home.car.limit", self._limit, timeout=2 * ANSWER_S).outcome) == "done"
+        return False
+
+
+class Page:
+    """A client that logs in once, and then insists on its cookie and on the first certificate."""
+
+    def __init__(self, token: str) -> None:
+        self._context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        self._context.check_hostname = False
+        self._context.load_verify_locations(cadata=ssl.get_server_certificate((ADDRESS, 27580)))
+        self._context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
+        self._headers = {"Content-Type": "application/json"}
+        reply = self._ask("POST", "session", json.dumps({"user": "owner", "password": token}), 30)
+        self._headers["Cookie"] = reply.getheader("Set-Cookie").partition(";")[0]
+
+    def _ask(self, method: str, route: str, body: str | None, seconds: float) -> http.client.HTTPResponse:
+        connection = http.client.HTTPSConnection(ADDRESS, 27580, timeout=seconds, context=self._context)
+        connection.request(method, f"/api/v1/{route}", body, self._headers)
+        return connection.getresponse()
+
+    def works(self) -> bool:
+        try:
+            status = self._ask("GET", "status", None, 3 * ANSWER_S).status
+        except (OSError, http.client.HTTPException):
+            time.sleep(ANSWER_S)
+            return False
+        assert status != 401, "the page asks for a new login"
+        return status == 200
+
+
+class Phone:
+    """A webhook that keeps its messages."""
+
+    def __init__(self) -> None:
+        messages = self.messages = []
+
+        class Handler(BaseHTTPRequestHandler):
+            def do_POST(self) -> None:
+                messages.append(json.loads(self.rfile.read(int(self.headers["Content-Length"])))["message"])
+                self.send_response(204)
+                self.end_headers()
+
+            def log_message(self, *_: Any) -> None:
+                pass
+
+        in_background(ThreadingHTTPServer((DEVICES, 8080), Handler).serve_forever)
