@@ -28,14 +28,14 @@ from kvagents.rules.home_assistant.needs import Needs, Usage, needs_of
 from kvagents.rules.overview import RULES
 from kvnode.client import ABSENT, Client, Put, Refused
 from kvnode.client.points import visible
-from kvnode.core.limits import Limits
 from kvnode.core.path import Path, PathError
 from kvnode.data.plural import counted
 from kvnode.data.sources import SOURCES, STATUS, Source
 from kvnode.data.value_text import to_data
 from kvnode.data.yamlout import to_yaml
 
-BATCH: Final = Limits().max_batch_changes
+BATCH: Final = 10_000
+"""The most changes that a node takes in one batch, by default."""
 """The most entries of one import, which is written whole or not at all."""
 NAME: Final = click.Option(["--name"], metavar="NAME", default="house", show_default=True, help="Name of the agent.")
 
