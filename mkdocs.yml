@@ -40,7 +40,7 @@ nav:
   - How-to:
       - Set up:
           - Keep a house in one file: how-to/house.md
-      - Add or replace a host: how-to/add-a-host.md
+          - Add or replace a host: how-to/add-a-host.md
           - Set up three hosts: how-to/three-hosts.md
           - Run a node as a service: how-to/service.md
           - Secure a cluster: how-to/secure.md

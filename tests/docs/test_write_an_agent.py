@@ -22,7 +22,7 @@ def lines(text: str) -> set[str]:
 
 
 def test_its_code_is_that_of_the_example() -> None:
-    *code, contract = blocks("python")
+    _, *code, contract = blocks("python")  # tests/house/test_polled.py runs the first
     sources = [file.read_text() for file in (EXAMPLE / "kvagent_dimmer").glob("*.py")]
     known = lines("\n".join(sources))
     assert {line for block in code for line in lines(block)} <= known

@@ -15,7 +15,7 @@ from tests.support.houses import RealHouse, real_house
 __all__ = ["real_house"]
 pytestmark = [pytest.mark.integration, pytest.mark.cold_start, pytest.mark.timeout(400)]
 PAGE = (Path(__file__).parents[2] / "docs/how-to/write-an-agent.md").read_text(encoding="utf-8")
-DRIVER = re.search(r'```python title="valves.py"\n(.*?)```', PAGE, re.DOTALL)[1]
+DRIVER = re.search(r"```python\n(import anyio.*?)```", PAGE, re.DOTALL)[1]
 HOUSE = re.search(r"```text\n(agents:\n  valves.*?)```", PAGE, re.DOTALL)[1]
 
 

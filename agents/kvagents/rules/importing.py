@@ -35,7 +35,6 @@ from kvnode.data.value_text import to_data
 from kvnode.data.yamlout import to_yaml
 
 BATCH: Final = 10_000
-"""The most changes that a node takes in one batch, by default."""
 """The most entries of one import, which is written whole or not at all."""
 NAME: Final = click.Option(["--name"], metavar="NAME", default="house", show_default=True, help="Name of the agent.")
 
