@@ -11,8 +11,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from kvagents.framework import Failed
 from kvagents.framework.past import PastChange
+from kvagents.rules.page import calls
 from kvagents.rules.replay import Replay, changes_per_day
+from kvnode.client import connect
 from kvnode.core.path import Path
 from kvnode.testing.processes import NodeProcess
 from tests.agents.rules.house import House, at, plan
@@ -80,3 +83,14 @@ def test_the_command_replays_the_history_of_a_node(node: NodeProcess, kv_here: C
     kv("rules", "import", str(file))
     changes = kv("rules", "test", "hall", "--format", "json").json["changes"]
     assert [(one["value"], one["happened"]) for one in changes] == [(True, True), (False, False)]
+
+
+@pytest.mark.anyio
+async def test_the_editor_of_the_page_refuses_a_value_that_does_not_fit(node: NodeProcess):
+    if not node.is_running:
+        node.start()
+    async with connect(node.address) as client:
+        await client.set("@.about.home.frost", {"kind": "switch"})
+        entry = {"while": "true", "do": {"home.frost": "ture"}}
+        with pytest.raises(Failed, match=r"home\.frost: expected on or off"):
+            await calls.replay(client, {"path": "agent.rules.house.frost", "entry": entry})
