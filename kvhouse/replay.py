@@ -11,8 +11,8 @@ from typing import Any, Final
 
 from kvagents.framework.past import Past
 from kvagents.framework.running.survey import Survey, survey
-from kvagents.rules.language import Rule
 from kvagents.rules.replay import Replay, ReplayLine
+from kvagents.rules.rule import Rule
 from kvhouse.applying import ApplyPlan
 from kvhouse.checks import RULES
 from kvnode.cli.progress import Progress

@@ -18,16 +18,11 @@ from anyio.abc import TaskGroup
 from kvagents.framework import Failed, Inputs, Known, Link, Question, WatchItem, as_path, values_below
 from kvagents.rules.engine import Engine
 from kvagents.rules.facts import MISSING, Fact
-from kvagents.rules.outbox import EVENT_AGE_S as EVENT_AGE_S
-from kvagents.rules.outbox import RETRY_S as RETRY_S
-from kvagents.rules.outbox import WRITES_AT_ONCE as WRITES_AT_ONCE
 from kvagents.rules.outbox import Outbox, Pending
-from kvagents.rules.rule import AUTHOR, Aggregate, Rule
-from kvagents.rules.rule import MAX_MEMBERS as MAX_MEMBERS
+from kvagents.rules.rule import AUTHOR, MAX_MEMBERS, Aggregate, Rule
 from kvagents.rules.running import Trouble
 from kvagents.rules.safety import Safety
-from kvagents.rules.state import STATES, State
-from kvagents.rules.state import state_of as state_of
+from kvagents.rules.state import STATES, State, state_of
 from kvnode.client import ABSENT, Change, EventItem, KvError, Uptodate
 from kvnode.core.path import Element, Path
 from kvnode.data.clock import SYSTEM, loop_time, until_next

@@ -29,9 +29,6 @@ class ReplayLine:
     is_event: bool = False
 
 
-Line = ReplayLine  # its former name
-
-
 class Replay:
     """Feed it the changes that match :attr:`patterns`, oldest first, and then call :meth:`finish`."""
 

@@ -105,9 +105,6 @@ class TracedRun:
         return cls(value["time"], str(value["did"]), str(value["why"]), dict(value["inputs"]), wrote, sent)
 
 
-Run = TracedRun  # its former name
-
-
 def input_of(what: object, fact: Fact) -> dict[str, Any]:
     """Describe an input for the trace."""
     found = {"of": str(what), "value": fact.value, "time": fact.time, "author": fact.author, "trouble": fact.trouble}

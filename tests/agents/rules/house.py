@@ -9,7 +9,7 @@ from zoneinfo import ZoneInfo
 
 from kvagents.framework.planning.config import Config, Plan
 from kvagents.rules.checks import read_plan
-from kvagents.rules.language import Rule
+from kvagents.rules.rule import Rule
 from kvagents.rules.virtual import VirtualHouse
 from kvnode.core.path import Path
 from kvnode.data.sources import Source, source_of

@@ -13,7 +13,7 @@ from kvagents.framework import AttributeProblem, Config, read_path, shown
 from kvagents.framework.planning.expression import FUNCTIONS
 from kvagents.rules.home_assistant.definitions import Definitions
 from kvagents.rules.home_assistant.syntax import Unsupported, listed, literal
-from kvagents.rules.language import OWN_NAMES
+from kvagents.rules.rule import OWN_NAMES
 from kvnode.core.path import Path
 from kvnode.data.about import About
 from kvnode.data.kinds import kinds

@@ -13,7 +13,7 @@ from kvagents.rules.home_assistant.entities import Entities
 from kvagents.rules.home_assistant.messages import NOTIFY
 from kvagents.rules.home_assistant.scope import EVENTS, RELAYS, TRIGGERS
 from kvagents.rules.home_assistant.syntax import listed
-from kvagents.rules.language import Rule, Send
+from kvagents.rules.rule import Rule, Send
 from kvnode.core.path import Path, PathError, Pattern
 
 
