@@ -252,6 +252,19 @@ paths:
           description: One row for each day in the zone of the recording host.
           content: {application/json: {schema: {$ref: "#/components/schemas/Totals"}}}
         default: {$ref: "#/components/responses/Problem"}
+  /logbook:
+    get:
+      operationId: getLogbook
+      summary: List changes with their causes, newest first
+      parameters:
+        - $ref: "#/components/parameters/below"
+        - {name: before, in: query, description: "RFC 3339, or an age such as 7d. For the next page, give the time of the last row.", schema: {type: string}}
+        - {name: limit, in: query, description: Rows of the same millisecond are added beyond it., schema: {type: integer, default: 200, maximum: 1000}}
+      responses:
+        "200":
+          description: The lines that the user may read.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Logbook"}}}
+        default: {$ref: "#/components/responses/Problem"}
   /conflicts:
     get:
       operationId: listConflicts
@@ -611,6 +624,24 @@ components:
         rule: {type: object, description: "The name of the rule that gave it, and that run."}
         agent: {type: object, description: "The name of the controller that gave it, and its reasons."}
       additionalProperties: true
+    Logbook:
+      type: object
+      required: [rows, more]
+      properties:
+        more: {type: boolean}
+        rows:
+          type: array
+          items:
+            type: object
+            required: [time, path, value, sort, by, why, inputs]
+            properties:
+              time: {$ref: "#/components/schemas/Time"}
+              path: {type: string}
+              value: {}
+              sort: {enum: [changed, asked, busy], description: "asked: an action or a press. busy: the rest of the hour is left out."}
+              by: {type: string, description: "A user, a program, device if there was no command, or empty if unknown."}
+              why: {type: string, description: "The rule's reason, if the user may read its state."}
+              inputs: {type: array, items: {type: object, required: [of, value], properties: {of: {type: string}, value: {}}}}
     Totals:
       type: object
       required: [rows]
@@ -671,6 +702,7 @@ components:
               operator: {type: boolean}
               groups: {type: array, items: {type: string}}
               logins: {type: array, items: {type: string}}
+              service: {type: boolean, description: "The user of an agent, a server or an MQTT device, not a person."}
     QrCode:
       type: object
       required: [rows]

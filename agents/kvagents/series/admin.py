@@ -17,6 +17,7 @@ from kvagents.series import edits
 from kvagents.series.answers import Answers, checked
 from kvagents.series.catalogue import recordable
 from kvagents.series.file import File
+from kvagents.series.logbook import LOGBOOK
 from kvagents.series.recorder import Recorder
 from kvagents.series.store import Store
 from kvagents.series.tables import NEVER
@@ -80,6 +81,7 @@ class Admin:
         path = await self._editable(question, deletion.path)
         found = await self._file.use(partial(edits.delete, deletion=deletion, dry=dry))
         if not dry:
+            await self._file.use(partial(edits.delete, deletion=_of_logbook(deletion)))
             self._recorder.recording.edited(path)
         yield found
 
@@ -96,6 +98,8 @@ class Admin:
         if old != new and await self._file.known([old]):
             deletion = edits.Deletion(given.id, str(old), 0, given.end)
             await self._file.use(partial(edits.rename, deletion=deletion, to=new))
+            if await self._file.use(lambda store: LOGBOOK / old in store.series):
+                await self._file.use(partial(edits.rename, deletion=_of_logbook(deletion), to=LOGBOOK / new))
             for path in (old, new):
                 self._recorder.recording.edited(path)
         yield True
@@ -106,6 +110,10 @@ class Admin:
             raise Failed("denied", f"you may not change the history of {path}")
         await self._recorder.flush()
         return path
+
+
+def _of_logbook(deletion: edits.Deletion) -> edits.Deletion:
+    return replace(deletion, id=f"{deletion.id} logbook", path=str(LOGBOOK / Path.parse(deletion.path)))
 
 
 def _rows(store: Store, paths: Sequence[Path]) -> list[dict[str, Any]]:

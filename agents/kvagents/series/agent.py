@@ -38,6 +38,8 @@ from kvagents.series.answers import Answers, Archive
 from kvagents.series.config import EMBEDDED, SCHEMA, Target, read_plan
 from kvagents.series.expiry import ExpiryClock
 from kvagents.series.file import File, opened
+from kvagents.series.logbook import KEEP, LOGBOOK
+from kvagents.series.logbook_reader import LogbookReader
 from kvagents.series.peers import Peers
 from kvagents.series.recorder import Recorder
 from kvagents.series.remote import Readable, load
@@ -74,6 +76,7 @@ class Series(AgentKind[Target]):
     summary: ClassVar[str] = "time series for plots, totals and exports"
     role = Role.RECORDER
     tie = Tie.DIALS
+    may_read = ("@.rules.#", "@.holds.#", "@.logbook.#")
     schema: ClassVar[str | None] = SCHEMA
     instances: ClassVar[Literal["one", "each"]] = "each"
     options: ClassVar[Sequence[Option]] = (ALLOW,)
@@ -147,6 +150,7 @@ class Series(AgentKind[Target]):
         await recorder.ready.wait()
         admin, peers = Admin(file, recorder), Peers(file)
         with ExitStack() as stack:
+            stack.enter_context(link.answering("logbook", LogbookReader(file, recorder.flush).logbook, public=True))
             await _answer(stack, file, recorder, link)
             stack.enter_context(link.answering("inventory", admin.inventory, public=True))
             for call in (
@@ -167,6 +171,11 @@ class Series(AgentKind[Target]):
     async def _tidy(self, spec: Target, file: File, recorder: Recorder, link: Link) -> None:
         place, rule_of, full = spec.entry / ("max_bytes",), recorder.recording.catalogue.rule_of, -math.inf
 
+        def keep(path: Path) -> int:
+            if path.is_below(LOGBOOK):
+                return min(KEEP, keep(Path(path[len(LOGBOOK) :])))
+            return (rule_of(path) or spec).keep
+
         def trusted() -> int:
             return file.now() - round((SYSTEM.wall() - SYSTEM.trusted()) * SECOND)
 
@@ -182,7 +191,7 @@ class Series(AgentKind[Target]):
                 link.failed(spec.entry / ("clock",), CLOCK, f"{doubt}, so old points are kept", Severity.WARNING)
             else:
                 link.works(spec.entry / ("clock",))
-            cutoff = await file.tidy(lambda path: (rule_of(path) or spec).keep, spec.max_bytes, now)
+            cutoff = await file.tidy(keep, spec.max_bytes, now)
             if cutoff is not None:
                 full, day = steady, datetime.fromtimestamp(cutoff / SECOND, UTC).date()
                 message = f"the store is full, so data before {day} was dropped; raise max_bytes or shorten keep"

@@ -16,7 +16,7 @@ import anyio.to_thread
 from kvagents.framework import Failed
 from kvagents.framework.past.track import DAY, HOUR, Span, Track, micros
 from kvagents.series import edits
-from kvagents.series.meaning import About
+from kvagents.series.meaning import LINES, About
 from kvagents.series.sampling import TimedValue
 from kvagents.series.store import ALIVE, FILE, Store
 from kvnode.core.path import Path
@@ -101,7 +101,8 @@ class File:
 
         def read(store: Store) -> dict[Path, About]:
             found = map(store.series.get, store.series if paths is None else paths)
-            return {one.path: one.about for one in found if one and (one.last or store.first(one) is not None)}
+            values = [one for one in found if one and one.about.record != LINES]
+            return {one.path: one.about for one in values if (one.last or store.first(one) is not None)}
 
         return await self.use(read)
 

@@ -2,11 +2,16 @@
 
 from __future__ import annotations
 
+from typing import Final
+
 import msgspec
 
 from kvagents.framework.past.track import Span, Track
 from kvnode.data.units import Convert as Convert
 from kvnode.data.units import conversion as conversion
+
+LINES: Final = "lines"
+"""The record type of a series of the logbook. It has no hourly statistics, and is not listed with the values."""
 
 
 class About(msgspec.Struct, frozen=True, omit_defaults=True):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
+from collections.abc import AsyncGenerator, Callable, Iterable, Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 from typing import Any, Final, Protocol
 
@@ -11,6 +11,7 @@ import anyio
 
 from kvagents.framework.past.track import SECOND, micros
 from kvagents.series.catalogue import SUBTREES
+from kvagents.series.logbook import CAUSES, Logbook
 from kvagents.series.meaning import About
 from kvagents.series.recording import Recording
 from kvagents.series.rule import Rule
@@ -50,10 +51,11 @@ class Sink(Protocol):
 
 
 class Recorder:
-    """Records into `sink`, every `flush_s` seconds. `gaps` says whether the sink can store them."""
+    """Records into `sink`, every `flush_s` seconds. With `gaps`, the sink also gets those, and the logbook."""
 
     def __init__(self, sink: Sink, wall: Callable[[], datetime], flush_s: float, *, gaps: bool) -> None:
         self.recording: Final = Recording(sink.last)
+        self._logbook: Final = Logbook(self.recording.catalogue, sink.last) if gaps else None
         self.late = 0
         """Counts the signs that changes were missed."""
         self.ready: Final = anyio.Event()
@@ -112,13 +114,20 @@ class Recorder:
             async with self._storing:
                 for named, points in self.recording.batches():
                     await self._sink.store(named, points)
+                if self._logbook is not None and self.ready.is_set():  # or a cause might come after its effect
+                    await self._sink.store(*self._logbook.batch())
 
     def _patterns(self) -> list[Pattern | Path]:
         catalogue = self.recording.catalogue
         return [
+            *(Pattern.below(top) for top in CAUSES if self._logbook is not None),
+            *self._commands(catalogue.sources),
             *(one for rule in catalogue.rules if rule.record is not False for one in rule.patterns),
             *catalogue.sources,
         ]
+
+    def _commands(self, points: Iterable[Path]) -> list[Path]:
+        return [] if self._logbook is None else list(filter(None, map(self._logbook.declared, points)))
 
     async def _read_history(self) -> None:
         if not self._sink.stopped:
@@ -157,10 +166,15 @@ class Recorder:
                         self._marked = anyio.Event()
 
     def _take(self, item: Change, now: datetime) -> None:
+        if self._logbook is not None:
+            self._logbook.take(item)
+        if item.path[:2] in CAUSES and self.recording.catalogue.rule_of(item.path) is None:
+            return
         self.recording.take(item, now)
         self.late += now - item.time > self._late_after
         if self._stream is not None and item.path[:2] == SOURCES and not item.deleted:
-            self._stream.add(Path(item.path[2:]))
+            point = Path(item.path[2:])
+            self._stream.add(point, *self._commands([point]))
 
     async def _flush_often(self) -> None:
         online = SYSTEM.steady()

@@ -50,7 +50,7 @@ from kvagents.framework.past.track import (
 )
 from kvagents.series import corrections
 from kvagents.series.log import Log, frame
-from kvagents.series.meaning import About, conversion, converted_hour, converted_track
+from kvagents.series.meaning import LINES, About, conversion, converted_hour, converted_track
 from kvagents.series.tables import NEVER, Blocks, Hours, by_day, chained, widened
 from kvagents.series.union import observed
 from kvnode.core.path import Path
@@ -366,6 +366,8 @@ class Store:
 
     def _sum_up(self, series: Series, start: int, end: int) -> None:
         """Recompute the hours of a period, and those of the points nearby."""
+        if series.about.record == LINES:
+            return
         first, *_, last = edges_of(max(start - 1, 0), end, "hour")
         self.hourly.remove(series.id, first, last)
         track = self.blocks.around(series.id, first, last, CONTEXT)

@@ -50,6 +50,15 @@ class Blocks:
                 break
         return chained(tracks)
 
+    def backwards(self, series: int, end: int) -> Iterator[tuple[int, Any]]:
+        """Yield the points before `end`, newest first. Blocks are read as they are needed."""
+        query = "SELECT id, data FROM blocks WHERE id >= ? AND id < ? ORDER BY id DESC LIMIT 1"
+        first, last = _keys(series, 0, end + MS)
+        while row := self._db.execute(query, (first, last)).fetchone():
+            last, data = row
+            times, values = between(decode(data), 0, end)
+            yield from zip(reversed(times), reversed(values), strict=True)
+
     def around(self, series: int, start: int, end: int, changes: int) -> Track:
         """Read the whole blocks that cover a period, and that many changes of the value on either side."""
         inside = "SELECT data FROM blocks WHERE id >= ? AND id < ? ORDER BY id"

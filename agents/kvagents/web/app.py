@@ -43,6 +43,7 @@ API: Final[dict[tuple[str, str], Call]] = {
     ("POST", "/undo/{path:.*}"): past.undo,
     ("GET", "/series/{path:.*}"): past.series,
     ("GET", "/totals/{path:.*}"): past.totals,
+    ("GET", "/logbook"): past.logbook,
     ("GET", "/conflicts"): house.conflicts,
     ("GET", "/status"): house.status,
     ("GET", "/doctor"): house.doctor,

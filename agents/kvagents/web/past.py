@@ -1,4 +1,4 @@
-"""The part of the API for history, undo and plots."""
+"""The part of the API for history, undo, plots and the logbook."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from aiohttp import web
 
-from kvagents.web.arguments import MAX_PAGE, ack_of, dots_of, number_of, object_in, place_of, time_of
+from kvagents.web.arguments import MAX_PAGE, ack_of, dots_of, number_of, object_in, path_of, place_of, time_of
 from kvagents.web.problem import Problem, answer
 from kvagents.web.visitors import Visitor
 from kvnode.client import NotFound
@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from kvagents.framework.past import Points
 
 POINTS: Final = 1_000
+LINES: Final = 200
 MAX_DAYS: Final = 400
 EPOCH: Final = datetime.fromtimestamp(0, UTC)
 DAY: Final = timedelta(days=1)
@@ -86,6 +87,17 @@ async def totals(request: web.Request, visitor: Visitor) -> web.Response:
     found = await Past(visitor.kv).totals(path, start, now, "day")
     rows = [{"start": one.start, "value": one.value, "unit": one.unit, "covered": one.covered} for one in found]
     return answer({"rows": rows})
+
+
+async def logbook(request: web.Request, visitor: Visitor) -> web.Response:
+    """``GET logbook``: the newest changes with their causes. The series agent leaves out what the user may not read."""
+    from kvnode.cli.commands.why_agents import logbook_of
+
+    now, path = SYSTEM.now(), path_of(request.query.get("path", ":"))
+    before = min(max(time_of(request, "before", now) or now + DAY, EPOCH), now + DAY)
+    limit = number_of(request, "limit", LINES, MAX_PAGE) or 1
+    rows = await logbook_of(visitor.kv, path, before, limit, below=True)
+    return answer({"rows": rows, "more": len(rows) >= limit})
 
 
 def columns(points: Points) -> dict[str, Any]:

@@ -2,22 +2,23 @@
 
 from __future__ import annotations
 
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING, Any, Final
 
 import asyncclick as click
 
 from kvnode.cli.command import command
 from kvnode.cli.errors import CliError, Exit
-from kvnode.cli.render import Output
+from kvnode.cli.render import Output, short_value
 from kvnode.cli.rows import lease_text, path_argument
 from kvnode.cli.session import session
 from kvnode.cli.settings import settings_of
 from kvnode.core.path import Path
+from kvnode.data.holds import DEVICE
 from kvnode.data.times import age, rfc3339
 from kvnode.data.value_text import to_data
 
-from .history import no_past, shown
+from .history import SinceType, no_past, shown
 from .why_cause import cause_of
 
 if TYPE_CHECKING:
@@ -46,14 +47,21 @@ REASONS: Final = {
     says which one is read. Deletes are explained too, as long as they are remembered.
 
     For a device's value, its quality is shown too, and the last command with its outcome. If a rule, a controller or
-    a calendar issued the command, so is its reason.""",
-    examples=("kv why home.heating.set", "kv why home.heating.set --format json"),
+    a calendar issued the command, so is its reason.
+
+    With --at, the answer comes from the logbook of the series agent: the value at that time, and its cause.""",
+    examples=("kv why home.heating.set", "kv why home.hall.lamp --at 03:00", "kv why home.heating.set --format json"),
 )
 @path_argument
+@click.option("--at", type=SinceType(), metavar="TIME", help="Explain an earlier time: 03:00, yesterday 23:15, 2h.")
 @click.pass_context
-async def why(ctx: click.Context, path: Path) -> None:
+async def why(ctx: click.Context, path: Path, at: datetime | None) -> None:
     """See the help text above."""
     out = Output(settings_of(ctx).format)
+    if at is not None:
+        line = await _logged(ctx, path, at)
+        out.one(line, lambda: "\n".join(_past_lines(line)))
+        return
     async with session(ctx) as link:
         with link.limit():
             found = await link.client.history(path, limit=LIMIT)
@@ -66,6 +74,36 @@ async def why(ctx: click.Context, path: Path) -> None:
         row |= cause.verdict.row()
     lines = _lines(found) if found.current else [f"{path} has no value"]
     out.one(row, lambda: "\n".join([*lines, *cause.lines(datetime.now(UTC))]))
+
+
+async def _logged(ctx: click.Context, path: Path, at: datetime) -> dict[str, Any]:
+    from .why_agents import logbook_of
+
+    if at > datetime.now(UTC):
+        raise CliError("--at: that time has not come yet; for last night, write: yesterday 23:15", Exit.USAGE)
+    async with session(ctx) as link:
+        lines = await logbook_of(link.client, path, at + timedelta(milliseconds=1), 1, below=False)
+    if not lines:
+        raise CliError(
+            f"the logbook has nothing on {path} up to then; for readings, see kv series query", Exit.NOT_FOUND
+        )
+    return lines[0]
+
+
+def _past_lines(line: dict[str, Any]) -> list[str]:
+    time = datetime.fromisoformat(line["time"])
+    by = {"": "unknown", DEVICE: "no command: it was changed at the device, or by another controller"}
+    lines = [
+        f"{line['path']} = {short_value(line['value'])}",
+        f"  since     {time.astimezone():%Y-%m-%d %H:%M:%S} ({age(time, datetime.now(UTC))})",
+        f"  by        {by.get(line['by'], line['by'])}",
+    ]
+    if line["why"]:
+        lines.append(f"  reason    {line['why']}")
+    lines += [f"    {one['of']} = {short_value(one['value'])}" for one in line["inputs"]]
+    if line["sort"] == "busy":
+        lines.append("  it changed too often, so the rest of that hour was not logged")
+    return lines
 
 
 def why_row(found: History) -> dict[str, Any]:

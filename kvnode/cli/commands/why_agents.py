@@ -1,24 +1,27 @@
-"""Asks a controller or a calendar for the reason behind a command, for ``kv why``."""
+"""Asks agents for ``kv why``: a controller or a calendar for its reasons, and the series agent for its logbook."""
 
 from __future__ import annotations
 
+import platform
 import secrets
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Any, Final
 
 import anyio
 
-from kvnode.client import Refused
+from kvnode.client import KvError, Refused
 from kvnode.client.points import visible
 from kvnode.core.path import Path, PathError
 from kvnode.data.questions import ANSWER, ANYBODY, ASK, CAUSE
 from kvnode.data.sources import STATUS, agent_path, state_of
+from kvnode.data.times import rfc3339
 
 if TYPE_CHECKING:
     from kvnode.client import Client
 
 ANSWER_S: Final = 2.0
+LOGBOOK_S: Final = 3.0
 _ALARM: Final = "alarm/"
 
 
@@ -33,20 +36,40 @@ async def reasons_of(client: Client, author: str, paths: Collection[Path]) -> li
     status = await visible(client, STATUS / agent) if "/" in author else None
     if status is None or state_of(status.value, datetime.now(UTC)) != "running" or not status.value.get("explains"):
         return []
-    with anyio.move_on_after(ANSWER_S):
-        try:
-            return await _ask(client, agent, paths)
-        except Refused:
-            pass
-    return []
+    try:
+        return list(map(str, await _ask(client, agent, CAUSE, {"paths": list(paths)}, ANSWER_S) or ()))
+    except Refused:
+        return []
 
 
-async def _ask(client: Client, agent: Path, paths: Collection[Path]) -> list[str]:
-    id, reasons = secrets.token_hex(8), []
+async def logbook_of(client: Client, path: Path, before: datetime, most: int, *, below: bool) -> list[dict[str, Any]]:
+    """Return the newest lines of the logbook before a time, from the first instance that answers. Raises KvError."""
+    now, here = datetime.now(UTC), platform.node()
+    async with client.tree(STATUS / "series") as rows:
+        running = [row async for row in rows if state_of(row.value, now) == "running" and row.value.get("answers")]
+    arguments = {"path": str(path), "before": round(before.timestamp() * 1e3) * 1_000, "most": most, "below": below}
+    for status in sorted(running, key=lambda row: row.value.get("host") != here):
+        parts = await _ask(client, Path(status.path[len(STATUS) :]), "logbook", arguments, LOGBOOK_S)
+        if parts is not None:
+            lines = [line for part in parts for line in part]
+            return [
+                line | {"time": rfc3339(datetime.fromtimestamp(line["time"] // 1_000 / 1e3, UTC))} for line in lines
+            ]
+    raise KvError("not_found", "there is no logbook: it takes a running series agent")
+
+
+async def _ask(client: Client, agent: Path, call: str, arguments: Mapping[str, Any], wait_s: float) -> list[Any] | None:
+    """Return the parts of an answer, or None if the agent refuses, or if a part is lost or takes too long."""
+    id = secrets.token_hex(8)
+    parts: list[Any] = []
     async with client.events(ANSWER / (client.user or ANYBODY, id)) as replies:
-        await client.send(ASK / agent, {"id": id, "call": CAUSE, "arguments": {"paths": list(paths)}})
-        async for reply in replies:
-            if not isinstance(reply.value, dict) or "part" not in reply.value:
-                break
-            reasons.append(str(reply.value["part"]))
-    return reasons
+        await client.send(ASK / agent, {"id": id, "call": call, "arguments": dict(arguments)})
+        while True:
+            reply = None
+            with anyio.move_on_after(wait_s):
+                reply = (await anext(replies)).value
+            if not isinstance(reply, dict) or "error" in reply or reply.get("number", len(parts)) != len(parts):
+                return None
+            if "part" not in reply:
+                return parts
+            parts.append(reply["part"])

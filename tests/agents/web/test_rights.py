@@ -46,6 +46,7 @@ ATTEMPTS = {
     ("DELETE", "/holds/{path:.*}"): (None, 409),
     ("GET", "/why/{path:.*}"): (None, 403),
     ("GET", "/totals/{path:.*}"): (None, 403),
+    ("GET", "/logbook"): (None, 404),
     ("GET", "/drift"): (None, 200),
     ("GET", "/uses/{path:.*}"): (None, 200),
     ("GET", "/log/{path:.*}"): (None, 403),

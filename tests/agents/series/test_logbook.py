@@ -1,0 +1,212 @@
+"""The logbook: who changed what and why, its bounds, its format, and its exchange between hosts."""
+
+from __future__ import annotations
+
+import shutil
+from contextlib import closing
+from datetime import UTC, datetime, timedelta
+from functools import partial
+from pathlib import Path as FilePath
+from types import SimpleNamespace
+
+import pytest
+
+from kvagents.framework.past import Past
+from kvagents.framework.past.track import DAY, HOUR, SECOND
+from kvagents.series import edits, tables
+from kvagents.series.catalogue import Catalogue
+from kvagents.series.commands.common import call
+from kvagents.series.logbook import KEEP, LOGBOOK, MOST_PER_HOUR, Line, Logbook
+from kvagents.series.logbook_reader import newest
+from kvagents.series.meaning import LINES, About
+from kvagents.series.rule import Rule
+from kvagents.series.store import Store
+from kvagents.series.tables import NEVER
+from kvagents.series.union import union
+from kvnode.cli.commands.why_agents import logbook_of
+from kvnode.core.path import ROOT, Path, Pattern
+from kvnode.data.sources import PartOf, Source
+from tests.agents.series.support import T0, running, served, track, until
+
+LAMP, LEVEL, BELL, TEMP = map(Path.parse, ("home.lamp", "home.lamp.brightness", "home.bell", "home.temp"))
+NIGHT = "rules/house.night"
+DEVICE = PartOf(LAMP, "light")
+SOURCES = {
+    LAMP: Source("bus/a", LAMP, kind="light", set=LAMP / "set", accepts="level", device=DEVICE),
+    LEVEL: Source("bus/a", LEVEL, kind="brightness", set=LEVEL / "set", accepts="level", device=DEVICE),
+    BELL: Source("bus/a", BELL, kind="button", set=BELL / "set", accepts="action"),
+    TEMP: Source("bus/a", TEMP, kind="temperature"),
+}
+
+
+def at(seconds: float) -> datetime:
+    return datetime.fromtimestamp(T0 / SECOND + seconds, UTC)
+
+
+def state(*runs: tuple[datetime, str]) -> dict:
+    inputs = {"motion": {"of": "home.motion", "value": True}, "eva": {"of": "home.people.eva", "value": "bed"}}
+    return {"runs": [{"time": time, "did": "do", "why": why, "inputs": inputs} for time, why in runs]}
+
+
+class Rig:
+    """A logbook on a store, in a house whose `home.people` is not recorded."""
+
+    def __init__(self, store: Store) -> None:
+        self.store = store
+        catalogue = Catalogue([Rule((Pattern("home.#"),)), Rule((Pattern("home.people.#"),), record=False)])
+        last = lambda path: (found := store.series.get(path)) and SimpleNamespace(time=found.last)  # noqa: E731
+        self.logbook = Logbook(catalogue, last)
+        for path, source in SOURCES.items():
+            catalogue.take(Path(("@", "sources", *path)), source.value())
+            self.logbook.declared(path)
+
+    def write(self, seconds: float, path: object, value: object, author: str = "bus/a", user: str | None = None):
+        about = {"time": at(seconds), "stamp": seconds, "author": author, "principal": user, "deleted": False}
+        self.logbook.take(SimpleNamespace(path=Path.parse(str(path)), value=value, **about))
+        named, points = self.logbook.batch()
+        self.store.name(named.items())
+        self.store.append(T0, points)
+
+    def lines(self, before: int = NEVER) -> list[Line]:
+        paths = [Path(path[2:]) for path in self.store.series]
+        return [line for _, _, line in reversed(newest(self.store, paths, before, 1_000))]
+
+
+@pytest.fixture
+def rig(tmp_path: FilePath):
+    with closing(Store(tmp_path, T0)) as store:
+        yield Rig(store)
+
+
+def a_night(rig: Rig) -> None:
+    rig.write(0, LAMP, False)
+    rig.write(1, "@.rules.house.night", state((at(-500), "earlier")))
+    rig.write(10, LAMP / "set", True, f"{NIGHT} [wish]", "rules-house")
+    rig.write(11, LAMP, True)
+    rig.write(12, "@.rules.house.night", state((at(11.5), "later"), (at(10), "while motion"), (at(-500), "earlier")))
+    rig.write(13, LAMP, False)
+    rig.write(100, LEVEL / "set", 30, "web", "eva")
+    rig.write(101, LAMP, True)
+    rig.write(102, LAMP, True)
+    rig.write(200, BELL / "set", True, "job/backup [program]", "job-house")
+    rig.write(201, TEMP, 21.5)
+    rig.write(202, "home.scratch", True, NIGHT)
+    rig.write(203, "home.people.eva", "bed", "web")
+
+
+THE_NIGHT = [
+    Line(False),
+    Line(True, NIGHT, "while motion", (("home.motion", True),)),
+    Line(False, "device"),
+    Line(True, "eva"),
+    Line(True, "job/backup", sort="asked"),
+]
+
+
+def test_each_change_has_its_cause(rig: Rig):
+    a_night(rig)
+    assert rig.lines() == THE_NIGHT
+    rig.store.compress()
+    assert rig.lines() == THE_NIGHT
+    assert rig.lines(T0 + 13 * SECOND) == THE_NIGHT[:2]
+
+
+def test_a_stored_logbook_opens(tmp_path: FilePath):
+    shutil.unpack_archive(FilePath(__file__).parent / "fixtures/format-1-logbook.zip", tmp_path)
+    with closing(Store(tmp_path, T0 + DAY)) as store:
+        assert Rig(store).lines() == THE_NIGHT
+
+
+@pytest.mark.parametrize(
+    ("author", "delay_s", "by"),
+    [("kv", 600, "kv"), ("kv", 3_600, "device"), (f"{NIGHT} [wish]", 7_200, NIGHT)],
+    ids=["retried", "long forgotten", "a wish after a hold"],
+)
+def test_a_late_change_belongs_to_a_command_that_still_stands(rig: Rig, author, delay_s, by):
+    rig.write(0, LAMP, False)
+    rig.write(1, LAMP / "set", True, author)
+    rig.write(delay_s, LAMP, True)
+    assert rig.lines()[-1].by == by
+
+
+def test_a_safety_hold_is_a_cause(rig: Rig):
+    rig.write(0, LAMP, False)
+    rig.write(1, Path(("@", "holds", *LAMP, "set", NIGHT)), {"value": True}, NIGHT)
+    rig.write(2, LAMP, True)
+    assert rig.lines()[-1].by == NIGHT
+
+
+def test_a_restart_neither_repeats_a_line_nor_loses_its_cause(rig: Rig):
+    a_night(rig)
+    Rig(rig.store).write(101, LAMP, True)
+    Rig(rig.store).write(102, LAMP, True)
+    assert rig.lines() == THE_NIGHT
+
+
+def test_of_two_hosts_the_one_that_knows_the_cause_wins():
+    known = '[true,"rules/house.night","while motion",[],"changed"]'
+    for less in ('[true,"","",[],"changed"]', '[true,"rules/house.night","",[],"changed"]'):
+        assert union(track({T0: less}), track({T0: known})).values == [known]
+
+
+def test_a_flapping_value_is_bounded_and_says_so(rig: Rig):
+    for second in range(0, 4_000, 10):
+        rig.write(second, LAMP, second % 20 == 0)
+    sorts = [line.sort for line in rig.lines(T0 + HOUR)]
+    assert sorts == ["changed"] * (MOST_PER_HOUR - 1) + ["busy"]
+    assert len(rig.lines()) == MOST_PER_HOUR + 40
+
+
+def test_lines_expire_without_a_trace_in_the_hours(rig: Rig):
+    for day in range(40):
+        rig.write(day * 86_400 + 60, LAMP, day % 2 == 0)
+    rig.store.compress()
+    edits.expire(rig.store, rig.store.series[LOGBOOK / LAMP], T0 + 40 * DAY - KEEP)
+    assert len(rig.lines()) == 32, "31 days, and the state before them"
+    assert rig.store.db.execute("SELECT count(*) FROM hours").fetchone() == (0,)
+
+
+def test_a_page_reads_only_the_newest_blocks(rig: Rig, monkeypatch):
+    paths = [Path(("home", number)) for number in range(30)]
+    rig.store.name((LOGBOOK / path, About(LINES)) for path in paths)
+    points = [(LOGBOOK / path, T0 + n * 100 * SECOND, f"[{n}]") for path in paths for n in range(0, 7 * 864, 2)]
+    rig.store.append(T0, points)
+    rig.store.compress()
+    decoded, decode = [], tables.decode
+    monkeypatch.setattr(tables, "decode", lambda data: decoded.append(data) or decode(data))
+    first = newest(rig.store, paths, NEVER, 40)
+    assert (len(first), len(decoded)) == (60, 30), "a millisecond is never split"
+    assert newest(rig.store, paths, first[-1][0], 1)[0][2].value == first[-1][2].value - 2
+
+
+async def logged(kv) -> list[tuple]:
+    lines = await logbook_of(kv, ROOT, datetime.now(UTC) + timedelta(hours=1), 10, below=True)
+    return [(line["path"], line["value"], line["by"], line["why"]) for line in lines]
+
+
+@pytest.mark.integration
+@pytest.mark.anyio
+async def test_it_survives_its_host_and_follows_a_rename_and_a_deletion(tmp_path: FilePath):
+    expected = [("home.lamp", False, "device", ""), ("home.lamp", True, NIGHT, "while motion")]
+    async with served() as (dial, kv):
+        await kv.set(Path(("@", "sources", *LAMP)), SOURCES[LAMP].value())
+        async with running(dial, tmp_path, host="first"):
+            await kv.set("@.rules.house.night", state((datetime.now(UTC) - timedelta(seconds=1), "while motion")))
+            await kv.set(LAMP / "set", True, author=NIGHT)
+            await kv.set(LAMP, True)
+            await kv.set(LAMP, False)
+            await until(partial(logged, kv), expected)
+            async with running(dial, tmp_path, host="second") as second:
+                asked = {"path": ":", "before": NEVER, "most": 10}
+
+                async def causes() -> list[str]:
+                    return [line["by"] for part in await call(kv, second, "logbook", asked) for line in part]
+
+                await until(causes, ["device", NIGHT])
+        async with running(dial, tmp_path, host="second") as second:
+            assert await logged(kv) == expected
+            assert await Past(kv).paths("@.logbook.#") == []
+            await call(kv, second, "rename", {"id": "a", "path": "home.lamp", "to": "home.light", "end": T0})
+            assert await logged(kv) == [("home.light", *line[1:]) for line in expected]
+            await call(kv, second, "delete", {"id": "b", "path": "home.light", "start": 0, "end": NEVER, "dry": False})
+            assert await logged(kv) == []
