@@ -7,7 +7,7 @@ shows them until its watches have caught up.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final
 
 from kvagents.web.feeds import MAX_ROWS, stream_row
@@ -19,12 +19,15 @@ from kvnode.data.sources import SOURCES
 MAX_PLACES: Final = 30
 MAX_POINTS: Final = 150
 FIRST_BOARD: Final = Path(("web", "board", "home"))
+ROOM_ORDER: Final = Path(("web", "rooms"))
 
 
 async def first_rows(kv: Client) -> list[bytes]:
     """Return the points of the first rooms with their values and descriptions, as rows of a stream. Raises KvError."""
     about = await _current(kv, [Pattern.below(ABOUT)], MAX_ROWS)
-    places = first_places({path: change.value for path, change in about.items()})
+    order = await _current(kv, [Pattern.exact(ROOM_ORDER)], 1)
+    rooms = [name for change in order.values() if isinstance(change.value, list) for name in change.value]
+    places = first_places({path: change.value for path, change in about.items()}, rooms)
     sources = await _current(kv, [Pattern.below(Path(SOURCES + place)) for place in places], MAX_POINTS)
     if len(sources) < MAX_POINTS:
         async with kv.tree(SOURCES, keys=True) as rows:
@@ -38,18 +41,24 @@ async def first_rows(kv: Client) -> list[bytes]:
     points = [Path(path[len(SOURCES) :]) for path in sources]
     values = await _current(kv, map(Pattern.exact, [FIRST_BOARD, *points]), MAX_POINTS + 1)
     described = {(*ABOUT, *point[:size]) for point in points for size in range(1, len(point) + 1)}
-    changes = [*(about[path] for path in about if path in described), *sources.values(), *values.values()]
+    changes = [
+        *(about[path] for path in about if path in described),
+        *sources.values(),
+        *values.values(),
+        *order.values(),
+    ]
     return [stream_row(str(change.path), change) for change in changes]
 
 
-def first_places(about: Mapping[Path, Any]) -> list[Path]:
-    """Return the paths whose `area` comes first, given the entries of ``@.about``."""
+def first_places(about: Mapping[Path, Any], rooms: Sequence[Any] = ()) -> list[Path]:
+    """Return the paths whose `area` comes first, given the entries of ``@.about`` and the order of rooms."""
     areas = {
         path: value["area"]
         for path, value in about.items()
         if isinstance(value, dict) and isinstance(value.get("area"), str)
     }
-    keys = {area: _natural(area) for area in set(areas.values())}
+    ranks = {str(name).casefold(): at for at, name in enumerate(rooms)}
+    keys = {area: (ranks.get(area.strip().casefold(), len(rooms)), _natural(area)) for area in set(areas.values())}
     return [Path(path[len(ABOUT) :]) for path in sorted(areas, key=lambda path: keys[areas[path]])[:MAX_PLACES]]
 
 

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from kvnode.cli.admin import Admin
 
 FAMILY: Final = "family"
-FAMILY_RULES: Final = ([["home.#"], [], "read"], [["home.#"], [], "write"])
+FAMILY_RULES: Final = ([["home.#", "web.rooms"], [], "read"], [["home.#"], [], "write"])
 DEVICE: Final = "phone"
 
 

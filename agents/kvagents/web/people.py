@@ -11,9 +11,12 @@ from aiohttp import web
 from kvagents.web.arguments import object_in
 from kvagents.web.problem import Problem, answer
 from kvagents.web.visitors import Visitor
+from kvnode.data.sources import STATUS
+from kvnode.security.rights import WRITE, Rights, rights_of
 
 MAX_CODE_CHARACTERS: Final = 400
 MAX_URL_CHARACTERS: Final = 250
+BROKER: Final = "house-broker"
 SIGNING_S: Final = 10.0
 ADMIN_KEY: Final = web.AppKey("admin_key", Path)
 """The folder of the admin key, if the server was given one."""
@@ -31,8 +34,17 @@ async def users(request: web.Request, visitor: Visitor) -> web.Response:
         user = trust.value("user", name) or {}
         logins = [label for owner, _, label in labels if owner == name]
         groups = [str(group) for group in user.get("groups", ())]
-        rows.append({"user": name, "operator": user.get("operator") is True, "groups": groups, "logins": logins})
+        row = {"user": name, "operator": user.get("operator") is True, "groups": groups, "logins": logins}
+        rows.append(row | {"service": _is_service(name, rights_of(trust, name))})
     return answer({"rows": rows, "can_invite": ADMIN_KEY in request.app})
+
+
+def _is_service(name: str, rights: Rights) -> bool:
+    """Recognise a house's broker, agents, which report a status, and devices, which only use MQTT."""
+    patterns = [rule.pattern for rule in rights.rules if rule.mode == WRITE]
+    reports = any(pattern.prefix.is_below(STATUS) for pattern in patterns)
+    is_device = bool(rights.rules) and all(rule.pattern.prefix[:1] == ("mqtt",) for rule in rights.rules)
+    return name == BROKER or (not rights.operator and (reports or is_device))
 
 
 async def qr_code(request: web.Request, visitor: Visitor) -> web.Response:

@@ -52,7 +52,7 @@ def test_a_rule_is_traced_paused_and_resumed(tab: Tab, web: WebProcess):
     web.write({"home.hall.motion": True, "home.hall.lux": 7})
     web.write({"agent.rules.house.hall": HALL, "agent.rules.house.fridge": FRIDGE})
     hall, fridge = (page.get_by_role("article", name=name) for name in ("house.hall", "house.fridge"))
-    expect(hall.locator(".tag")).to_have_text("on")
+    expect(hall.locator(".tag")).to_have_text("active")
     expect(fridge).to_contain_text("home.kitchen.fridge is missing")
     expect(fridge).to_contain_text("While fridge is '<b>open</b>': send “Open”.")
     tab.press(hall.locator("summary"))

@@ -241,7 +241,7 @@ def test_a_device_without_values_shows_its_parts_its_quality_and_outcomes(tab, w
     page = tab.open("#/value/den.lamp.switch")
     expect(page.locator("h1")).to_have_text("Lamp")
     expect(page.locator(".hero")).to_contain_text("the device has not reported it yet")
-    expect(page.get_by_role("spinbutton", name="Brightness")).to_be_visible()
+    expect(page.get_by_role("slider", name="Brightness")).to_be_visible()
     tab.allow("409")
     page.get_by_role("switch").click()
     web.wait_for("den.lamp.switch.set", True)

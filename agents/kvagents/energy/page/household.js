@@ -1,6 +1,7 @@
 // The parts of the Energy page for everyday use: cars, accounts, and a house that has only a meter.
 
 import { flow, power } from "./flow.js";
+import { DAYS, dailyBars, dayBefore } from "./past.js";
 
 /** @typedef {import("../../web/static/kvnode.js").Kv} Kv */
 /** @typedef {Record<string, any>} Entry */
@@ -92,7 +93,7 @@ export function meterView(kv) {
     const known = totals.get(path);
     if (live.node && (!known || live.now() - known.at > RELOAD_MS)) {
       const [now, mine] = [new Date(live.now()), { at: live.now(), days: known?.days ?? [] }];
-      const start = new Date(now.getFullYear(), now.getMonth(), 1, 0, 0, 1).toISOString();
+      const start = new Date(Math.min(+new Date(now.getFullYear(), now.getMonth(), 1), +dayBefore(kv, DAYS - 1)) + 1000).toISOString();
       totals.set(path, mine);
       api.ask(`totals/${api.place(path)}`, { query: { start } }).then(({ rows }) => ((mine.days = rows), changed()), () => {});
     }
@@ -125,15 +126,17 @@ export function meterView(kv) {
     const exported = partAt("exported");
     const counter = partAt("energy") ?? device.parts.find((part) => part.kind === "energy" && part.path !== exported)?.path;
     const { price, currency } = live.get(PRICE)?.value ?? {};
-    const period = (/** @type {number} */ first) => ({
+    /** Some days, counted back from today. @type {(first: number, last?: number) => Entry} */
+    const period = (first, last) => ({
       currency,
-      accounts: { ...account(daysOf(counter ?? path).slice(first), "import", price), ...(exported && account(daysOf(exported).slice(first), "export", null)) },
+      accounts: { ...account(daysOf(counter ?? path).slice(first, last), "import", price), ...(exported && account(daysOf(exported).slice(first, last), "export", null)) },
     });
-    const [watts, table] = [wattsAt(path), accountsTable(kv, [period(-1), period(0)])];
+    const [watts, table] = [wattsAt(path), accountsTable(kv, [period(-1), period(-new Date(live.now()).getDate())])];
+    const days = Array.from({ length: DAYS }, (_, at) => ({ date: dayBefore(kv, DAYS - 1 - at), ...period(at - DAYS, at + 1 - DAYS || undefined) }));
     const grid = { icon: "grid", colour: "violet", title: isGrid ? t("Grid") : device.name, watts, note: watts < 0 ? t("feeding in") : t("importing") };
     const drawing = others.map((one) => ({ ...one, watts: wattsAt(one.path) })).sort((a, b) => (b.watts ?? 0) - (a.watts ?? 0)).slice(0, MOST_CONSUMERS);
     return html`${flow(kv, [grid], [{ icon: "rooms", colour: "accent", title: t("House"), watts, note: watts < 0 ? t("surplus") : "" }])}
-      ${table === nothing ? html`<p class="card quiet">${t("Totals appear once the series agent records the meter.")}</p>` : table}
+      ${table === nothing ? html`<p class="card quiet">${t("Totals appear once the series agent records the meter.")}</p>` : table} ${dailyBars(kv, days)}
       ${kv.may("write", PRICE) ? html`<p><button @click=${askPrice}>${parts.icon("edit")}${t("Price per kWh")}${typeof price === "number" ? `: ${money(kv, price, currency)}` : ""}</button></p>` : nothing}
       <section class="card"><h2><a href=${parts.href(path)}>${device.name}</a></h2>${parts.plot(path, { span: "24h" })}</section>
       ${drawing.length

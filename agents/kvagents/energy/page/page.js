@@ -4,13 +4,16 @@ import { House, partOf } from "../../devices.js"; // web/static; this file is se
 import { Follower } from "../../follower.js";
 import { IDLE_W, flow, power } from "./flow.js";
 import { PRICE, accountsTable, carCard, isGridMeter, meterView, money } from "./household.js";
+import { sitePast } from "./past.js";
 
 const MODES = { auto: "Follow plan", self: "Self-consumption", charge: "Charge", hold: "Hold", sell: "Sell" };
 const ACTIONS = { charge: "Charge from the grid", sell: "Sell from the battery", hold: "Hold the charge", feed: "Feed in first" };
 const [SITES, TODAY] = ["agent.ems.", ".accounts.today"];
 const MOST_METERS = 200;
 const STALE_MS = 30_000;
-const SPAN_MS = 48 * 3600_000;
+const HOUR_MS = 3600_000;
+const SPAN_MS = 48 * HOUR_MS;
+const TICK_HOURS = 12;
 
 /** @typedef {Record<string, any>} Entry */
 
@@ -45,7 +48,8 @@ export default function energy(kv) {
   /** @type {House | null} */ let house = null;
   const [state, settings] = [new Follower(), new Follower()];
   const drawMeter = meterView(kv);
-  const clock = (/** @type {number} */ time) => new Date(time).toLocaleString(kv.locale, { weekday: "short", hour: "2-digit", minute: "2-digit" });
+  const past = sitePast(kv);
+  const clock = (/** @type {number} */ time) => `${values.weekday(time)} ${values.clock(time)}`;
   const kw = (/** @type {number} */ watts) => power(kv, watts);
   const price = (/** @type {number} */ value) => values.number(value, 2);
 
@@ -74,18 +78,21 @@ export default function energy(kv) {
     const [now, cars] = [why.flows, carsOf(why)];
     const grid = now.import === null ? null : now.import - now.export;
     const charging = cars.reduce((sum, [, { car }]) => sum + (car.power ?? 0), 0);
-    const doing = now.battery < 0 ? t("charging") : now.battery ? t("discharging") : t("idle");
+    const doing = Math.abs(now.battery) < IDLE_W ? t("idle") : now.battery < 0 ? t("charging") : t("discharging");
     const hasBattery = now.soc !== null || now.battery !== 0;
+    /** These two change sides with the direction of their power. */
+    const both = [
+      { icon: "grid", colour: "violet", title: t("Grid"), watts: grid, note: Math.abs(grid) < IDLE_W ? "" : grid < 0 ? t("feeding in") : t("importing") },
+      ...(hasBattery ? [{ icon: "battery", colour: "good", title: t("Battery"), watts: now.battery, note: now.soc === null ? doing : `${now.soc} %, ${doing}` }] : []),
+    ];
+    const takes = (/** @type {Entry} */ end) => end.watts <= -IDLE_W;
     return flow(
       kv,
-      [
-        { icon: "light", colour: "yellow", title: t("Solar"), watts: now.pv },
-        { icon: "grid", colour: "violet", title: t("Grid"), watts: grid, note: Math.abs(grid) < IDLE_W ? "" : grid < 0 ? t("feeding in") : t("importing") },
-        ...(hasBattery ? [{ icon: "battery", colour: "good", title: t("Battery"), watts: now.battery, note: now.soc === null ? doing : `${now.soc} %, ${doing}` }] : []),
-      ],
+      [{ icon: "light", colour: "yellow", title: t("Solar"), watts: now.pv }, ...both.filter((end) => !takes(end))],
       [
         { icon: "rooms", colour: "accent", title: t("House"), watts: now.load === null ? null : Math.max(now.load + now.flexible - charging, 0) },
         ...cars.map(([name, { car }]) => ({ icon: "car", colour: "blue", title: values.title([name]), watts: car.power })),
+        ...both.filter(takes).map((end) => ({ ...end, watts: -end.watts })),
       ],
     );
   }
@@ -119,6 +126,13 @@ export default function energy(kv) {
         : nothing}`;
   }
 
+  /** Midnight and noon within the plan, each with its place in percent. @param {Entry[]} slots */
+  function ticks(slots) {
+    const start = ms(slots[0].start);
+    const hours = Array.from({ length: SPAN_MS / HOUR_MS }, (_, at) => new Date(start).setMinutes(0, 0, 0) + (at + 1) * HOUR_MS);
+    return hours.filter((time) => new Date(time).getHours() % TICK_HOURS === 0).map((time) => ({ time, x: (100 * (time - start)) / SPAN_MS }));
+  }
+
   /** @param {Entry[]} slots @param {string} key @param {string} title @param {(value: number) => string} text */
   function strip(slots, key, title, text) {
     const values = slots.map((slot) => slot[key]);
@@ -128,8 +142,9 @@ export default function energy(kv) {
     return html`<figure class=${key}>
       <figcaption>${t(title)} <span class="quiet small">${text(low)} – ${text(high)}</span></figcaption>
       <svg viewBox="0 0 100 100" preserveAspectRatio="none" aria-hidden="true">
-        <path class="ticks" d="M25 0V100M50 0V100M75 0V100"></path><path d=${`M0 ${y(0)}${outline}V${y(0)}`}></path>
+        <path class="ticks" d=${ticks(slots).map(({ x }) => `M${x} 0V100`).join("")}></path><path d=${`M0 ${y(0)}${outline}V${y(0)}`}></path>
       </svg>
+      <div class="axis quiet small">${ticks(slots).map(({ time, x }) => html`<span .style=${`left: ${x}%; translate: ${x < 10 ? 0 : x > 90 ? -100 : -50}%`}>${clock(time)}</span>`)}</div>
     </figure>`;
   }
 
@@ -142,7 +157,6 @@ export default function energy(kv) {
       <p>${t("The next two days cost {cost}, against {other} with self-consumption alone.", { cost: money(kv, plan.cost, currency), other: money(kv, plan.cost_self, currency) })}</p>
       ${strip(slots, "buy", "Price per kWh", price)} ${strip(slots, "pv", "Solar", kw)} ${strip(slots, "load", "House", kw)}
       ${strip(slots, "soc", "Battery", (soc) => `${Math.round(soc)} %`)}
-      <div class="axis quiet small">${[0, 1, 2, 3].map((part) => html`<span>${clock(ms(slots[0].start) + (part * SPAN_MS) / 4)}</span>`)}</div>
       <ul>${stretches(slots, t).map(({ text, start, end }) => html`<li>${text} <span class="quiet">${clock(start)} – ${clock(end)}</span></li>`)}</ul>`;
   }
 
@@ -153,6 +167,7 @@ export default function energy(kv) {
     return html`${all.length > 1 ? html`<h2>${name}</h2>` : nothing}
       ${isLive ? html`${flows(why)}${carsOf(why).map(([name, part]) => carCard(kv, name, part))}` : html`<p class="notice">${t("No decision in the last 30 seconds. Check that the ems agent is running.")}</p>`}
       ${accountsTable(kv, ["today", "this_month"].map((period) => state.whole(`${dest}.accounts.${period}`)))}
+      ${past.days(dest)} ${past.sessions(dest, carsOf(why).map(([car]) => car))}
       ${isLive ? html`<section class="card"><h2>${t("Why")}</h2>${Object.entries(why.parts).map(reason)}${modes(dest)}</section>` : nothing}
       <section class="card"><h2>${t("Plan")}</h2>${outlook(state.whole(`${dest}.plan`), why?.currency)}</section>`;
   }

@@ -1,5 +1,7 @@
 // The fields of a rule that follows no recipe. Whatever the user does not touch stays exactly as it was.
 
+import { colourOf, hexOf, isColour } from "../../colours.js"; // web/static; this file is served below pages/NAME
+
 /** The attributes of a cause, with a label and an example. */
 const CAUSES = {
   while: ["While", "temp < 20 and not window"],
@@ -14,6 +16,7 @@ const CAUSES = {
   random: ["Shift at random by up to", "20 min"],
   hands: ["Keep a change by hand for", "2 h"],
 };
+const TAKE_LISTS = ["at", "during", "when"];
 const LISTS = { do: "Then", else: "When that ends" };
 
 /** @typedef {{type: "set" | "event" | "wait", target?: string, value: any, isFirst?: boolean}} Line `isFirst` starts a step. */
@@ -71,6 +74,14 @@ export function ruleFields(kv, entry, points, edited, base) {
   const parsed = (text) => (text.startsWith("=") ? { expr: text.slice(1).trim() } : (kv.numberOf(text) ?? values.typed(text)));
   const pathOf = (name) => values.plain(rule.use?.[name]) ?? (name.includes(".") || !base ? name : `${values.plain(base)}.${name}`);
   const isYesNo = (path) => values.kinds[points().get(path)?.kind]?.type === "boolean";
+
+  /** A value that fits a newly chosen point, if possible the one from `before`. */
+  function firstValue(path, before) {
+    if (isYesNo(path) || points().get(path)?.kind === "button") return before !== false;
+    if (path.endsWith(".colour")) return colourOf(hexOf(before));
+    return values.about(path).options[0] ?? (typeof before === "boolean" || isColour(before) ? 0 : before);
+  }
+
   const remover = (label, act) => html`<button type="button" class="plain icon-only" aria-label=${t("Remove {name}", { name: label })} @click=${on(act)}>${parts.icon("remove")}</button>`;
 
   /** A list of points. `chosen` is a name or a path, and stays in the list even if the house has no such point. */
@@ -105,8 +116,10 @@ export function ruleFields(kv, entry, points, edited, base) {
   }
 
   function causes() {
-    const text = (value) => (typeof values.plain(value) === "string" ? values.plain(value) : JSON.stringify(value));
-    const give = (key) => (typed) => (rule[key] = /^[[{]|^\d+$/.test(typed) ? values.typed(typed) : typed.replace(/^(\d+),(\d+\s*[a-z]+)$/, "$1.$2"));
+    const text = (value) => [value].flat().map(values.plain).join("; ");
+    const one = (typed) => (/^[[{]|^\d+$/.test(typed) ? values.typed(typed) : typed.replace(/^(\d+),(\d+\s*[a-z]+)$/, "$1.$2"));
+    const several = (typed) => typed.split(";").map((part) => part.trim()).filter(Boolean);
+    const give = (key) => (typed) => (rule[key] = TAKE_LISTS.includes(key) && typed.includes(";") ? several(typed) : one(typed));
     const row = ([key, [label, example]]) => html`<div class="row">
       <label for="cause-${key}">${t(label)}</label>
       <input id="cause-${key}" required placeholder=${example} autocapitalize="none" spellcheck="false" value=${text(rule[key])} @input=${on(give(key))} />${remover(t(label), () => delete rule[key])}
@@ -122,20 +135,31 @@ export function ruleFields(kv, entry, points, edited, base) {
     </fieldset>`;
   }
 
+  /** The field for a value. A map or a list has one for each of its members. */
+  function valueField(label, value, give, path = "") {
+    const { options, kind } = values.about(path);
+    const list = (choices) => html`<select aria-label=${label} @change=${on((at) => give(choices[at][0]))}>${choices.map(([one, title], at) => html`<option value=${at} ?selected=${one === value}>${title}</option>`)}</select>`;
+    if (typeof value === "boolean") return list((kind?.states ?? ["off", "on"]).map((state, at) => [!!at, t(state)]));
+    if (options.includes(value)) return list(options.map((option) => [option, option]));
+    if (isColour(value)) return html`<input type="color" aria-label=${label} value=${hexOf(value)} @input=${on((hex) => give(colourOf(hex)))} />`;
+    if (typeof value?.template === "string") return html`<input aria-label=${label} required value=${value.template} @input=${on((template) => give({ template }))} />`;
+    if (value === null || typeof value !== "object" || "expr" in value) return html`<input aria-label=${label} required value=${shown(value)} @input=${on((typed) => give(parsed(typed)))} />`;
+    const member = ([name, inner]) => html`<label><span class="quiet small">${Array.isArray(value) ? "" : name}</span>${valueField(`${label} ${name}`, inner, (next) => give(Object.assign(value, { [name]: next })))}</label>`;
+    return html`<div class="members">${Object.entries(value).map(member)}</div>`;
+  }
+
   /** @type {(key: string, line: Line) => any} */
   function drawLine(key, line) {
     const change = (more) => (touched.add(key), Object.assign(line, more));
     const text = (label, read) => html`<input aria-label=${label} required value=${shown(line.value)} @input=${on((typed) => change({ value: read(typed) }))} />`;
     const drop = remover(t("this action"), () => (touched.add(key), lines[key].splice(lines[key].indexOf(line), 1)));
     if (line.type === "wait") return html`<div class="row"><span>${t("Wait")}</span>${text(t("Duration"), (typed) => kv.numberOf(typed) ?? typed.replace(",", "."))}${drop}</div>`;
-    if (line.type === "event") return html`<div class="row"><span>${t("Send to {name}", { name: line.target })}</span>${text(t("Message"), parsed)}${drop}</div>`;
-    const choose = (target) => change({ target, value: isYesNo(target) ? line.value !== false : typeof line.value === "boolean" ? 0 : line.value });
-    const states = values.kinds[points().get(pathOf(line.target))?.kind]?.states ?? ["off", "on"];
+    if (line.type === "event") return html`<div class="row"><span>${t("Send to {name}", { name: line.target })}</span>${valueField(t("Message"), line.value, (value) => change({ value }))}${drop}</div>`;
+    if (line.target === "restore") return html`<div class="row"><span>${t("Restore")}</span>${valueField(t("Device"), line.value, (value) => change({ value }))}${drop}</div>`;
+    const choose = (target) => change({ target, value: firstValue(target, line.value) });
     return html`<div class="row">
       ${picker(t("Device"), line.target, choose, true)}
-      ${typeof line.value === "boolean"
-        ? html`<select aria-label=${t("Value")} @change=${on((chosen) => change({ value: chosen === "1" }))}>${states.map((state, at) => html`<option value=${at} ?selected=${!!at === line.value}>${t(state)}</option>`)}</select>`
-        : text(t("Value"), parsed)}${drop}
+      ${valueField(t("Value"), line.value, (value) => change({ value }), pathOf(line.target))}${drop}
     </div>`;
   }
 
@@ -146,7 +170,7 @@ export function ruleFields(kv, entry, points, edited, base) {
       <legend>${t(title)}</legend>
       ${repeat(lines[key], (line) => line, (line) => drawLine(key, line))}
       <div class="actions">
-        ${first ? adder(t("Device"), { type: "set", target: first, value: isYesNo(first) ? key === "do" : 0 }) : nothing}
+        ${first ? adder(t("Device"), { type: "set", target: first, value: firstValue(first, key === "do") }) : nothing}
         ${adder(t("Wait"), { type: "wait", value: "5 min" })} ${adder(t("Message"), { type: "event", target: "home.notify", value: "" })}
       </div>
     </fieldset>`;

@@ -11,7 +11,7 @@ const PREFIX = "agent.rules.";
 const MARKS_A_RULE = ["during", "while", "when", "at", "do", "else", "compute"];
 const PAUSE_HOURS = { "1 hour": 1, "2 hours": 2, "8 hours": 8, "1 day": 24, "1 week": 168 };
 /** @type {Record<string, string>} */
-const TONES = { on: "good", paused: "warn", error: "bad", "not running": "bad" };
+const TONES = { active: "good", paused: "warn", error: "bad", "not running": "bad" };
 const MAX_SHOWN = 200;
 const MAX_INPUTS = 1000;
 
@@ -73,7 +73,7 @@ export default function rules(kv) {
     const error = chain.map((one) => live.get(`@.errors.rules.${one}`)?.value).find((one) => one && !one.resolved);
     const enabled = chain.map((one) => live.get(PREFIX + one)?.value?.enabled).find((one) => one !== undefined);
     const status = live.get(`@.status.agent.rules.${chain.at(-1)}`)?.value;
-    let word = "when" in row.value || "at" in row.value || "compute" in row.value ? "ready" : state?.active ? "on" : "off";
+    let word = "when" in row.value || "at" in row.value || "compute" in row.value ? "ready" : state?.active ? "active" : "waiting";
     if (enabled === false) word = "disabled";
     else if (Date.parse(text(row.value.paused)) > live.now()) word = "paused";
     else if (live.house.isComplete && values.stateOf(status, live.now()) !== "running") word = "not running";
@@ -106,7 +106,7 @@ export default function rules(kv) {
 
   /** @param {string} path a path, or a group such as `any home.people.+` */
   const link = (path) => (path.includes(" ") ? path : html`<a href=${parts.href(path)}>${points().get(path)?.name ?? path}</a>`);
-  const valueAt = (/** @type {string} */ path, /** @type {any} */ value) => (typeof value === "object" ? text(value) : values.withUnit({ path, value }, values.about(path)));
+  const valueAt = (/** @type {string} */ path, /** @type {any} */ value) => values.withUnit({ path, value }, values.about(path));
 
   /** @param {any} run */
   function drawRun(run) {
@@ -114,7 +114,7 @@ export default function rules(kv) {
       <p><strong>${values.when(values.plain(run.time))}</strong> ${run.did === "else" ? t("ended") : t("ran")}: ${run.why}</p>
       ${Object.values(run.inputs ?? {}).map((one) => html`<p class="quiet">${link(one.of)} ${t("was {value}", { value: one.trouble ?? valueAt(one.of, one.value) })}</p>`)}
       ${Object.entries(run.wrote ?? {}).map(([path, value]) => html`<p>${link(path)} ${t("was set to {value}", { value: valueAt(path, value) })}</p>`)}
-      ${Object.entries(run.sent ?? {}).map(([path, value]) => html`<p>${t("sent to {name}: {message}", { name: path, message: text(value) })}</p>`)}
+      ${Object.entries(run.sent ?? {}).map(([path, value]) => html`<p>${t("sent to {name}: {message}", { name: path, message: valueAt(path, value) })}</p>`)}
     </li>`;
   }
 
@@ -123,7 +123,7 @@ export default function rules(kv) {
     if (word === "paused") return t("Paused until {time}", { time: values.when(text(row.value.paused)) });
     if (word === "disabled") return t("It is disabled in its configuration.");
     if (word === "not running") return t("Its agent is not running. Start it with: {command}", { command: `kv agent run rules ${paths.split(name)[0]}` });
-    return word === "off" ? `${t("It is waiting for its condition.")} ${present(said.inputs.filter((path) => live.get(path)))}` : "";
+    return word === "waiting" ? `${t("It is waiting for its condition.")} ${present(said.inputs.filter((path) => live.get(path)))}` : "";
   }
 
   /** @param {string[]} listed */

@@ -117,7 +117,7 @@ export function explain({ t, values, locale }, rule, pointAt) {
   /** @param {any} name */
   function trigger(name) {
     const gaps = { name: formula(name) };
-    if (rule.match) return t("when {name} reports {fields}", { ...gaps, fields: Object.entries(rule.match).map(([key, value]) => `${key} ${values.text({ path: "", value })}`).join(", ") });
+    if (rule.match) return t("when {name} reports {fields}", { ...gaps, fields: Object.entries(rule.match).map(([key, value]) => `${key} ${shown(value)}`).join(", ") });
     return pointOf(name)?.kind === "button" ? t("when {name} is pressed", gaps) : t("when {name} changes", gaps);
   }
 

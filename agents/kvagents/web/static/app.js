@@ -1,38 +1,41 @@
 // The frame around all pages: navigation, search, connection status and login.
 
 import { ask, onLoginNeeded } from "./api.js";
-import { firstView } from "./devices.js";
+import { ROOM_ORDER, firstView } from "./devices.js";
+import { guardSliders } from "./gestures.js";
 import { kv } from "./kvnode.js";
 import { changed, counts, live, onFrame, poll } from "./live.js";
 import { attempt, drawQuestion, drawToasts, icon, say } from "./parts.js";
 import { split } from "./paths.js";
 import { may, session } from "./session.js";
-import { acknowledgement, openErrors } from "./values.js";
+import { acknowledgement, clock, openErrors } from "./values.js";
 import { classMap, html, nothing, render } from "./vendor/lit.js";
-import { language, locale, t } from "./words.js";
+import { language, t } from "./words.js";
 
 /** @typedef {import("./kvnode.js").Page} Page */
 
 const base = new URL(".", import.meta.url).href;
-/** @typedef {{name: string, title: string, icon: string, module: string, needs?: string[] | null, isOffered?: () => boolean}} Tab */
+/** @typedef {{name: string, title: string, icon: string, module: string, needs?: string[] | null, isForOperators?: boolean, isOffered?: () => boolean}} Tab
+ *   An operator gets a tab that `isForOperators` even if it is empty. */
 
 /** @type {{name: string, title: string, hasStyle: boolean, needs: string[] | null}[]} */
 const others = JSON.parse(document.body.dataset.pages ?? "[]");
-/** @type {Tab[]} A user with limited rights gets a tab only if they can read an entry that it `needs`. */
+/** @type {Tab[]} A tab is offered only if the user can read an entry that it `needs`. */
 const PAGES = [
   { name: "", title: "Home", icon: "board", module: "pages/board.js" },
   { name: "rooms", title: "Rooms", icon: "rooms", module: "pages/rooms.js", isOffered: () => !!live.get(FIRST_BOARD) },
   ...others.map(({ name, title, needs }) => ({ name, title, needs, icon: name, module: `pages/${name}/page.js` })),
+  { name: "logbook", title: "Logbook", icon: "logbook", module: "pages/logbook.js", needs: ["@.status.agent.series.#"] },
   { name: "inbox", title: "Inbox", icon: "inbox", module: "pages/inbox.js", isOffered: () => !session.rules || conflicts > 0 || openErrors().length > 0 },
   { name: "setup", title: "Set up", icon: "setup", module: "pages/setup.js", isOffered: () => may("write", "agent.mqtt.house") },
-  { name: "tree", title: "Values", icon: "tree", module: "pages/tree.js", needs: ["agent.#"] },
-  { name: "agents", title: "Agents", icon: "agents", module: "pages/agents.js", needs: ["agent.#"] },
+  { name: "tree", title: "Values", icon: "tree", module: "pages/tree.js", needs: ["agent.#"], isForOperators: true },
+  { name: "agents", title: "Agents", icon: "agents", module: "pages/agents.js", needs: ["agent.#"], isForOperators: true },
   { name: "nodes", title: "Nodes", icon: "nodes", module: "pages/nodes.js", isOffered: () => !session.rules },
 ];
 const FIRST_BOARD = "web.board.home";
 /** A phone has room for this many tabs. If there are more, all but the everyday ones are behind "More". */
 const PHONE_TABS = 5;
-const EVERYDAY = ["", "rooms", "energy", "rules", "inbox"];
+const EVERYDAY = ["", "rooms", "energy", "inbox", "rules", "logbook"];
 const VALUE = { name: "value", title: "Value", icon: "tree", module: "pages/value.js" };
 const REFRESH_MS = 20_000;
 const COMPARE_MS = 120_000;
@@ -49,7 +52,7 @@ let conflicts = 0;
 let showsAllTabs = false;
 /** @type {string[]} */
 let drifted = [];
-/** The pages that have something to show to a user with limited rights. @type {Set<string>} */
+/** The pages that have something to show. @type {Set<string>} */
 const filled = new Set();
 
 // -- routing ---------------------------------------------------------------------------------------------------
@@ -153,7 +156,7 @@ function draw() {
 }
 
 /** @param {Tab} tab */
-const isOffered = (tab) => tab.name === place.name || (tab.isOffered?.() ?? (!session.rules || !tab.needs || filled.has(tab.name)));
+const isOffered = (tab) => tab.name === place.name || (tab.isOffered?.() ?? (!tab.needs || filled.has(tab.name) || (!!tab.isForOperators && !session.rules)));
 
 /** A full or broken disk concerns every page: what is set now is lost in a power cut. */
 function failingStores() {
@@ -167,7 +170,7 @@ function failingStores() {
 
 /** Edits that are missing from the files of the house. They are shown where one edits. */
 function drift() {
-  if (!drifted.length || ["", "rooms", "energy", "heat"].includes(place.name)) return nothing;
+  if (!drifted.length || ["", "rooms", "energy", "heat", "logbook"].includes(place.name)) return nothing;
   const more = drifted.length > LISTED ? ` ${t("and {count} more", { count: drifted.length - LISTED })}` : "";
   return html`<p class="notice offline" role="status">
     ${t("This house is kept in files, and these entries now differ from them. Make the same change there:")}<span class="mono">${drifted.slice(0, LISTED).join(", ")}${more}</span>
@@ -189,16 +192,14 @@ function content() {
   }
 }
 
-/** @param {Date} time */
-const clock = (time) => time.toLocaleTimeString(locale, { hour: "2-digit", minute: "2-digit" });
-
 function navigation() {
   const waiting = openErrors().filter((error) => !acknowledgement(error)).length + conflicts;
   const tabs = PAGES.filter(isOffered);
-  const isElsewhere = place.name !== "value" && !EVERYDAY.includes(place.name);
+  const everyday = EVERYDAY.filter((name) => tabs.some((tab) => tab.name === name)).slice(0, PHONE_TABS);
+  const isElsewhere = place.name !== "value" && !everyday.includes(place.name);
   return html`<nav class=${classMap({ nav: true, crowded: tabs.length > PHONE_TABS, open: showsAllTabs })} aria-label=${t("Pages")}>
     <div class="brand"><img src="${base}icon.svg" alt="" />kvnode</div>
-    ${tabs.map((one) => link(one, one.name === "inbox" ? waiting : 0))}
+    ${tabs.map((one) => link(one, one.name === "inbox" ? waiting : 0, everyday.includes(one.name)))}
     <button class=${classMap({ more: true, here: isElsewhere })} aria-expanded=${showsAllTabs} @click=${() => ((showsAllTabs = !showsAllTabs), changed())}>${icon("more")}<span>${t("More")}</span></button>
   </nav>`;
 }
@@ -206,10 +207,11 @@ function navigation() {
 /**
  * @param {{name: string, title: string, icon: string}} one
  * @param {number} count
+ * @param {boolean} isEveryday
  */
-function link(one, count) {
+function link(one, count, isEveryday) {
   const isHere = one.name === place.name || (place.name === "value" && one.name === "");
-  return html`<a href="#/${one.name}" class=${EVERYDAY.includes(one.name) ? "" : "rare"} aria-current=${isHere ? "page" : nothing}>
+  return html`<a href="#/${one.name}" class=${isEveryday ? "" : "rare"} aria-current=${isHere ? "page" : nothing}>
     ${icon(one.icon)}<span>${t(one.title)}</span>
     ${count ? html`<span class="badge"><span class="hidden-text">, ${t("waiting")}: </span>${count}</span>` : nothing}
   </a>`;
@@ -313,7 +315,7 @@ async function lookInto({ name, needs }) {
 
 async function refresh() {
   if (session.user) await look();
-  if (session.rules) await Promise.all(PAGES.map(lookInto));
+  await Promise.all(PAGES.filter((tab) => !filled.has(tab.name) || session.rules).map(lookInto));
   conflicts = (await ask("conflicts")).rows.length;
 }
 
@@ -342,7 +344,8 @@ window.addEventListener("edited", compareWithFiles);
 /** @type {any} */ (window).kvnode = { counts, live, kv };
 document.documentElement.lang = language;
 showTheme();
-live.watch({ patterns: [FIRST_BOARD] });
+guardSliders();
+live.watch({ patterns: [FIRST_BOARD, ROOM_ORDER] });
 await look();
 if (invitation()) await join();
 if (!session.login) {

@@ -3,7 +3,8 @@
 import { labelOf, partOf } from "./devices.js";
 import { live } from "./live.js";
 import { awaited, big, command, control, href, icon, lookOf, trouble } from "./parts.js";
-import { about, plain, verdict, withUnit } from "./values.js";
+import { split } from "./paths.js";
+import { about, plain, title, verdict, withUnit } from "./values.js";
 import { html, nothing } from "./vendor/lit.js";
 import { t } from "./words.js";
 
@@ -12,7 +13,7 @@ import { t } from "./words.js";
 
 /** The parts that a card of each type shows. The device's page has the others. */
 const SHOWN = /** @type {Record<string, string[]>} */ ({
-  light: ["switch", "brightness"],
+  light: ["switch", "brightness", "colour_temp", "colour"],
   fan: ["switch", "speed"],
   cover: ["position", "move", "stop"],
   climate: ["setpoint", "temperature", "mode"],
@@ -22,6 +23,20 @@ const SHOWN = /** @type {Record<string, string[]>} */ ({
 const MOST_PARTS = 4;
 /** Kinds of numbers that are measured or computed, so a card does not offer to raise or lower them. */
 const MEASURED = ["temperature", "humidity", "power", "energy", "voltage", "illuminance", "co2", "battery"];
+const MOST_READINGS = 2;
+
+/** A value that people set, and no device has. @param {Part} part */
+const isHelper = (part) => !part.source && !!part.kind && !MEASURED.includes(part.kind);
+
+/** A scene that a gateway keeps, a button that rules wait for, or a choice of scenes. @param {Part} part */
+export const isScene = (part) =>
+  part.source ? part.source.device_class === "scene" : part.kind === "button" || (part.kind === "choice" && /s[cz]ene/i.test(split(part.path).at(-1) ?? ""));
+
+/** A sensor that needs no card of its own. @param {Device} device */
+export function isSmall(device) {
+  const shown = shownParts(device);
+  return !device.type && shown.length <= MOST_READINGS && shown.every((part) => (part.source ? !part.source.set && part.kind !== "text" : MEASURED.includes(part.kind)));
+}
 
 /**
  * The parts on a device's card, the main one first.
@@ -29,13 +44,13 @@ const MEASURED = ["temperature", "humidity", "power", "energy", "voltage", "illu
  * @returns {Part[]}
  */
 export function shownParts(device) {
-  const everyday = device.parts.filter((part) => part.isEveryday);
+  const everyday = device.parts.filter((part) => part.isEveryday && !isScene(part));
   const typed = (SHOWN[device.type] ?? []).flatMap((name) => partOf(device, name) ?? []);
   // A plug that measures is a switch first, and a lamp with two channels has both switches.
   const switches = everyday.filter((part) => part.source?.set && ["light", "switch"].includes(part.kind) && device.type !== "charger");
   const isControlled = ["light", "fan", "cover", "climate"].includes(device.type);
   const chosen = !typed.length ? everyday : isControlled ? [...typed, ...switches.filter((part) => part.kind === typed[0].kind)] : [...switches, ...typed];
-  return [...new Set(chosen)].slice(0, MOST_PARTS);
+  return [...new Set([...[...new Set(chosen)].slice(0, MOST_PARTS), ...(device.type ? [] : everyday.filter(isHelper))])];
 }
 
 /**
@@ -69,12 +84,14 @@ export function blindButtons(device) {
 function line(device, part) {
   const what = described(device, part, false);
   const row = live.get(part.path);
-  const isSlider = ["brightness", "percent"].includes(part.kind) && what.writes && typeof row?.value === "number";
-  const given = typeof plain(row?.value) === "number" && !isSlider ? nothing : control(part.path, what, { isWide: true });
+  const isNumber = typeof plain(row?.value) === "number";
+  const isSlider = !!what.writes && (what.kind?.part_of === "light" || (part.kind === "percent" && isNumber));
+  const isReading = part.source ? isNumber && !isSlider : MEASURED.includes(part.kind);
+  const given = isReading ? nothing : control(part.path, what, { isWide: isSlider });
   const state = live.house.isComplete && row ? verdict(part.path).quality : "fresh";
   return html`<div class="line ${state === "fresh" ? "" : "doubtful"}">
-    <span class="quiet">${what.name}</span>
-    ${given === nothing || isSlider ? html`<b>${withUnit(row, what)}${state === "fresh" ? nothing : html` <span class="small">(${trouble(state, row)})</span>`}</b>` : nothing}${given}
+    <span class="quiet">${part.kind === "colour_temp" ? t("Warmth") : what.name}</span>
+    ${given === nothing || isSlider || isNumber ? html`<b>${withUnit(row, what)}${state === "fresh" ? nothing : html` <span class="small">(${trouble(state, row)})</span>`}</b>` : nothing}${given}
   </div>`;
 }
 
@@ -88,18 +105,77 @@ export function card(device, isLoaded) {
   const isBlind = device.type === "cover";
   const isAction = what.source?.accepts === "action" || what.kind?.type === "event";
   const { quality, reason } = isLoaded && live.house.isComplete ? verdict(main.path) : { quality: "fresh", reason: "" };
-  const state = quality === "missing" && isAction ? "fresh" : quality;
+  const state = quality === "missing" && (isAction || isHelper(main)) ? "fresh" : quality;
   const isWaiting = [main, ...others].some((part) => part.source && awaited(part.path));
   const note = isWaiting ? t("waiting") : row?.conflict ? t("conflict") : state === "fresh" ? "" : trouble(state, row);
+  const isList = !device.type && isHelper(main) && others.length > 0; // the card's name is that of none of them
   const look = lookOf(main.kind);
-  const hasValue = !isAction && !(what.writes && what.options.length);
-  return html`<li class="tile device ${state} ${row?.value === true ? "on" : ""}" data-colour=${look.colour}>
+  const hasValue = !isAction && !(what.writes && (what.options.length || ["text", "time", "time_of_day"].includes(main.kind) || (!row && isHelper(main))));
+  return html`<li class="tile device ${state} ${row?.value === true && !isList ? "on" : ""}" data-colour=${look.colour}>
     <div class="label">
       <span class="symbol">${icon(look.icon)}</span>
       <a class="name" href=${href(main.path)}>${device.name}</a>
       ${note ? html`<span class="area note" title=${reason || nothing}>${note}</span>` : nothing}
     </div>
-    <div class="bottom">${hasValue ? big(row, isBlind ? { ...what, unit: `% ${t("open")}` } : what) : nothing}${isBlind || !isLoaded || (!main.source && MEASURED.includes(main.kind)) ? nothing : control(main.path, what)}</div>
+    ${isList ? line(device, main) : html`<div class="bottom">${hasValue ? big(row, isBlind ? { ...what, unit: `% ${t("open")}` } : what) : nothing}${isBlind || !isLoaded || (!main.source && MEASURED.includes(main.kind)) ? nothing : control(main.path, what)}</div>`}
     ${isBlind ? blindButtons(device) : others.map((part) => line(device, part))}
   </li>`;
+}
+
+/**
+ * One card for several sensors.
+ * @param {Device[]} devices
+ * @param {(path: string) => boolean} isLoaded
+ */
+export function readingsCard(devices, isLoaded) {
+  const reading = (/** @type {Part} */ part) => {
+    const row = live.get(part.path);
+    const { quality, reason } = isLoaded(part.path) && live.house.isComplete ? verdict(part.path) : { quality: "fresh", reason: "" };
+    const note = quality === "fresh" || !row ? nothing : html` <span class="small">(${trouble(quality, row)})</span>`;
+    const shown = row || quality === "fresh" ? withUnit(row, about(part.path)) : trouble(quality, row);
+    return html`<b class="${quality === "fresh" ? "" : "doubtful"} ${row?.value === true ? "active" : ""}" title=${reason || labelOf(part)}>${shown}${note}</b>`;
+  };
+  const sensor = (/** @type {Device} */ device, /** @type {number} */ _, /** @type {unknown} */ __, shown = shownParts(device)) =>
+    html`<a href=${href(shown[0].path)} data-colour=${lookOf(shown[0].kind).colour}>${icon(lookOf(shown[0].kind).icon)}<span class="fill">${device.name}</span>${shown.map(reading)}</a>`;
+  return html`<li class="tile readings">${devices.map(sensor)}</li>`;
+}
+
+/**
+ * A button for each scene of a device.
+ * @param {Device} device
+ */
+export function sceneButtons(device) {
+  return device.parts.filter(isScene).map((part) => {
+    const what = { ...about(part.path), name: part.path === device.path ? device.name : labelOf(part), area: device.room };
+    const button = (/** @type {string} */ label, /** @type {any} */ value) =>
+      html`<button ?disabled=${!what.writes} aria-pressed=${value === true ? nothing : value === live.get(part.path)?.value} @click=${() => command(part.path, what, value)}>${icon("play")}${label}</button>`;
+    return part.kind === "choice" ? what.options.map((option) => button(title([option]), option)) : button(what.name, true);
+  });
+}
+
+/**
+ * The lamps, windows and doors among some devices.
+ * @param {Device[]} devices
+ */
+export const summarised = (devices) => devices.flatMap((device) => device.parts.filter((part) => part.isEveryday && ["light", "open"].includes(part.kind)).map((part) => ({ device, ...part })));
+
+/**
+ * What is on or open in a room, and the button that switches its lamps off. Plugs stay on: one may feed the freezer.
+ * @param {string} room
+ * @param {ReturnType<typeof summarised>} parts
+ */
+export function summary(room, parts) {
+  const active = parts.filter((part) => live.get(part.path)?.value === true);
+  const lamps = active.filter((part) => part.kind === "light");
+  // Zigbee2MQTT calls every contact a door, so the device's name comes first.
+  const isDoor = (/** @type {(typeof parts)[0]} */ { device, source }) =>
+    !/window|fenster/i.test(device.name) && (/door|gate|tür|tor\b/i.test(device.name.replace(/sensor|detector/gi, "")) || source?.device_class === "garage_door");
+  const doors = active.filter((part) => part.kind === "open" && isDoor(part)).length;
+  const windows = active.length - lamps.length - doors;
+  const counted = (/** @type {number} */ count, /** @type {string} */ one, /** @type {string} */ many) => (count ? [t(count === 1 ? one : many, { count })] : []);
+  const said = [...counted(lamps.length, "1 light on", "{count} lights on"), ...counted(windows, "1 window open", "{count} windows open"), ...counted(doors, "1 door open", "{count} doors open")];
+  const switchable = parts.filter((part) => part.kind === "light" && about(part.path).writes);
+  const allOff = () => switchable.filter((part) => live.get(part.path)?.value !== false).forEach((part) => command(part.path, described(part.device, part, true), false));
+  return html`<span class="quiet small fill">${said.join(", ")}</span>
+    ${switchable.length ? html`<button class="plain" aria-label="${t("All off")}: ${room}" @click=${allOff}>${icon("power")}${t("All off")}</button>` : nothing}`;
 }

@@ -14,6 +14,9 @@ import { locale, t } from "./words.js";
  * @typedef {{name: string, devices: Device[]}} Room
  */
 
+export const ROOM_ORDER = "web.rooms";
+/** Imported rules keep their intermediate results here. */
+const SCRATCH = "home.automation.";
 const [SOURCES, ABOUT] = ["@.sources.", "@.about."];
 /** The kinds that people look for first. */
 const WANTED = ["light", "switch", "lock", "fan", "cover", "setpoint", "climate", "smoke", "leak", "open", "motion", "presence", "temperature", "power", "humidity", "co2"];
@@ -33,9 +36,10 @@ export function partsOf(entries, others = []) {
     if (found.has(path)) return;
     const entry = live.get(SOURCES + path)?.value;
     const source = sourceOf(entry);
-    const kind = words(said(path).kind) ?? words(source?.kind) ?? "";
+    const kind = words(said(path).kind) ?? words(source?.kind) ?? (Array.isArray(said(path).options) ? "choice" : "");
     const isBookkeeping = !kind && !!source?.agent.startsWith("ems/"); // the Energy page has these totals
-    if (source || isValue || (Object.hasOwn(kinds, kind) && !entry)) found.set(path, { path, kind, source, isEveryday: !source?.category && kind !== "signal" && !isBookkeeping });
+    const isScratch = !source && path.startsWith(SCRATCH) && !said(path).area;
+    if (source || isValue || (Object.hasOwn(kinds, kind) && !entry)) found.set(path, { path, kind, source, isEveryday: !source?.category && kind !== "signal" && !isBookkeeping && !isScratch });
   };
   for (const entry of entries) {
     if (entry.startsWith(SOURCES)) add(entry.slice(SOURCES.length));
@@ -66,7 +70,7 @@ export function devicesOf(parts) {
     group.parts.push(part);
   }
   mergeFunctions(groups);
-  return [...groups].map(([path, group]) => describe(path, group));
+  return [...groups].map(([path, group]) => describe(path, group, groups.get(parent(path) ?? ":")));
 }
 
 /**
@@ -91,9 +95,10 @@ function mergeFunctions(groups) {
 /**
  * @param {string} path
  * @param {Group} group
+ * @param {Group} [whole] the device one level above it, such as the switch that it is a channel of
  * @returns {Device}
  */
-function describe(path, { type, base, parts: all }) {
+function describe(path, { type, base, parts: all }, whole) {
   const isGroup = all.length > 1 && !all[0].source && all[0].path === path && !live.get(path); // a kind that only groups values
   const parts = all.filter((part) => !(isGroup && part.path === path)).sort((a, b) => rankOf(a) - rankOf(b) || byName(a.path, b.path));
   const main = parts[0];
@@ -105,7 +110,9 @@ function describe(path, { type, base, parts: all }) {
   const above = parent(path) ?? ":";
   const isOnlyFunction = !!type && plainName.toLowerCase() === type && !!main.source?.device?.name;
   const name = words(said(path).name) ?? (isOnlyFunction ? words(said(above).name) : undefined) ?? words(main.source?.device?.name) ?? ownName;
-  return { path, type, base, name, room: roomOf(isOnlyFunction ? above : path, main.path), parts, main };
+  const isChannel = !isOnlyFunction && !!main.source?.device?.name && whole?.parts[0].source?.device?.name === main.source.device.name;
+  const channelName = isChannel ? (words(said(path).name) ?? `${words(said(above).name) ?? name} ${plainName}`) : name;
+  return { path, type, base, name: channelName, room: roomOf(isOnlyFunction || isChannel ? above : path, main.path), parts, main };
 }
 
 /**
@@ -124,7 +131,7 @@ function roomOf(path, main) {
 }
 
 /**
- * Rooms by name, and last the devices without one.
+ * Rooms in the order of `web.rooms`, then by name, and last the devices without one.
  * @param {Device[]} devices
  * @returns {Room[]}
  */
@@ -137,7 +144,9 @@ export function roomsOf(devices) {
     rooms.get(key)?.devices.push(device);
   }
   for (const room of rooms.values()) room.devices.sort((a, b) => rankOf(a.main) - rankOf(b.main) || byName(a.name, b.name));
-  return [...rooms.values()].sort((a, b) => Number(!a.name) - Number(!b.name) || byName(a.name, b.name));
+  const order = [live.get(ROOM_ORDER)?.value ?? []].flat().map((name) => String(name).toLowerCase());
+  const rank = (/** @type {Room} */ room) => order.indexOf(room.name.toLowerCase()) + 1 || order.length + 1;
+  return [...rooms.values()].sort((a, b) => Number(!a.name) - Number(!b.name) || rank(a) - rank(b) || byName(a.name, b.name));
 }
 
 /**

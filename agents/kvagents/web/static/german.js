@@ -24,7 +24,7 @@ export const GERMAN = {
   "Boards": "Ansichten", "Board {name}": "Ansicht {name}", "Create": "Anlegen", "Board saved.": "Ansicht gespeichert.", "Restored the previous board.": "Die vorige Ansicht ist wiederhergestellt.",
   "Board saved. Keep earlier versions, so that you can undo changes?": "Ansicht gespeichert. Frühere Versionen aufheben, um Änderungen zurücknehmen zu können?", "Keep them": "Aufheben",
   "Move left:": "Nach links:", "Move right:": "Nach rechts:", "Change size:": "Größe ändern:", "Remove:": "Entfernen:", "Path of a value to add": "Pfad des neuen Werts",
-  "Other": "Sonstiges", "Devices": "Geräte", "Nothing found": "Nichts gefunden", "Search all values": "Alle Werte durchsuchen", "Nothing to show yet": "Noch nichts zu sehen",
+  "Devices": "Geräte", "Nothing found": "Nichts gefunden", "Search all values": "Alle Werte durchsuchen", "Nothing to show yet": "Noch nichts zu sehen",
   "Devices appear here as soon as an agent reports them.": "Geräte erscheinen hier, sobald ein Agent sie meldet.",
   "Arrange": "Anordnen", "Choose Arrange to add tiles.": "Mit „Anordnen“ lassen sich Kacheln hinzufügen.", "New board": "Neue Ansicht", "Undo last save": "Speichern zurücknehmen", "Add a tile": "Kachel hinzufügen",
   "Up": "Auf", "Stop": "Stopp", "Down": "Ab", "Raise {name}": "{name} erhöhen", "Lower {name}": "{name} senken",
@@ -78,8 +78,24 @@ export const GERMAN = {
   "Count": "Anzahl", "Time": "Zeit", "Time of day": "Uhrzeit", "Text": "Text", "Choice": "Auswahl", "Window or door": "Fenster oder Tür", "Motion": "Bewegung", "Presence": "Anwesenheit", "Leak": "Leck",
   "Smoke": "Rauch", "Problem": "Problem", "Running": "Betrieb", "Switch": "Schalter", "Light": "Licht", "Brightness": "Helligkeit", "Colour temperature": "Farbtemperatur",
   "Lock": "Schloss", "Fan": "Lüfter", "Cover": "Rollladen", "Movement": "Fahrt", "Heating or cooling": "Heizen oder Kühlen", "Button": "Taster", "Mode": "Modus",
-  "on": "an", "off": "aus", "open": "offen", "closed": "geschlossen", "clear": "nichts", "detected": "erkannt", "absent": "abwesend", "present": "vorhanden", "dry": "trocken", "wet": "nass",
+  "on": "an", "off": "aus", "open": "offen", "closed": "geschlossen", "clear": "nichts", "detected": "erkannt", "absent": "abwesend", "present": "anwesend", "dry": "trocken", "wet": "nass",
   "none": "keine", "stopped": "steht", "running": "läuft", "locked": "verriegelt", "unlocked": "entriegelt", "up": "auf", "down": "ab",
+
+  // Scenes, colours and the life of a device
+  "all clear": "in Ordnung", "alert": "Warnung", "Colour": "Farbe", "Warmth": "Farbton", "red": "rot", "orange": "orange", "yellow": "gelb", "green": "grün", "turquoise": "türkis",
+  "blue": "blau", "violet": "violett", "pink": "rosa", "white": "weiß", "Unlock": "Entriegeln", "Open": "Öffnen", "This may let someone into the house.": "Damit kann jemand ins Haus gelangen.",
+  "All off": "Alles aus", "1 light on": "1 Licht an", "{count} lights on": "{count} Lichter an", "1 window open": "1 Fenster offen", "{count} windows open": "{count} Fenster offen",
+  "1 door open": "1 Tür offen", "{count} doors open": "{count} Türen offen", "Order of rooms": "Reihenfolge der Räume", "No room yet": "Noch ohne Raum", "Name and place": "Benennen und zuordnen",
+  "Device {number} of {count}": "Gerät {number} von {count}", "Replace": "Ersetzen", "Remove": "Entfernen", "Replace {name}": "{name} ersetzen", "Replaced {name}.": "{name} wurde ersetzt.",
+  "New device": "Neues Gerät", "Pair the new device first.": "Bitte zuerst das neue Gerät anlernen.",
+  "The new device takes over its name, room, rules and history.": "Das neue Gerät übernimmt Name, Raum, Regeln und Verlauf.",
+  "This device was configured by hand. Change it on the Agents page.": "Dieses Gerät wurde von Hand eingerichtet. Es lässt sich auf der Seite „Agenten“ ändern.",
+  "Rules that use it stop working. You can adopt it again under Set up.": "Regeln, die es verwenden, wirken dann nicht mehr. Unter „Einrichten“ lässt es sich wieder übernehmen.",
+
+  // Logbook
+  "Whole house": "Ganzes Haus", "Earlier": "Früher", "pressed": "gedrückt", "by {who}": "durch {who}", "at the device, or by another controller": "am Gerät oder durch eine andere Steuerung",
+  "It changed too often, so the rest of this hour is left out.": "Der Wert änderte sich zu oft, deshalb fehlt der Rest dieser Stunde.",
+  "there is no logbook: it takes a running series agent": "Es gibt kein Logbuch, weil der Agent series nicht läuft.",
 
   // Inbox and setting up
   "All is well": "Alles in Ordnung", "No conflicts and no new errors.": "Keine Konflikte und keine neuen Fehler.", "Errors": "Fehler", "Acknowledge": "Quittieren",
@@ -121,8 +137,10 @@ export const GERMAN = {
   "wants heat": "braucht Wärme", "hot water": "Warmwasser", "No heating yet": "Noch keine Heizung",
   "No decision in the last 30 seconds. Check the agent with": "Keine Entscheidung in den letzten 30 Sekunden. Den Agenten prüft",
   "Describe a plant at agent.heat.NAME, or try kv demo --heat.": "Eine Anlage wird unter agent.heat.NAME beschrieben. Ein Beispiel zeigt kv demo --heat.",
+  "By day": "Nach Tagen", "up to {energy} kWh": "bis zu {energy} kWh", "Charging sessions": "Ladevorgänge",
 
   // Rules
+  "active": "aktiv",
   "ready": "bereit", "paused": "pausiert", "disabled": "abgeschaltet", "not running": "läuft nicht", "error": "Fehler", "new": "neu", "ran": "lief", "ended": "endete",
   "Pause": "Pausieren", "Resume": "Fortsetzen", "For": "Für", "1 hour": "1 Stunde", "2 hours": "2 Stunden", "8 hours": "8 Stunden", "1 day": "1 Tag", "1 week": "1 Woche",
   "Paused until {time}": "Pausiert bis {time}", "It is disabled in its configuration.": "Sie ist in ihrer Konfiguration abgeschaltet.", "It is waiting for its condition.": "Sie wartet auf ihre Bedingung.",

@@ -48,6 +48,8 @@ const ICONS = {
   setup: "M4 7h9M17 7h3M4 17h3M11 17h9M15 5v4M9 15v4",
   grid: "M12 3 7 21M12 3l5 18M5 8h14M6 13h12M8.5 16l8.5 5",
   car: "M4 16v-4l2-6h12l2 6v4zM4 12h16M7 16v3M17 16v3",
+  logbook: "M12 4a8 8 0 1 0 0 16 8 8 0 0 0 0-16zM12 8v4l3 2",
+  play: "M8 5v14l11-7z",
   good: "M5 12.5l4.5 4.5L19 7",
 };
 
@@ -70,7 +72,9 @@ const LOOKS = new Map(
     ["lock", "accent", "lock"],
     ["person", "accent", "motion presence"],
     ["alert", "bad", "smoke problem"],
-    ["text", "accent", "text choice time"],
+    ["text", "accent", "text choice"],
+    ["logbook", "accent", "time time_of_day duration"],
+    ["play", "accent", "button"],
   ].flatMap(([icon, colour, kinds]) => kinds.split(" ").map((kind) => [kind, { icon, colour }])),
 );
 

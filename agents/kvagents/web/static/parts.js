@@ -1,11 +1,13 @@
 // UI components shared by all pages.
 
 import { ApiError, ask, place, set } from "./api.js";
+import { colourOf, hexOf, isColour } from "./colours.js";
 import { icon, lookOf } from "./icons.js";
 import { changed, live } from "./live.js";
+import { split } from "./paths.js";
 import { may } from "./session.js";
 import { age, number, plain, text, withUnit } from "./values.js";
-import { html, live as bound, nothing, svg } from "./vendor/lit.js";
+import { html, live as bound, nothing, repeat, svg } from "./vendor/lit.js";
 import { numberOf, t } from "./words.js";
 
 export { icon, lookOf };
@@ -113,7 +115,9 @@ function acceptOnEnter(event) {
  */
 export const entered = (id) => /** @type {HTMLInputElement | null} */ (document.getElementById(id))?.value.trim() ?? "";
 
-export const drawQuestion = () =>
+export const drawQuestion = () => repeat(question ? [question] : [], (/** @type {unknown} */ one) => one, drawDialog); // the next question gets fresh fields
+
+const drawDialog = () =>
   question &&
   html`<dialog class="question" aria-labelledby="question" @keydown=${acceptOnEnter} @cancel=${() => question?.answer(false)}>
     <h2 id="question">${question.title}</h2>
@@ -173,8 +177,28 @@ export const onNumber = (give) => (/** @type {any} */ event) => {
 const commands = new Map();
 const WAIT_MS = 15000;
 
+const DOOR = /(^|[^a-z])(gate|door|opener)([^a-z]|$)|(^|[^a-z]|garagen|hof|schiebe|roll|garten|einfahrts?)tor([^a-z]|$)|tür|öffner/i;
+
 /**
- * Set a value, either at its own path or at its device's command path.
+ * Return the verb for a command that unlocks or opens a way into the house. Buses such as KNX do not say what a
+ * cover or a relay moves, so there the name decides.
+ * @param {string} path
+ * @param {About} what
+ * @param {any} value
+ */
+function opening(path, { source, kindName, name, area }, value) {
+  if (kindName === "lock") return value === false ? t("Unlock") : undefined;
+  const last = split(path).at(-1) ?? "";
+  if (source?.category || ["stop", "close"].includes(last) || !["cover", "move", "switch", "button", "open", ""].includes(kindName)) return undefined;
+  const called = `${split(path).slice(-3).join(" ")} ${name} ${source?.device?.name ?? ""}`;
+  const isCover = ["cover", "move"].includes(kindName);
+  const isDoor = source?.device_class ? ["garage", "gate", "door", "lock"].includes(source.device_class) : DOOR.test(called) || (isCover && /garage/i.test(`${called} ${area}`));
+  const opens = kindName === "move" ? value === false : typeof value === "number" ? isCover && value > Number(live.get(path)?.value ?? 0) : value === true;
+  return isDoor && opens ? t("Open") : undefined;
+}
+
+/**
+ * Set a value, either at its own path or at its device's command path. Resolves to false if the user backs out.
  * @param {string} path
  * @param {About} what
  * @param {any} value
@@ -182,6 +206,8 @@ const WAIT_MS = 15000;
 export async function command(path, what, value) {
   const to = what.writes;
   if (to === null) return;
+  const verb = opening(path, what, value);
+  if (verb && !(await confirm([what.name, what.area].filter(Boolean).join(", "), html`<p>${t("This may let someone into the house.")}</p>`, verb, true))) return false;
   if (to === path) return setInTurn(path, value);
   const asked = { value, since: live.now() };
   commands.set(path, asked);
@@ -255,12 +281,12 @@ export function control(path, what, { isWide = false } = {}) {
   const value = asked ? asked.value : plain(row?.value);
   const label = [what.name, what.area].filter(Boolean).join(", ");
   const give = (/** @type {any} */ next) => command(path, what, next);
-  if (what.source && what.kind?.type === "event") return html`<button aria-label=${label} @click=${() => give(true)}>${what.name}</button>`;
+  if (what.kind?.type === "event" || (what.source?.accepts === "action" && !what.kind && !what.source.category)) return html`<button aria-label=${label} @click=${() => give(true)}>${what.name}</button>`;
   if (what.source?.accepts === "action" && what.kind?.states) {
     const press = (/** @type {string} */ state, /** @type {number} */ at) => html`<button aria-label="${t(state)}: ${label}" @click=${() => give(!!at)}>${t(state)}</button>`;
     return html`<span class="actions">${what.kind.states.map(press)}</span>`;
   }
-  if (typeof value === "boolean" || (!row && what.source && what.kind?.type === "boolean")) {
+  if (typeof value === "boolean" || (!row && what.kind?.type === "boolean")) {
     return html`<input type="checkbox" role="switch" class="switch" aria-label=${label} .checked=${bound(!!value)}
       @change=${(/** @type {any} */ event) => give(event.target.checked)} />`;
   }
@@ -270,27 +296,40 @@ export function control(path, what, { isWide = false } = {}) {
       ${what.options.map((option) => html`<option .selected=${bound(option === value)} value=${option}>${option}</option>`)}
     </select>`;
   }
-  if (!row && !asked && what.source && what.kind?.type === "number") {
-    return html`<input role="spinbutton" inputmode="decimal" class="first" aria-label=${label} @change=${onNumber(give)} />`;
+  const field = (/** @type {string} */ type, /** @type {string} */ shown, /** @type {(typed: string) => any} */ read) =>
+    html`<input type=${type} aria-label=${label} .value=${shown} @change=${(/** @type {any} */ event) => (event.target.value || type === "text") && give(read(event.target.value))} />`;
+  if (isColour(value) || (!row && what.source?.device?.type === "light" && path.endsWith(".colour"))) return field("color", hexOf(value), colourOf);
+  if (what.kindName === "time_of_day") return field("time", value ?? "", String);
+  if (what.kindName === "time") return field("datetime-local", localTime(value?.$time ?? value), (typed) => ({ $time: new Date(typed).toISOString() }));
+  if (what.kindName === "text") return field("text", value ?? "", String);
+  if (!row && !asked && what.kind?.type === "number") {
+    if (isWide && what.kind.part_of === "light") return numberControl(what.min ?? what.kind.min ?? 0, what, label, give, true);
+    return html`<input role="spinbutton" inputmode="decimal" class="first" aria-label=${label} placeholder=${what.unit} @change=${onNumber(give)} />`;
   }
   if (typeof value !== "number") return nothing;
   return numberControl(value, what, label, give, isWide);
+}
+
+/** The form for `<input type="datetime-local">`. @param {any} time */
+function localTime(time) {
+  const date = new Date(time);
+  return Number.isNaN(date.getTime()) ? "" : new Date(date.getTime() - date.getTimezoneOffset() * 60_000).toISOString().slice(0, 16);
 }
 
 /**
  * @param {number} value
  * @param {About} what
  * @param {string} label
- * @param {(value: number) => void} give
+ * @param {(value: number) => Promise<unknown>} give
  * @param {boolean} isWide
  */
 function numberControl(value, what, label, give, isWide) {
   // A slider needs ends. Those of the kind are a hint, so they are used only while they enclose the value.
   const [min, max] = [what.min ?? what.kind?.min, what.max ?? what.kind?.max];
   const step = what.unit === "°C" ? 0.5 : what.digits ? 10 ** -what.digits : 1;
-  if (isWide && min !== undefined && max !== undefined && min <= value && value <= max) {
-    return html`<input type="range" aria-label=${label} min=${min} max=${max} step=${step} .value=${String(value)} aria-valuetext=${withUnit({ path: "", value }, what)}
-      @change=${(/** @type {any} */ event) => give(Number(event.target.value))} />`;
+  if (isWide && min !== undefined && max !== undefined && ((min <= value && value <= max) || what.kindName === "colour_temp")) {
+    const slid = async (/** @type {any} */ { target }) => (await give(Number(target.value))) === false && (target.value = String(value));
+    return html`<input type="range" class=${what.kindName === "colour_temp" ? "warmth" : ""} aria-label=${label} min=${min} max=${max} step=${step} .value=${String(value)} aria-valuetext=${withUnit({ path: "", value }, what)} @change=${slid} />`;
   }
   const by = (/** @type {number} */ change) => () => {
     const next = Number((value + change).toFixed(6));

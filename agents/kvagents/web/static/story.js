@@ -1,17 +1,18 @@
 // The sections of a device's page that explain it: who holds it, why it is so, and what happened.
 
 import { ask, place } from "./api.js";
-import { nameOf } from "./devices.js";
+import { labelOf, nameOf } from "./devices.js";
 import { changed, live } from "./live.js";
 import { attempt, awaited, href, icon } from "./parts.js";
 import { shown, split } from "./paths.js";
 import { may } from "./session.js";
-import { about, ago, around, commandPaths, plain, when, withUnit } from "./values.js";
+import { about, ago, around, clock, commandPaths, plain, weekday, when, withUnit } from "./values.js";
 import { html, nothing } from "./vendor/lit.js";
 import { locale, t } from "./words.js";
 
 /** @typedef {import("./values.js").About} About */
 /** @typedef {{time: string, value?: any, deleted?: boolean, author?: string, isCommand?: boolean}} Happening */
+/** @typedef {{time: string, path: string, value: any, sort: string, by: string, why: string, inputs: {of: string, value: any}[]}} Logged */
 
 const MOST_LINES = 12;
 const DAY_MS = 86_400_000;
@@ -30,7 +31,42 @@ export function who(author) {
 /** A time within the next days, to the minute. @param {string} time */
 function soon(time) {
   const left = Date.parse(time) - live.now();
-  return left > 6 * DAY_MS ? when(time) : new Date(time).toLocaleString(locale, { weekday: left > DAY_MS / 2 ? "short" : undefined, hour: "2-digit", minute: "2-digit" });
+  return left > 6 * DAY_MS ? when(time) : left > DAY_MS / 2 ? `${weekday(time)} ${clock(time)}` : clock(time);
+}
+
+/** @type {WeakMap<object, Map<string, string>>} */
+const namesByHouse = new WeakMap();
+
+/** @param {import("./devices.js").Device[]} devices */
+function namesOf(devices) {
+  const named = (/** @type {import("./devices.js").Device} */ device) =>
+    device.parts.map((part) => /** @type {const} */ ([part.path, [device.room, device.name, part === device.main ? "" : labelOf(part)].filter(Boolean).join(", ")]));
+  if (!namesByHouse.has(devices)) namesByHouse.set(devices, new Map(devices.flatMap(named)));
+  return namesByHouse.get(devices);
+}
+
+/**
+ * Lines of the series agent's logbook, by day. With `own`, that path is not named.
+ * @param {Logged[]} lines
+ * @param {import("./devices.js").Device[]} devices
+ * @param {string} [own]
+ */
+export function logbookList(lines, devices, own) {
+  const name = (/** @type {string} */ path) => (path.includes(" ") ? path : html`<a href=${href(path)}>${namesOf(devices)?.get(path) ?? nameOf(path)}</a>`);
+  const valueOf = (/** @type {string} */ path, /** @type {any} */ value) => (about(path).kind?.type === "event" && value === true ? t("pressed") : withUnit({ path, value }, about(path)));
+  const dayOf = (/** @type {Logged | undefined} */ one) => one && new Date(one.time).toDateString();
+  const line = (/** @type {Logged} */ one, /** @type {number} */ at) => {
+    const value = valueOf(one.path, one.value);
+    const by = one.by === "device" ? t("at the device, or by another controller") : one.by && t("by {who}", { who: who(one.by) });
+    const inputs = one.inputs.map((input) => html`<br />${name(input.of)} ${t("was {value}", { value: valueOf(input.of, input.value) })}`);
+    return html`${dayOf(one) === dayOf(lines[at - 1]) ? nothing : html`<li class="day">${new Date(one.time).toLocaleDateString(locale, { weekday: "long", day: "numeric", month: "long" })}</li>`}
+      <li><time class="quiet">${clock(one.time, true)}</time><div>
+        ${one.path === own ? nothing : html`${name(one.path)}: `}<b>${value}</b>
+        ${by ? html`<div class="quiet small">${by}${one.why && !inputs.length ? `: ${one.why}` : nothing}${inputs}</div>` : nothing}
+        ${one.sort === "busy" ? html`<div class="quiet small">${t("It changed too often, so the rest of this hour is left out.")}</div>` : nothing}
+      </div></li>`;
+  };
+  return html`<ol class="logbook">${lines.map(line)}</ol>`;
 }
 
 /**
@@ -59,6 +95,8 @@ export class Story {
   #cause = null;
   /** @type {Happening[]} */
   #lines = [];
+  /** From the series agent, which also knows the causes. @type {Logged[]} */
+  #logged = [];
   #loads = 0;
 
   /**
@@ -70,8 +108,9 @@ export class Story {
     const set = about(path).source?.set;
     const optional = (/** @type {string} */ call, query = {}) => ask(call, { query }).catch(() => null);
     const isUnkept = !history.past.length && typeof live.get(path)?.value === "boolean";
-    const [cause, commands, series] = await Promise.all([
+    const [cause, logged, commands, series] = await Promise.all([
       optional(`why/${place(path)}`),
+      [...live.house.rows.keys()].some((entry) => entry.startsWith("@.status.agent.series.")) ? optional("logbook", { path, limit: MOST_LINES }) : null,
       set && may("read", set) ? optional(`history/${place(set)}`, { limit: MOST_LINES }) : null,
       isUnkept ? optional(`series/${place(path)}`, { start: "7d" }) : null,
     ]);
@@ -80,6 +119,7 @@ export class Story {
     const states = [...history.current, ...history.past, ...recorded(series, history.current[0]?.time)];
     const changes = states.filter((one, at) => JSON.stringify(one.value) !== JSON.stringify(states[at + 1]?.value));
     this.#cause = cause;
+    this.#logged = logged?.rows ?? [];
     this.#lines = [...changes, ...given].sort((a, b) => Date.parse(b.time) - Date.parse(a.time)).slice(0, MOST_LINES);
     changed();
   }
@@ -87,6 +127,7 @@ export class Story {
   /** The entries that describe the inputs of the rule behind the value. */
   related() {
     const inputs = Object.values(this.#cause?.rule?.run?.inputs ?? {}).map((/** @type {any} */ one) => String(one.of));
+    inputs.push(...this.#logged.flatMap((line) => line.inputs.map((one) => one.of)));
     return around(inputs.filter((path) => !path.includes(" ")));
   }
 
@@ -99,6 +140,11 @@ export class Story {
     const row = live.get(path);
     const safety = live.get(commandPaths(what.source)[1] ?? "")?.value?.safety;
     if (!row || (what.source && !command && !safety)) return nothing;
+    // A command to another part may have changed it since, as when dimming switches a lamp on.
+    const line = this.#logged.find((one) => one.path === path);
+    if (command && !safety && line?.by && line.value === row.value && line.value !== command.value && Date.parse(line.time) > Date.parse(command.time) && line.by !== "device") {
+      return html`<section class="card"><h2>${t("Why")}</h2>${logbookList([line], [], path)}</section>`;
+    }
     const cause = command ?? row;
     const gaps = { value: withUnit(cause, what), who: who(cause.author), ago: ago(cause.time) };
     const input = (/** @type {any} */ one) => html`<li class="quiet">${one.of.includes(" ") ? one.of : html`<a href=${href(one.of)}>${nameOf(one.of)}</a>`} ${t("was {value}", { value: one.trouble ?? withUnit(one, about(one.of)) })}</li>`;
@@ -115,8 +161,18 @@ export class Story {
     </section>`;
   }
 
-  /** @param {About} what */
-  logbook(what) {
+  /**
+   * @param {string} path
+   * @param {About} what
+   * @param {import("./devices.js").Device | undefined} device
+   */
+  logbook(path, what, device) {
+    if (this.#logged.length) {
+      return html`<section class="card">
+        <h2>${t("Logbook")}<span class="fill"></span><a class="button" href="#/logbook/${encodeURIComponent(device?.path ?? path)}">${t("Earlier")}</a></h2>
+        ${logbookList(this.#logged, device ? [device] : [], path)}
+      </section>`;
+    }
     const isMeasured = what.source && !what.source.set && what.kind?.type === "number"; // the plot says it better
     if (this.#lines.length < 2 || isMeasured) return nothing;
     const line = (/** @type {Happening} */ one) => {

@@ -2,6 +2,7 @@
 // both pass tests/agents/web/examples.json.
 
 import { parseExact } from "./api.js";
+import { colourName, isColour } from "./colours.js";
 import { live } from "./live.js";
 import { escape, matches, shown, split } from "./paths.js";
 import { may } from "./session.js";
@@ -12,7 +13,7 @@ import { locale, numberOf, t } from "./words.js";
  * @typedef {{title: string, type: string, record: string, unit?: string, digits?: number, min?: number, max?: number,
  *   states?: [string, string], part_of?: string}} Kind
  * @typedef {{agent: string, config: string, stale_after: number | null, kind?: string, unit?: string, set?: string, accepts?: string,
- *   min?: number, max?: number, options?: string[], category?: string, device?: {path: any, type?: string, name?: string, model?: string}}} Source
+ *   min?: number, max?: number, options?: string[], category?: string, device_class?: string, device?: {path: any, type?: string, name?: string, model?: string}}} Source
  * @typedef {{name: string, area: string, title: string, subtitle: string, kind: Kind | null, kindName: string, unit: string, digits: number | null,
  *   options: string[], source: Source | null, writes: string | null, min?: number, max?: number}} About
  * @typedef {"fresh" | "stale" | "fault" | "lost" | "missing" | "unknown"} Quality
@@ -30,6 +31,7 @@ const catalogue = JSON.parse(document.body.dataset.catalogue ?? "{}");
 
 /** @type {Record<string, Kind>} */
 export const kinds = catalogue.kinds;
+if (kinds?.problem) kinds.problem.states = ["all clear", "alert"]; // "Storm warning: None" reads like a missing value
 
 /** @type {Record<string, {main: string, parts: Record<string, string | null>}>} */
 export const deviceTypes = catalogue.devices;
@@ -166,7 +168,7 @@ export function title(parts) {
 }
 
 /**
- * Format a value without its unit.
+ * Format a value without its unit. With `what`, maps and lists become words; without it, JSON.
  * @param {Row | undefined} row
  * @param {About} [what]
  * @returns {string}
@@ -177,9 +179,18 @@ export function text(row, what) {
   const value = plain(row.value);
   if (typeof value === "boolean") return t(what?.kind?.states?.[Number(value)] ?? (value ? "on" : "off"));
   if (typeof value === "number") return number(value, what?.digits ?? null);
-  if (value === null) return "null";
-  if (typeof value === "object") return JSON.stringify(value);
+  if (typeof value === "object") return what ? inWords(value) : JSON.stringify(value);
   return row.value.$time ? when(value) : String(value);
+}
+
+/** @param {any} given @returns {string} */
+function inWords(given) {
+  const value = plain(given);
+  if (value === null) return "–";
+  if (typeof value !== "object") return text({ path: "", value: given });
+  if (isColour(value)) return t(colourName(value));
+  if (Array.isArray(value)) return value.map(inWords).join(", ");
+  return Object.entries(value).map(([key, inner]) => `${key.replaceAll("_", " ")}: ${inWords(inner)}`).join(", ");
 }
 
 /** @type {Map<number | null, Intl.NumberFormat>} */
@@ -230,12 +241,22 @@ export function ago(time) {
   return found === t("now") ? t("just now") : t("{age} ago", { age: found });
 }
 
+const [MINUTES, SECONDS] = [undefined, /** @type {const} */ ("2-digit")].map((second) => new Intl.DateTimeFormat(locale, { hour: "2-digit", minute: "2-digit", second, hourCycle: "h23" }));
+
+/**
+ * The time of day. It has 24 hours in every locale, as in rules, plots and the messages of agents.
+ * @param {string | number | Date} time
+ */
+export const clock = (time, hasSeconds = false) => (hasSeconds ? SECONDS : MINUTES).format(new Date(time));
+
+/** @param {string | number | Date} time */
+export const weekday = (time) => new Date(time).toLocaleDateString(locale, { weekday: "short" });
+
 /** @param {string | number | Date} time */
 export function when(time) {
   const date = new Date(time);
   const today = new Date(live.now()).toDateString() === date.toDateString();
-  const clock = date.toLocaleTimeString(locale);
-  return today ? clock : `${date.toLocaleDateString(locale, { day: "numeric", month: "short", year: "numeric" })}, ${clock}`;
+  return today ? clock(date, true) : `${date.toLocaleDateString(locale, { day: "numeric", month: "short", year: "numeric" })}, ${clock(date, true)}`;
 }
 
 // -- freshness -------------------------------------------------------------------------------------------------

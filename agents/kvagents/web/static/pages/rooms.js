@@ -1,10 +1,11 @@
 // The house by room, with one card for each device. Only the cards near the screen are drawn and watched.
 
-import { card, shownParts } from "../cards.js";
-import { House, roomsOf } from "../devices.js";
+import { card, isScene, isSmall, readingsCard, sceneButtons, shownParts, summarised, summary } from "../cards.js";
+import { House, ROOM_ORDER, roomsOf } from "../devices.js";
 
 /** @typedef {import("../devices.js").Device} Device */
-/** @typedef {{key: string, room: string | null, devices: Device[]}} Block `room` is null if it continues a room. */
+/** @typedef {{key: string, title: string | null, room: import("../devices.js").Room, devices: Device[], small: Device[], scenes: Device[], summed: ReturnType<typeof summarised>}} Block
+ *   `title` is null if it continues a room. */
 
 /** The number of cards in a block. It fills whole rows of up to six columns. */
 const BLOCK = 60;
@@ -16,7 +17,7 @@ const LOOK_MS = 10_000;
 const [CARD_WIDTH, CARD_HEIGHT, TITLE_HEIGHT] = [230, 150, 50];
 
 /**
- * Paths of values, leaving out configuration and the system's own entries.
+ * Paths of values, leaving out configuration, the system's own entries, and the scratch values of rules.
  * @param {import("../kvnode.js").Kv} kv
  * @param {number} most
  */
@@ -25,7 +26,9 @@ export async function plainValues({ api }, most) {
   const all = [];
   for (const { path } of (await api.ask("children/:")).rows.slice(0, MOST_PLAIN)) {
     if (["@", "agent", "web"].includes(path) || all.length >= most) continue;
-    for (const row of (await api.ask("entries", { query: { path, keys: true, limit: most - all.length } })).rows) all.push(row.path);
+    for (const row of (await api.ask("entries", { query: { path, keys: true, limit: most - all.length } })).rows) {
+      if (!row.author?.startsWith("rules/")) all.push(row.path);
+    }
   }
   return all;
 }
@@ -35,7 +38,7 @@ export default function rooms(kv) {
   const { live, changed, html, nothing, repeat, paths, parts, t } = kv;
   /** @type {House | null} */
   let house = null;
-  /** @type {{devices: Device[] | null, filter: string, blocks: Block[], count: number}} */
+  /** @type {{devices: Device[] | null, filter: string, order?: unknown, blocks: Block[], count: number}} */
   let layout = { devices: null, filter: "", blocks: [], count: 0 };
   /** The watch of the shown values, and the one that will replace it once it is complete. @type {import("../live.js").Watch[]} */
   let watches = [];
@@ -72,18 +75,30 @@ export default function rooms(kv) {
   /** @param {Device[]} devices */
   function arrange(devices) {
     const filter = /** @type {HTMLInputElement | null} */ (document.getElementById("search"))?.value.trim().toLowerCase() ?? "";
-    if (devices === layout.devices && filter === layout.filter) return;
+    const order = live.get(ROOM_ORDER);
+    if (devices === layout.devices && filter === layout.filter && order === layout.order) return;
     const fits = (/** @type {Device} */ device) => filter.split(/\s+/).every((word) => `${device.name} ${device.room} ${device.path}`.toLowerCase().includes(word));
     const shown = devices.filter((device) => device.main.isEveryday && (!filter || fits(device)));
     const found = roomsOf(shown);
-    const blocks = found.flatMap(({ name, devices }) =>
-      Array.from({ length: Math.ceil(devices.length / BLOCK) }, (_, at) => ({
-        key: `${at} ${name}`,
-        room: at ? null : name || (found.length > 1 ? t("Other") : t("Devices")),
-        devices: devices.slice(at * BLOCK, (at + 1) * BLOCK),
-      })),
-    );
-    layout = { devices, filter, blocks, count: shown.length };
+    layout = { devices, filter, order, blocks: found.flatMap((room) => blocksOf(room, found.length)), count: shown.length };
+  }
+
+  /** @type {(room: import("../devices.js").Room, rooms: number) => Block[]} */
+  function blocksOf(room, rooms) {
+    const withCards = room.devices.filter((device) => shownParts(device).length);
+    return Array.from({ length: Math.max(1, Math.ceil(withCards.length / BLOCK)) }, (_, at) => {
+      const all = withCards.slice(at * BLOCK, (at + 1) * BLOCK);
+      const small = all.filter(isSmall).length > 1 ? all.filter(isSmall) : [];
+      return {
+        key: `${at} ${room.name}`,
+        title: at ? null : room.name || (rooms > 1 ? t("No room yet") : t("Devices")),
+        room,
+        devices: all.filter((device) => !small.includes(device)),
+        small,
+        scenes: at ? [] : room.devices.filter((device) => device.parts.some(isScene)),
+        summed: at ? [] : summarised(room.devices),
+      };
+    });
   }
 
   /** @type {(block: Block, at: number) => boolean} */
@@ -94,8 +109,8 @@ export default function rooms(kv) {
       watches.splice(0, watches.length - 1).forEach((watch) => live.drop(watch));
       covered = new Set(watches[0].scope.patterns);
     } else if (watches.length) return;
-    const wanted = layout.blocks.filter(isDrawn).flatMap((block) => block.devices.flatMap(shownParts));
-    const patterns = wanted.slice(0, MOST_PATHS).map((part) => paths.pattern(part.path));
+    const wanted = layout.blocks.filter(isDrawn).flatMap((block) => [...[...block.devices, ...block.small].flatMap(shownParts), ...block.summed, ...block.scenes.map((device) => device.main)]);
+    const patterns = [...new Set(wanted.map((part) => paths.pattern(part.path)))].slice(0, MOST_PATHS);
     if (patterns.some((one) => !covered.has(one))) watches.push(live.watch({ patterns }));
   }
 
@@ -114,12 +129,28 @@ export default function rooms(kv) {
   /** @type {(block: Block, at: number) => any} */
   function drawBlock(block, at) {
     const isShown = isDrawn(block, at);
-    const height = heights.get(block.key) ?? TITLE_HEIGHT + CARD_HEIGHT * Math.ceil(block.devices.length / Math.max(2, Math.floor(innerWidth / CARD_WIDTH) - 1));
+    const height = heights.get(block.key) ?? TITLE_HEIGHT + CARD_HEIGHT * Math.ceil((block.devices.length + block.small.length / 2) / Math.max(2, Math.floor(innerWidth / CARD_WIDTH) - 1));
     const draw = (/** @type {Device} */ device) => card(device, isLoaded(shownParts(device)[0].path));
-    return html`<section class="room ${block.devices.length > 2 ? "" : `of-${block.devices.length}`}" data-block=${block.key} .style=${isShown ? "" : `height: ${height}px`}>
-      ${block.room === null ? nothing : html`<h2>${block.room}</h2>`}
-      ${isShown ? html`<ul class="cards">${repeat(block.devices, (/** @type {Device} */ device) => device.path, draw)}</ul>` : nothing}
+    const isWide = block.devices.length > 2 || block.small.length || block.scenes.length || !block.room.name;
+    return html`<section class="room ${isWide ? "" : `of-${block.devices.length}`}" data-block=${block.key} .style=${isShown ? "" : `height: ${height}px`}>
+      ${block.title === null ? nothing : html`<header><h2>${block.title}</h2>${!isShown ? nothing : block.room.name ? summary(block.title, block.summed) : placer(block.room.devices)}</header>`}
+      ${isShown && block.scenes.length ? html`<div class="actions chips">${block.scenes.map(sceneButtons)}</div>` : nothing}
+      ${isShown ? html`<ul class="cards">${repeat(block.devices, (/** @type {Device} */ device) => device.path, draw)}${block.small.length ? readingsCard(block.small, isLoaded) : nothing}</ul>` : nothing}
     </section>`;
+  }
+
+  const placing = () => import("../placing.js");
+
+  /** @param {Device[]} devices without a room */
+  function placer(devices) {
+    const open = devices.filter((device) => kv.may("write", `@.about.${device.path}`));
+    return open.length ? html`<span class="fill"></span><button class="main" @click=${async () => (await placing()).placeAll(open)}>${parts.icon("rooms")}${t("Name and place")}</button>` : nothing;
+  }
+
+  function orderer() {
+    const names = layout.blocks.filter((block) => block.title !== null && block.room.name).map((block) => block.room.name);
+    if (names.length < 2 || layout.filter || !house?.isComplete || !kv.may("write", ROOM_ORDER)) return nothing;
+    return html`<p><button class="plain" @click=${async () => (await placing()).orderRooms(names)}>${t("Order of rooms")}</button></p>`;
   }
 
   function cards() {
@@ -132,7 +163,7 @@ export default function rooms(kv) {
     if (house.isComplete) live.preview.clear();
     const problem = house.problem ?? watches[0]?.problem;
     if (problem) return html`<p class="notice offline" role="alert">${problem.detail}</p>`;
-    if (layout.count || !house.isComplete || !hasLooked) return html`<div class="rooms">${repeat(layout.blocks, (/** @type {Block} */ block) => block.key, drawBlock)}</div>`;
+    if (layout.count || !house.isComplete || !hasLooked) return html`<div class="rooms">${repeat(layout.blocks, (/** @type {Block} */ block) => block.key, drawBlock)}</div>${orderer()}`;
     if (layout.filter) return parts.empty("search", t("Nothing found"), html`<p><a href="#/tree">${t("Search all values")}</a></p>`);
     return parts.empty("board", t("Nothing to show yet"), html`<p>${t("Devices appear here as soon as an agent reports them.")}</p>`);
   }
@@ -142,7 +173,7 @@ export default function rooms(kv) {
     cards,
     /** Start loading, before the first frame. */
     open: () => void (house ??= new House({ hasPreview: true })),
-    mainParts: () => layout.blocks.flatMap((block) => block.devices.map((device) => shownParts(device)[0])),
+    mainParts: () => layout.blocks.flatMap((block) => [...block.devices, ...block.small].map((device) => shownParts(device)[0])),
     draw: () => html`<div class="page-head"><h1>${t("Rooms")}</h1></div>${cards()}`,
     drawn() {
       if (!house || layout.count <= FEW) return;

@@ -2,6 +2,7 @@
 
 import { House } from "../devices.js";
 import { Follower } from "../follower.js";
+import { askPlace } from "../placing.js";
 
 /** @typedef {import("../devices.js").Device} Device */
 
@@ -29,14 +30,13 @@ export default function setup(kv) {
 
   /** @param {any} found */
   async function adopt(found) {
-    const known = new Set(house?.devices.map((device) => device.room).filter(Boolean));
-    const fields = html`<div class="field"><label for="adopt-name">${t("Name")}</label><input id="adopt-name" .value=${found.name ?? ""} /></div>
-      <div class="field"><label for="adopt-room">${t("Room")}</label><input id="adopt-room" list="rooms" .value=${found.area ?? ""} /></div>
-      <datalist id="rooms">${[...known].map((room) => html`<option value=${room}></option>`)}</datalist>`;
-    if (!(await parts.confirm(t("Adopt {name}", { name: found.name }), fields, t("Adopt")))) return;
+    const given = await askPlace(t("Adopt {name}", { name: found.name }), { name: found.name, room: found.area, model: found.model }, t("Adopt"));
+    if (!given) return;
     const place = `@.about.${found.adopt.value.dest}`;
-    const about = { ...live.get(place)?.value, name: parts.entered("adopt-name") || undefined, area: parts.entered("adopt-room") || undefined };
-    const writes = [{ path: found.adopt.path, value: found.adopt.value, expect: [] }, { path: place, value: about }];
+    const about = { ...live.get(place)?.value, ...given };
+    const removed = (await api.ask("entries", { query: { path: found.adopt.path, depth: 0 } }).catch(() => null))?.rows[0];
+    const expect = removed?.value?.enabled === false ? removed.dots : [];
+    const writes = [{ path: found.adopt.path, value: found.adopt.value, expect }, { path: place, value: about }];
     if (await parts.attempt(() => api.batch(writes))) parts.say(t("Adopted {name}.", { name: about.name ?? found.name }));
   }
 
@@ -122,7 +122,8 @@ export default function setup(kv) {
   }
 
   async function look() {
-    ({ rows: users, can_invite: canInvite } = await api.ask("users"));
+    const found = await api.ask("users");
+    [users, canInvite] = [found.rows.filter((/** @type {any} */ one) => !one.service), found.can_invite];
     changed();
   }
 

@@ -2,6 +2,7 @@
 
 import { blindButtons, shownParts } from "../cards.js";
 import { devicesOf, labelOf, partOf, partsOf } from "../devices.js";
+import { adopterOf, mayPlace, placeDevice, removeDevice, replaceDevice } from "../placing.js";
 import { Story, holder } from "../story.js";
 
 /** @typedef {import("../devices.js").Device} Device */
@@ -88,8 +89,11 @@ export default function value(kv) {
     return device;
   }
 
-  /** @param {Device | undefined} device */
-  function otherParts(device) {
+  /**
+   * @param {Device | undefined} device
+   * @param {boolean} isEveryday
+   */
+  function otherParts(device, isEveryday) {
     const others = device?.parts.slice(0, MOST_PARTS).filter((part) => part.path !== path && !(device.type === "cover" && ["move", "stop"].some((name) => part === partOf(device, name)))) ?? [];
     const line = (/** @type {import("../devices.js").Part} */ part) => {
       const [row, what] = [live.get(part.path), { ...values.about(part.path), name: labelOf(part), area: device?.name ?? "" }];
@@ -97,9 +101,9 @@ export default function value(kv) {
       return html`<dt><a href=${parts.href(part.path)}>${what.name}</a></dt>
         <dd class="part"><span>${values.withUnit(row, what)}${row && quality !== "fresh" ? html` <span class="tag warn">${parts.trouble(quality, row)}</span>` : nothing}</span>${parts.control(part.path, what, { isWide: true })}</dd>`;
     };
-    const section = (/** @type {string} */ title, /** @type {typeof others} */ listed) =>
-      listed.length ? html`<section class="card"><h2>${title}</h2><dl class="facts parts">${listed.map(line)}</dl></section>` : nothing;
-    return html`${section(t("Same device"), others.filter((part) => part.isEveryday))}${section(t("Settings and diagnostics"), others.filter((part) => !part.isEveryday))}`;
+    const listed = others.filter((part) => part.isEveryday === isEveryday);
+    if (!listed.length) return nothing;
+    return html`<section class="card"><h2>${isEveryday ? t("Same device") : t("Settings and diagnostics")}</h2><dl class="facts parts">${listed.map(line)}</dl></section>`;
   }
 
   /** @param {Device | undefined} device */
@@ -124,20 +128,6 @@ export default function value(kv) {
       return html`<li><a href=${href}>${parts.icon(icon)}<span class="fill">${title}</span><span class="quiet small">${isWriter ? t("sets it") : t("reads it")}</span></a></li>`;
     };
     return html`<section class="card"><h2>${t("Used by")}</h2><ul class="list">${[...new Set(rows.map((row) => row.entry))].map(item)}</ul></section>`;
-  }
-
-  /** @param {Device} device */
-  async function rename(device) {
-    const entry = `@.about.${device.path}`;
-    const [own, all] = await Promise.all([parts.attempt(() => api.read(entry)), api.ask("entries", { query: { path: "@.about" } }).catch(() => null)]);
-    if (!own) return;
-    const known = new Set(all?.rows.flatMap((/** @type {any} */ row) => values.words(row.value?.area) ?? []));
-    const fields = html`<div class="field"><label for="device-name">${t("Name")}</label><input id="device-name" .value=${device.name} /></div>
-      <div class="field"><label for="device-room">${t("Room")}</label><input id="device-room" list="rooms" .value=${device.room} /></div>
-      <datalist id="rooms">${[...known].map((room) => html`<option value=${room}></option>`)}</datalist>`;
-    if (!(await parts.confirm(t("Name and room"), fields, t("Save")))) return;
-    const said = { ...own.value, name: parts.entered("device-name") || undefined, area: parts.entered("device-room") || undefined };
-    await parts.attempt(() => api.set(entry, said, own.dots));
   }
 
   /** Reload the history when the value has changed. */
@@ -369,13 +359,16 @@ export default function value(kv) {
           <h1>${name || t("All values")}</h1>
           <span class="quiet">${place}</span>
           <span class="fill"></span>
-          ${device && kv.may("write", `@.about.${device.path}`) ? html`<button @click=${() => rename(device)}>${parts.icon("rooms")}${t("Name and room")}</button>` : nothing}
+          ${device && mayPlace(device) ? html`<button @click=${() => placeDevice(device)}>${parts.icon("rooms")}${t("Name and room")}</button>` : nothing}
           ${what.writes !== path || !watch?.isComplete ? nothing : html`<button @click=${edit}>${parts.icon("edit")}${row ? t("Edit") : t("Write")}</button>`}
           ${what.source ? nothing : remover}
         </div>
         ${row?.conflict ? html`<p class="notice">${t("This value has conflicting versions.")}<a class="button" href="#/inbox">${t("Resolve")}</a></p>` : nothing}
-        ${row || what.source ? hero(what, device) : device ? nothing : html`<section class="card">${missing()}</section>`}
-        ${editor()} ${story.why(path, what)} ${otherParts(device)} ${past()} ${story.logbook(what)} ${usedBy(device)}
+        ${row || what.source || what.kind ? hero(what, device) : device ? nothing : html`<section class="card">${missing()}</section>`}
+        ${editor()} ${story.why(path, what)} ${otherParts(device, true)} ${past()} ${story.logbook(path, what, device)} ${usedBy(device)} ${otherParts(device, false)}
+        ${device && adopterOf(device)
+          ? html`<div class="actions"><button @click=${() => replaceDevice(device)}>${t("Replace")}</button><button class="danger" @click=${() => removeDevice(device)}>${t("Remove")}</button></div>`
+          : nothing}
         <details class="technical">
           <summary>${t("Details")}</summary>
           <div class="stack">${crumbs()} ${versions()} ${facts(what)} ${what.source ? html`<div>${remover}</div>` : nothing}</div>

@@ -1,0 +1,49 @@
+// A browser moves a slider as soon as a finger touches it, and reports a change even if the finger then scrolls the
+// page. This module takes such changes back before any page hears of them.
+
+/** A finger that has moved this far has shown its direction. */
+const SLOP_PX = 8;
+/** A touch this soon after scrolling only stops the page. */
+const COASTING_MS = 150;
+
+/** @type {{slider: HTMLInputElement, before: string, x: number, y: number, intent: "unknown" | "slide" | "scroll"} | null} */
+let touch = null;
+let scrolledAt = -Infinity;
+
+/** @param {PointerEvent} event */
+function begin({ target, pointerType, clientX, clientY, timeStamp }) {
+  const isSlider = target instanceof HTMLInputElement && target.type === "range" && pointerType !== "mouse";
+  touch = isSlider ? { slider: target, before: target.value, x: clientX, y: clientY, intent: timeStamp - scrolledAt < COASTING_MS ? "scroll" : "unknown" } : null;
+}
+
+/** @param {PointerEvent} event */
+function move({ clientX, clientY }) {
+  if (touch?.intent !== "unknown") return;
+  const [across, along] = [Math.abs(clientY - touch.y), Math.abs(clientX - touch.x)];
+  if (Math.max(across, along) > SLOP_PX) touch.intent = along > across ? "slide" : "scroll";
+}
+
+/** The browser cancels a pointer when it starts to scroll or zoom. */
+function cancel() {
+  if (!touch) return;
+  touch.intent = "scroll";
+  touch.slider.value = touch.before;
+}
+
+/** @param {Event} event */
+function takeBack(event) {
+  if (touch?.intent !== "scroll" || event.target !== touch.slider) return;
+  event.stopPropagation();
+  touch.slider.value = touch.before;
+}
+
+export function guardSliders() {
+  const early = { capture: true, passive: true };
+  document.addEventListener("pointerdown", begin, early);
+  document.addEventListener("pointermove", move, early);
+  document.addEventListener("pointercancel", cancel, early);
+  document.addEventListener("input", takeBack, early);
+  document.addEventListener("change", takeBack, early);
+  document.addEventListener("keydown", () => (touch = null), early);
+  document.addEventListener("scroll", (event) => (scrolledAt = event.timeStamp), early);
+}

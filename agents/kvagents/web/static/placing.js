@@ -1,0 +1,122 @@
+// The life of a device: naming and placing it, replacing it, and removing it. Also the order of rooms.
+
+import { ask, batch, set } from "./api.js";
+import { ROOM_ORDER } from "./devices.js";
+import { live } from "./live.js";
+import { attempt, confirm, entered, icon, say } from "./parts.js";
+import { parent, split } from "./paths.js";
+import { may } from "./session.js";
+import { plain, words } from "./values.js";
+import { html, nothing, render } from "./vendor/lit.js";
+import { t } from "./words.js";
+
+/** @typedef {import("./devices.js").Device} Device */
+
+/** The entries below a path. @param {string} path @returns {Promise<import("./live.js").Row[]>} */
+async function rowsBelow(path) {
+  const rows = [];
+  for (let after, more = true; more; more = !!after) {
+    const page = await ask("entries", { query: { path, after } });
+    rows.push(...page.rows);
+    after = page.next ?? undefined;
+  }
+  return rows;
+}
+
+/**
+ * Ask for a name and a room. Resolves to undefined if the user cancels.
+ * @param {string} title
+ * @param {{name?: string, room?: string, model?: string}} device
+ * @param {string} yes
+ */
+export async function askPlace(title, { name = "", room = "", model }, yes) {
+  const described = await rowsBelow("@.about").catch(() => []);
+  const known = [...new Set(described.flatMap((row) => words(row.value?.area) ?? []))].sort();
+  const choose = (/** @type {string} */ one) => (/** @type {HTMLInputElement} */ (document.getElementById("device-room")).value = one);
+  const fields = html`${model ? html`<p class="quiet field">${model}</p>` : nothing}
+    <div class="field"><label for="device-name">${t("Name")}</label><input id="device-name" .value=${name} /></div>
+    <div class="field"><label for="device-room">${t("Room")}</label><input id="device-room" .value=${room} /></div>
+    <div class="actions chips">${known.map((one) => html`<button @click=${() => choose(one)}>${one}</button>`)}</div>`;
+  if (await confirm(title, fields, yes)) return { name: entered("device-name") || undefined, area: entered("device-room") || undefined };
+}
+
+/** @param {Device} device */
+export const mayPlace = (device) => may("write", `@.about.${device.path}`);
+
+/** Name a device and put it into a room. Resolves to true once that is saved. @param {Device} device */
+export async function placeDevice(device, title = t("Name and room")) {
+  const entry = `@.about.${device.path}`;
+  const own = live.get(entry);
+  const given = await askPlace(title, { ...device, model: device.main.source?.device?.model }, t("Save"));
+  return !!given && !!(await attempt(() => set(entry, { ...own?.value, ...given }, own?.dots ?? [])));
+}
+
+/** Go through the devices until the user cancels. @param {Device[]} devices */
+export async function placeAll(devices) {
+  for (const [at, device] of devices.entries()) {
+    if (!(await placeDevice(device, t("Device {number} of {count}", { number: at + 1, count: devices.length })))) return;
+  }
+}
+
+/** The MQTT agent of an adopted device, if the user may configure it. @param {Device} device */
+export function adopterOf({ main: { source } }) {
+  const top = split(source?.config ?? "").slice(0, 3);
+  return source?.device && top[1] === "mqtt" && may("write", source.config) ? top.join(".") : undefined;
+}
+
+/**
+ * Find the entry that asks for a device. One that was adopted automatically has none yet.
+ * @param {Device} device
+ * @param {import("./live.js").Row[]} rows of its agent
+ */
+function requestOf(device, rows) {
+  const config = device.main.source?.config ?? "";
+  const { id, path: dest } = rows.find((row) => row.path === config)?.value?.device ?? {};
+  if (!id) return void say(t("This device was configured by hand. Change it on the Agents page."));
+  const path = rows.find((row) => row.value?.adopt_device === id)?.path ?? parent(config) ?? config;
+  const row = rows.find((one) => one.path === path);
+  return { path, value: { dest: plain(dest), ...row?.value, adopt_device: id }, expect: row?.dots ?? [] };
+}
+
+/** Hand a device's paths, and so its rules and history, to another device. @param {Device} device */
+export async function replaceDevice(device) {
+  const agent = adopterOf(device) ?? "";
+  const [rows, discovered] = (await attempt(() => Promise.all([rowsBelow(agent), rowsBelow(`@.mqtt.discovered.${split(agent)[2]}`)]))) ?? [];
+  const request = rows && requestOf(device, rows);
+  if (!request || !discovered) return;
+  const announced = [...discovered.map((row) => row.value), ...rows.filter((row) => row.value?.announced && !row.value.announced.withdrawn).map((row) => row.value.device)];
+  const others = [...new Map(announced.filter((one) => one?.id && one.id !== request.value.adopt_device).map((one) => [one.id, one])).values()];
+  if (!others.length) return say(t("Pair the new device first."));
+  const fields = html`<p>${t("The new device takes over its name, room, rules and history.")}</p>
+    <div class="field"><label for="successor">${t("New device")}</label>
+      <select id="successor"><option value=""></option>${others.map((one) => html`<option value=${one.id}>${[one.name, one.model].filter(Boolean).join(", ")}</option>`)}</select></div>`;
+  const id = (await confirm(t("Replace {name}", device), fields, t("Replace"))) && entered("successor");
+  if (!id) return;
+  const former = rows.filter((row) => row.value?.adopt_device === id).map((row) => ({ path: row.path, delete: /** @type {const} */ (true), expect: row.dots }));
+  if (await attempt(() => batch([...former, { ...request, value: { ...request.value, adopt_device: id } }]))) say(t("Replaced {name}.", device));
+}
+
+/** @param {Device} device */
+export async function removeDevice(device) {
+  const rows = await attempt(() => rowsBelow(adopterOf(device) ?? ""));
+  const request = rows && requestOf(device, rows);
+  const warning = html`<p>${t("Rules that use it stop working. You can adopt it again under Set up.")}</p>`;
+  if (!request || !(await confirm(t("Remove {name}", device), warning, t("Remove"), true))) return;
+  if (await attempt(() => batch([{ ...request, value: { ...request.value, enabled: false } }]))) location.hash = "#/rooms";
+}
+
+/** @param {string[]} names in their present order */
+export async function orderRooms(names) {
+  const [order, list, dots] = [[...names], document.createElement("ol"), live.get(ROOM_ORDER)?.dots ?? []];
+  const raise = (/** @type {number} */ at) => {
+    order.splice(at - 1, 0, ...order.splice(at, 1));
+    draw();
+    /** @type {HTMLElement | undefined} */ (list.querySelectorAll("button")[Math.max(at - 1, 1)])?.focus();
+  };
+  const item = (/** @type {string} */ name, /** @type {number} */ at) =>
+    html`<li><span>${name}</span><button class="icon-only" ?disabled=${!at} aria-label="${t("Up")}: ${name}" @click=${() => raise(at)}>${icon("up")}</button></li>`;
+  const draw = () => render(order.map(item), list);
+  list.className = "order";
+  draw();
+  if (await confirm(t("Order of rooms"), list, t("Save"))) await attempt(() => set(ROOM_ORDER, order, dots));
+}

@@ -1,0 +1,144 @@
+"""Lamps, scenes, helpers and gestures on a phone."""
+
+import re
+
+import pytest
+
+from tests.agents.web.adopted import BLIND, LAMP, STATUS, device
+from tests.agents.web.house import MARKUP, button
+from tests.support.browser import PHONE, expect, new_tab
+
+pytestmark = [pytest.mark.integration, pytest.mark.needs("chromium")]
+
+COLOURS = {"colour_temp": ("colour_temp", 2700, "set"), "colour": (None, {"red": 255, "green": 0, "blue": 0}, "set")}
+HELPERS = {"guests": "switch", "alarm": "time_of_day", "target": "setpoint", "note": "text", "storm": "problem"}
+HOUSE = (
+    STATUS
+    | device("home.sofa", LAMP | COLOURS, type="light", name="Sofa lamp", area="Den")
+    | device("home.desk", LAMP, type="light", name="Desk lamp", area="Den")
+    | device("home.fridge", {"switch": ("switch", True, "set")}, name="Fridge", area="Den")
+    | device("home.window", {"contact": ("open", True)}, name="Window", area="Den")
+    | device("home.air", {"temperature": ("temperature", 21.5)}, name=MARKUP, area="Den")
+    | device("home.front", {"lock": ("lock", True, "set")}, name="Front", area="Porch")
+    | device("home.drive", BLIND, type="cover", name="Gate", area="Porch")
+    | device("home.0x01", {"switch": ("switch", False, "set")}, name="0x01")
+    | device("home.0x02", {"switch": ("switch", False, "set")}, name="0x02")
+    | {f"@.about.home.study.{name}": {"kind": kind} for name, kind in HELPERS.items()}
+    | {"@.about.home.study": {"area": "Study"}, "@.about.home.automation.flag": {"kind": "switch"}}
+    | {"@.about.home.film": {"kind": "button", "name": "Film", "area": "Den"}}
+)
+
+
+@pytest.fixture(scope="module")
+def tab(chromium, web):
+    web.write(HOUSE)
+    with new_tab(chromium, web.url, viewport=PHONE, has_touch=True, locale="en-US") as opened:
+        opened.open("#/")
+        expect(opened.page.get_by_role("slider", name="Brightness, Desk lamp")).to_be_visible()
+        yield opened
+
+
+@pytest.fixture
+def commands(tab):
+    """The paths that the page has commanded."""
+    sent = []
+
+    def note(request):
+        sent.extend(re.findall(r"/commands/(.+)", request.url))
+
+    tab.page.on("request", note)
+    yield sent
+    tab.page.remove_listener("request", note)
+
+
+def swipe(page, slider, dx, dy):
+    box, session = slider.bounding_box(), page.context.new_cdp_session(page)
+    x, y = box["x"] + 0.9 * box["width"], box["y"] + box["height"] / 2
+    for step in range(9):
+        point = {"x": x + dx * step / 8, "y": y + dy * step / 8}
+        session.send(
+            "Input.dispatchTouchEvent", {"type": "touchMove" if step else "touchStart", "touchPoints": [point]}
+        )
+    session.send("Input.dispatchTouchEvent", {"type": "touchEnd", "touchPoints": []})
+
+
+def test_a_finger_that_slides_commands_and_one_that_scrolls_does_not(tab, web, commands):
+    page = tab.page
+    swipe(page, page.get_by_role("slider", name="Brightness, Desk lamp"), -200, 0)
+    web.wait_for("home.desk.brightness.set", 0)
+    slider = page.get_by_role("slider", name="Brightness, Sofa lamp")
+    swipe(page, slider, 0, -120)
+    page.wait_for_function("() => document.querySelector('main').scrollTop > 0")
+    tab.settle()
+    expect(slider).to_have_value("60")
+    assert commands == ["home.desk.brightness"]
+
+
+def test_unlocking_and_opening_a_gate_ask_first(tab, web, commands):
+    page, dialog = tab.page, tab.page.get_by_role("dialog")
+    for control in (page.get_by_role("switch", name="Front"), button(page, "Up: Gate")):
+        control.click()
+        button(dialog, "Cancel").click()
+    expect(page.get_by_role("switch", name="Front")).to_be_checked()
+    button(page, "Down: Gate").click()
+    web.wait_for("home.drive.move.set", True)
+    assert commands == ["home.drive.move"]
+    page.get_by_role("switch", name="Front").click()
+    button(dialog, "Unlock").click()
+    web.wait_for("home.front.lock.set", False)
+
+
+def test_a_room_has_lamps_scenes_readings_and_a_summary(tab, web, commands):
+    page, den = tab.page, tab.page.locator(".room", has_text="Den")
+    expect(den.locator("header")).to_contain_text("2 lights on, 1 window open")
+    expect(den.locator(".readings a")).to_have_text(["Windowopen", f"{MARKUP}21.5 °C"])
+    tab.check("den")
+    den.get_by_label("Colour, Sofa lamp").fill("#0080ff")
+    web.wait_for("home.sofa.colour.set", {"red": 0, "green": 128, "blue": 255})
+    den.locator(".warmth").fill("4000")
+    web.wait_for("home.sofa.colour_temp.set", 4000)
+    button(den, "Film").click()
+    web.wait_for("home.film", True)
+    commands.clear()
+    button(page, "All off: Den").click()
+    for lamp in ("sofa", "desk"):
+        web.wait_for(f"home.{lamp}.switch.set", False)
+    tab.settle()
+    assert sorted(commands) == ["home.desk.switch", "home.sofa.switch"]
+
+
+def test_helpers_have_controls_before_they_have_values(tab, web):
+    study = tab.page.locator(".room", has_text="Study")
+    study.get_by_role("switch", name="Guests").click()
+    for label, text in (("Alarm", "06:30"), ("Target", "19.5"), ("Note", "Hello")):
+        study.get_by_label(label).first.fill(text)
+        tab.page.keyboard.press("Enter")
+    for name, value in {"guests": True, "alarm": "06:30", "target": 19.5, "note": "Hello"}.items():
+        web.wait_for(f"home.study.{name}", value)
+    expect(tab.page.get_by_text("Flag")).to_have_count(0)
+
+
+def test_new_devices_are_placed_and_rooms_are_ordered(tab, web):
+    page, dialog = tab.page, tab.page.get_by_role("dialog")
+    button(page, "Name and place").click()
+    for number in (1, 2):
+        expect(dialog).to_contain_text(f"Device {number} of 2")
+        expect(dialog.get_by_label("Room")).to_have_value("")
+        dialog.get_by_label("Name").fill(f"Plug {number}")
+        button(dialog, "Porch").click()
+        button(dialog, "Save").click()
+    web.wait_for("@.about.home.0x02", {"name": "Plug 2", "area": "Porch"})
+    expect(page.locator(".room h2")).to_have_text(["Den", "Porch", "Study"])
+    button(page, "Order of rooms").click()
+    for _ in range(2):
+        button(dialog, "Up: Study").click()
+    button(dialog, "Save").click()
+    expect(page.locator(".room h2")).to_have_text(["Study", "Den", "Porch"])
+
+
+def test_words_tabs_and_the_clock(tab, web):
+    expect(tab.page.locator(".nav a")).to_have_text(["Home", "Inbox", "Set up", "Values", "Agents", "Nodes"])
+    assert tab.page.evaluate("kvnode.kv.values.clock('2026-01-02T15:04:05Z')") == "15:04"
+    web.write({"home.study.storm": False})
+    expect(tab.open("#/value/home.study.storm").locator(".hero .big")).to_have_text("all clear")
+    expect(tab.open("#/value/home.sofa.colour").locator(".hero .big")).to_have_text("red")
