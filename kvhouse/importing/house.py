@@ -13,6 +13,7 @@ from typing import Any, Final
 from kvagents.rules.home_assistant.definitions import HELPERS, sections
 from kvagents.rules.home_assistant.entities import EntityPoint
 from kvagents.rules.home_assistant.house import ImportedHouse, house_of
+from kvhouse.applying import MAX_CHANGES
 from kvhouse.checks import Checked, check
 from kvhouse.compiling import compile_house
 from kvhouse.errors import Invalid, Where
@@ -66,8 +67,10 @@ def import_house(source: Source, location: Mapping[str, Any], zone: str) -> Impo
     unprovided = whole.survey.unprovided(whole.house.values)
     unconnected = {use.target for use, _ in unprovided if isinstance(use.target, Path)}
     texts = {name: file.text() for name, file in files(unconnected).items()}
-    warnings = check(compile_house(merge(texts))).warnings
-    return _with_report(texts, draft, rules, refused, warnings)
+    house = compile_house(merge(texts))
+    if len(house.entries) > MAX_CHANGES:
+        draft.to_do.append(f"One apply holds {MAX_CHANGES} of these {len(house.entries)} entries: apply them in parts.")
+    return _with_report(texts, draft, rules, refused, check(house).warnings)
 
 
 def _accepted(lay_out: Callable[[], Files], refused: dict[Hashable, str]) -> Checked:

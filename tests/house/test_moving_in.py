@@ -145,6 +145,36 @@ def test_the_type_of_a_knx_sensor_decides_its_unit(tmp_path: Path, entity: str, 
     assert made.pop("knx") | made == {"name": "X", "address": "1/2/3"} | value
 
 
+def test_the_other_platforms_of_knx(tmp_path: Path) -> None:
+    configuration = """
+    knx:
+      climate:
+        name: A
+        target_temperature_address: 3/0/1
+        target_temperature_state_address: 3/0/2
+        setpoint_shift_address: 3/0/3
+        setpoint_shift_mode: DPT6010
+        temperature_step: 0.5
+      number: {name: B, address: 3/0/4, type: temperature, device_class: temperature}
+      text: {name: C, address: 3/0/5, type: string}
+      time: {name: D, address: 3/0/6}
+      weather: {name: E, address_wind_speed: 3/0/7}
+    """
+    values = values_of(imported(tmp_path, configuration), "knx.yaml")
+    made = {
+        path: (one.get("kind"), one["knx"].get("dpt"), "set" in one) for path, one in values.items() if "knx" in one
+    }
+    assert made == {
+        "home.climate.a.setpoint": ("setpoint", None, False),
+        "home.climate.a.shift": (None, "6.010", True),
+        "home.number.b": ("setpoint", None, True),
+        "home.text.c": (None, "16.000", True),
+        "home.time.d": (None, "10.001", True),
+        "home.weather.e.wind_speed": ("wind_speed", None, False),
+    }
+    assert values["home.climate.a.shift"]["knx"]["scale"] == 0.5
+
+
 def test_a_limit_is_converted_to_the_unit_of_the_tree(tmp_path: Path) -> None:
     configuration = """
     knx: {sensor: {name: Air, state_address: 1/2/3, type: pressure_2byte}}

@@ -202,7 +202,8 @@ def test_nan_value_is_compared_with_the_decoded_number(keys, missing):
 
 
 @pytest.mark.parametrize(
-    "keys", ["reverse_order: true", "swap: words", "data_type: int16, count: 2", "structure: '>f'"]
+    "keys",
+    ["reverse_order: true", "swap: words", "virtual_count: .nan", "data_type: int16, count: 2", "structure: '>f'"],
 )
 def test_a_point_goes_with_a_key_that_is_not_understood(keys):
     draft = sensor(keys)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import io
+import math
 import re
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
@@ -75,10 +76,11 @@ def number(given: Mapping[str, Any], key: str, default: float | None = None) -> 
     if isinstance(value, str):
         for parse in (int, lambda text: int(text, 0), float):
             try:
-                return parse(value)
+                value = parse(value)
+                break
             except ValueError:
                 continue
-    if isinstance(value, bool) or not isinstance(value, (int, float)):
+    if not (type(value) is int or (type(value) is float and math.isfinite(value))):
         raise Unconvertible(f"{key} is missing" if value is None else f"{key} is not a plain number")
     return value
 
