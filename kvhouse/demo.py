@@ -101,7 +101,7 @@ class Tour:
         self._stage.step("Someone walks through the hall. The rule runs on attic, and the lamp is on cellar's bus.")
         await self._send(MOTION, True)
         await self._until(self._attic, LAMP, True)
-        await self._cellar.run("rules")  # attic has the claim by now, so this instance stands by
+        await self._cellar.run("rules")  # attic leads by now, so this instance stands by
         await self._show(self._attic, "why", LAMP)
         await self._send(MOTION, False)
         await self._until(self._attic, LAMP, False)
@@ -126,7 +126,7 @@ class Tour:
         await self._send(MOTION, True)
         await self._until(self._cellar, LAMP, True)
         self._stage.done("cellar has taken over the rules: someone is in the hall, and the lamp is on")
-        self._stage.done("(between real machines, the takeover takes about three seconds)")
+        await self._show(self._cellar, "status")
 
     async def calm(self) -> None:
         """Bring the host back, and end the storm."""

@@ -97,14 +97,14 @@ def test_add_a_host(open_page: Callable[[str], Walk]) -> None:
     attic.type("kv apply house", "--yes")
     attic.type("kv cluster invite cellar --file cellar.invitation")
     cellar.spawn("kv up house --host cellar --free-ports --invitation ../attic/cellar.invitation").find("( up: )")
-    cellar.until("kv status", r"attic +lead +- +rules/house[^$]*cellar +standby")
+    cellar.until("kv status", r"attic +lead .* rules/house[^$]*cellar +standby")
     first.interrupt()
-    cellar.until("kv status", "cellar +lead +- +rules/house")
+    cellar.until("kv status", "cellar +lead .* rules/house")
     cellar.type("kv cluster recover", stdin=(attic.home / ".config/kvnode/admin/recovery-code").read_text())
     cellar.type("kv cluster remove attic")
     cellar.type("kv cluster invite attic --file attic.invitation")
     card.spawn("kv up house --host attic --free-ports --invitation ../cellar/attic.invitation").find("( up: )")
-    card.until("kv status", r"attic +standby[^$]*cellar +lead +- +rules/house")
+    card.until("kv status", r"attic +standby[^$]*cellar +lead .* rules/house")
 
 
 def test_back_up(open_page: Callable[[str], Walk]) -> None:

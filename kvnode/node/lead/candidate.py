@@ -261,11 +261,10 @@ class Candidate:
         while True:
             await self._wake_probes.wait()
             self._surveyed_at = self._now_s()
-            witnesses = list(self._election.witnesses)
-            if self._others and self._around.is_shared():
-                devices = sorted({device for own in self._devices.values() for device in own})
-                witnesses = list(dict.fromkeys([*self._around.routers(), *devices]))[:MAX_WITNESSES]
-                self._election.keep_witnesses(frozenset(witnesses))
+            devices = sorted({device for own in self._devices.values() for device in own})
+            found = self._around.witnesses(devices, self._election.witnesses) if self._others else ()
+            witnesses = list(dict.fromkeys(found))[:MAX_WITNESSES]
+            self._election.keep_witnesses(frozenset(witnesses))
             self._wake_probes.clear()
             async with anyio.create_task_group() as tasks:
                 for witness in witnesses:

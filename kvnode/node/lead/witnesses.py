@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import socket
 import struct
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from ipaddress import ip_address
 from pathlib import Path as FilePath
@@ -17,6 +17,7 @@ from typing import Final, Protocol
 import anyio
 
 DISCARD_PORT: Final = 9
+THIS_MACHINE: Final = "(local)"
 _ROUTES: Final = FilePath("/proc/net/route")
 _NO_ADDRESS: Final = "00000000"
 
@@ -24,14 +25,11 @@ _NO_ADDRESS: Final = "00000000"
 class Surroundings(Protocol):
     """The network around a host."""
 
-    def routers(self) -> list[str]:
-        """Return the witnesses that no agent dials."""
+    def witnesses(self, devices: Sequence[str], known: Sequence[str]) -> Sequence[str]:
+        """Return the witnesses to probe, given the devices that agents dial and the witnesses that are `known`."""
 
     def witness_at(self, host: str, port: int) -> str | None:
         """Return the witness that an agent dials at this address, or None if it cannot be one."""
-
-    def is_shared(self) -> bool:
-        """Return True while this node is linked to one on another machine. Only then does it look for witnesses."""
 
     async def answers(self, witness: str) -> bool:
         """Probe a witness. The caller limits the time."""
@@ -43,11 +41,15 @@ class Lan:
     def __init__(self, link_ends: Callable[[], Iterable[tuple[str, str]]]) -> None:
         self._link_ends: Final = link_ends
 
-    def routers(self) -> list[str]:
-        """Return the gateways of the default routes."""
+    def witnesses(self, devices: Sequence[str], known: Sequence[str]) -> Sequence[str]:
+        """Look for new witnesses only while a link leaves this machine. Between nodes on one, no cable can be out."""
+        are_local = [_is_here(local, remote) for local, remote in self._link_ends()]
+        if all(are_local):
+            return known or ([THIS_MACHINE] if are_local else [])
+        routers: list[str] = []
         with suppress(OSError):
-            return default_gateways(_ROUTES.read_text(encoding="ascii", errors="replace"))
-        return []
+            routers = default_gateways(_ROUTES.read_text(encoding="ascii", errors="replace"))
+        return [*routers, *devices]
 
     def witness_at(self, host: str, port: int) -> str | None:
         """Return the host, unless it is a multicast group."""
@@ -56,12 +58,10 @@ class Lan:
                 return None
         return host
 
-    def is_shared(self) -> bool:
-        """Return True if a link leaves this machine."""
-        return any(not _is_here(local, remote) for local, remote in self._link_ends())
-
     async def answers(self, witness: str) -> bool:
         """Return True if another machine answers at this name or address."""
+        if witness == THIS_MACHINE:
+            return True
         try:
             family, _, _, _, address = (await anyio.getaddrinfo(witness, DISCARD_PORT, type=socket.SOCK_STREAM))[0]
             with socket.socket(family, socket.SOCK_DGRAM) as route:

@@ -12,6 +12,7 @@ import math
 import os
 import socket
 from collections import Counter
+from collections.abc import Sequence
 from contextlib import suppress
 from contextvars import ContextVar
 from dataclasses import dataclass
@@ -235,18 +236,14 @@ class Surroundings:
     network: Network
     place: str
 
-    def routers(self) -> list[str]:
-        """Return the router, if the house has one."""
-        return [ROUTER] if ROUTER in self.network.witnesses else []
+    def witnesses(self, devices: Sequence[str], known: Sequence[str]) -> Sequence[str]:
+        """Return the devices, and the router if the house has one."""
+        return [ROUTER, *devices] if ROUTER in self.network.witnesses else devices
 
     def witness_at(self, host: str, port: int) -> str | None:
         """Return the device that listens at a port."""
         place = self.network.place_at(port)
         return place if place in self.network.witnesses else None
-
-    def is_shared(self) -> bool:
-        """Return True: each host is a machine of its own."""
-        return True
 
     async def answers(self, witness: str) -> bool:
         """Return True if the witness can be reached now. Otherwise, there is no answer."""
