@@ -93,6 +93,7 @@ class Election:
         self._witnesses: Final = {witness: _Witness() for witness in witnesses}
         self._counts: Final[deque[tuple[float, int]]] = deque()
         """The recent counts of answering witnesses, with their times."""
+        self._unheard: set[str] = set()
         self._facts = Facts({}, frozenset())
         self._hosts_of: dict[str, list[str]] = {}
         """The hosts of each roaming agent."""
@@ -246,6 +247,9 @@ class Election:
         return may_act_blindly and silence_s >= BLIND_S and all(now >= time + RETURN_S for time in returns)
 
     def _reach(self, now: float) -> int:
+        before, self._unheard = self._unheard, set(self.unheard(now))
+        if self._unheard - before:  # an earlier separation says nothing about this one
+            self._counts.clear()
         count = sum(witness.back_at is not None for witness in self._witnesses.values())
         while self._counts and self._counts[-1][1] >= count:
             self._counts.pop()

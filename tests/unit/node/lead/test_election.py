@@ -117,6 +117,16 @@ def test_a_lead_in_the_dark_rests_its_drivers_and_yields_to_the_one_that_reached
     assert hosts.run(60) == {"cellar"}
 
 
+def test_a_cut_that_is_over_does_not_count_against_a_host():
+    hosts = Hosts("attic", "cellar")
+    for victim in ("attic", "cellar"):
+        hosts.sides[victim] = 1
+        hosts.run(6)
+        hosts.sides.clear()
+        hosts.run(1)
+        assert victim not in hosts.run(RETURN_S + 1)
+
+
 def test_of_two_leads_that_reached_as_much_the_older_one_stays():
     hosts = Hosts("attic", "cellar")
     hosts.sides |= {"cellar": 1, "gateway": 1}
