@@ -98,9 +98,9 @@ class House:
         return self.agents.get(Path(path[:3]))
 
 
-def compile_house(sections: Sections) -> House:
-    """Compile a house. Raises Invalid, with the mistakes of all items."""
-    return _Compiler(sections).run()
+def compile_house(sections: Sections, *, skip_faulty: bool = False) -> House:
+    """Compile a house. Raises Invalid, with the mistakes of all items, unless these items are to be skipped."""
+    return _Compiler(sections).run(skip_faulty=skip_faulty)
 
 
 def agent_path(key: str, kinds: Collection[str], others: Collection[str] = ()) -> Path:
@@ -153,11 +153,13 @@ class _Compiler:
         self._problems: Final[list[str]] = []
         self._keys: Final[dict[str, Path]] = {}
 
-    def run(self) -> House:
+    def run(self, *, skip_faulty: bool) -> House:
         self._each("agents", self._agent)
         self._each("rules", self._rule)
         self._each("entries", self._entry)
         self._each("values", self._value)
+        if skip_faulty:
+            self._problems.clear()
         self._each("hosts", self._host)
         if not self._problems:
             self._add_zone()
@@ -220,6 +222,8 @@ class _Compiler:
         self._house.values[path] = item
         keys = [key for key in given if key not in _OWN and key != "set"]
         places = [self._binding_place(key) for key in keys]
+        for place in places:
+            self._add_agent(Path(place[:3]), item.where)
         _check_own(given)
         if len(keys) > 1:
             raise Mistake(f"a value has one agent, and this one has {keys[0]} already", keys[1])

@@ -22,8 +22,9 @@ import msgspec
 from kvagents.framework.running.survey import Survey, survey
 from kvhouse import applying, founding, readiness, roster, standin
 from kvhouse.checks import check
-from kvhouse.compiling import Host, House
+from kvhouse.compiling import Host, House, compile_house
 from kvhouse.errors import Invalid
+from kvhouse.folder import merge, read_texts
 from kvhouse.grants import user_of
 from kvhouse.hosts import (
     LOOPBACK,
@@ -111,12 +112,23 @@ class Steward:
             self._use(with_invited_peers(self._settings, self.layout, self._request.invitation))
             self._check(house, host)
         except CliError as error:
+            saved = saved or self._salvaged()
             if saved is None or error.exit == Exit.REFUSED:
                 raise
             self._use(saved)
             self._report(error)
         else:
             self._house = house
+
+    def _salvaged(self) -> Settings | None:
+        """Release 0.3 saved no settings. For a host that it has run, take them from the sound part of the files."""
+        try:
+            house = compile_house(merge(read_texts(self._request.folder)), skip_faulty=True)
+            settings = Settings.of(house, self._host_in(house, None), self._request.folder)
+        except CliError:
+            return None
+        has_run = (Layout.of(settings.name, os.environ, user=self._request.user).data / FILE_NAME).exists()
+        return settings if has_run and not check_options(house) else None
 
     def _host_in(self, house: House, name: str | None) -> Host:
         if not self._request.simulate:

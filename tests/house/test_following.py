@@ -88,7 +88,8 @@ def test_what_an_owner_writes_to_the_tree_works_at_once_within_bounds(real_house
         wait_for(lambda: "only files can start it" not in str(open_errors(house)), "the end of that error")
 
 
-def test_edits_of_files_and_page_are_merged_written_back_and_survive_a_typo(real_house: RealHouse) -> None:
+@pytest.mark.parametrize("has_saved", [True, pytest.param(False, marks=pytest.mark.proof)], ids=["saved", "as 0.3"])
+def test_edits_of_files_and_page_are_merged_written_back_and_survive_a_typo(real_house: RealHouse, has_saved) -> None:
     house, file = real_house, real_house.folder / "house.yaml"
     house.write(SHED + FROST)
     with house.up("--compact"), sync.connect(house.address) as client:
@@ -111,6 +112,8 @@ def test_edits_of_files_and_page_are_merged_written_back_and_survive_a_typo(real
         file.write_text(before)
         assert "~ agent.rules.house.frost" in house.apply()
 
+    if not has_saved:
+        (house.root / "kvnode/house.host.json").unlink()
     file.write_text(before.replace("kind: switch}", "kind: switch, nmae: x}", 1))
     with house.up("--compact"), sync.connect(house.address) as client:
         assert "nmae: unknown key" in open_errors(house)["@.errors.house.house.files"]

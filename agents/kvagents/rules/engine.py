@@ -16,7 +16,10 @@ from typing import Any, Final
 
 from kvagents.rules.evaluation import MAX_CHAIN as MAX_CHAIN
 from kvagents.rules.evaluation import MAX_RUNS_A_MINUTE as MAX_RUNS_A_MINUTE
+from kvagents.rules.evaluation import MINUTE as MINUTE
+from kvagents.rules.evaluation import ON_TIME_S as ON_TIME_S
 from kvagents.rules.evaluation import SUSPENSION as SUSPENSION
+from kvagents.rules.evaluation import UNKNOWN_FOR as UNKNOWN_FOR
 from kvagents.rules.evaluation import Evaluator
 from kvagents.rules.facts import Fact, Facts
 from kvagents.rules.outputs import Outputs

@@ -18,6 +18,9 @@ from anyio.abc import TaskGroup
 from kvagents.framework import Failed, Inputs, Known, Link, Question, WatchItem, as_path, values_below
 from kvagents.rules.engine import Engine
 from kvagents.rules.facts import MISSING, Fact
+from kvagents.rules.outbox import EVENT_AGE_S as EVENT_AGE_S
+from kvagents.rules.outbox import RETRY_S as RETRY_S
+from kvagents.rules.outbox import WRITES_AT_ONCE as WRITES_AT_ONCE
 from kvagents.rules.outbox import Outbox, Pending
 from kvagents.rules.rule import AUTHOR, MAX_MEMBERS, Aggregate, Rule
 from kvagents.rules.running import Trouble
