@@ -110,6 +110,7 @@ class Keeper:
         seat: Seat | None = None,
     ) -> None:
         self._seat: Final = seat
+        self._is_for_a_bus: Final = session is not None
         self._is_session_dead: Final = is_dead
         self._kv = kv
         self._path = path
@@ -145,6 +146,8 @@ class Keeper:
     def _is_dead(self, claim: Claim) -> bool:
         if self._seat is not None and self._seat.outlasts(claim):
             return True
+        if self._is_for_a_bus and self._seat is not None and self._seat.is_own(claim):
+            return True  # this session has the agent's claim, so the one that had the bus is over
         is_from_before_boot = claim in (self._before_boot or ())
         return self._process.knows_dead(claim) or self._is_session_dead(claim.session) or is_from_before_boot
 

@@ -73,9 +73,13 @@ class Seat:
         self._listeners[tell] = None
         return lambda: self._listeners.pop(tell, None)
 
+    def is_own(self, claim: Claim) -> bool:
+        """Return True if the agent roams, and any of its instances has made the claim."""
+        return self.roams and claim.holder == self._agent
+
     def is_foreign(self, claim: Claim) -> bool:
         """Return True for a claim that this agent has made on another host."""
-        return self.roams and claim.holder == self._agent and claim.node != self.node
+        return self.is_own(claim) and claim.node != self.node
 
     def outlasts(self, claim: Claim) -> bool:
         """Return True if there is no use in waiting for the release of a claim on another host."""
