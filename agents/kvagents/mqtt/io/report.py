@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 import os
 from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
+from datetime import datetime, timedelta
 from itertools import islice
 from typing import Any, Final
 
@@ -17,7 +18,7 @@ from kvagents.mqtt.session import Broker, Connection, Session
 from kvnode.client import Client
 from kvnode.client.identity import Identity
 from kvnode.core.path import Path
-from kvnode.data.clock import until_next
+from kvnode.data.clock import SYSTEM, until_next
 
 from .clock import steady
 
@@ -27,6 +28,9 @@ KIND: Final = "broker"
 """The broker reports as an agent does, under this kind and its host's name."""
 REPEAT_S: Final = 10.0
 """Minimum interval between reports of the same error for one client."""
+QUIET_FOR: Final = timedelta(hours=1)
+EXPOSED_FOR: Final = timedelta(days=7)
+"""The warning of a secret that was sent unencrypted stays this long: silence does not mend that."""
 ASSIGNED: Final = "auto-"
 """The prefix of client ids that the broker assigns."""
 NAMELESS: Final = "nameless"
@@ -48,7 +52,7 @@ class BrokerReporter:
 
     def problem(self, client: str, code: str, message: str) -> None:
         """See :data:`kvagents.mqtt.tree.upstream.Problem`."""
-        client = NAMELESS if not client or client.startswith(ASSIGNED) else client
+        client = _name_of(client)
         now, key = steady(), (client, code)
         if now - self._reported.get(key, -REPEAT_S) < REPEAT_S:
             return
@@ -60,11 +64,19 @@ class BrokerReporter:
         else:
             self._reporter.failed(self._root / ("client", client), code, message)
 
+    def mended(self, client: str) -> None:
+        """Close a client's error, since what was refused has now been accepted."""
+        place = self._root / ("client", _name_of(client))
+        if self._reporter is not None and place in self._reporter.book:
+            self._reported.pop((_name_of(client), self._reporter.book[place].code), None)
+            self._reporter.works(place)
+
     async def run(self, kv: Client, name: str) -> None:
         """Report under this name, or that of the first node, until cancelled."""
         node = await first_node(kv)
         name = name or node
         self._root /= name
+        started = SYSTEM.now()
         self._reporter = reporter = await load_reporter(kv, KIND, name)
         follower = Follower(kv, reporter)
         async with anyio.create_task_group() as tasks:
@@ -77,6 +89,7 @@ class BrokerReporter:
                 questions.answering("kick", self._kick),
             ):
                 while True:
+                    close_past_refusals(reporter, started, SYSTEM.now())
                     facts = {"clients": len(self._broker.connections), "sessions": len(self._broker.sessions)}
                     reporter.tell_facts({**facts, "pid": os.getpid()})
                     await anyio.sleep(until_next(STATUS_EVERY_S))
@@ -109,6 +122,18 @@ class BrokerReporter:
 
 
 Report = BrokerReporter  # its former name
+
+
+def close_past_refusals(reporter: Reporter, started: datetime, now: datetime) -> None:
+    """Close the errors of clients that have not recurred since the start, or lately. A client may never come back."""
+    for record in reporter.book.open():
+        since = now - EXPOSED_FOR if record.code == "denied" else max(started, now - QUIET_FOR)
+        if record.path[3:4] == ("client",) and record.last < since:
+            reporter.works(record.path)
+
+
+def _name_of(client: str) -> str:
+    return NAMELESS if not client or client.startswith(ASSIGNED) else client
 
 
 def _parts(rows: Iterable[dict[str, Any]]) -> Iterable[list[dict[str, Any]]]:

@@ -81,6 +81,7 @@ class Parts:
         self.server.next_due = upstream.presence.next_due
         self.link: Final = NodeLink(kv, upstream, clock, self.server.flush)
         self.report: Final = BrokerReporter(self.broker, self.server.flush)
+        upstream.mended = self.report.mended
 
     def cluster_users(self, *, now: bool) -> ClusterUsers:
         """Require cluster logins: immediately if `now`, otherwise once the cluster is secured."""

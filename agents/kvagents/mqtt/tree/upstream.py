@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from typing import Any, Final
 
@@ -34,6 +34,7 @@ LATE_S: Final = 2.5
 READING_S: Final = 0.2
 JUDGE_S: Final = 1.0
 """The time allowed after reconnecting for the node to report where clients have moved."""
+MAX_REFUSED: Final = 10_000
 MAX_IN_FLIGHT: Final = 20_000
 """Maximum number of messages in flight to the node. Beyond it, publishers wait."""
 MAX_IN_FLIGHT_BYTES: Final = 4 << 20
@@ -60,6 +61,9 @@ class TreeUpstream:
         self.demand: Final = Demand()
         self.post: Post | None = None
         """A cheaper way to send an event that no client waits for."""
+        self.mended: Callable[[str], None] = lambda client: None
+        """Called when a client may publish to the topic that it was last refused."""
+        self._refused: Final[dict[str, str]] = {}
         self._view: Final = view
         self._run: Final = run
         self._problem: Final = problem
@@ -151,6 +155,7 @@ class TreeUpstream:
                 return
         if self._lanes.is_blocked(topic, partial(self._publish, item), live=not stored, size=_size(item)):
             return
+        was_refused = self._refused.get(message.source) == topic and self._refused.pop(message.source)
         try:
             path = path_of(topic)
             if item.present is not None and not self.broker.may(item.user, message.source, topic, write=True):
@@ -173,10 +178,16 @@ class TreeUpstream:
             self._refuse(item, Reason.TOPIC_NAME_INVALID, str(error))
         except ValueError as error:
             self._refuse(item, Reason.PAYLOAD_FORMAT_INVALID, str(error))
+        if was_refused and message.source not in self._refused:
+            self.mended(message.source)
 
     def _refuse(self, item: IncomingMessage, reason: Reason, why: str) -> None:
         """Refuse a message. MQTT 3.1.1 cannot signal this, so it is acknowledged and only reported."""
         self._report_refusal(item.message.source, item.message.topic, reason, why)
+        if len(self._refused) >= MAX_REFUSED:
+            self._refused.clear()
+        if reason in (Reason.NOT_AUTHORIZED, Reason.PAYLOAD_FORMAT_INVALID):  # the node's refusals come too late
+            self._refused[item.message.source] = item.message.topic
         if item.answer is not None:
             item.answer(reason)
 
