@@ -90,6 +90,8 @@ class Source:
     device: PartOf | None = None
     category: str | None = None
     """``diagnostic`` or ``setting``, for a point that is not in everyday use."""
+    device_class: str | None = None
+    """Home Assistant's word for what it is, such as ``garage`` for a cover, or ``scene`` or ``lock`` for a button."""
 
     def value(self) -> dict[str, Any]:
         """Return the source as the value of an entry."""
@@ -104,6 +106,7 @@ class Source:
             "event": self.event or None,
             "device": None if self.device is None else self.device.value(),
             "category": self.category,
+            "device_class": self.device_class,
         }
         known = {key: value for key, value in more.items() if value is not None}
         return {"agent": self.agent, "config": self.config, "stale_after": self.stale_after_s, **known}
@@ -132,6 +135,7 @@ class Source:
             event=value.get("event") is True,
             device=PartOf.from_value(value.get("device")),
             category=_field(value, "category", str),
+            device_class=_field(value, "device_class", str),
         )
 
     def is_stale(self, written: datetime, now: datetime) -> bool:

@@ -202,7 +202,9 @@ def _adopted(config: Config, path: Path, own: Mapping[str, Any]) -> Adopted:
     if name not in parts:
         raise AttributeProblem("part", f"the entity has only these parts: {', '.join(parts)}")
     part = parts[name]
-    input, output = _flows(config, path, part, _device(own, read_path(config, path, "dest"), name))
+    device = _device(own, read_path(config, path, "dest"), name)
+    classes = {"cover": settings.text("device_class") or None, "scene": "scene", "lock": "lock"}
+    input, output = _flows(config, path, part, device, classes.get(settings.text("platform")))
     commanded = [key for key in entity if key.endswith("command_topic") or key == "set_position_topic"]
     sent = [topic for topic, _ in refresh] + [topic for key in commanded if output for topic in settings.texts(key)]
     heard = [reader.filter for reader in (*availability, *part.notes, *part.readers)]
@@ -234,7 +236,7 @@ def _pattern(topic: str) -> Pattern:
 
 
 def _flows(
-    config: Config, path: Path, part: AnnouncedPart, device: PartOf | None
+    config: Config, path: Path, part: AnnouncedPart, device: PartOf | None, device_class: str | None
 ) -> tuple[Input | None, Output | None]:
     """Return a part's input and output. One that the device does not report shows its last command."""
     input, output = read_input(config, path, speaks=True), read_output(config, path, is_action=part.is_action)
@@ -242,7 +244,7 @@ def _flows(
         raise AttributeProblem("entity", "a dest is required")
     if output is not None and part.write is None:
         raise AttributeProblem("src", "this part takes no commands")
-    details = replace(input.details, min=part.min, max=part.max, device=device)
+    details = replace(input.details, min=part.min, max=part.max, device=device, device_class=device_class)
     converter = input.converter
     if part.options and not converter.pairs:
         converter = replace(converter, pairs=tuple((option, option) for option in part.options))

@@ -53,6 +53,7 @@ class Details:
     max: float | None = None
     device: PartOf | None = None
     category: str | None = None
+    device_class: str | None = None
 
 
 NO_DETAILS: Final = Details()

@@ -48,6 +48,7 @@ def _source(agent: str, flow: Input | Output, output: Output | None) -> Source:
         event=isinstance(flow, Input) and flow.is_event,
         device=details.device,
         category=details.category,
+        device_class=details.device_class,
     )
 
 
