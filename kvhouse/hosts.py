@@ -195,6 +195,8 @@ def lineup(
         program.options.update(node=f"unix:{socket}", data=str(layout.folder_of(folder_kind(program), program.name)))
     node, broker = programs[NODE].options, programs["broker"].options
     node.update(name=settings.name, data=str(layout.data), socket=str(layout.socket))
+    if layout.places.user and not simulate:  # the server runs as the key's owner anyway; a system service does not
+        programs["web"].options.setdefault("admin-key", str(layout.places.configs / "admin"))
     if not simulate:
         mode = "600" if layout.places.user else "666"  # only root can reach the folder, and mounts it for one service
         given = node.get("user-socket", [])

@@ -131,17 +131,19 @@ async def _invite(ctx: click.Context, name: str, url: str | None) -> None:
         import segno
     except ModuleNotFoundError as error:
         raise click.UsageError(f"{error}; it comes with the extra web") from None
-    from kvagents.web.invitations import invite
+    from kvagents.web.invitations import invite, is_local, served_url
     from kvnode.cli.admin import administering
 
-    url = url or f"https://{platform.node()}:{PORT}/"
-    if not url.startswith(("https://", "http://")):
+    if url and not url.startswith(("https://", "http://")):
         raise click.UsageError("--url: expected an address that starts with https://")
-    async with administering(ctx) as (_, admin):
+    async with administering(ctx) as (session, admin):
+        url = url or await served_url(session.client) or f"https://{platform.node()}:{PORT}/"
         label, link = await invite(admin, name, url)
     code = io.StringIO()
     segno.make_qr(link, error="m").terminal(out=code, compact=True, border=2)
     text = f"{code.getvalue()}{link}\nthis logs a device in as {name}; to revoke it: kv user remove {name} {label}"
+    if is_local(url):
+        text += '\nonly this computer can open the link; for a phone, let the page listen on "[::]:27580"'
     console_of(ctx).answer({"user": name, "login": label, "link": link}, text)
 
 
@@ -175,7 +177,7 @@ web: Final = AgentGroup(
             examples=("kv web invite eva", "kv web invite eva --url https://home.example/"),
             params=(
                 click.Argument(["name"]),
-                click.Option(["--url"], metavar="URL", help=f"The page's address (default https://THIS-HOST:{PORT}/)."),
+                click.Option(["--url"], metavar="URL", help="The page's address (default: that of a running server)."),
             ),
         ),
         "uninstall": command(

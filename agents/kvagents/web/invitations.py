@@ -4,19 +4,34 @@ from __future__ import annotations
 
 from itertools import count
 from typing import TYPE_CHECKING, Final
-from urllib.parse import quote
+from urllib.parse import quote, urlsplit
 
 from kvnode.cli.errors import usage
 from kvnode.cli.rows import check_names
+from kvnode.data.clock import SYSTEM
+from kvnode.data.sources import STATUS, state_of
 from kvnode.security.logins import new_token
 from kvnode.security.statements import GRANT, LOGIN, USER
 
 if TYPE_CHECKING:
     from kvnode.cli.admin import Admin
+    from kvnode.client import Client
 
 FAMILY: Final = "family"
 FAMILY_RULES: Final = ([["home.#", "web.rooms"], [], "read"], [["home.#"], [], "write"])
 DEVICE: Final = "phone"
+
+
+def is_local(url: str) -> bool:
+    """Return True if only this machine can open an address."""
+    return (urlsplit(url).hostname or "").startswith(("localhost", "127.", "::1"))
+
+
+async def served_url(client: Client) -> str | None:
+    """Return the address of a running server, if possible one that other machines reach."""
+    async with client.tree(STATUS / "web") as rows:
+        urls = [row.value.get("url") async for row in rows if state_of(row.value, SYSTEM.now()) == "running"]
+    return min(filter(None, urls), key=is_local, default=None)
 
 
 async def invite(admin: Admin, user: str, url: str) -> tuple[str, str]:

@@ -11,8 +11,8 @@ from aiohttp import web
 from kvagents.web.arguments import object_in
 from kvagents.web.problem import Problem, answer
 from kvagents.web.visitors import Visitor
-from kvnode.data.sources import STATUS
-from kvnode.security.rights import WRITE, Rights, rights_of
+from kvnode.security.identity import KEY
+from kvnode.security.rights import Rights, rights_of
 
 MAX_CODE_CHARACTERS: Final = 400
 MAX_URL_CHARACTERS: Final = 250
@@ -36,15 +36,14 @@ async def users(request: web.Request, visitor: Visitor) -> web.Response:
         groups = [str(group) for group in user.get("groups", ())]
         row = {"user": name, "operator": user.get("operator") is True, "groups": groups, "logins": logins}
         rows.append(row | {"service": _is_service(name, rights_of(trust, name))})
-    return answer({"rows": rows, "can_invite": ADMIN_KEY in request.app})
+    can_invite = ADMIN_KEY in request.app and await anyio.Path(request.app[ADMIN_KEY], KEY).exists()
+    return answer({"rows": rows, "can_invite": can_invite})
 
 
 def _is_service(name: str, rights: Rights) -> bool:
     """Recognise a house's broker, agents, which report a status, and devices, which only use MQTT."""
-    patterns = [rule.pattern for rule in rights.rules if rule.mode == WRITE]
-    reports = any(pattern.prefix.is_below(STATUS) for pattern in patterns)
     is_device = bool(rights.rules) and all(rule.pattern.prefix[:1] == ("mqtt",) for rule in rights.rules)
-    return name == BROKER or (not rights.operator and (reports or is_device))
+    return name == BROKER or (not rights.operator and (rights.is_agent or is_device))
 
 
 async def qr_code(request: web.Request, visitor: Visitor) -> web.Response:

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import os
+import platform
+import re
 import socket
 import ssl
 import sys
@@ -87,10 +89,11 @@ async def serve(options: Options, *, task_status: TaskStatus[str] = anyio.TASK_S
             app = make_app(visitors, guard, files, is_https=context is not None, admin_key=options.admin_key)
             runner = web.AppRunner(app, access_log=None, shutdown_timeout=CLOSING_S, handler_cancellation=True)
             try:
-                task_status.started(await _listen(runner, options.listen, context))
+                url = await _listen(runner, options.listen, context)
+                task_status.started(url)
                 tasks.start_soon(visitors.run)
                 tasks.start_soon(report_health, kv)
-                await _report(kv, visitors, options.nodes, identity)
+                await _report(kv, visitors, options.nodes, identity, _for_phones(url, options))
             finally:
                 with anyio.CancelScope(shield=True):
                     await visitors.close()
@@ -115,14 +118,21 @@ async def _listen(runner: web.AppRunner, address: Address, context: ssl.SSLConte
     return f"{'https' if context else 'http'}://{join_host(address.host, port)}/"
 
 
-async def _report(kv: Client, visitors: Visitors, nodes: Sequence[str], identity: Identity | None) -> None:
+def _for_phones(url: str, options: Options) -> str:
+    """Return the address for invitations: that of a proxy in front of loopback, or the server's own with a name."""
+    if options.listen.is_loopback:
+        return f"https://{options.hosts[0]}/" if options.hosts else url
+    return re.sub(r"(?<=//)(0\.0\.0\.0|\[::\])", [*options.hosts, platform.node()][0].partition(":")[0], url)
+
+
+async def _report(kv: Client, visitors: Visitors, nodes: Sequence[str], identity: Identity | None, url: str) -> None:
     """Report the server's status as agents do. When cancelled, report that it has stopped."""
     reporter = await load_reporter(kv, KIND, await first_node(kv))
     try:
         async with anyio.create_task_group() as tasks:
             tasks.start_soon(reporter.run)
             while True:
-                reporter.tell_facts({"viewers": visitors.streams, "pid": os.getpid()})
+                reporter.tell_facts({"viewers": visitors.streams, "pid": os.getpid(), "url": url})
                 await anyio.sleep(until_next(STATUS_EVERY_S))
     finally:
         await say_goodbye(reporter.farewell, nodes, AUTHOR, identity)

@@ -142,3 +142,20 @@ def test_words_tabs_and_the_clock(tab, web):
     web.write({"home.study.storm": False})
     expect(tab.open("#/value/home.study.storm").locator(".hero .big")).to_have_text("all clear")
     expect(tab.open("#/value/home.sofa.colour").locator(".hero .big")).to_have_text("red")
+
+
+def test_an_adopted_device_is_replaced_and_removed(tab, web):
+    plug, request = {"id": "old", "path": "home.plug", "name": "Plug"}, "agent.mqtt.house.plug"
+    entries = device("home.plug", {"switch": ("switch", True, "set")}, name="Plug")
+    entries["@.sources.home.plug.switch"]["config"] = {"$path": f"{request}.switch"}
+    entries |= {f"{request}.switch": {"device": plug, "announced": {"id": "a"}}}
+    web.write(entries | {"@.mqtt.discovered.house.new": {"id": "new", "name": MARKUP}})
+    page = tab.open("#/value/home.plug.switch")
+    button(page, "Replace").click()
+    page.get_by_label("New device").select_option(label=MARKUP)
+    button(page.get_by_role("dialog"), "Replace").click()
+    web.wait_for(request, {"adopt_device": "new", "dest": "home.plug"})
+    web.write({f"{request}.switch": {"device": plug | {"id": "new"}, "announced": {"id": "b"}}})
+    button(page, "Remove").click()
+    button(page.get_by_role("dialog"), "Remove").click()
+    web.wait_for(request, {"adopt_device": "new", "dest": "home.plug", "enabled": False})

@@ -305,7 +305,8 @@ async function look() {
 
 /** @param {Tab} tab */
 async function lookInto({ name, needs }) {
-  for (const pattern of needs ?? []) {
+  // Everyone may read the status of an agent, but that alone rarely fills its page.
+  for (const pattern of needs?.filter((one) => !session.rules || needs.length === 1 || !one.startsWith("@.status.")) ?? []) {
     const path = pattern.replace(/(^|\.)[+#].*/, "") || ":";
     const found = await ask("entries", { query: { path, pattern, keys: true, limit: 1 } }).catch(() => null);
     if (found?.rows.length) return void filled.add(name);

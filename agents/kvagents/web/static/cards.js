@@ -167,9 +167,8 @@ export const summarised = (devices) => devices.flatMap((device) => device.parts.
 export function summary(room, parts) {
   const active = parts.filter((part) => live.get(part.path)?.value === true);
   const lamps = active.filter((part) => part.kind === "light");
-  // Zigbee2MQTT calls every contact a door, so the device's name comes first.
-  const isDoor = (/** @type {(typeof parts)[0]} */ { device, source }) =>
-    !/window|fenster/i.test(device.name) && (/door|gate|tür|tor\b/i.test(device.name.replace(/sensor|detector/gi, "")) || source?.device_class === "garage_door");
+  // Zigbee2MQTT calls every contact a door, so the device's name decides.
+  const isDoor = (/** @type {(typeof parts)[0]} */ { device }) => /door|gate|tür|tor\b/i.test(device.name.replace(/detector/gi, ""));
   const doors = active.filter((part) => part.kind === "open" && isDoor(part)).length;
   const windows = active.length - lamps.length - doors;
   const counted = (/** @type {number} */ count, /** @type {string} */ one, /** @type {string} */ many) => (count ? [t(count === 1 ? one : many, { count })] : []);

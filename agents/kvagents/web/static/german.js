@@ -91,6 +91,7 @@ export const GERMAN = {
   "The new device takes over its name, room, rules and history.": "Das neue Gerät übernimmt Name, Raum, Regeln und Verlauf.",
   "This device was configured by hand. Change it on the Agents page.": "Dieses Gerät wurde von Hand eingerichtet. Es lässt sich auf der Seite „Agenten“ ändern.",
   "Rules that use it stop working. You can adopt it again under Set up.": "Regeln, die es verwenden, wirken dann nicht mehr. Unter „Einrichten“ lässt es sich wieder übernehmen.",
+  "Link": "Link", "Only this computer can open the link. For a phone, add this to the host in the house file:": "Nur dieser Rechner kann den Link öffnen. Für ein Telefon gehört dies zum Host in der Hausdatei:",
 
   // Logbook
   "Whole house": "Ganzes Haus", "Earlier": "Früher", "pressed": "gedrückt", "by {who}": "durch {who}", "at the device, or by another controller": "am Gerät oder durch eine andere Steuerung",

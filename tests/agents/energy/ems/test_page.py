@@ -1,5 +1,6 @@
 """The energy page in a browser."""
 
+import re
 import time
 
 import pytest
@@ -22,13 +23,23 @@ def test_it_shows_flows_plan_and_reasons_and_sets_the_mode(tab, web, node):
     expect(page.get_by_text("No decision in the last 30 seconds")).to_be_visible()
     rig.run({"plan": plan(), "battery/power": -3000, "grid/power": 3600, "roof/power": 400})
     outlook = planned({"pv": None, "clearness": 3}, time.time()) | {"breaches": {"<b>car</b>": 2}}
-    write(
-        node.address,
-        {"home.energy.why": {**rig.decision.why, "time": moment(time.time() + 600)}, "home.energy.plan": outlook},
-    )
+    why = {**rig.decision.why, "time": moment(time.time() + 600)}
+    why["parts"] = {**why["parts"], "zoe": {"state": "running", "reason": "", "car": {"at": "home.zoe", "power": 0}}}
+    start = moment(time.time() - 86_400)
+    session = {"start": start, "end": None, "energy": 12.5, "solar": 10, "cost": 0.8, "currency": "EUR"}
+    past = {
+        f"home.energy.accounts.day.{start:%Y-%m-%d}": {"accounts": {"pv": {"energy": 18}, "export": {"energy": 6}}},
+        f"home.energy.sessions.zoe.{start:%Y-%m-%dT%H%M}": session,
+    }
+    write(node.address, past | {"home.energy.why": why, "home.energy.plan": outlook})
+    page.reload()
+    expect(page.get_by_role("button", name="Solar 18.0 kWh, Fed in 6.0 kWh")).to_be_visible()
+    expect(page.locator(".sessions")).to_contain_text("12.5 kWh80 % solar")
     tab.press(page.get_by_text("Rules for battery"), "Enter")
     for text in ("3.6 kW", "plan (decides)", "Charge from the grid", "<b>car</b> misses 2 kWh"):
         expect(page.get_by_text(text).first).to_be_visible()
+    expect(page.locator(".flow ul").last).to_contain_text("Battery")
+    expect(page.locator("figure.buy .axis span").first).to_have_text(re.compile(r"\w{3} (00|12):00"))
     tab.press(page.get_by_role("button", name="Hold"), "Enter")
     web.wait_for("home.energy.mode", "hold")
     expect(page.get_by_role("button", name="Hold", pressed=True)).to_be_visible()

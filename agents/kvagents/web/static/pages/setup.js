@@ -10,6 +10,7 @@ const LOW_BATTERY = 20;
 const LISTED = 100;
 const MOST_PATTERNS = 1000;
 const LOOK_MS = 10_000;
+const LOCAL = /^https?:\/\/(localhost|127\.|\[::1\])/;
 
 /** @param {import("../kvnode.js").Kv} kv */
 export default function setup(kv) {
@@ -97,8 +98,9 @@ export default function setup(kv) {
   /** Show the QR code that logs a phone in. Without `user`, ask for a new person's name. @param {string} [user] */
   async function invite(user) {
     const title = user ? t("Invite {name}", { name: user }) : t("Invite someone");
-    const url = location.origin + location.pathname;
-    const isLocal = /^(localhost|127\.|\[::1\])/.test(location.hostname);
+    const isLocal = LOCAL.test(location.origin);
+    const served = [...live.house.rows.values()].filter((row) => row.path.startsWith("@.status.agent.web.") && values.stateOf(row.value, live.now()) === "running");
+    const url = (isLocal && served.map((row) => values.words(row.value.url)).find((one) => one && !LOCAL.test(one))) || location.origin + location.pathname;
     if (!canInvite) {
       const words = ["kv web invite", user ?? "NAME", ...(isLocal ? [] : ["--url", url])];
       const how = html`<p>${t("Run this on the computer that has the cluster's admin key. It shows the QR code:")}</p>
@@ -116,6 +118,8 @@ export default function setup(kv) {
     const rows = /** @type {string[]} */ (made.rows);
     const modules = rows.flatMap((row, y) => [...row].map((bit, x) => (bit === "1" ? `M${x} ${y}h1v1h-1z` : ""))).join("");
     const code = html`<svg class="qr" viewBox="-4 -4 ${rows.length + 8} ${rows.length + 8}" role="img" aria-label=${t("QR code")}>${svg`<path d=${modules} />`}</svg>
+      <p class="small"><input class="mono link" readonly aria-label=${t("Link")} .value=${made.link} /></p>
+      ${LOCAL.test(made.link) ? html`<p class="notice">${t("Only this computer can open the link. For a phone, add this to the host in the house file:")} <code>web: {listen: "[::]:27580"}</code></p>` : nothing}
       <p>${t("Anyone who scans this code is logged in as {name}. To revoke it:", { name: made.user })}</p>
       <pre class="commands">kv user remove ${made.user} ${made.login}</pre>`;
     await parts.confirm(t("Invite {name}", { name: made.user }), code, t("Done"), false, false);

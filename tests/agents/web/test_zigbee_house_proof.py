@@ -1,0 +1,104 @@
+"""The page of a real ``kv up`` house behind the real Zigbee2MQTT, on a phone."""
+
+import json
+import subprocess
+from datetime import UTC, datetime
+
+import pytest
+
+from tests.agents.web.house import button
+from tests.support.browser import PHONE, expect, new_tab
+from tests.support.houses import real_house
+from tests.support.nodes import wait_for
+from tests.support.zigbee2mqtt import CONTACT, LAMP, NEEDS, Zigbee2Mqtt
+
+__all__ = ["real_house"]
+pytestmark = [pytest.mark.integration, pytest.mark.proof, NEEDS, pytest.mark.needs("chromium", "mosquitto_pub")]
+
+HOUSE = 'agents: {mqtt: {}, rules: {}, series: {pattern: "home.#"}}\n'
+RULE = "rules: {night: {while: home.window.door, do: {home.lamp.light: true}}}\n"
+SIDE = {"name": "Side", "unique_id": "side", "device_class": "garage", "command_topic": "zigbee2mqtt/side/set"}
+SIDE |= {"device": {"name": "Opener 7", "identifiers": ["side"]}}
+
+
+def publish(house, login, topic, payload):
+    server = ["-h", "127.0.0.1", "-p", str(house.ports["broker"]), "-u", login[0], "-P", login[1]]
+    subprocess.run(["mosquitto_pub", *server, "-i", "sensor", "-q", "1", "-r", "-t", topic, "-m", payload], check=True)
+
+
+def owners_link(house):
+    return "#" + (house.root / "kvnode/admin/login-link").read_text().strip().partition("#")[2]
+
+
+def test_an_invited_guest_learns_why_the_light_was_on(real_house, chromium):
+    house = real_house
+    house.write(HOUSE)
+    with house.up("--compact"):
+        login = house.mqtt_login("zigbee", "zigbee2mqtt", "homeassistant")
+        with Zigbee2Mqtt(house.root / "z2m", house.ports["broker"], login) as gateway:
+            lamp, window = gateway.join(LAMP, "Lamp"), gateway.join(CONTACT, "Window")
+            publish(house, login, "homeassistant/cover/side/config", json.dumps(SIDE))
+            house.kv("mqtt", "adopt", "house", "zigbee2mqtt/#", "home", "--into", ".")
+            house.write(RULE, "rules.yaml")
+            house.apply()
+            window.sense(True)
+            house.until("home.lamp.light", True)
+            at_three = datetime.now(UTC).isoformat()
+            lamp.report("genOnOff", onOff=0)
+            house.until("home.lamp.light", False)
+            why = house.kv("why", "home.lamp.light", "--at", at_three)
+            assert all(text in why for text in ("= true", "rules/house.night", "while home.window.door"))
+
+            with new_tab(chromium, house.url, viewport=PHONE) as tab:
+                page = tab.open(owners_link(house))
+                button(page, "Up: Opener 7").click()
+                button(page.get_by_role("dialog"), "Cancel").click()
+                tab.open("#/setup")
+                expect(page.locator(".card", has_text="People").locator("h3")).to_have_text(["owner operator"])
+                button(page, "Invite someone").click()
+                page.get_by_label("Name").fill("Eva")
+                page.keyboard.press("Enter")
+                link = page.get_by_label("Link").input_value()
+            assert link.startswith(house.url)
+            assert f"{house.url}#login=mia:" in house.kv("web", "invite", "mia")
+
+            with new_tab(chromium, house.url, viewport=PHONE) as tab:
+                page = tab.open(link.removeprefix(house.url))
+                expect(page.locator(".nav a")).to_have_text(["Home", "Logbook"])
+                page.get_by_role("link", name="Logbook").click()
+                expect(page.locator(".logbook li", has_text="Lamp: off").first).to_contain_text("at the device")
+                expect(page.locator(".logbook li", has_text="by the rule night")).to_contain_text("Window was open")
+                tab.check("logbook")
+
+        house.kv("user", "add", "guest")
+        house.kv("grant", "guest", "read", "home.lamp.#")
+        token = house.kv("user", "token", "guest", "phone")
+        with new_tab(chromium, house.url) as tab:
+            rows = tab.open(f"#login=guest:{token}").evaluate("kvnode.kv.api.ask('logbook')")["rows"]
+        assert {row["path"].split(".")[1] for row in rows} == {"lamp"}
+        assert [(row["why"], row["inputs"]) for row in rows if row["by"] == "rules/house.night"] == [("", [])]
+
+
+def test_a_refusal_closes_with_its_cause_or_a_restart(real_house):
+    house = real_house
+    house.write("agents: {}\n")
+
+    def wait_until(*, is_open):
+        wait_for(lambda: ("refused" in house.kv("errors", code=None)) == is_open, "the error")
+
+    with house.up("--compact"):
+        login = house.mqtt_login("sensor", "garden")
+        publish(house, login, "shed/temp", "5")
+        wait_until(is_open=True)
+        house.kv("grant", "sensor", "write", "mqtt.shed.#")
+        wait_for(
+            lambda: (
+                publish(house, login, "shed/temp", "warm") or "warm" in house.kv("get", "mqtt.shed.temp", code=None)
+            ),
+            "it",
+        )
+        wait_until(is_open=False)
+        publish(house, login, "roof/temp", "5")
+        wait_until(is_open=True)
+    with house.up("--compact"):
+        wait_until(is_open=False)
