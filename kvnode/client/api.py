@@ -38,7 +38,7 @@ from .holds import Hold
 from .inspection import Inspection
 from .items import ABSENT, Del, Put, Reading, Sibling, Written, reading_of, written_of
 from .mirror import LiveMirror
-from .points import PointState, command_path, load_points, outcomes, read_point
+from .points import PointState, command_path, load_commanded, outcomes, read_point
 from .posted import PostedBatch
 from .session import LinkChanges, Session
 from .streams import RESUME_WAIT_S, BackupStream, DumpStream, EventStream, TreeStream, WatchStream
@@ -316,8 +316,7 @@ class Client:
         The reading at `path` is left to the device's agent. A value that no agent provides is simply written. With
         `ttl`, the command is a lease. Raises Refused (``read_only``) and the errors of :meth:`set`.
         """
-        where = path_of(path)
-        points = await load_points(self, [where])
+        points, where = await load_commanded(self, path_of(path))
         written = await self.set(command_path(where, points.sources.get(where)), value, ttl=ttl, author=author)
         return (await outcomes(self, points, {where: written.dot}, timeout))[where]
 

@@ -21,7 +21,7 @@ from kvnode.data.value_text import to_data
 from .entries import Entries
 from .errors import Refused, refused
 from .items import Del
-from .points import command_path, load_points, load_subtree, outcomes, visible
+from .points import command_path, load_commanded, load_points, load_subtree, outcomes, visible
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,7 +47,7 @@ async def hold(client: Entries, path: Path, value: Any, seconds: float, wait_s: 
     """See :meth:`Client.hold`."""
     if not 0 < seconds <= MAX_HOLD_S:
         raise refused("bad_request", f"a hold lasts from 1 s to {MAX_HOLD_S // 86_400} days")
-    points = await load_points(client, [path])
+    points, path = await load_commanded(client, path)
     src = _holdable_command_path(points, path)
     written = await client.set(src, value, author=Mark(Intent.HOLD, hold_s=math.ceil(seconds)).on(author))
     return (await outcomes(client, points, {path: written.dot}, wait_s))[path]
@@ -58,7 +58,7 @@ async def release(client: Entries, path: Path, wait_s: float, author: str) -> Re
     if modes := [mode for mode, output in _manual_modes(await _entries(client, COMMANDS)) if path in (mode, output)]:
         present = [Del(mode) for mode in modes if await visible(client, mode) is not None]
         await client.batch(present, author=author)
-    points = await load_points(client, [path])
+    points, path = await load_commanded(client, path)
     source = points.sources.get(path)
     if modes and (source is None or source.accepts is None):
         return Result(Outcome.DONE)

@@ -15,8 +15,9 @@ from kvnode.data.about import ABOUT
 from kvnode.data.clock import SYSTEM
 from kvnode.data.errors import ERRORS
 from kvnode.data.holds import HOLDS, Decision
+from kvnode.data.kinds import device_types
 from kvnode.data.outcomes import ON_ITS_WAY, Outcome, Result, record_of, unmarked
-from kvnode.data.points import TYPES, Point, Points
+from kvnode.data.points import TYPES, Point, Points, may_be_part
 from kvnode.data.quality import Verdict
 from kvnode.data.sources import SOURCES, STATUS, Source
 
@@ -81,6 +82,23 @@ async def load_points(client: Entries, paths: Iterable[Path]) -> Points:
             elif (reading := await visible(client, entry)) is not None:
                 points.take(entry, reading.value)
     return points
+
+
+async def load_commanded(client: Entries, path: Path) -> tuple[Points, Path]:
+    """Return an index, and the point that a command for `path` is meant for.
+
+    Raises Refused (``read_only``) rather than let a command for a device turn into a plain write.
+    """
+    points = await load_points(client, [path])
+    if path in points.sources or path[:1] in (("@",), ("agent",), ()):
+        return points, path
+    is_part = len(path) > 1 and may_be_part(path, device_types().values())
+    await load_subtree(client, points, SOURCES / (path.parent if is_part else path), 2 if is_part else 1)
+    if (meant := points.commanded(path)) != path:
+        return await load_points(client, [meant]), meant
+    if (mistake := points.misdirected(path)) is not None:
+        raise refused("read_only", mistake)
+    return points, path
 
 
 async def load_points_below(client: Entries, top: Path, depth: int | None = None) -> Points:

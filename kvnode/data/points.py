@@ -20,10 +20,11 @@ from kvnode.core.path import Path, PathError, Pattern
 
 from .about import ABOUT, About
 from .errors import ERRORS, ErrorRecord
-from .kinds import Kind, kinds
+from .kinds import DeviceType, Kind, device_types, kinds
 from .outcomes import COMMANDS, Command, Last, Result, record_of, result_of, unmarked
 from .quality import AgentStatus, Verdict, Version, down_of, judge, next_change
 from .sources import SOURCES, STATUS, Source, Withdrawn, agent_path, number_in, state_of
+from .spelling import did_you_mean
 from .units import unit_in_force
 
 K = TypeVar("K")
@@ -35,6 +36,7 @@ SUBTREES: Final = (SOURCES, ABOUT, STATUS, ERRORS)
 
 Limits = tuple[float | None, float | None]
 _NO_ABOUT: Final = About()
+_LIGHT_EFFECTS: Final = ("effect", "fade")
 _PERCENT: Final[Limits] = (0, 100)
 
 
@@ -104,6 +106,8 @@ class Points:
         self.abouts: Final[dict[Path, About]] = {}
         self.statuses: Final[dict[str, AgentStatus]] = {}
         """By the agent's name, ``KIND/NAME``."""
+        self._parts: Final[dict[Path, set[Path]]] = {}
+        """The points of each device that an agent has declared."""
         self._withdrawn: Final[dict[Path, Withdrawn]] = {}
         self._errors: Final[dict[str, dict[Path, ErrorRecord]]] = {}
         self._completed: Final[dict[str, AgentStatus]] = {}
@@ -115,7 +119,11 @@ class Points:
         """Index an entry; anything but a map counts as deleted. If it describes a single point, return that path."""
         top, rest = path[:2], Path(path[2:])
         if top == SOURCES:
-            _set_or_drop(self.sources, rest, Source.from_value(value))
+            if (old := self.sources.get(rest)) is not None and old.device is not None:
+                self._parts[old.device.path].discard(rest)
+            _set_or_drop(self.sources, rest, source := Source.from_value(value))
+            if source is not None and source.device is not None:
+                self._parts.setdefault(source.device.path, set()).add(rest)
             _set_or_drop(self._withdrawn, rest, Withdrawn.from_value(value))
             return rest
         if top == ABOUT:
@@ -149,6 +157,30 @@ class Points:
     def limits(self, path: Path) -> list[Limits]:
         """Return the limits of the types that apply to `path`."""
         return [limits for pattern, limits in self._types.values() if pattern.matches(path)]
+
+    def commanded(self, path: Path) -> Path:
+        """Return the point that a command for `path` is meant for: itself, or the main part of a device."""
+        type = None if path in self.sources else self._type_of(path)
+        return path / (type.main,) if type is not None and path / (type.main,) in self.sources else path
+
+    def misdirected(self, path: Path) -> str | None:
+        """Describe the mistake if a command for `path` is meant for a device, but would only be written."""
+        if path in self.sources or not path:
+            return None
+        if parts := self._parts.get(path):
+            settable = sorted(str(part) for part in parts if self.sources[part].set is not None)
+            return f"{path} is a device: set one of {', '.join(settable)}" if settable else f"{path} takes no commands"
+        type = self._type_of(path.parent)
+        if type is None or not may_be_part(path, [type]):
+            return None
+        present = [name for name in type.parts if path.parent / (name,) in self.sources]
+        return f"{path.parent} has no {path[-1]}{did_you_mean(str(path[-1]), present)}"
+
+    def _type_of(self, device: Path) -> DeviceType | None:
+        """A light, a fan or a cover may also be a value of that kind."""
+        declared = (self.sources[part].device for part in self._parts.get(device, ()))
+        kind = self.sources[device].kind if device in self.sources else None
+        return device_types().get(next((one.type for one in declared if one and one.type), kind or ""))
 
     def is_declared(self, path: Path) -> bool:
         """Return True if an agent provides the value at `path`, or has withdrawn it."""
@@ -204,6 +236,13 @@ class Points:
             yield STATUS / agent, False
             if (status := self.statuses.get(source.agent)) is not None and status.down is None:
                 yield ERRORS / agent, True
+
+
+def may_be_part(path: Path, types: Iterable[DeviceType]) -> bool:
+    """Return True if a path ends in the name of a part of such a device, or in a misspelling of one."""
+    word = str(path[-1])
+    names = [name for type in types for name in (*type.parts, *(_LIGHT_EFFECTS if type.name == "light" else ()))]
+    return bool(did_you_mean(word, [name for name in names if abs(len(name) - len(word)) <= 1]))
 
 
 def _agent_name(elements: Iterable[object]) -> str:

@@ -32,7 +32,7 @@ from kvagents.framework.tree.reporter import Reporter
 from kvagents.framework.tree.volatile import Volatile
 from kvagents.framework.tree.writer import AWAY, Writer
 from kvnode.client import ABSENT, AckTimeout, Client, Del, KvError, Put, Refused, Result, Written
-from kvnode.client.points import command_path, outcomes
+from kvnode.client.points import command_path, load_commanded, outcomes
 from kvnode.core.path import Path, Pattern
 from kvnode.data.errors import Severity
 
@@ -113,6 +113,8 @@ class Link:
         self._run: Final = run
         self._drives: Final = drives
         self._node_is_away = False
+        self._plain: Final[set[Path]] = set()
+        """The commanded paths that were found not to belong to a device."""
         self._refused: Final[dict[Path, set[Path]]] = {}
         """For each configuration entry, the paths whose last queued value the node refused."""
 
@@ -386,16 +388,23 @@ class Link:
         if waiting.cancelled_caught:
             return None
         try:
-            found = {path: self._command_path(path) for path in wanted}
+            found = {path: await self._command_path(path) for path in wanted}
         except Refused as error:
             raise Failed(error.code, error.message) from None
+        except AWAY:
+            return None
         for path, target in found.items():
             if volatile and target != path:
                 self._services.volatile.add(Pattern.exact(target).text)
         return found
 
-    def _command_path(self, path: Path) -> Path:
+    async def _command_path(self, path: Path) -> Path:
         source = self._services.targets.points.sources.get(path)
+        if source is None and path not in self._plain:
+            _, meant = await load_commanded(cast("Client", self.kv), path)
+            if meant != path:
+                raise Failed("read_only", f"{path} is a device: name its part, {meant}")
+            self._plain.add(path)
         is_own = source is not None and source.agent == self.reporter.book.subsystem and source.set is None
         return path if is_own else command_path(path, source)
 

@@ -109,13 +109,16 @@ class Actions:
         for name, payload in given.items():
             yield Send(self._names.target(self._key, name), self._value(payload))
 
-    def _targets(self, name: Any) -> list[Point]:
-        """Resolve a name, a path or a selection."""
+    def _targets(self, name: Any, *, whole: bool = False) -> list[Point]:
+        """Resolve a name, a path or a selection. A device stands for its main part, unless it is wanted `whole`."""
         names = self._names
         if not isinstance(name, str) or not is_selection(name):
             path = names.target(self._key, name)
-            if mistake := names.catalogue.missing_part(path):
+            main = names.catalogue.commanded(path)
+            is_device = whole and bool(names.catalogue.parts(path))
+            if not is_device and (mistake := names.catalogue.missing_part(main)):
                 names.report(self._key, mistake)
+            path = path if whole else main
             return [names.catalogue.point(path)]
         selection = names.select(self._key, name)
         points = list(filter(takes_states, selection.points))
@@ -151,7 +154,7 @@ class Actions:
     def _restore(self, name: Any) -> Iterator[Write]:
         """Yield a write for each state of the named devices."""
         catalogue = self._names.catalogue
-        for point in self._targets(name):
+        for point in self._targets(name, whole=True):
             is_main = point.path[-1] == "switch" and point.kind_name in _SWITCHES
             parts = catalogue.parts(point.path.parent if is_main else point.path)
             states = [part for part in parts if takes_states(part) and part.kind_name != "move"]

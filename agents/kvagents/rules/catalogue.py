@@ -60,6 +60,10 @@ class Catalogue:
         """Describe the value at any path."""
         return self._index.point(path)
 
+    def commanded(self, path: Path) -> Path:
+        """Return the point that a command for a path is meant for: itself, or the main part of a device."""
+        return self._index.commanded(path)
+
     def __contains__(self, path: Path) -> bool:
         """Return True if the value has an agent, a kind or options. The name of a room does not make it a point."""
         about = self._index.abouts.get(path)
@@ -108,7 +112,7 @@ class Catalogue:
         """Describe the mistake if `path` is meant as a part of an agent's device, which does not have it."""
         device, name = Path(path[:-1]), str(path[-1])
         if path in self or not (name in _PARTS or did_you_mean(name, _PARTS)):
-            return None
+            return self._index.misdirected(path)
         parts = self.parts(device)
         sources = [one.source for one in parts if one.source and one.source.device]
         if device not in self._index.sources and not any(one.device and one.device.path == device for one in sources):

@@ -69,7 +69,8 @@ async def set_(
     raw: bool = False,
 ) -> None:
     """See the help text above."""
-    from kvnode.client.points import load_points
+    from kvnode.client.points import load_commanded
+    from kvnode.data.points import Points
 
     wanted = expected(expect, if_absent)
     parsed = await value_of(value, as_text)
@@ -82,10 +83,11 @@ async def set_(
     out = Output(settings_of(ctx).format)
     async with session(ctx) as link:
         with link.limit():
-            points = await load_points(link.client, [] if raw or wanted is not None else [path])
-        source = points.sources.get(path)
-        if source is not None and source.set not in (None, path):
-            await command_point(link, out, points, path, parsed, ack=ack, ttl=ttl, if_changed=if_changed)
+            is_plain = raw or wanted is not None
+            points, point = (Points(), path) if is_plain else await load_commanded(link.client, path)
+        source = points.sources.get(point)
+        if source is not None and (point != path or source.set not in (None, path)):
+            await command_point(link, out, points, point, parsed, ack=ack, ttl=ttl, if_changed=if_changed)
             return
         await write_and_print(link, out, path, write, f"{path} = {short_value(parsed)}")
         if source is not None and source.set is None:

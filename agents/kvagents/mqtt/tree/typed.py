@@ -96,8 +96,14 @@ class TypedValues:
         return path in self._points.sources and self._points.point(path).repeats_a_write(author)
 
     def command_topic(self, path: Path) -> str | None:
-        """Return the topic that takes the commands for a point, or None if there is no other than its own."""
-        source = self._points.sources.get(path)
+        """Return the topic that takes the commands for a point, or None if there is no other than its own.
+
+        Raises ValueError for a part that a device lacks.
+        """
+        point = self._points.commanded(path)
+        if (mistake := self._points.misdirected(point)) is not None:
+            raise ValueError(mistake)
+        source = self._points.sources.get(point)
         return None if source is None or source.set is None or source.set == path else topic_of(source.set)
 
     def value(self, path: Path, payload: bytes) -> Any:
