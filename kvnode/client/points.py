@@ -19,11 +19,11 @@ from kvnode.data.kinds import device_types
 from kvnode.data.outcomes import ON_ITS_WAY, Outcome, Result, record_of, unmarked
 from kvnode.data.points import TYPES, Point, Points, may_be_part
 from kvnode.data.quality import Verdict
-from kvnode.data.sources import SOURCES, STATUS, Source
+from kvnode.data.sources import ACTION, SOURCES, STATUS, Source
 
 from .entries import Entries
-from .errors import NotFound, Refused, refused
-from .items import Change, Reading, Uptodate
+from .errors import KvError, NotFound, Refused, refused
+from .items import Change, Del, Reading, Uptodate
 
 GRACE_S: Final = 2.0
 """The wait for an agent to contradict a likely outcome: a lost device may be back, and a lease's renewal may fail."""
@@ -159,6 +159,9 @@ async def outcomes(client: Entries, points: Points, dots: Mapping[Path, Dot], wa
                     limit.deadline = min(deadline, grace_ends) if are_likely else deadline
                     for item in await stream.take():
                         waiting.take(item)
+    for path, src in waiting.given_up().items():
+        with suppress(KvError):  # a newer command has replaced it
+            await client.batch([Del(src, dots[path])])
     return {path: waiting.result(path) for path in dots}
 
 
@@ -208,6 +211,15 @@ class _Waiting:
             for path, source in self._sources.items()
             if path not in self._answered and source.accepts is not None and self._is_visible(source)
         ]
+
+    def given_up(self) -> dict[Path, Path]:
+        """The command paths of actions and locks that fail because their agent is away. It must not find them later."""
+        return {
+            path: source.set
+            for path, source in self._sources.items()
+            if source.set is not None and (source.accepts == ACTION or source.kind == "lock")
+            if path not in self._answered and self.result(path).outcome is Outcome.FAILED
+        }
 
     def _is_visible(self, source: Source) -> bool:
         return source.agent in self._points.statuses

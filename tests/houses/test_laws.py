@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from kvnode.testing.house import play
+from kvnode.testing.house import device_laws, failover_laws, play
 from kvnode.testing.house.__main__ import main
 from kvnode.testing.house.generate import generate
 from kvnode.testing.house.laws import LAWS
@@ -29,7 +29,7 @@ def test_the_command_ends_with_its_counts(capsys: pytest.CaptureFixture[str], mo
     houses, faults, checks, violations = capsys.readouterr().out.splitlines()
     assert (houses, violations) == ("houses: 2, of which 0 broke a law", "violations: 0")
     assert faults.startswith("faults: ")
-    assert checks.startswith(f"law checks: {2 * len(LAWS)}, ")
+    assert checks.startswith(f"law checks: {2 * len(LAWS + failover_laws.LAWS + device_laws.LAWS)}, ")
 
 
 def test_the_command_names_a_failing_line(

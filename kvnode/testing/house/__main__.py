@@ -23,7 +23,7 @@ from pathlib import Path as FilePath
 
 from kvnode.testing.console import say
 
-from . import generate_standbys
+from . import generate_gateways, generate_standbys
 from .generate import generate
 from .laws import Broken
 from .network import OWNER
@@ -43,6 +43,7 @@ def main(argv: list[str] | None = None) -> int:
     parser.add_argument("--seeds", type=_seeds, default="1..20", metavar="A..B", help="default: %(default)s")
     parser.add_argument("--seed", type=int, help="run this house alone, or play the files with this seed")
     parser.add_argument("--standbys", action="store_true", help="use houses whose agents run on every host")
+    parser.add_argument("--gateways", action="store_true", help="use houses with a lamp, a lock and a bad radio")
     parser.add_argument("--shrink", type=int, default=60, metavar="RUNS", help="default: %(default)s")
     parser.add_argument("--jobs", type=int, default=os.cpu_count(), metavar="N", help="default: one for each core")
     parser.add_argument("--log", action="store_true", help="show the log of all programs")
@@ -50,7 +51,7 @@ def main(argv: list[str] | None = None) -> int:
     _set_up_logging(args.log)
     if args.files:
         return max([_play(file, args.seed or 0) for file in args.files])
-    make = generate_standbys.generate if args.standbys else generate
+    make = generate_standbys.generate if args.standbys else generate_gateways.generate if args.gateways else generate
     if args.seed is not None:
         return _one(make(args.seed), args.seed, args.shrink)
     return _many(make, args.seeds, args.jobs)

@@ -41,6 +41,8 @@ class Device(Program):
         self.channels: Final[list[Channel]] = []
         self.refuses = False
         self.garbles = False
+        self.habit = ""
+        """An MQTT device `loses` every other command, `lags` behind them, or `stutters` its old state first."""
 
     def agent_entry(self) -> dict[str, Any]:
         """Return the entry of its agent."""

@@ -20,6 +20,9 @@ def generate(seed: int) -> str:
 class Author:
     """Writes one house."""
 
+    _OPENS = 0.3
+    """The share of houses that begin with an opening."""
+
     def __init__(self, rng: random.Random) -> None:
         self._rng: Final = rng
         self._hosts: tuple[str, ...] = HOSTS[: rng.choice((1, 2, 2, 2, 3))]
@@ -47,7 +50,7 @@ class Author:
         yield from self._build()
         yield "run 16 s"
         for period in range(2):
-            if not period and self._openings and rng.random() < 0.3:
+            if not period and self._openings and rng.random() < self._OPENS:
                 yield from map(self._fill_in, rng.choice(self._openings))
             else:
                 yield from self._live(rng.randint(2, 4), (1, 4, 9, 9))
@@ -70,16 +73,19 @@ class Author:
             if kind == "mqtt":
                 self._programs.append(f"broker/{name}@{host}")
             yield f"device {name} {kind} on {host}"
-        parts = [self._lamp, self._heater, self._door, self._stairs, self._pump, self._meters, self._charger]
-        if "modbus" in self._devices.values():
-            parts.append(self._wallbox)
-        lines = [line for part in rng.sample(parts, 2) for line in part()]
+        lines = self._parts()
         yield from lines
         if not any(line.startswith("rule ") for line in lines):
             return
         hosts = rng.sample(self._hosts, min(rng.choice((1, 1, 2)), len(self._hosts)))
         self._programs.extend(f"rules/house@{host}" for host in hosts)
         yield f"agent rules house on {' '.join(hosts)}"
+
+    def _parts(self) -> list[str]:
+        parts = [self._lamp, self._heater, self._door, self._stairs, self._pump, self._meters, self._charger]
+        if "modbus" in self._devices.values():
+            parts.append(self._wallbox)
+        return [line for part in self._rng.sample(parts, 2) for line in part()]
 
     def _wire(self, role: str, path: str, attributes: str = "", device: str | None = None) -> str:
         self._wired[path] = device or self._rng.choice(list(self._devices))

@@ -323,6 +323,7 @@ class House:
         self.network.delay_s.clear()
         for device in self.devices.values():
             device.refuses = device.garbles = False
+            device.habit = ""
         for host in self.nodes:
             self.fill_disk(host, is_full=False)
         for place in self.places.values():

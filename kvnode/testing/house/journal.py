@@ -17,10 +17,10 @@ class Rule(NamedTuple):
     """A rule that the laws understand.
 
     The output `follows` its input, `copies` each new number, is `locked` off while the input is true, `fires` at each
-    press, or `runs` for some seconds after it.
+    press, `runs` for some seconds after it, or `unlocks` at the time `seconds`.
     """
 
-    form: Literal["follows", "copies", "locked", "fires", "runs"]
+    form: Literal["follows", "copies", "locked", "fires", "runs", "unlocks"]
     output: str
     input: str
     seconds: float = 0.0
@@ -77,6 +77,8 @@ class Journal:
     faults: list[Fault] = field(default_factory=list)
     outcomes: dict[str, str] = field(default_factory=dict)
     """The outcome of each output's last command, at the end."""
+    answers: list[tuple[Command, str]] = field(default_factory=list)
+    """The outcome that a person got for a command."""
     dials: dict[str, int] = field(default_factory=dict)
     end: float = 0.0
     hosts_of: dict[str, list[str]] = field(default_factory=dict)

@@ -191,6 +191,8 @@ def fresh_is_true(journal: Journal) -> Iterator[str]:
         troubles = journal.troubles(look.time - REACTION_S, look.time)
         for channel in _channels(journal, "relay", "setpoint", "contact", "sensor"):
             age_s = _age_limit_s(channel, troubles)
+            if channel.attributes.get("kind") == "brightness":  # it is reported one step off
+                continue
             if channel.path in look.fresh:
                 if look.values.get(channel.path) not in channel.between(look.time - age_s, look.time):
                     shown = look.values.get(channel.path)
@@ -371,6 +373,7 @@ def _has_newer_reason(journal: Journal, output: Channel, chosen: Move, undoing: 
             asked.append(command.time)
         if command.form == "hold":
             asked.append(command.time + command.seconds)
+    asked += [rule.seconds for rule, target, _ in _rules(journal, "unlocks") if target is output]
     for rule, target, source in _rules(journal, "follows", "runs", "locked"):
         if target is output:
             edges = [edge for edge in _edges(source) if rule.form != "follows" or edge.value == undoing.value]
@@ -378,6 +381,9 @@ def _has_newer_reason(journal: Journal, output: Channel, chosen: Move, undoing: 
             if rule.form == "locked" and source.at(chosen.time):
                 return True
     is_ruled = any(rule.output in paths for rule in journal.rules)
+    is_kept = is_ruled or any(one.form == "hold" and one.path in paths for one in journal.commands)
+    if is_kept and _may_look_away(journal, output, chosen.time):  # it returns different
+        return True
     is_only_away = all(output.device in fault.places for fault in troubles) and not is_ruled
     return any(
         time <= undoing.time and (time + REACTION_S if is_only_away else _may_act_until(journal, time)) >= chosen.time
@@ -394,6 +400,14 @@ def _sides_at(journal: Journal, output: Channel, time: float) -> int:
     ]
     reaching = {host for host in journal.hosts_of.get(output.device, ()) if {host, output.device} not in cuts}
     return max(len({host for pair in cuts if pair <= reaching for host in pair}), 1)
+
+
+def _may_look_away(journal: Journal, output: Channel, time: float) -> bool:
+    """Return True if an agent that notices the absence of its device may have been missing it."""
+    faults = [fault for fault in journal.troubles(time, time + POLL_S) if fault.kind not in ("refuses", "radio")]
+    is_missed = any(output.device in fault.places or fault.kind in ("slow", "asleep") for fault in faults)
+    kind = journal.kinds[output.device]
+    return (kind == "modbus" and is_missed) or (kind == "mqtt" and bool(faults))
 
 
 def _latest(journal: Journal, time: float) -> float:

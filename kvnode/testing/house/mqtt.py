@@ -21,6 +21,7 @@ if TYPE_CHECKING:
 
 KEEP_ALIVE_S: Final = 10
 REDIAL_S: Final = 5
+SLOW_S: Final = 6
 _MQTT_3_1_1: Final = 4
 
 
@@ -43,16 +44,19 @@ class BrokerProgram(Program):
 class Mqtt(Device):
     """Like a Tasmota plug: channel N retains its state at ``NAME/N``, and takes commands at ``NAME/N/set``.
 
-    The device's will says that it is offline. It has a broker of its own, on its agent's host.
+    The device's will says that it is offline, and its session keeps commands meanwhile. It has a broker of its own, on
+    its agent's host. A relay of the kind ``lock`` is slow. A setpoint of the kind ``brightness`` switches on the relay
+    above it, and is reported one step off.
     """
 
     kind = "mqtt"
-    roles = ("relay", "action", "contact", "sensor")
+    roles = ("relay", "action", "setpoint", "contact", "sensor")
     _broker: BrokerProgram
 
     def __init__(self, place: Place) -> None:
         super().__init__(place)
         self._online: Final = f"{self.name}/online"
+        self._has_lost = False
         self._unsent: list[Channel] = []
         self._news = anyio.Event()
 
@@ -74,7 +78,7 @@ class Mqtt(Device):
             return write | {"state": channel.path, "action": True}
         if channel.role == "sensor":
             return read | {"kind": "temperature", "stale_after": STALE_AFTER_S}
-        return read | write if channel.role == "relay" else read
+        return read if channel.role == "contact" else read | write
 
     def wire(self, path: str, role: Role, attributes: Mapping[str, Any]) -> Channel:
         """Add a channel, and publish its state."""
@@ -93,20 +97,30 @@ class Mqtt(Device):
         from kvagents.mqtt.io.client import ClientError, connected
 
         will = Will(self._online, b"offline", retain=True)
-        hello = Connect(_MQTT_3_1_1, self.name, keep_alive=KEEP_ALIVE_S, will=will)
+        hello = Connect(_MQTT_3_1_1, self.name, clean_start=False, keep_alive=KEEP_ALIVE_S, will=will)
         while True:
             with suppress(ClientError):
                 async with connected(self._broker.address, hello) as client, anyio.create_task_group() as tasks:
                     tasks.start_soon(self._publish, client)
                     async for message in client.messages:
-                        self._obey(self.channels[int(message.topic.split("/")[1])], json.loads(message.payload))
+                        channel = self.channels[int(message.topic.split("/")[1])]
+                        tasks.start_soon(self._obey, channel, json.loads(message.payload))
                     tasks.cancel_scope.cancel()
             await anyio.sleep(REDIAL_S)
 
-    def _obey(self, channel: Channel, value: Any) -> None:
-        if not self.refuses:
-            self.record(channel, value, "agent")
+    async def _obey(self, channel: Channel, value: Any) -> None:
+        kind = channel.attributes.get("kind")
+        if self.habit == "stutters":  # it repeats the state that it has
             self._report(channel)
+        self._has_lost = self.habit == "loses" and not self._has_lost
+        if self.refuses or self._has_lost:
+            return
+        if self.habit == "lags" or kind == "lock":
+            await anyio.sleep(SLOW_S)
+        lamps = [one for one in self.channels if kind == "brightness" and channel.path == f"{one.path}.brightness"]
+        for one, new in [(channel, value), *((lamp, True) for lamp in lamps)]:
+            self.record(one, new, "agent")
+            self._report(one)
 
     def _report(self, channel: Channel) -> None:
         self._unsent.append(channel)
@@ -120,11 +134,12 @@ class Mqtt(Device):
         async def publish(channels: list[Channel]) -> None:
             for channel in channels:
                 is_garbled = self.garbles and channel.role == "sensor"
-                payload = b"nan" if is_garbled else json.dumps(channel.value).encode()
+                value = channel.value + 1 if channel.attributes.get("kind") == "brightness" else channel.value
+                payload = b"nan" if is_garbled else json.dumps(value).encode()
                 await client.publish(Publish(f"{self.name}/{channel.number}", payload, retain=True))
 
         with suppress(ClientError):
-            await client.subscribe([Subscription(f"{self.name}/+/set")])
+            await client.subscribe([Subscription(f"{self.name}/+/set", qos=1)])
             self._unsent = []
             await publish(self.channels)
             await client.publish(Publish(self._online, b"online", retain=True))

@@ -34,6 +34,7 @@ def faults_of(house: House) -> set[tuple[str, frozenset[str]]]:
         "clock": [name for name, place in house.places.items() if place.clock_error_s],
         "disk": [name for name, node in house.nodes.items() if node.disk.failure is not None],
         "refuses": [name for name, device in house.devices.items() if device.refuses],
+        "radio": [name for name, device in house.devices.items() if device.habit],
         "garbles": [name for name, device in house.devices.items() if device.garbles],
     }
     cuts = {("loud cut" if network.is_loud(pair) else "cut", pair) for pair in network.cuts}

@@ -8,7 +8,7 @@ from __future__ import annotations
 import re
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from typing import Any, Final, TypeVar, cast
 
 import anyio
@@ -20,7 +20,7 @@ from kvnode.core.path import Path
 from kvnode.data.times import parse_duration
 from kvnode.data.yaml_text import native_documents
 
-from . import failover_laws
+from . import device_laws, failover_laws
 from .controller import Controller
 from .devices import Device
 from .house import NOON, House, run_house
@@ -206,6 +206,19 @@ class _Player:
         entry = {"while": "input", "stale": "keep", "do": {output: True}, "else": {output: False}}
         await self._add_rule(Rule("follows", output, source), entry)
 
+    @_step("rule NAME dims with NAME")
+    async def _dims(self, output: str, source: str) -> None:
+        level = f"{output}.brightness"
+        entry = {"while": "input", "stale": "keep", "do": {level: 20}, "else": {output: False, level: 60}}
+        await self._add_rule(Rule("follows", output, source), entry)
+
+    @_step("rule NAME unlocks in TIME")
+    async def _unlocks(self, output: str, delay: str) -> None:
+        seconds = parse_duration(delay)
+        at = f"{self._house.now + timedelta(seconds=seconds):%H:%M:%S}"
+        entry = {"at": at, "zone": "UTC", "late": "10 s", "do": {output: False}}
+        await self._add_rule(Rule("unlocks", output, output, self._house.age_s + seconds - 1), entry)
+
     @_step("rule NAME copies NAME")
     async def _copies(self, output: str, source: str) -> None:
         await self._add_rule(Rule("copies", output, source), {"when": "input", "do": {output: {"expr": "value"}}})
@@ -289,7 +302,8 @@ class _Player:
         value, ttl = _value(text), parse_duration(lease) if lease else None
         async with self._house.client(host) as kv:
             self._note_command(kv, "lease" if ttl else "set", path, value, ttl or 0)
-            await kv.command(path, value, ttl=ttl)
+            result = await kv.command(path, value, ttl=ttl)
+            self.journal.answers.append((self.journal.commands[-1], str(result.outcome)))
 
     @_step("hold NAME TEXT for TIME[ on NAME]")
     async def _hold(self, path: str, text: str, length: str, host: str | None) -> None:
@@ -341,6 +355,10 @@ class _Player:
     @_step("NAME (refuses|garbles)")
     async def _misbehave(self, name: str, how: str) -> None:
         setattr(self._house.device(name), how, True)
+
+    @_step("NAME (loses|lags|stutters)")
+    async def _have_habit(self, name: str, habit: str) -> None:
+        self._house.device(name).habit = habit
 
     @_step("(stop|kill|start|restart) NAME")
     async def _control(self, verb: str, name: str) -> None:
@@ -475,5 +493,5 @@ class _Player:
                 host for host in self._house.nodes if f"{kind}/{name}@{host}" in self._house.programs
             ]
         journal.dials, journal.end = dict(self._house.network.dials), anyio.current_time()
-        if broken := broken_laws(journal, failover_laws.LAWS):
+        if broken := broken_laws(journal, failover_laws.LAWS + device_laws.LAWS):
             raise LawsBroken(broken, journal)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-from . import failover_laws
+from . import device_laws, failover_laws
 from .journal import Fault, Journal
 from .laws import LAWS, Broken
 from .scenario import LawsBroken, ScenarioError, play
@@ -25,7 +25,7 @@ class Trial(NamedTuple):
     def of(cls, journal: Journal, broken: list[Broken]) -> Trial:
         """Sum up a run."""
         judged = {
-            "laws": len(LAWS) + len(failover_laws.LAWS),
+            "laws": len(LAWS) + len(failover_laws.LAWS) + len(device_laws.LAWS),
             "commands": len(journal.commands),
             "writes to devices": sum(len(channel.writes) for channel in journal.channels.values()),
             "looks at the tree": len(journal.looks),

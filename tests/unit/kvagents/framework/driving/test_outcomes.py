@@ -11,9 +11,11 @@ import pytest
 
 from kvagents.framework.planning.attributes import Input, Output
 from kvagents.framework.planning.config import Config, Plan, Problem
-from kvnode.client import ABSENT
+from kvnode.client import ABSENT, Refused
+from kvnode.client.points import load_commanded
 from kvnode.core.path import Path
 from kvnode.data.points import Points
+from kvnode.data.sources import PartOf, Source
 from tests.support.virtual_node import VirtualNode
 from tests.unit.kvagents.framework.driving.test_drive import (
     COMMAND_ERROR,
@@ -262,3 +264,16 @@ async def test_a_press_does_not_wait_long_for_a_node(away_s, written):
         kv.away = False
         await anyio.sleep(10)
         assert kv.at("pump") is written
+
+
+async def test_a_command_for_a_device_goes_to_its_main_part_or_is_refused():
+    kv = tree({})
+    for device, type in (("blind", "cover"), ("plug", None)):
+        whole = PartOf(Path((device,)), type)
+        source = Source("old/t", Path(("t",)), set=Path(("to", device)), device=whole)
+        kv.put(f"@.sources.{device}.position", source.value())
+    points, point = await load_commanded(kv, Path(("blind",)))
+    assert str(points.sources[point].set) == "to.blind"
+    for path, message in (("plug", "set one of plug.position"), ("blind.tilt", "blind has no tilt")):
+        with pytest.raises(Refused, match=message):
+            await load_commanded(kv, Path.parse(path))
