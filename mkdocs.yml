@@ -106,5 +106,6 @@ nav:
   - Internals:
       - Architecture: internals/architecture.md
       - Replication rules: internals/rules.md
+      - Outputs: internals/outputs.md
       - Trust: internals/trust.md
       - Debug a seed: internals/debug-a-seed.md

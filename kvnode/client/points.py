@@ -161,7 +161,7 @@ async def outcomes(client: Entries, points: Points, dots: Mapping[Path, Dot], wa
                         waiting.take(item)
     for path, src in waiting.given_up().items():
         with suppress(KvError):  # a newer command has replaced it
-            await client.batch([Del(src, dots[path])])
+            await client.batch([Del(src, frozenset([dots[path]]))])
     return {path: waiting.result(path) for path in dots}
 
 

@@ -11,8 +11,7 @@ import pytest
 
 from kvagents.framework.planning.attributes import Input, Output
 from kvagents.framework.planning.config import Config, Plan, Problem
-from kvnode.client import ABSENT, Refused
-from kvnode.client.points import load_commanded
+from kvnode.client import ABSENT
 from kvnode.core.path import Path
 from kvnode.data.points import Points
 from kvnode.data.sources import PartOf, Source
@@ -266,14 +265,11 @@ async def test_a_press_does_not_wait_long_for_a_node(away_s, written):
         assert kv.at("pump") is written
 
 
-async def test_a_command_for_a_device_goes_to_its_main_part_or_is_refused():
-    kv = tree({})
+def test_a_command_for_a_device_goes_to_its_main_part_or_is_refused():
+    points = Points()
     for device, type in (("blind", "cover"), ("plug", None)):
-        whole = PartOf(Path((device,)), type)
-        source = Source("old/t", Path(("t",)), set=Path(("to", device)), device=whole)
-        kv.put(f"@.sources.{device}.position", source.value())
-    points, point = await load_commanded(kv, Path(("blind",)))
-    assert str(points.sources[point].set) == "to.blind"
-    for path, message in (("plug", "set one of plug.position"), ("blind.tilt", "blind has no tilt")):
-        with pytest.raises(Refused, match=message):
-            await load_commanded(kv, Path.parse(path))
+        source = Source("old/t", Path(("t",)), set=Path(("to", device)), device=PartOf(Path((device,)), type))
+        points.take(Path.parse(f"@.sources.{device}.position"), source.value())
+    assert str(points.commanded(Path(("blind",)))) == "blind.position"
+    mistakes = [points.misdirected(Path.parse(path)) for path in ("plug", "blind.tilt", "blind.note")]
+    assert mistakes == ["plug is a device: set one of plug.position", "blind has no tilt", None]
