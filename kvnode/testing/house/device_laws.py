@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from .journal import Journal
-from .laws import COMMAND_AGE_S, REACTION_S, _channels, _clear_edges, _edges, _is_calm_around, _rules
+from .laws import COMMAND_AGE_S, POLL_S, REACTION_S, _channels, _clear_edges, _edges, _is_calm_around, _rules
 from .wiring import Channel
 
 RESEND_S: Final = 25.0
@@ -53,7 +53,7 @@ def failed_is_final(journal: Journal) -> Iterator[str]:
         others += [edge.time for _, to, source in _rules(journal, "fires") if to is output for edge in _edges(source)]
         for move in output.writes:
             is_explained = any(0 <= move.time - time <= LATE_S for time in others)
-            if move.time > command.time + REACTION_S and move.value == command.value and not is_explained:
+            if move.time > command.time + POLL_S and move.value == command.value and not is_explained:
                 yield f"{output.path} acted at {move.time:.1f} s on the command that failed at {command.time:.1f} s"
 
 

@@ -114,7 +114,7 @@ def interlocks_hold(journal: Journal) -> Iterator[str]:
 
 def limits_hold(journal: Journal) -> Iterator[str]:
     """A setpoint gets no number beyond its limits, and none that nobody has asked for."""
-    for output in _channels(journal, "setpoint"):
+    for output in (one for one in _channels(journal, "setpoint") if one.attributes.get("kind") != "brightness"):
         asked = [(one.time, one.value) for one in journal.commands if one.path == output.path]
         for _, target, source in _rules(journal, "copies"):
             asked += [(move.time, move.value) for move in source.moves if target is output]

@@ -110,7 +110,7 @@ class Mqtt(Device):
 
     async def _obey(self, channel: Channel, value: Any) -> None:
         kind = channel.attributes.get("kind")
-        if self.habit == "stutters":  # it repeats the state that it has
+        if self.habit == "stutters" or kind == "lock":  # it repeats the state that it has
             self._report(channel)
         self._has_lost = self.habit == "loses" and not self._has_lost
         if self.refuses or self._has_lost:
