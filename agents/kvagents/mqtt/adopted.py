@@ -27,7 +27,7 @@ from kvagents.mqtt.tree.large import is_head
 from kvagents.mqtt.tree.paths import EXACT, path_of, topic_of
 from kvagents.mqtt.tree.payloads import payload_of
 from kvagents.mqtt.tree.records import AT_MOST_ONCE
-from kvnode.client import Change, EventItem, KvError, Quality, Uptodate
+from kvnode.client import Change, EventItem, KvError, Uptodate
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM
 
@@ -111,14 +111,16 @@ async def publish(
         if await link.write({path: payload}) is None:
             raise Failed("no_node", "cannot publish the command: no node is reachable")
         return
-    cause = link.reporter.cause_at(link.path)
-    if cause is not None and cause.quality is Quality.LOST:
-        raise Failed("offline", cause.reason)
+    if (reason := link.outputs.absent.get(link.path)) is not None:
+        raise Failed("offline", reason)
     is_once = spec.input is not None or (spec.output is not None and spec.output.rules.is_action)
     try:
         await events.send(link, path, payload, f"{link.reporter.book.subsystem}{AT_MOST_ONCE}" if is_once else None)
     except KvError as error:
         raise Failed(error.code, f"cannot publish the command: {error}") from None
+    cause = link.reporter.cause_at(link.path)
+    if spec.bridge is not None and cause is not None and cause == link.reporter.cause_at(spec.bridge):
+        raise Failed("offline", cause.reason)  # a bridge with an error may still work, so it gets the message first
 
 
 class _Point:

@@ -480,7 +480,7 @@ class DeviceMachine:
             if not part.has_heard_all or self._safety() is not None:
                 continue
             was_owed, part.is_owed = part.is_owed, False
-            if not was_owed or part.job is not None:
+            if not was_owed or part.job is not None or part.traits.rules.is_action:
                 continue
             value, wish = part.own_value, part.backed.order if part.backed and part.stands else None
             if part.is_safe and part.is_abandoned:
@@ -782,7 +782,7 @@ class DeviceMachine:
         elif part.away is not None or part.returns_until is not None or (is_first and traits.is_set_at_start):
             if not traits.is_set_at_start:
                 self._end_retries()
-            if not self._restore(was_away=True) and is_free:
+            if not self._restore(was_away=True) and is_free and not traits.is_restored:
                 part.goal, part.backed = part.found, None
         elif is_free and traits.rules.repeat_s is None:
             may_be_return = traits.rules.restore and not traits.tells_absence

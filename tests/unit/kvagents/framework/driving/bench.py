@@ -87,7 +87,7 @@ class Bench:
                 self.errors[effect.part[0]] = effect.code
         return returned
 
-    def start(self):
+    def start(self, *, reads_first=False):
         """Start the agent, or start it again after a crash."""
         self.machine = DeviceMachine(lambda: 0.0)
         self.machine.tick(self.now, self.wall)
@@ -95,6 +95,8 @@ class Bench:
             name: self.machine.start(one.src, one, self.records.get(name, Record()))
             for name, one in self.traits.items()
         }
+        if reads_first:
+            self.report()
         for name in self.parts:
             self.tell(name, DeviceMachine.away, "offline" if self.is_away else None)
             self.tell(name, DeviceMachine.impose, self.holds.get(name))

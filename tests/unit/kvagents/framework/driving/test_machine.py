@@ -419,6 +419,18 @@ def test_where_the_bus_cannot_know_restore_says_that_a_change_is_a_return(tells_
     assert heater.state["on"] == is_on
 
 
+@pytest.mark.parametrize("reads_first", [False, True])
+@pytest.mark.parametrize("author", ["eva", HOLD, RULE, f"{RULE} [wish]"])
+def test_restore_sets_a_device_again_that_lost_power_together_with_its_agent(author, reads_first):
+    heater = relay(restore=True)
+    heater.command(author, on=True)
+    heater.run(100)
+    heater.state["on"] = False
+    heater.start(reads_first=reads_first)
+    heater.run(10)
+    assert heater.written == [True, True]
+
+
 def test_a_wall_switch_soon_after_a_return_is_a_choice():
     heater = relay()
     heater.wish(on=False)
