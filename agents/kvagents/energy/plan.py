@@ -15,6 +15,8 @@ MARGIN: Final = 0.0005
 """The gain per kWh below which leaving self-consumption is not worthwhile."""
 ROUNDING: Final = 0.0002
 """A planned trade goes on until value and price are equal, so equal within rounding must count as worth it."""
+SUN_FOR_HEAT: Final = "sun_for_heat"
+"""True in the ``why`` of ``ems``, beside the plan, while heat pumps should run on sun that would be throttled."""
 
 
 class Losses(NamedTuple):

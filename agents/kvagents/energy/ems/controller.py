@@ -14,8 +14,8 @@ from kvagents.energy.ems.loads import UNSEEN_S, LoadControl, Need
 from kvagents.energy.ems.quarters import THROTTLED, Quarters
 from kvagents.energy.ems.situation import HiddenSun, Order, Situation, fault_of
 from kvagents.energy.ems.storage import StorageControl
-from kvagents.energy.ems.throttling import PROBE_W, Throttling
-from kvagents.energy.plan import Advice, EnergyPlan, Slot
+from kvagents.energy.ems.throttling import PROBE_W, SunForHeat, Throttling
+from kvagents.energy.plan import SUN_FOR_HEAT, Advice, EnergyPlan, Slot
 from kvagents.energy.site import Car, Circuit, HeatPump, Load, Pv, Site, Storage
 from kvagents.energy.times import moment
 from kvagents.energy.words import MODES, mode_of
@@ -69,6 +69,7 @@ class SiteController:
         self._is_dimmed = False
         self._clipped_at = -math.inf
         self._throttling: Final = Throttling(sum(array.peak for array in self._arrays))
+        self._sun_for_heat: Final = SunForHeat(site.all(HeatPump))
         self.accounts: Final = Accounts(site, image.last("ongoing"))
         self._quarters: Final = Quarters()
         self._clocks: tuple[float, float] | None = None
@@ -104,6 +105,8 @@ class SiteController:
             "flows": {name: None if value is None else round(value) for name, value in flows.items()},
             "parts": {one.part.name: {"state": one.state, "reason": one.reason, **one.details} for one in orders},
         }
+        if self._sun_for_heat.is_offered(situation):
+            why[SUN_FOR_HEAT] = True
         needs = {one.part.name: one.need for one in self._cars} | {one.part.name: one.need for one in self._loads}
         slot = self._plan.slot_at(wall) if self._plan else None
         prices = {"buy": slot.buy, "sell": slot.sell} if slot else {}

@@ -8,9 +8,11 @@ running one takes a step more than the readings allow. If PV does not follow, th
 from __future__ import annotations
 
 import math
+from collections.abc import Sequence
 from typing import Final
 
-from kvagents.energy.ems.situation import HiddenSun
+from kvagents.energy.ems.situation import HiddenSun, Situation, Timer
+from kvagents.energy.site import HeatPump
 
 PROBE_W: Final = 200.0
 """This much is let through on top of the limit, so that a battery with room starts to charge."""
@@ -25,6 +27,9 @@ RISE_S: Final = 3600.0
 """The estimate takes this long from darkness to the peak power, so that nothing starts at dawn."""
 FALL_S: Final = 600.0
 """The time constant with which the estimate falls to the reading, so that it outlasts a passing cloud."""
+HEAT_SHORT_S: Final = 180.0
+HEAT_PAUSE_S: Final = 1800.0
+"""The pause after the sun has fallen short of a heat pump, which spares its compressor."""
 
 
 class Probe:
@@ -77,3 +82,26 @@ class Throttling:
             return HiddenSun(battery_step=battery_step)
         self._sun = min(max(self._sun, pv) + self._peak * dt_s / RISE_S, self._peak)
         return HiddenSun(power=max(self._sun - pv, 0), car_step=STEP_W, battery_step=battery_step)
+
+
+class SunForHeat:
+    """Offers throttled sun to the heat pumps, until the house draws on grid or battery. ``heat`` starts them."""
+
+    def __init__(self, pumps: Sequence[HeatPump]) -> None:
+        self._least: Final = min((pump.min_power or pump.max_power / 2 for pump in pumps), default=math.inf)
+        self._enough: Final = Timer()
+        self._short: Final = Timer()
+        self._withdrawn_at = -math.inf
+        self._is_offered = False
+
+    def is_offered(self, now: Situation) -> bool:
+        """Call this once in each cycle."""
+        is_short = now.grid is None or bool(now.blind) or now.grid + max(now.battery, 0) > PROBE_W or now.pv <= 0
+        short_s = self._short.held_s(is_short, now.now)
+        enough_s = self._enough.held_s(now.hidden.power >= self._least, now.now)
+        if self._is_offered and short_s >= HEAT_SHORT_S:
+            self._is_offered = False
+            self._withdrawn_at = now.now
+        elif enough_s >= SETTLE_S and now.now - self._withdrawn_at >= HEAT_PAUSE_S:
+            self._is_offered = True
+        return self._is_offered and now.mode != "off"

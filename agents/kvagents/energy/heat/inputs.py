@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from kvagents.energy.heat import MODES
 from kvagents.energy.heat.config import Plant
-from kvagents.energy.plan import EnergyPlan
+from kvagents.energy.plan import SUN_FOR_HEAT, EnergyPlan
 from kvagents.energy.times import HOUR_S, timestamp
 from kvagents.energy.words import mode_of
 from kvagents.framework.control import Image, finite
@@ -30,6 +30,7 @@ class Inputs:
     """The inputs of one cycle.
 
     `forecast` is the mean of the next 12 h. `planned` is when the plan wants heat: ``now``, ``later`` or None.
+    While the site `has_spare_sun`, it is ``now``, with or without a plan.
     """
 
     parts: Mapping[str, Readings]
@@ -38,6 +39,7 @@ class Inputs:
     planned: str | None = None
     mode: str = "auto"
     test: str | None = None
+    has_spare_sun: bool = False
 
 
 def plausible(signal: str, value: object) -> float | None:
@@ -55,6 +57,8 @@ class Wiring:
     def __init__(self, plant: Plant) -> None:
         self._plant: Final = plant
         self.paths: Final = dict(plant.reads)
+        if "plan" in plant.reads:
+            self.paths["site"] = plant.reads["plan"].parent / "why"
         self.max_ages: Final[dict[str, float]] = {"outside": AIR_MAX_AGE_S}
         self.units: Final[dict[str, str | None]] = {"outside": "°C"}
         self.fitted: Final[set[str]] = set()
@@ -82,13 +86,16 @@ class Wiring:
             if key in self.fitted:
                 parts[name][signal] = plausible(signal, image.value(key))
         mode, test = mode_of(image.value("mode")), image.value("test")
+        site = image.value("site")
+        has_spare_sun = isinstance(site, dict) and site.get(SUN_FOR_HEAT) is True
         return Inputs(
             parts,
             plausible("outside", image.value("outside")),
             _forecast(image.value("forecast"), wall),
-            _planned(EnergyPlan.from_value(image.value("plan")), wall),
+            "now" if has_spare_sun else _planned(EnergyPlan.from_value(image.value("plan")), wall),
             mode if mode in MODES else "auto",
             test if isinstance(test, str) else None,
+            has_spare_sun,
         )
 
 

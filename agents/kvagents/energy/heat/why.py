@@ -58,6 +58,8 @@ def explain(
         parts[one.source.name] = _source(controller, one, inputs, wall)
     for name, pump in controller.sg_ready.items():
         parts[name] = dict(zip(("state", "reason"), _SG_READY[pump.state], strict=True))
+        if pump.state == RAISED and inputs.has_spare_sun:
+            parts[name]["reason"] = "there is spare sun"
     if controller.buffer is not None:
         stuck = ", ".join(controller.sensors.stuck)
         parts[controller.buffer] = {"problem": stuck and f"no change in 4 h of heating, so ignored: {stuck}"}
@@ -129,7 +131,8 @@ def _reason(controller: HeatController, one: Sequencer, job: str, inputs: Inputs
             reason = f"{who} {water.goal:.1f} °C, has {figure(water.temp)}"
         case "rooms" | "frost":
             who = "rooms want" if job == "rooms" else "frost protection wants"
-            ahead = "; storing heat as planned" if controller.lift else ""
+            storing = "; storing spare sun" if inputs.has_spare_sun else "; storing heat as planned"
+            ahead = storing if controller.lift else ""
             reason = f"{who} {figure(controller.supply)} °C, {has}{ahead}"
         case "fill":
             reason = f"filling the buffer to {controller.full(one.source):.1f} °C, bottom {layers[LOW]:.1f}"

@@ -6,9 +6,15 @@ from statistics import fmean
 
 import pytest
 
+from kvagents.energy.heat.inputs import Wiring
+from kvagents.energy.heat.sg_ready import RAISED
+from kvagents.energy.plan import EnergyPlan, Losses, Slot
 from kvagents.energy.simulated.cars import SimulatedCar
 from kvagents.energy.simulated.faults import Fault, ReadTiming
+from kvagents.framework.control import Image, Sample
 from tests.agents.energy.ems.sites import NO_BATTERY, Loop, car
+from tests.agents.energy.heat.rigs import DIRECT, Desk
+from tests.agents.energy.home import NOW
 
 SEEDS = [*range(4), *(pytest.param(seed, marks=pytest.mark.proof) for seed in range(4, 40))]
 pytestmark = pytest.mark.parametrize("seed", SEEDS)
@@ -93,6 +99,33 @@ def test_no_sun_is_thrown_away_while_something_wants_it(seed, taker):
     assert fmean(one.pv for one in log) > min(sun, 500 + most) - 400
     assert fmean(max(one.grid, 0) for one in log) < 250
     assert fmean(one.grid for one in log) > -feed_max - 200
+
+
+@pytest.mark.parametrize("has_plan", [False, True])
+def test_no_sun_is_thrown_away_while_a_heat_pump_could_store_it(seed, has_plan):
+    dice = Random(seed)
+    pump = {"type": "heat_pump", "at": "home.sg", "max_power": 2500, "capacity": 20, "heat_loss": 200}
+    timings = {"grid": ReadTiming(dice.randint(1, 15), dice.randint(0, 8))}
+    loop = Loop(timings=timings, grid={"feed_max": dice.choice([0, 0, 300, 2000])}, pump=pump)
+    desk = Desk(
+        **DIRECT | {"gas": None, "sg": {"type": "sg_ready", "at": "home.sg"}}, agent={"plan": "home.energy.plan"}
+    )
+    wiring = Wiring(desk.controller.plant)
+    assert wiring.paths["site"] == loop.site.dest / "why"
+    slots = [Slot(NOW + n * 3600, 3600, *[0] * 8, heat, {}) for n, heat in enumerate((0, 1500))]
+    plan = EnergyPlan(NOW, NOW + 7200, slots).value(Losses()) if has_plan else None
+
+    def run(minutes, sun):
+        loop.weather(pv=sun)
+        for _ in range(minutes):
+            log = loop.run(60)
+            image = Image({"plan": Sample(plan), "site": Sample(loop.decision.why)})
+            desk.inputs.planned = wiring.read(image, NOW + loop.time).planned
+            loop.weather(load=3000 if desk.run(60).set["sg"]["state"] == RAISED else 500)
+        return log
+
+    assert fmean(one.pv for one in run(20, sun=dice.uniform(6000, 10_000))) > 2900
+    assert fmean(one.grid for one in run(15, sun=1000)) < 100
 
 
 def test_a_lost_reading_starts_and_raises_nothing(seed):
