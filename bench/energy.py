@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from statistics import median
 from typing import Any, NamedTuple
 
-from kvagents.energy.ems.consumers import Need
+from kvagents.energy.ems.loads import Need
 from kvagents.energy.schedule.backtest import NONE, OFFLINE, PERFECT, SELF, WEATHER, Backtest
 from kvagents.energy.schedule.config import ScheduleSettings
 from kvagents.energy.schedule.scheduler import Scheduler

@@ -17,6 +17,12 @@ if TYPE_CHECKING:
     from importlib.abc import Loader
 
 MODULES: Final[Mapping[str, tuple[str, ...]]] = {
+    "kvagents.energy.ems.consumers": (
+        "kvagents.energy.ems.cars",
+        "kvagents.energy.ems.circuits",
+        "kvagents.energy.ems.loads",
+        "kvagents.energy.ems.vehicle",
+    ),
     "kvagents.framework.agent": ("kvagents.framework.running.agent",),
     "kvagents.framework.alarms": ("kvagents.framework.toolbox.alarms",),
     "kvagents.framework.binding": ("kvagents.framework.planning.attributes",),

@@ -205,12 +205,6 @@ def _plugins() -> dict[str, _Plugin]:
     return {entry.name: _Plugin(entry) for entry in installed(GROUP)}
 
 
-def __getattr__(name: str) -> Any:
-    if name == "AGENT_COMMANDS":  # its former table
-        return {key: one.summary for key, one in _plugins().items() if key not in HOUSE_COMMANDS}
-    raise AttributeError(name)
-
-
 def _print_version(ctx: click.Context, param: click.Parameter, value: bool) -> None:
     if not value or ctx.resilient_parsing:
         return

@@ -11,17 +11,12 @@ import os
 import sys
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
-from typing import Any, Literal, TextIO
+from typing import Any, TextIO
 
-from kvnode.data.times import age as age  # re-exported for compatibility
-from kvnode.data.times import rfc3339 as rfc3339
 from kvnode.data.value_text import ValueTextError, parse_value, to_data
 from kvnode.data.yamlout import item_of_list, to_yaml
 
 from .text import ANY_CONTROL, printable
-
-Format = Literal["human", "json", "jsonl", "yaml", "csv"]
-
 
 # -- values --------------------------------------------------------------------------------------------------
 

@@ -27,7 +27,6 @@ from kvnode.transport.callbacks import Callback, callback
 from . import acks
 from .ack_waiters import Waiting
 from .acks import AckLevel
-from .clock import NodeClock
 from .conditions import Conditions
 from .effect_runner import Outlet
 from .errors import NodeError, Overloaded, RefusedError, Stopping, StoreUnavailable
@@ -58,11 +57,6 @@ def system_wall_ms() -> int:
 def system_clock() -> Now:
     """Return the system time, without looking for steps."""
     return Now(int(SYSTEM.steady() * 1000), system_wall_ms())
-
-
-def running_clock() -> Callable[[], Now]:
-    """Return a :func:`system_clock` that is bound to the running event loop, and looks for steps."""
-    return NodeClock().now
 
 
 class Driver:

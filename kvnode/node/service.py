@@ -60,8 +60,6 @@ from .descriptors import have_descriptors
 from .driver import Driver
 from .errors import StartError, Stopping
 from .membership import Membership
-from .reception import GREETING_TIMEOUT_S as GREETING_TIMEOUT_S
-from .reception import LOCAL as LOCAL
 from .reception import Reception
 from .startup import identity_of, listening, opened
 from .systemd import ServiceManager

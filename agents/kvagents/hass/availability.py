@@ -8,7 +8,7 @@ expire on their own.
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from datetime import datetime
 from typing import Any, Final
 
@@ -16,7 +16,7 @@ from kvagents.hass.topics import MQTT, levels
 from kvagents.hass.values import Value
 from kvnode.core.path import Path
 from kvnode.data.points import Points
-from kvnode.data.sources import STATUS, Source, agent_path
+from kvnode.data.sources import Source, agent_path
 
 AGENTS: Final = "kvnode"
 TROUBLED: Final = "troubled"
@@ -49,18 +49,6 @@ def availability_entries(agents: Iterable[str], points: Points, now: datetime) -
         entries[place / levels_] = "online" if is_up else "offline"
         entries[place / (TROUBLED, *levels_)] = json.dumps(sorted(str(path) for path in down if path))
     return entries
-
-
-def agent_entries(
-    agents: Iterable[str], statuses: Mapping[Path, Any], troubles: Iterable[Path], now: datetime
-) -> dict[Path, str]:
-    """Like :func:`availability_entries`, from status entries and the configuration paths that have an open error."""
-    points, troubled = Points(), list(troubles)
-    for agent, status in statuses.items():
-        if isinstance(status, dict):
-            down = [{"path": path} for path in troubled if path[1:3] == agent]
-            points.take(STATUS / agent, status | {"down": down})
-    return availability_entries(agents, points, now)
 
 
 def _above(source: Source) -> list[str]:

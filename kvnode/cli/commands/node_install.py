@@ -24,23 +24,12 @@ from kvnode.cli.rows import check_names
 from kvnode.cli.settings import settings_of
 from kvnode.service import install as service
 from kvnode.service.errors import ServiceError
-from kvnode.service.install import SYSTEMCTL_TIMEOUT_S, Places, Plan, is_below_home
+from kvnode.service.install import InstallPlan, Places, is_below_home
 from kvnode.service.unit import STATE, Unit
 from kvnode.service.whereabouts import code, sudo
 
 if TYPE_CHECKING:
     from kvnode.node.config.model import NodeConfig
-
-__all__ = [
-    "SYSTEMCTL_TIMEOUT_S",
-    "Places",
-    "Plan",
-    "check_data",
-    "check_readable",
-    "install",
-    "plan_install",
-    "uninstall",
-]
 
 _ORDER: Final = ("name", "data", "listen", "peers", "view", "http", "insecure", "mdns")
 EVERYWHERE: Final = "[::]:27590"
@@ -56,7 +45,7 @@ def plan_install(
     program: str,
     code: Sequence[FilePath] = (),
     devices: Sequence[str] = (),
-) -> Plan:
+) -> InstallPlan:
     """Plan the node's service, run by the Python `program`, which needs `code`."""
     files: list[tuple[FilePath, str]] = []
     if config is None:
@@ -69,7 +58,7 @@ def plan_install(
     hints = [sudo("status", "--node", f"unix:/run/kvnode/{name}.sock")] if not places.user else []
     if places.user:
         hints = ["loginctl enable-linger, to keep it running after you log out", "kv status"]
-    return Plan(files, places.starting(unit.file_name, start=start), hints)
+    return InstallPlan(files, places.starting(unit.file_name, start=start), hints)
 
 
 def _yaml(settings: Mapping[str, Any]) -> str:

@@ -22,9 +22,6 @@ SHARE: Final = 8
 """Once 1/SHARE of its window has been queued, the replica is notified when the queue drains. The replica overestimates
 its output: what it counts as a full window may be only a third of one.
 """
-WRITABLE_BYTES: Final = ROOM[0] // SHARE
-LOW_WATER_BYTES: Final = ROOM[1]
-"""The output and queue thresholds for that notification on a link of unknown speed."""
 _ANSWERED: Final = (Digest, Versions)
 """Messages that a peer answers promptly, with its session or an acknowledgement."""
 LINK_LEVEL: Final = -1

@@ -15,9 +15,7 @@ from itertools import pairwise
 from operator import sub
 from typing import Any, Final, Literal, NamedTuple
 
-from kvagents.framework.past.gains import NOISE as NOISE
 from kvagents.framework.past.gains import TrackChange, increases
-from kvagents.framework.past.gains import gained as gained
 from kvnode.data.kinds import weighted_mean
 
 SECOND: Final = 1_000_000

@@ -9,19 +9,11 @@ from dataclasses import dataclass
 from typing import Any, Final, Self
 
 from kvagents.framework.errors import Failed, shown
-from kvnode.core.path import Path
 
 FADE: Final = "fade"
 MAX_SECONDS: Final = 6553
 """The longest transition that Zigbee can express, and Home Assistant's limit."""
 _FEATURES: Final = ("brightness", "colour_temp", "colour")
-
-
-def faded_points(point: Path | None) -> list[Path]:
-    """Return the points that a command to `point` may change if it is a fade, and none otherwise."""
-    if point is None or point[-1] != FADE:
-        return []
-    return [point.parent, *(point.parent / (part,) for part in ("switch", *_FEATURES))]
 
 
 @dataclass(frozen=True, slots=True)

@@ -17,10 +17,8 @@ from anyio.abc import TaskStatus
 from kvagents.framework.claims.keeper import Process
 from kvagents.framework.machine import Machine, default_data
 from kvagents.framework.running.agent import Agent, AgentKind, Option
-from kvagents.framework.running.farewell import FAREWELL_S as FAREWELL_S
 from kvagents.framework.running.farewell import say_goodbye
 from kvagents.framework.running.health import report_health
-from kvagents.framework.running.process import until_signal
 from kvagents.framework.running.server import Launch
 from kvnode.client import KvError, Options, connect, parse_address
 from kvnode.client.identity import Identity, identity_in
@@ -167,17 +165,3 @@ def _read(given: Mapping[str, str | list[str] | None], options: Sequence[Option]
             except ValueError as error:
                 raise ValueError(f"--{option.key}: {error}") from None
     return found
-
-
-async def run_until_signal(
-    kind: AgentKind[Any],
-    name: str,
-    nodes: Sequence[str] = (),
-    overrides: Mapping[str, Any] | None = None,
-    *,
-    machine: Machine | None = None,
-) -> None:
-    """Run :func:`serve` until SIGINT or SIGTERM. Raises ValueError for an invalid address or name."""
-    addresses = checked_addresses(kind, name, nodes)
-    async with until_signal() as tasks:
-        await tasks.start(partial(serve, kind, name, addresses, overrides, machine=machine))

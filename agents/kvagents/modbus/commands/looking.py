@@ -16,10 +16,8 @@ if TYPE_CHECKING:
 
 OBJECTS: Final = {0: "vendor", 1: "product", 2: "revision", 3: "url", 4: "name", 5: "model", 6: "application"}
 """The object names of Modbus device identification."""
-SUNS: Final = sunspec.MARKER
 SUNSPEC_BASES: Final = sunspec.BASES
 SCAN_WAIT_S: Final = 0.3
-MAX_MODELS: Final = sunspec.MAX_MODELS
 COMMON: Final = (("vendor", 2, 16), ("model", 18, 16), ("options", 34, 8), ("revision", 42, 8), ("serial", 50, 16))
 """The strings in SunSpec model 1: name, offset and length in registers."""
 

@@ -11,7 +11,7 @@ import numpy as np
 import pytest
 
 from bench.energy import ALL_DEVICES
-from kvagents.energy.ems.consumers import Need
+from kvagents.energy.ems.loads import Need
 from kvagents.energy.plan import EnergyPlan
 from kvagents.energy.schedule import agent
 from kvagents.energy.schedule.config import ScheduleSettings
