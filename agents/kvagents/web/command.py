@@ -14,18 +14,8 @@ from typing import TYPE_CHECKING, Any, Final
 import asyncclick as click
 
 from kvagents.framework.cli.console import LOG_LEVELS, AgentGroup, address_option, command, console_of, nodes_of
-from kvagents.framework.cli.systemd import (
-    DRY_RUN,
-    MODE,
-    START,
-    Service,
-    install_server,
-    refuse_own_files,
-    remove_service,
-    words_of,
-)
+from kvagents.framework.cli.systemd import DRY_RUN, MODE, START, HostServer
 from kvnode.data.after_loop import AfterLoop
-from kvnode.service.install import Places
 
 if TYPE_CHECKING:
     from kvagents.framework.running.server import Launch
@@ -116,16 +106,6 @@ def _import_aiohttp() -> None:
             os.environ["SSL_CERT_FILE"] = before
 
 
-async def _install(ctx: click.Context, user: bool | None, start: bool, dry_run: bool, **given: Any) -> None:
-    places = Places.chosen(user)
-    given |= {key: os.path.abspath(given[key]) for key in _FILES if given[key]}  # noqa: ASYNC240  # no file is touched
-    server = Service("web", "", ["web", *words_of(OPTIONS, given)], by="kv web", needs_data=True)
-    refuse_own_files(places, server, {f"--{key.replace('_', '-')}": given[key] for key in _FILES})
-    checked: dict[str, Any] = given | {"data": given["data"] or "."}
-    launch(**checked)  # only checks the options
-    await install_server(console_of(ctx), places, server, start=start, dry_run=dry_run)
-
-
 async def _invite(ctx: click.Context, name: str, url: str | None) -> None:
     try:
         import segno
@@ -147,9 +127,7 @@ async def _invite(ctx: click.Context, name: str, url: str | None) -> None:
     console_of(ctx).answer({"user": name, "login": label, "link": link}, text)
 
 
-async def _uninstall(ctx: click.Context, user: bool | None) -> None:
-    console_of(ctx).answer(*remove_service(Places.chosen(user), "web", ""))
-
+_SERVER: Final = HostServer(("web",), OPTIONS, _FILES, launch)
 
 web: Final = AgentGroup(
     "web",
@@ -163,7 +141,7 @@ web: Final = AgentGroup(
     commands={
         "install": command(
             "install",
-            _install,
+            _SERVER.install,
             help="Install the web interface as a systemd service that starts now and at boot.\n\n"
             "Accepts the options of kv web.",
             examples=("kv web install", "kv web install --host attic.example"),
@@ -182,7 +160,7 @@ web: Final = AgentGroup(
         ),
         "uninstall": command(
             "uninstall",
-            _uninstall,
+            _SERVER.uninstall,
             help="Stop the service of the web interface and remove its unit.",
             examples=("kv web uninstall",),
             params=(MODE,),

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import os
 import platform
 import re
 import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path as FilePath
@@ -13,7 +14,7 @@ from typing import Any, Final
 
 import asyncclick as click
 
-from kvagents.framework.cli.console import Console
+from kvagents.framework.cli.console import Console, console_of
 from kvnode.client import KvError, parse_address
 from kvnode.service import install
 from kvnode.service.install import InstallPlan, Places, is_below_home
@@ -130,18 +131,38 @@ def words_of(params: Sequence[click.Parameter], given: Mapping[str, Any]) -> lis
     return words
 
 
-async def install_server(
-    console: Console, places: Places, server: Service, *, start: bool, dry_run: bool, operator: bool = False
-) -> None:
-    """Install a service of which each host has one, such as the broker, and print what was done."""
-    hints: list[str] = []
-    if not dry_run:
-        check_readable(places)
-        hints = await give_key(console, places, server.kind, "", operator=operator)
-    plan = plan_service(places, server, start=start, hints=hints)
-    if not dry_run:
-        install.carry_out(plan, places, start=start, words=(server.kind, "install"))
-    console.answer(plan.as_data(dry_run), plan.for_people(dry_run))
+@dataclass(frozen=True, slots=True)
+class HostServer:
+    """A server of which each host has one, such as the broker. Its methods are the callbacks of its commands.
+
+    ``kv`` runs it with `words` and `options`. The options in `files` name files, and `launch` checks them all.
+    """
+
+    words: Sequence[str]
+    options: Sequence[click.Parameter]
+    files: Sequence[str]
+    launch: Callable[..., object]
+    is_operator: bool = False
+
+    async def install(self, ctx: click.Context, user: bool | None, start: bool, dry_run: bool, **given: Any) -> None:
+        """Install the service, and print what was done."""
+        console, places, kind = console_of(ctx), Places.chosen(user), self.words[0]
+        given |= {key: os.path.abspath(given[key]) for key in self.files if given[key]}  # noqa: ASYNC240  # no I/O
+        server = Service(kind, "", [*self.words, *words_of(self.options, given)], by=f"kv {kind}", needs_data=True)
+        refuse_own_files(places, server, {f"--{key.replace('_', '-')}": given[key] for key in self.files})
+        self.launch(**given | {"data": str(folder_of(places, kind, ""))})  # only checks the options
+        hints: list[str] = []
+        if not dry_run:
+            check_readable(places)
+            hints = await give_key(console, places, kind, "", operator=self.is_operator)
+        plan = plan_service(places, server, start=start, hints=hints)
+        if not dry_run:
+            install.carry_out(plan, places, start=start, words=(kind, "install"))
+        console.answer(plan.as_data(dry_run), plan.for_people(dry_run))
+
+    async def uninstall(self, ctx: click.Context, user: bool | None) -> None:
+        """Stop the service and remove its unit."""
+        console_of(ctx).answer(*remove_service(Places.chosen(user), self.words[0], ""))
 
 
 def remove_service(places: Places, kind: str, name: str) -> tuple[object, str]:
