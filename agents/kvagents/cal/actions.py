@@ -19,7 +19,7 @@ from kvagents.cal.compose import compose, parse_start
 from kvagents.cal.config import Calendar
 from kvagents.cal.events import DAY, Event, effective, expand, localized
 from kvagents.framework import Config, Failed, Machine, shown
-from kvagents.framework.cli.console import Console, ConsoleSession, Unreachable
+from kvagents.framework.cli.console import Console, ConsoleSession, Unreachable, usage_errors
 from kvagents.framework.cli.named_entries import find_named, maps_below
 from kvagents.framework.toolbox.http_client import ALLOW, HttpClient, Origin, parse_allowed
 from kvagents.framework.toolbox.mirror import batches
@@ -97,11 +97,9 @@ class _Prompted(Machine):
 
 async def scan(console: Console, url: str, user: str | None, secrets: FilePath | None, allow: Sequence[str]) -> None:
     """List the calendars of an account."""
-    try:
+    with usage_errors():
         host = str(Origin.of(url))
         options = {ALLOW.key: parse_allowed(",".join([host, *allow]))}
-    except ValueError as error:
-        raise click.UsageError(str(error)) from None
     machine = Machine(FilePath(), secrets, options)
     if secrets is None:
         if user and not sys.stdin.isatty():

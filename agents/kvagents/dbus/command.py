@@ -20,6 +20,7 @@ from kvagents.framework.cli.console import (
     command,
     console_of,
     load_kind,
+    usage_errors,
 )
 from kvnode.core.path import Path
 
@@ -28,10 +29,8 @@ async def _scan(ctx: click.Context, name: str | None, object: str | None, bus: s
     load_kind("dbus")
     from kvagents.dbus.scan import scan
 
-    try:
+    with usage_errors("--bus"):
         address = Address.parse(bus)
-    except ValueError as error:
-        raise click.UsageError(f"--bus: {error}") from None
     try:
         rows = await scan(address, name, object, Machine(secrets.parent, secrets) if secrets else None)
     except (Failed, ExceptionGroup) as error:

@@ -13,7 +13,16 @@ import anyio
 import asyncclick as click
 
 from kvagents.framework import values_below
-from kvagents.framework.cli.console import AgentGroup, Console, PathParam, Unreachable, ValueParam, command, console_of
+from kvagents.framework.cli.console import (
+    AgentGroup,
+    Console,
+    PathParam,
+    Unreachable,
+    ValueParam,
+    command,
+    console_of,
+    usage_errors,
+)
 from kvagents.framework.cli.into import INTO, write_into
 from kvnode.client import Put
 from kvnode.core.path import Path
@@ -46,10 +55,8 @@ async def _bus(host: str | None) -> AsyncIterator[KnxConnection]:
             what = "no gateway was found" if not found else f"there are {len(found)} gateways"
             raise click.UsageError(f"{what}: name one with --host")
         host = f"{found[0].ip_addr}:{found[0].port}"
-    try:
+    with usage_errors("--host"):
         place, port = parse_host(host)
-    except ValueError as error:
-        raise click.UsageError(f"--host: {error}") from None
     try:
         async with connected(Bus(place, port), {}) as connection:
             yield connection
@@ -67,19 +74,15 @@ async def _gateways() -> list[Any]:
 def _datapoint(dpt: str | None) -> Datapoint | None:
     from kvagents.knx.datapoints import Datapoint, type_number
 
-    try:
+    with usage_errors("--dpt"):
         return None if dpt is None else Datapoint(type_number(dpt))
-    except ValueError as error:
-        raise click.UsageError(f"--dpt: {error}") from None
 
 
 def _number(address: str) -> int:
     from kvagents.knx.datapoints import address_number
 
-    try:
+    with usage_errors():
         return address_number(address)
-    except ValueError as error:
-        raise click.UsageError(str(error)) from None
 
 
 async def _read(ctx: click.Context, address: str, host: str | None, dpt: str | None) -> int:
@@ -112,10 +115,8 @@ async def _write(ctx: click.Context, address: str, value: Any, host: str | None,
             raise click.UsageError("specify the data point type with --dpt, such as 9.001")
         datapoint = _datapoint("1.001")
     assert datapoint is not None
-    try:
+    with usage_errors():
         payload = datapoint.encode(value)
-    except ValueError as error:
-        raise click.UsageError(str(error)) from None
     async with _bus(host) as bus:
         await bus.write(number, payload)
     console_of(ctx).answer({"address": address, "value": value}, f"{address} is set to {_text(value)}")

@@ -6,7 +6,7 @@ from typing import Final
 
 import asyncclick as click
 
-from kvagents.framework.cli.console import AgentGroup, Unreachable, command, console_of, load_kind
+from kvagents.framework.cli.console import AgentGroup, Unreachable, command, console_of, load_kind, usage_errors
 
 
 async def _scan(ctx: click.Context, port: str, baud: int | None) -> int:
@@ -21,10 +21,8 @@ async def _scan(ctx: click.Context, port: str, baud: int | None) -> int:
         found.append(telegram)
         return False
 
-    try:
+    with usage_errors():
         line = MeterLine.parse(port, baud)
-    except ValueError as error:
-        raise click.UsageError(str(error)) from None
     try:
         with console.progress() as progress:
             progress.show(f"waiting for a telegram from {line}")

@@ -8,11 +8,19 @@ from typing import Any, Final
 import asyncclick as click
 
 from kvagents.framework import ROOT, Config, reading_at, values_below
-from kvagents.framework.cli.console import AgentGroup, PathParam, Unreachable, command, console_of
+from kvagents.framework.cli.console import (
+    AgentGroup,
+    ParsedParam,
+    PathParam,
+    Unreachable,
+    command,
+    console_of,
+    usage_errors,
+)
 from kvagents.onewire.agent import OneWire
 from kvagents.onewire.bus import DeviceError, OwserverSession, ServerError, open_session
 from kvagents.onewire.config import DEFAULT_PORT, DEFAULT_SERVER, parse_server
-from kvagents.onewire.model import Family, ReadingError, Rom, RomError, family_of
+from kvagents.onewire.model import Family, ReadingError, Rom, family_of
 from kvagents.onewire.scratchpad import chip_of
 from kvnode.client import ABSENT, Client, Expect
 from kvnode.core.path import Path
@@ -20,27 +28,12 @@ from kvnode.core.path import Path
 PATH: Final = PathParam()
 
 
-class _Device(click.ParamType[Rom]):
-    """A device id."""
-
-    name = "device"
-
-    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Rom:
-        """Parse a device ID, or fail with the reason."""
-        try:
-            return value if isinstance(value, Rom) else Rom.parse(value)
-        except RomError as error:
-            self.fail(str(error), param, ctx)
-
-
 # -- scan ---------------------------------------------------------------------------------------------------------
 
 
 async def _scan(ctx: click.Context, server: str, dest: Path | None) -> None:
-    try:
+    with usage_errors("--server"):
         host, port = parse_server(server)
-    except ValueError as error:
-        raise click.UsageError(f"--server: {error}") from None
     try:
         async with open_session(host, port) as session:
             found = await session.scan()
@@ -159,7 +152,7 @@ onewire: Final = AgentGroup(
             ),
             params=(
                 click.Argument(["agent"]),
-                click.Argument(["device"], type=_Device()),
+                click.Argument(["device"], type=ParsedParam("device", Rom.parse)),
                 click.Argument(["dest"], type=PATH),
                 click.Option(["--name"], type=PATH, help="Name of the entry (default: the id)."),
                 click.Option(["--attr"], metavar="NAME", help="Bind only this quantity of the device, such as PIO.3."),

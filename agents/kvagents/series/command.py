@@ -11,66 +11,36 @@ from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 import asyncclick as click
 
-from kvagents.framework.cli.console import AgentGroup, PathParam, command
+from kvagents.framework.cli.console import AgentGroup, ParsedParam, PathParam, command
 from kvagents.series.when import before, moment
 
 STATISTICS: Final = ("mean", "low", "high", "last", "gain", "rate", "share")
 _SYNONYMS: Final = {"avg": "mean", "min": "low", "max": "high"}
 
 
-class MomentParam(click.ParamType[datetime]):
-    """An absolute or relative time."""
-
-    name = "time"
-
-    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> datetime:
-        """Parse a time. The error shows the accepted forms."""
-        try:
-            return value if isinstance(value, datetime) else moment(value, datetime.now().astimezone())
-        except ValueError as error:
-            self.fail(str(error), param, ctx)
+def _statistics(text: str) -> tuple[str, ...]:
+    words = (word.strip().lower() for word in text.split(","))
+    names = tuple(dict.fromkeys(_SYNONYMS.get(word, word) for word in words))
+    for name in names:
+        if name not in STATISTICS:
+            raise ValueError(f"{name!r} is unknown; choose from {', '.join(STATISTICS)}")
+    return names
 
 
-class StatisticsParam(click.ParamType[tuple[str, ...]]):
-    """A comma-separated list of statistics."""
-
-    name = "statistics"
-
-    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> tuple[str, ...]:
-        """Parse the list. The error names the valid statistics."""
-        names = tuple(name.strip() for name in value.split(",")) if isinstance(value, str) else value
-        names = tuple(dict.fromkeys(_SYNONYMS.get(name.lower(), name.lower()) for name in names))
-        wrong = [name for name in names if name not in STATISTICS]
-        if wrong:
-            self.fail(f"{wrong[0]!r} is unknown; choose from {', '.join(STATISTICS)}", param, ctx)
-        return tuple(names)
+def _offset(text: str) -> str:
+    """Validate a duration, which may be in calendar units."""
+    try:
+        before(datetime.now().astimezone(), text)
+    except OverflowError as error:
+        raise ValueError(str(error)) from None
+    return text
 
 
-class OffsetParam(click.ParamType[str]):
-    """A duration, which may be in calendar units."""
-
-    name = "duration"
-
-    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> str:
-        """Validate a duration. The error shows the accepted forms."""
-        try:
-            before(datetime.now().astimezone(), value)
-        except (ValueError, OverflowError) as error:
-            self.fail(str(error), param, ctx)
-        return str(value)
-
-
-class ZoneParam(click.ParamType[tzinfo]):
-    """The name of a time zone."""
-
-    name = "zone"
-
-    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> tzinfo:
-        """Look the zone up."""
-        try:
-            return value if isinstance(value, tzinfo) else ZoneInfo(value)
-        except (ZoneInfoNotFoundError, ValueError, OSError):
-            self.fail(f"{value!r} is not a time zone, such as UTC or Europe/Berlin", param, ctx)
+def _zone(text: str) -> tzinfo:
+    try:
+        return ZoneInfo(text)
+    except (ZoneInfoNotFoundError, ValueError, OSError):
+        raise ValueError(f"{text!r} is not a time zone, such as UTC or Europe/Berlin") from None
 
 
 def _lazy(module: str, name: str) -> Callable[..., Awaitable[None]]:
@@ -80,7 +50,7 @@ def _lazy(module: str, name: str) -> Callable[..., Awaitable[None]]:
     return run
 
 
-_TIME: Final = MomentParam()
+_TIME: Final = ParsedParam("time", lambda text: moment(text, datetime.now().astimezone()))
 _SINCE: Final = click.Option(
     ["--since"], type=_TIME, default="1d", metavar="TIME", help="Start: 7d, 2026-01-31, 12:30 (default: 1d)."
 )
@@ -89,7 +59,9 @@ _PATHS: Final = click.Argument(["path"], nargs=-1, required=True, metavar="PATH.
 _EVER: Final = click.Option(
     ["--since"], type=_TIME, default="1970-01-01T00:00Z", metavar="TIME", help="Start (default: the beginning)."
 )
-_OFFSET: Final = click.Option(["--offset"], type=OffsetParam(), help='Compare with this much earlier: 7d, "1 year".')
+_OFFSET: Final = click.Option(
+    ["--offset"], type=ParsedParam("duration", _offset), help='Compare with this much earlier: 7d, "1 year".'
+)
 _AGENT: Final = click.Option(["--agent"], metavar="NAME", help="The series agent, if there are several.")
 _FILE: Final = click.Path(dir_okay=False, path_type=FilePath)
 _FOLDER: Final = click.Path(file_okay=False, path_type=FilePath)
@@ -120,7 +92,7 @@ series = AgentGroup(
                 click.Option(["--by"], type=click.Choice(("hour", "day", "month")), help="Aggregate, in local time."),
                 click.Option(
                     ["--as", "as_"],
-                    type=StatisticsParam(),
+                    type=ParsedParam("statistics", _statistics),
                     metavar="LIST",
                     help="Comma-separated statistics (default: depends on the record type).",
                 ),
@@ -203,7 +175,9 @@ series = AgentGroup(
                 click.Option(
                     ["--decimal"], type=click.Choice((".", ",")), help="The decimal mark (default: detected)."
                 ),
-                click.Option(["--zone"], type=ZoneParam(), help="The zone of times without one (default: local)."),
+                click.Option(
+                    ["--zone"], type=ParsedParam("zone", _zone), help="The zone of times without one (default: local)."
+                ),
                 click.Option(
                     ["--label"], multiple=True, metavar="COLUMN", help="A column that names the series; repeatable."
                 ),

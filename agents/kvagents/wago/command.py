@@ -12,24 +12,27 @@ import anyio
 import asyncclick as click
 
 from kvagents.framework import Failed
-from kvagents.framework.cli.console import AgentGroup, DurationParam, Unreachable, command, console_of
+from kvagents.framework.cli.console import (
+    AgentGroup,
+    DurationParam,
+    ParsedParam,
+    Unreachable,
+    command,
+    console_of,
+    usage_errors,
+)
 from kvagents.wago.protocol import PORT, Card, Channel, parse_host
 
 if TYPE_CHECKING:
     from kvagents.wago.bus import ControllerLink
 
 
-class ChannelParam(click.ParamType[Channel]):
-    """A channel, written CARD:CHANNEL."""
-
-    name = "channel"
-
-    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Channel:
-        """Parse it; a dot or slash works in place of the colon."""
-        match = re.fullmatch(r"([0-9]{1,3})[:./]([0-9]{1,3})", str(value))
-        if match is None:
-            self.fail(f"{value!r} is not a channel; write CARD:CHANNEL, such as 2:4", param, ctx)
-        return Channel(int(match[1]), int(match[2]))
+def _channel(text: str) -> Channel:
+    """Parse CARD:CHANNEL. A dot or slash works in place of the colon."""
+    match = re.fullmatch(r"([0-9]{1,3})[:./]([0-9]{1,3})", text)
+    if match is None:
+        raise ValueError(f"{text!r} is not a channel; write CARD:CHANNEL, such as 2:4")
+    return Channel(int(match[1]), int(match[2]))
 
 
 @asynccontextmanager
@@ -37,10 +40,8 @@ async def _connected(ctx: click.Context, host: str, poll_s: float | None = None)
     from kvagents.framework import Lost
     from kvagents.wago.bus import connect
 
-    try:
+    with usage_errors():
         address = parse_host(host)
-    except ValueError as error:
-        raise click.UsageError(str(error)) from None
     try:
         async with connect(str(address), poll_s=poll_s, timeout_s=console_of(ctx).timeout_s) as controller:
             yield controller
@@ -97,6 +98,7 @@ async def _watch(ctx: click.Context, host: str, channel: tuple[Channel, ...], po
 
 
 HOST: Final = click.Argument(["host"])
+CHANNEL: Final = ParsedParam("channel", _channel)
 
 wago: Final = AgentGroup(
     "wago",
@@ -116,7 +118,7 @@ wago: Final = AgentGroup(
             _read,
             help="Read inputs or outputs.",
             examples=("kv wago read wago.lan 1:2 2:4",),
-            params=(HOST, click.Argument(["channel"], type=ChannelParam(), nargs=-1, required=True)),
+            params=(HOST, click.Argument(["channel"], type=CHANNEL, nargs=-1, required=True)),
         ),
         "write": command(
             "write",
@@ -125,7 +127,7 @@ wago: Final = AgentGroup(
             examples=("kv wago write wago.lan 2:4 off", "kv wago write wago.lan 2:4 on --for 2s"),
             params=(
                 HOST,
-                click.Argument(["channel"], type=ChannelParam()),
+                click.Argument(["channel"], type=CHANNEL),
                 click.Argument(["value"], type=bool),
                 click.Option(
                     ["--for", "hold"], type=DurationParam(), help="Have the controller switch back after this time."
@@ -139,7 +141,7 @@ wago: Final = AgentGroup(
             examples=("kv wago watch wago.lan", "kv wago watch wago.lan 1:2 --poll 20ms"),
             params=(
                 HOST,
-                click.Argument(["channel"], type=ChannelParam(), nargs=-1),
+                click.Argument(["channel"], type=CHANNEL, nargs=-1),
                 click.Option(
                     ["--poll"], type=DurationParam(), help="Set the controller's sampling interval, for all clients."
                 ),

@@ -21,7 +21,7 @@ from kvagents.energy.simulated.run import Simulation
 from kvagents.energy.simulated.scenario import CAR, HISTORY_DAYS, Scenario, home_site
 from kvagents.energy.times import DAY_S, QUARTER_S, QUARTERS_A_DAY
 from kvagents.framework import Config, Failed, checker_for, plan_bindings
-from kvagents.framework.cli.console import Console
+from kvagents.framework.cli.console import Console, usage_errors
 from kvagents.framework.past import Past
 from kvnode.data.plural import counted
 
@@ -66,11 +66,9 @@ async def simulate(
     plant = Plant(Scenario(seed, days, tariff), has_car=car is not None)
     if car is not None:
         plant.cars["car"].phases = car_phases
-    try:
+    with usage_errors("--fault"):
         sensors = list(plant.readings())
         parsed = [Fault.parse(text, sensors) for text in faults]
-    except ValueError as error:
-        raise click.UsageError(f"--fault: {error}") from None
     if any(fault.start_s >= days * DAY_S for fault in parsed):
         raise click.UsageError("--fault: it starts after the simulation ends; raise --days")
     site = home_site(car={**CAR, "mode": car, "capacity": CAR_KWH}) if car else home_site()

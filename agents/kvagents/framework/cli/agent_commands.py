@@ -10,7 +10,7 @@ from typing import Any, Final
 
 import asyncclick as click
 
-from kvagents.framework.cli.console import AgentGroup, Console, PathParam, command, console_of, nodes_of
+from kvagents.framework.cli.console import AgentGroup, Console, PathParam, command, console_of, nodes_of, usage_errors
 from kvagents.framework.cli.install import install, uninstall
 from kvagents.framework.cli.new import new
 from kvagents.framework.cli.overview import read_status
@@ -32,10 +32,8 @@ from kvnode.data.sources import SOURCES
 
 def _run_command(kind: AgentKind[Any]) -> click.Command:
     async def run(ctx: click.Context, agent_name: str, log_level: str, **given: Any) -> AfterLoop:
-        try:
+        with usage_errors():
             return AfterLoop(agent_launch(kind, agent_name, nodes_of(ctx, given["node"]), log_level, given).run)
-        except ValueError as error:
-            raise click.UsageError(str(error)) from None
 
     text = (
         f"Run an agent: {kind.summary}.\n\nIts configuration is stored at and below agent.{kind.kind}.NAME. "
@@ -92,10 +90,8 @@ async def _check(
     if file is not None:
         entries |= await _in_file(console, file, root)
     for below, text in entry:
-        try:
+        with usage_errors(f"--entry {below}: {text!r} is not valid JSON"):
             entries[root / below] = json.loads(text)
-        except ValueError as error:
-            raise click.UsageError(f"--entry {below}: {text!r} is not valid JSON: {error}") from None
     plan = planned(loaded, Config(root, entries, others)).plan
     if not alone and not plan.problems:
         await _warn_of_unknown_paths(console, root, entries)

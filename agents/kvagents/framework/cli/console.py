@@ -13,18 +13,18 @@ A command is an entry point of the group ``kvnode.commands``. Its module imports
 from __future__ import annotations
 
 import os
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequence
-from contextlib import AbstractAsyncContextManager, AbstractContextManager
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Sequence
+from contextlib import AbstractAsyncContextManager, AbstractContextManager, contextmanager
 from pathlib import Path as FilePath
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
 import asyncclick as click
 
 from kvagents.framework.errors import Unreachable as Unreachable
-from kvnode.client import Address, AddressError, Client, parse_address
-from kvnode.core.path import Path, PathError
-from kvnode.data.times import DurationError, parse_duration
-from kvnode.data.value_text import ValueTextError, parse_value
+from kvnode.client import Address, Client, parse_address
+from kvnode.core.path import Path
+from kvnode.data.times import parse_duration
+from kvnode.data.value_text import parse_value
 
 if TYPE_CHECKING:
     from kvagents.framework.kind import AgentKind
@@ -130,51 +130,55 @@ def nodes_of(ctx: click.Context, given: Sequence[str]) -> list[str]:
     return list(given) or [general or os.environ.get("KV_NODE") or "127.0.0.1:27590"]
 
 
+@contextmanager
+def usage_errors(subject: str = "") -> Iterator[None]:
+    """Turn a ValueError into a UsageError, whose message begins with the option or file `subject`."""
+    try:
+        yield
+    except ValueError as error:
+        raise click.UsageError(f"{subject}: {error}" if subject else str(error)) from None
+
+
 def address_option(option: str, text: str, port: int | None) -> Address:
     """Parse the address given for `option`, with a default `port`. Raises UsageError."""
-    try:
+    with usage_errors(option):
         return parse_address(text, port)
-    except AddressError as error:
-        raise click.UsageError(f"{option}: {error}") from None
 
 
-class PathParam(click.ParamType[Path]):
-    """A path in its text form."""
+class ParsedParam(click.ParamType[Any]):
+    """The type of a parameter whose text `parse` converts, or refuses with a ValueError that gives the reason."""
 
-    name = "path"
-
-    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Path:
-        """Parse a path, or fail with the reason."""
-        try:
-            return value if isinstance(value, Path) else Path.parse(value)
-        except PathError as error:
-            self.fail(str(error), param, ctx)
-
-
-class DurationParam(click.ParamType[float]):
-    """A length of time, such as 30s, 5min, 2h or 7d, in seconds."""
-
-    name = "duration"
-
-    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> float:
-        """Parse a duration, or fail with the expected syntax."""
-        try:
-            return parse_duration(value)
-        except DurationError as error:
-            self.fail(str(error), param, ctx)
-
-
-class ValueParam(click.ParamType[Any]):
-    """A value in the syntax of ``kv set``: JSON, a plain YAML scalar, or else a string."""
-
-    name = "value"
+    def __init__(self, name: str, parse: Callable[[str], Any]) -> None:
+        self.name = name
+        self._parse: Final = parse
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
-        """Parse a value, or fail with the reason."""
+        """Parse text. Anything else is a default, or has been converted already."""
         try:
-            return parse_value(value) if isinstance(value, str) else value
-        except ValueTextError as error:
+            return self._parse(value) if isinstance(value, str) else value
+        except ValueError as error:
             self.fail(str(error), param, ctx)
+
+
+class PathParam(ParsedParam):
+    """A path in its text form."""
+
+    def __init__(self) -> None:
+        super().__init__("path", Path.parse)
+
+
+class DurationParam(ParsedParam):
+    """A length of time, such as 30s, 5min, 2h or 7d, in seconds."""
+
+    def __init__(self) -> None:
+        super().__init__("duration", parse_duration)
+
+
+class ValueParam(ParsedParam):
+    """A value in the syntax of ``kv set``: JSON, a plain YAML scalar, or else a string."""
+
+    def __init__(self) -> None:
+        super().__init__("value", parse_value)
 
 
 class AgentCommand(click.Command):

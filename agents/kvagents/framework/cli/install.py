@@ -9,7 +9,7 @@ from typing import Any, Final
 
 import asyncclick as click
 
-from kvagents.framework.cli.console import Console, command, console_of
+from kvagents.framework.cli.console import Console, command, console_of, usage_errors
 from kvagents.framework.cli.run_options import Kinds, params_of
 from kvagents.framework.cli.systemd import (
     DRY_RUN,
@@ -74,10 +74,8 @@ async def _install(
     if not name:
         raise click.UsageError("the name of an agent must not be empty")
     check_name(name)
-    try:
+    with usage_errors():
         attributes = options_of(kind, given)
-    except ValueError as error:
-        raise click.UsageError(str(error)) from None
     what = Service(kind.kind, name, _run_words(console, kind, name, given), kind.devices)
     refuse_own_files(places, what, {"--data": given["data"], "--secrets": given["secrets"]})
     if not dry_run:

@@ -21,7 +21,7 @@ from typing import Any, Final
 import asyncclick as click
 
 from kvagents.framework import shown as quoted
-from kvagents.framework.cli.console import Console, console_of
+from kvagents.framework.cli.console import Console, console_of, usage_errors
 from kvagents.framework.past import Span, wire
 from kvagents.framework.past.track import AMOUNT, DAY, micros
 from kvagents.framework.toolbox.text import printable
@@ -119,13 +119,11 @@ async def import_(ctx: click.Context, *, file: str, since: datetime, until: date
                         yield Row(path, row.time, row.value, row.unit, given["record"] or row.record)
 
         skipped = _Skipped()
-        try:
+        with usage_errors(str(file)):
             found = _survey(console, rows(skipped.add))
             if not found:
                 raise ValueError(next(reversed(skipped.reasons), "found nothing to import"))
             ties = _ties(found, are_allowed=given["keep_ties"])
-        except ValueError as error:
-            raise click.UsageError(f"{file}: {error}") from None
         skipped.show()
         if given["dry_run"]:
             console.show(

@@ -9,7 +9,7 @@ from typing import Any, Final
 
 import asyncclick as click
 
-from kvagents.framework.cli.console import console_of
+from kvagents.framework.cli.console import console_of, usage_errors
 from kvagents.framework.past import By, Past, Span, Spans
 from kvagents.framework.past.track import HOUR, SECOND, micros
 from kvagents.series.commands.common import check_period, inventories, local, opened, shown
@@ -43,11 +43,9 @@ async def query(
         if by is None:
             console_of(ctx).show(("TIME", "PATH", "VALUE"), await _points(past, paths, since, until), empty=_EMPTY)
             return
-        try:
+        with usage_errors():
             found = await past.spans(paths, since, until, by)
             earlier = await past.spans(paths, before(since, offset), before(until, offset), by) if offset else {}
-        except ValueError as error:
-            raise click.UsageError(str(error)) from None
     records = {spans.record for spans in found.values()}
     names = as_ or [name for record, usual in USUAL.items() if record in records for name in usual]
     rows: Rows = []
