@@ -32,6 +32,7 @@ FOREVER: Final = 1 << 62
 WRITER: Final = "(writer)"
 """Below the entry of a remote store: the binding that holds the claim on it."""
 _SIZE: Final = re.compile(r"(\d{1,15}(?:\.\d+)?) ?(?:([kmgt])(i?))?b?")
+_POWERS: Final = {"k": 1, "m": 2, "g": 3, "t": 4}
 _SMALLEST: Final = 1_000_000
 
 
@@ -123,7 +124,11 @@ def _duration(attributes: Mapping[str, Any], key: str, default: float | str) -> 
 
 def _size(attributes: Mapping[str, Any], key: str, default: str) -> int:
     found = _SIZE.fullmatch(str(attributes.get(key, default)).strip().lower())
-    size = float(found[1]) * (1024 if found[3] else 1000) ** " kmgt".index(found[2] or " ") if found else 0
+    size = 0.0
+    if found:
+        number, prefix, is_binary = found.groups()
+        base = 1024 if is_binary else 1000
+        size = float(number) * base ** _POWERS.get(prefix, 0)
     if size < _SMALLEST:
         raise AttributeProblem(key, f"expected a size of at least 1MB, such as {default}")
     return int(size)

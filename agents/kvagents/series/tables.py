@@ -6,7 +6,7 @@ import sqlite3
 from bisect import bisect_left
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import groupby, pairwise
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from kvagents.framework.past.track import DAY, HOUR, Span, Track, between
 from kvagents.series.codec import decode, encode
@@ -22,6 +22,12 @@ _TIME_BITS: Final = 43
 _TIME_MASK: Final = (1 << _TIME_BITS) - 1
 NEVER: Final = _TIME_MASK * MS
 """Later than any point: the year 2248."""
+
+
+class _Block(NamedTuple):
+    id: int
+    last: int
+    points: int
 
 
 class Blocks:
@@ -77,15 +83,16 @@ class Blocks:
     def replace(self, series: int, start: int, end: int, track: Track) -> None:
         """Put `track` in place of the points from `start` up to `end`."""
         query = "SELECT id, last, count FROM blocks WHERE id >= ? AND id < ? ORDER BY id"
-        near = self._db.execute(query, _keys(series, start - DAY - MS, end + MS)).fetchall()
-        old = [row for row in near if row[1] >= start - MS]
-        if len(near) > len(old) and near[-len(old) - 1][2] < FULL // 2:
-            old.insert(0, near[-len(old) - 1])
-        partly = [id for id, last, _ in old if _time(id) < start or last >= end]
+        near = [_Block(*row) for row in self._db.execute(query, _keys(series, start - DAY - MS, end + MS))]
+        earlier = [block for block in near if block.last < start - MS]
+        old = near[len(earlier) :]
+        if earlier and earlier[-1].points < FULL // 2:
+            old.insert(0, earlier[-1])
+        partly = [block.id for block in old if _time(block.id) < start or block.last >= end]
         rest = chained(
             decode(self._db.execute("SELECT data FROM blocks WHERE id = ?", (id,)).fetchone()[0]) for id in partly
         )
-        self._db.executemany("DELETE FROM blocks WHERE id = ?", [row[:1] for row in old])
+        self._db.executemany("DELETE FROM blocks WHERE id = ?", [(block.id,) for block in old])
         for piece in _pieces(chained([between(rest, 0, start), track, between(rest, end, NEVER)])):
             row = (_key(series, piece.times[0]), piece.times[-1], len(piece.times), encode(piece))
             self._db.execute("INSERT INTO blocks VALUES (?, ?, ?, ?)", row)

@@ -30,7 +30,7 @@ class Ledger:
         """Write at once if a session or an episode of dimming has begun or ended."""
         if self._accounts.open_records != self._open_records:
             self._open_records = self._accounts.open_records
-            self._write_changed(self._records())
+            self._write_changed(self._take_records())
 
     async def run(self) -> None:
         """Write at intervals, and once more when cancelled."""
@@ -46,15 +46,15 @@ class Ledger:
             self._write()
 
     def _write(self) -> None:
-        self._write_changed(self._records() | self._periods())
+        self._write_changed(self._take_records() | self._take_periods())
 
-    def _records(self) -> dict[Key, Any]:
+    def _take_records(self) -> dict[Key, Any]:
         entries: dict[Key, Any] = {**self._accounts.records, ("ongoing",): self._accounts.ongoing()}
         self._accounts.records.clear()
         return entries
 
-    def _periods(self) -> dict[Key, Any]:
-        """The entries of the periods with new amounts. One whose total has not been read yet waits."""
+    def _take_periods(self) -> dict[Key, Any]:
+        """Move the new amounts into the totals, and return their entries. A period whose total is unread waits."""
         amounts = self._accounts.amounts
         entries: dict[Key, Any] = {}
         self._totals = {key: self._totals[key] for key in amounts if key in self._totals}
