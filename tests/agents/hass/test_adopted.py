@@ -62,6 +62,23 @@ def test_paths_follow_rooms_and_devices_and_units_are_those_of_the_kind():
     assert found.entries[P("@.about.home.kitchen")]["area"] == "Kitchen"
 
 
+@pytest.mark.parametrize(
+    ("name", "attributes", "kind"),
+    [
+        ("binary_sensor.a", {"device_class": "smoke"}, "smoke"),
+        ("binary_sensor.a", {"device_class": "gas"}, "problem"),
+        ("binary_sensor.a", {"device_class": "carbon_monoxide"}, "problem"),
+        ("sensor.a", {"device_class": "energy", "unit_of_measurement": "Wh"}, "energy"),
+        ("sensor.a", {"device_class": "energy_storage", "unit_of_measurement": "kWh"}, None),
+        ("sensor.a", {"device_class": "energy", "unit_of_measurement": "kWh", "state_class": "measurement"}, None),
+        ("sensor.a", {"device_class": "weight", "unit_of_measurement": "g"}, "weight"),
+    ],
+)
+def test_alarms_and_stored_energy_get_their_own_kinds(name: str, attributes: dict, kind: str | None):
+    entries = adopted(plug(name, "A", **attributes)).entries
+    assert entries[ROOT / tuple(name.split("."))].get("kind") == kind
+
+
 def test_adopting_a_renamed_entity_again_keeps_its_path():
     first = adopted(plug("switch.old", "Kitchen plug"))
     again = adopted(Entity("switch.new", EntityState("on"), {"id": "Kitchen plug"}), old=first.entries)

@@ -16,19 +16,14 @@ from kvagents.hass.adopted.parts import PARTS, STATE, AdoptedPart, EntityState, 
 from kvagents.hass.adopted.states import is_exported
 from kvnode.core.path import Path
 from kvnode.data.about import ABOUT
-from kvnode.data.kinds import device_types, kind, kinds
-from kvnode.data.units import conversion
+from kvnode.data.device_classes import BINARY_KINDS, meaning_of
+from kvnode.data.kinds import device_types, kind
 
 _MAIN_BELOW: Final = {"cover": "position", "climate": "mode"}
 _PLACES: Final = ("area_id", "device_id")
 _SHARED: Final = ("entity", "id", "hass_name", "device", "category", "enabled")
 """The attributes that an entity's entry holds for all its parts."""
 _CATEGORIES: Final = {"config": "setting", "diagnostic": "diagnostic"}
-_CLASSES: Final = {
-    **dict.fromkeys(("door", "window", "garage_door"), "open"),
-    "presence": "presence",
-    "energy_storage": "energy",
-}
 _COLOURS: Final = {"hs", "xy", "rgb", "rgbw", "rgbww"}
 _LIMITS: Final = {
     STATE: ("min", "max"),
@@ -291,18 +286,13 @@ def _has(entity: Entity, name: str, part: AdoptedPart) -> bool:
 
 def _kind_of(entity: Entity) -> str | None:
     """Find the kind for a device class, provided that the units agree."""
-    device_class, unit = entity.state.attributes.get("device_class"), entity.state.unit
-    component = "binary_sensor" if entity.domain == "binary_sensor" else "sensor"
-    fitting = (
-        name
-        for name, one in kinds().items()
-        if one.hass is not None and (one.hass.component, one.hass.device_class) == (component, device_class)
-    )
-    name = None if device_class is None else _CLASSES.get(device_class) or next(fitting, None)
-    if component == "binary_sensor":
-        return name or "switch"
-    if name is not None and (kind(name).unit == unit or conversion(unit, kind(name).unit)):
-        return "setpoint" if name == "temperature" and entity.domain != "sensor" else name
+    attributes, unit = entity.state.attributes, entity.state.unit
+    device_class, state_class = str(attributes.get("device_class")), str(attributes.get("state_class"))
+    if entity.domain == "binary_sensor":
+        return BINARY_KINDS.get(device_class, "switch")
+    if device_class == "timestamp":
+        return "time"
     if entity.domain == "sensor" and not is_numeric(entity.state):
         return "text"
-    return "percent" if unit == "%" else None
+    meaning = meaning_of(device_class, unit or "", is_setting=entity.domain != "sensor", state_class=state_class)
+    return meaning.kind or ("percent" if unit == "%" else None)

@@ -12,6 +12,7 @@ from typing import Any, Final
 
 from kvagents.framework import Failed, shown
 from kvagents.framework.planning.fade import FADE, Fade
+from kvnode.data.device_classes import spelled
 from kvnode.data.times import aware_time
 from kvnode.data.units import conversion
 
@@ -39,9 +40,9 @@ class EntityState:
 
     @property
     def unit(self) -> str | None:
-        """The unit of the state, with the micro sign that kvnode uses."""
+        """The unit of the state, as kvnode spells it."""
         unit = self.attributes.get("unit_of_measurement")
-        return unit.replace("\u03bc", "\u00b5") if isinstance(unit, str) else None
+        return spelled(unit) if isinstance(unit, str) else None
 
 
 Call = tuple[str, dict[str, Any]]

@@ -7,8 +7,9 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import Any, Final
 
+from kvnode.data.device_classes import meaning_of
+
 from .covers import span_of
-from .meanings import meaning_of
 from .parts import STATE, UNKNOWN, AnnouncedPart, EntitySettings, choice, either, numbers, within, words, writer
 
 _MODES: Final = ("auto", "off", "cool", "heat", "dry", "fan_only")

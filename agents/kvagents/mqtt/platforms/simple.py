@@ -9,8 +9,8 @@ from typing import Any
 
 from kvagents.framework import Failed, shown
 from kvagents.mqtt.fields import NOTHING
+from kvnode.data.device_classes import BINARY_KINDS, meaning_of
 
-from .meanings import BINARY_KINDS, meaning_of
 from .parts import (
     STATE,
     UNKNOWN,
@@ -40,7 +40,7 @@ _COMMAND = ("command_topic", "command_template")
 def sensor(settings: EntitySettings) -> Iterator[AnnouncedPart]:
     """A number, a time or a text."""
     device_class, unit = settings.text("device_class"), settings.text("unit_of_measurement").strip()
-    meaning = meaning_of(device_class, unit)
+    meaning = meaning_of(device_class, unit, state_class=settings.text("state_class"))
     if device_class == "timestamp":
         yield AnnouncedPart(STATE, settings.readers(*_VALUE, _time), kind="time")
     elif device_class in ("enum", "date"):
