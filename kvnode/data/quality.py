@@ -32,6 +32,8 @@ _FAULTS: Final = {
     **dict.fromkeys(("no_data", "no_value"), NOT_AVAILABLE),
 }
 """Error codes of a device that answers. Their messages may quote values, and all users can read a status."""
+_OF_ENTRIES: Final = (Quality.FAULT, Quality.MISSING, Quality.UNKNOWN)
+"""The qualities that a status can give the readings of an entry, beside ``lost``."""
 _MISCONFIGURED: Final = "its configuration has a mistake"
 MAX_REASON_CHARS: Final = 160
 
@@ -136,7 +138,7 @@ class AgentStatus:
         down = {}
         for row in rows:
             if isinstance(row, dict) and isinstance(row.get("path"), Path):
-                quality = Quality.FAULT if row.get("quality") == Quality.FAULT else Quality.LOST
+                quality = next((one for one in _OF_ENTRIES if row.get("quality") == one), Quality.LOST)
                 down[row["path"]] = Verdict(quality, str(row.get("reason", "")), _time(row, "since"))
         return cls(value, down)
 
@@ -194,7 +196,7 @@ def _of_source(source: Source, written: Version | None, status: AgentStatus | No
     old = None if written is None else _of_lease(written) or _of_age(source, written, now)
     if old is not None and cause is not None and cause.quality is Quality.LOST:
         return replace(old, reason=f"{old.reason}: {cause.reason}")
-    if cause is not None:
+    if cause is not None and (cause.quality is not Quality.UNKNOWN or (written is not None and old is None)):
         return cause
     if status is not None and _awaits_confirmation(source, written, status, now):
         return Verdict(Quality.UNKNOWN, f"the agent {source.agent} is starting", _time(status.entry, "since"))

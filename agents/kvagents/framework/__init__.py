@@ -99,6 +99,7 @@ if TYPE_CHECKING:
     from kvagents.framework.planning.schema_check import Checker as Checker
     from kvagents.framework.planning.schema_check import checker_for as checker_for
     from kvagents.framework.planning.schema_check import resolved as resolved
+    from kvagents.framework.planning.use import ADOPTS as ADOPTS
     from kvagents.framework.planning.use import READS as READS
     from kvagents.framework.planning.use import WRITES as WRITES
     from kvagents.framework.planning.use import Role as Role
@@ -168,7 +169,7 @@ _PUBLIC: Final = {
     "planning.deadband": ("Filter", "Written", "is_number"),
     "planning.output_rules": ("NOTHING", "OutputRules"),
     "planning.schema_check": ("Checker", "checker_for", "resolved"),
-    "planning.use": ("READS", "WRITES", "Role", "Tie", "Use", "uses_of"),
+    "planning.use": ("ADOPTS", "READS", "WRITES", "Role", "Tie", "Use", "uses_of"),
     "readings.feed": ("Feed",),
     "readings.inputs": ("Inputs", "Known"),
     "readings.polling": ("Schedule",),

@@ -15,6 +15,8 @@ from anyio import to_thread
 from kvagents.framework import Failed, Feed, Link, WatchItem
 from kvagents.framework.driving.drive import ANSWER_S, drive
 from kvagents.framework.planning.habits import TRAVEL_S
+from kvagents.mqtt.adoption.gateways import BIRTH, ZIGBEE_STATE
+from kvagents.mqtt.catch_up import Announced, CatchUp, send_questions
 from kvagents.mqtt.config import Adopted, TopicValue
 from kvagents.mqtt.fields import NOTHING, message_of
 from kvagents.mqtt.own_events import OwnEvents
@@ -27,16 +29,15 @@ from kvagents.mqtt.tree.large import is_head
 from kvagents.mqtt.tree.paths import EXACT, path_of, topic_of
 from kvagents.mqtt.tree.payloads import payload_of
 from kvagents.mqtt.tree.records import AT_MOST_ONCE
-from kvnode.client import Change, EventItem, KvError, Uptodate
+from kvnode.client import Change, EventItem, KvError, Quality, Uptodate
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM
 
 T = TypeVar("T")
 
+WITHDRAWN: Final = "its device no longer announces it"
 MOST_WAITING: Final = 100
 """Maximum number of unread messages for a point. The oldest are dropped first."""
-REFRESH_AFTER_S: Final = 1.0
-"""The delay before a device is asked for its state, so that one question serves all its points."""
 
 
 class Shared:
@@ -45,8 +46,8 @@ class Shared:
     def __init__(self, events: OwnEvents) -> None:
         self.events: Final = events
         self.renderer: Final = Renderer()
-        self.asked: Final[dict[tuple[str, str], float]] = {}
-        """The time at which each refresh message was last published."""
+        self.catch_up: Final = CatchUp()
+        self.announced: Final = Announced()
         self._limiter: anyio.CapacityLimiter | None = None
 
     async def run(self, call: Callable[[Context], T], memory: dict[str, Any]) -> T:
@@ -78,12 +79,9 @@ async def serve_adopted(spec: Adopted, link: Link, shared: Shared) -> None:
     link.up()
     point = _Point(spec, link, shared)
     with shared.renderer.in_use(), ExitStack() as stack:
-        for reader in (*spec.availability, *spec.part.notes, *spec.part.readers):
-            stack.callback(point.subscribe(reader))
+        point.follow(stack)
         async with anyio.create_task_group() as tasks:
             tasks.start_soon(point.read)
-            if spec.refresh and spec.input is not None:
-                tasks.start_soon(point.refresh)
             if spec.output is not None and spec.part.write is not None:
                 if any(key.endswith("_template") and ("command" in key or "set_" in key) for key in spec.entity):
                     tasks.start_soon(shared.start_worker)
@@ -133,12 +131,27 @@ class _Point:
         self._availability: Final = Availability(spec.availability_mode)
         self._inbox: Final[deque[_Heard]] = deque(maxlen=MOST_WAITING)
         self._wake = anyio.Event()
-        self._is_back = anyio.Event()
+        self._is_retained = False
+        self._is_in_doubt = False
         self._last: Any = NOTHING
         self._off_at = math.inf
         link.reporter.routed(link.path, spec.bridge)
 
-    def subscribe(self, reader: TopicReader) -> Callable[[], None]:
+    def follow(self, stack: ExitStack) -> None:
+        """Subscribe to the point's topics, until the `stack` closes."""
+        spec = self._spec
+        stack.callback(self._trust)
+        if spec.announcement.is_withdrawn:
+            self._link.reporter.doubt(self._link.path, Quality.MISSING, WITHDRAWN)
+            return
+        for reader in (*spec.availability, *spec.part.notes, *spec.part.readers):
+            stack.callback(self._subscribe(reader))
+        stack.callback(self._link.on_connection(self._note_connection))
+        if spec.input is not None and "refresh" in spec.entity:
+            self._shared.catch_up.ask(self._spec.refresh)
+        self._catch_up()
+
+    def _subscribe(self, reader: TopicReader) -> Callable[[], None]:
         levels = tuple(reader.filter.split("/"))
         fixed = levels[: next((at for at, level in enumerate(levels) if level in ("+", "#")), len(levels))]
         is_live, last_write = False, None
@@ -153,6 +166,8 @@ class _Point:
             else:
                 return
             if fixed == levels or fits(levels, topic_of(item.path) or ""):
+                if reader in self._spec.part.readers:
+                    self._is_retained = isinstance(item, Change)
                 is_bridged = item.author.startswith("bridge/")
                 self._link.reporter.routed(self._link.path, self._spec.bridge if is_bridged else None)
                 payload = payload_of(message_of(item.value)).decode(errors="replace")
@@ -165,7 +180,11 @@ class _Point:
         while True:
             self._wake = anyio.Event()
             while self._inbox:
-                await self._take(self._inbox.popleft())
+                checksum = self._spec.announcement.checksum
+                if checksum is None or self._shared.announced.is_current(self._link.path, checksum):
+                    await self._take(self._inbox.popleft())
+                else:
+                    await self._shared.announced.changed()
             if SYSTEM.steady() >= self._off_at:
                 self._show(False)
             elif self._off_at < math.inf:
@@ -193,8 +212,10 @@ class _Point:
             self._note_availability(heard, bool(value))
 
     def _is_outdated(self, heard: _Heard) -> bool:
-        """Return True for a retained message from before the start that is a press, or has expired."""
+        """Return True for a retained message from before the start that is a press, has expired or has the old unit."""
         assert self._spec.input is not None
+        if not heard.is_live and heard.time < self._spec.announcement.since:
+            return True
         most_s = 0.0 if self._spec.part.is_event else self._spec.input.stale_after_s
         return not heard.is_live and most_s is not None and (not most_s or SYSTEM.wall() - heard.time > most_s)
 
@@ -206,13 +227,21 @@ class _Point:
             self._feed.unavailable()
         else:
             self._feed.tell(value)
+        self._trust()
         self._report_offline()
 
     def _note_availability(self, heard: _Heard, is_online: bool) -> None:
         was_offline = self._availability.offline
         self._availability.note(heard.reader.filter, is_online, heard.time)
-        if is_online and heard.is_live:
-            self._is_back.set()
+        if self._availability.offline:
+            self._doubt()
+            self._shared.catch_up.forget(self._link.path)
+        elif was_offline and self._is_in_doubt:
+            self._catch_up()
+        elif not was_offline and heard.is_live and heard.reader.filter.endswith(ZIGBEE_STATE):
+            self._shared.catch_up.reconnected()
+        if is_online and heard.is_live and "refresh" in self._spec.entity:
+            self._shared.catch_up.ask(self._spec.refresh)
         if (was_offline or self._link.path in self._link.outputs.absent) and not self._availability.offline:
             self._link.online()
             if self._last is None:
@@ -223,23 +252,36 @@ class _Point:
         if topic := self._availability.offline:
             self._link.offline("offline", f"the device is offline, according to {topic}", cause=topic)
 
-    async def refresh(self) -> None:
-        """Ask the device for its state at the start, and whenever it comes online."""
-        while True:
-            self._is_back = anyio.Event()
-            await anyio.sleep(REFRESH_AFTER_S)
-            await self.ask()
-            await self._is_back.wait()
+    def _note_connection(self, is_connected: bool) -> None:
+        if is_connected:
+            self._catch_up()
+
+    def _doubt(self) -> None:
+        """Stop trusting a state of which a change may have been missed. One that expires is judged by its age."""
+        if self._feed is None or self._spec.part.is_event or self._is_retained or "expire_after" in self._spec.entity:
+            return
+        self._is_in_doubt = True
+        self._link.reporter.doubt(self._link.path, Quality.UNKNOWN, "waiting for the device")
+
+    def _catch_up(self) -> None:
+        """Ask for the state after a gap. Tasmota and Shelly have questions of their own."""
+        self._doubt()
+        if self._is_in_doubt and not self._availability.offline:
+            birth = () if "refresh" in self._spec.entity else (BIRTH,)
+            self._shared.catch_up.awaits(self._link.path, (*birth, *self._spec.refresh))
+
+    def _trust(self) -> None:
+        self._is_in_doubt = False
+        self._link.reporter.trust(self._link.path)
+        self._shared.catch_up.forget(self._link.path)
 
     async def ask(self) -> None:
-        """Ask the device for its state, unless another of its points has just done so."""
-        for topic, payload in self._spec.refresh:
-            if self._shared.asked.get((topic, payload), -math.inf) < anyio.current_time() - REFRESH_AFTER_S / 2:
-                self._shared.asked[topic, payload] = anyio.current_time()
-                with suppress(KvError):  # the device also reports by itself
-                    await self._shared.events.send(self._link, path_of(topic), payload)
+        """Ask the device for its state at once."""
+        await send_questions(self._link, self._shared.events, self._spec.refresh)
 
     async def command(self, write: Write, value: Any) -> None:
+        if self._spec.announcement.is_withdrawn:
+            raise Failed("offline", WITHDRAWN)
         try:
             messages = await self._shared.run(partial(write, value), self._memory)
         except TemplateFailed as error:

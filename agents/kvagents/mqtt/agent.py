@@ -14,6 +14,7 @@ from typing import Any, ClassVar, Final, Literal
 import anyio
 
 from kvagents.framework import (
+    ADOPTS,
     READS,
     WRITES,
     AgentKind,
@@ -59,6 +60,7 @@ class Mqtt(AgentKind[Spec]):
     summary: ClassVar[str] = "values in MQTT messages, and bridges to other brokers"
     role = Role.DRIVER
     tie = Tie.DIALS
+    may_read = ("@.mqtt.parts.#",)
     may_write = ("@.mqtt.bridges.#", "@.mqtt.discovered.{name}.#")
     schema: ClassVar[str] = "agent-mqtt"
 
@@ -82,6 +84,8 @@ class Mqtt(AgentKind[Spec]):
             yield from (Use(path, WRITES, topics) for topics in spec.writes)
         else:
             yield Use(path, WRITES, Path((EXACT,)), below=True)
+        if isinstance(spec, Discovery):
+            yield from (Use(entry, WRITES, place, below=True, name=ADOPTS) for entry, place in spec.places)
 
     def decisions(self, root: Path, entries: Mapping[Path, Any]) -> Mapping[Path, Any]:
         """Leave out what devices have announced. A request to adopt it stands for each device."""
@@ -102,7 +106,7 @@ class Mqtt(AgentKind[Spec]):
         elif isinstance(spec, Discovery):
             from kvagents.mqtt.adoption.discoverer import discover
 
-            await discover(spec, link, self._events)
+            await discover(spec, link, self._shared)
         elif isinstance(spec, Adopted):
             await serve_adopted(spec, link, self._shared)
         elif isinstance(spec, TopicValue):

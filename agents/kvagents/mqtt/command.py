@@ -6,10 +6,11 @@ from typing import Final
 
 from kvagents.framework.cli.console import AgentGroup
 from kvagents.mqtt.commands.admin import clients, kick, sessions
-from kvagents.mqtt.commands.adopt import adopt, discovered
+from kvagents.mqtt.commands.adopt import adopt, discovered, replace
 from kvagents.mqtt.commands.client import pub, sub
 from kvagents.mqtt.commands.import_ import import_
 from kvagents.mqtt.commands.install import install, uninstall
+from kvagents.mqtt.commands.login import login
 from kvagents.mqtt.commands.serve import serve
 from kvagents.mqtt.commands.user import user
 
@@ -21,6 +22,7 @@ mqtt: Final = AgentGroup(
         "serve": serve,
         "install": install,
         "uninstall": uninstall,
+        "login": login,
         "user": user,
         "pub": pub,
         "sub": sub,
@@ -29,6 +31,7 @@ mqtt: Final = AgentGroup(
         "kick": kick,
         "discovered": discovered,
         "adopt": adopt,
+        "replace": replace,
         "import": import_,
     },
 )

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any, Final, Literal
 
@@ -13,10 +13,13 @@ from kvagents.framework import (
     Input,
     Output,
     attribute_path,
+    read_bindings,
     read_input,
     read_output,
     read_path,
 )
+from kvagents.mqtt.adoption.gateways import DISCOVERY, is_address, questions
+from kvagents.mqtt.discovery import checksum, map_in, path_in
 from kvagents.mqtt.platforms import DEVICE_TYPES, STATE, AnnouncedPart, NotUnderstood, parts_of
 from kvagents.mqtt.platforms.availability import availability_readers
 from kvagents.mqtt.platforms.parts import EntitySettings, TopicReader
@@ -65,6 +68,16 @@ Reading = TopicValue  # its former name
 
 
 @dataclass(frozen=True, slots=True)
+class Announcement:
+    """The state of the announcement that an entry follows; see :mod:`.adoption.lifecycle`."""
+
+    checksum: int | None = None
+    """None if the user has written or edited the settings."""
+    since: float = 0
+    is_withdrawn: bool = False
+
+
+@dataclass(frozen=True, slots=True)
 class Adopted:
     """One part of an entity that a device has announced. The fields that are not compared follow from `entity`."""
 
@@ -77,6 +90,7 @@ class Adopted:
     availability_mode: str
     refresh: tuple[tuple[str, str], ...]
     """The messages that make the device report its state."""
+    announcement: Announcement
     retain: bool
     off_delay_s: float
     reads: tuple[Pattern, ...]
@@ -89,6 +103,7 @@ class Adopted:
 class AdoptionRequest:
     """Asks to adopt one `device` at `dest`, or all whose topics match `levels` below it."""
 
+    path: Path
     device: str | None
     levels: tuple[str, ...]
     dest: Path
@@ -96,11 +111,13 @@ class AdoptionRequest:
 
 @dataclass(frozen=True, slots=True)
 class Discovery:
-    """The search for announced devices, on behalf of the agent at `root`."""
+    """Follows announcements and requests, on behalf of the agent at `root`. It `lists` the new devices."""
 
     root: Path
     prefix: str
-    requests: tuple[AdoptionRequest, ...]
+    lists: bool
+    places: tuple[tuple[Path, Path], ...] = field(default=(), compare=False)
+    """The subtrees in which devices may get new points, each with an entry that says so."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -202,6 +219,7 @@ def _adopted(config: Config, path: Path, own: Mapping[str, Any]) -> Adopted:
     if name not in parts:
         raise AttributeProblem("part", f"the entity has only these parts: {', '.join(parts)}")
     part = parts[name]
+    refresh += tuple(questions(entity, own.get("device", {}).get("id", ""), [one.filter for one in availability]))
     device = _device(own, read_path(config, path, "dest"), name)
     classes = {"cover": settings.text("device_class") or None, "scene": "scene", "lock": "lock"}
     input, output = _flows(config, path, part, device, classes.get(settings.text("platform")))
@@ -217,11 +235,18 @@ def _adopted(config: Config, path: Path, own: Mapping[str, Any]) -> Adopted:
         availability,
         availability_mode=settings.text("availability_mode", "latest"),
         refresh=refresh,
+        announcement=_announcement(own),
         retain=settings.flag("retain"),
         off_delay_s=off_delay_s,
         reads=tuple(_pattern(topic) for topic in heard),
         writes=tuple(_pattern(topic) for topic in sent),
     )
+
+
+def _announcement(own: Mapping[str, Any]) -> Announcement:
+    marks = own.get("announced", {})
+    is_followed = bool(marks) and marks.get("checksum") == checksum(own["entity"])
+    return Announcement(marks["checksum"] if is_followed else None, marks.get("since", 0), "withdrawn" in marks)
 
 
 def _pattern(topic: str) -> Pattern:
@@ -276,24 +301,47 @@ def _request(config: Config, path: Path, own: Mapping[str, Any]) -> AdoptionRequ
         levels = parse_filter(own["adopt"]).levels if "adopt" in own else ()
     except FilterError as error:
         raise AttributeProblem(key, str(error)) from None
-    return AdoptionRequest(own.get("adopt_device"), levels, attribute_path("dest", own["dest"]))
+    return AdoptionRequest(path, own.get("adopt_device"), levels, attribute_path("dest", own["dest"]))
+
+
+def requests_in(config: Config) -> list[AdoptionRequest]:
+    """Return the requests that are valid and enabled. Those for one device come first."""
+
+    def read(config: Config, path: Path) -> AdoptionRequest | None:
+        own = config.own(path)
+        is_request = isinstance(own.get("adopt", own.get("adopt_device")), str) and "entity" not in own
+        return _request(config, path, own) if is_request and isinstance(own.get("dest"), (str, Path)) else None
+
+    return sorted(read_bindings(config, read).bindings.values(), key=lambda request: request.device is None)
 
 
 def with_discovery(config: Config, bindings: Mapping[Path, Spec]) -> dict[Path, Spec]:
     """Replace the requests by the binding that serves them. An agent with only hand-written entries has none."""
-    requests = tuple(spec for spec in bindings.values() if isinstance(spec, AdoptionRequest))
     found: dict[Path, Spec] = {path: spec for path, spec in bindings.items() if not isinstance(spec, AdoptionRequest)}
+    has_requests = len(found) < len(bindings)
+    has_adopted = any(isinstance(spec, Adopted) for spec in found.values())
     is_manual = any(config.own(path).keys() & _OWN for path in config)
-    is_usual = not is_manual or any(isinstance(spec, Adopted) for spec in found.values())
-    if requests or config.own(config.root).get("discovery", is_usual) is True:
+    lists = has_requests or config.own(config.root).get("discovery", has_adopted or not is_manual) is True
+    if lists or has_adopted:
         given = (config.own(path).get("discovery_prefix") for path in config)
-        prefix = next((one for one in given if isinstance(one, str)), "homeassistant")
+        prefix = next((one for one in given if isinstance(one, str)), DISCOVERY)
         try:
             _pattern(f"{prefix}/#")
         except AttributeProblem:
-            return found
-        found[config.root / "discovering devices"] = Discovery(config.root, prefix, requests)
+            prefix = DISCOVERY
+        found[config.root / "discovering devices"] = Discovery(config.root, prefix, lists, tuple(_places(config)))
     return found
+
+
+def _places(config: Config) -> Iterator[tuple[Path, Path]]:
+    """Yield an entry and the path of each device, or the path above it if it will move when it gets a name."""
+    found: dict[Path, Path] = {}
+    for path in config:
+        own = config.own(path)
+        place = path_in(own, "dest") if "adopt_device" in own else path_in(map_in(own, "device"), "path")
+        if place:
+            found.setdefault(place.parent if len(place) > 1 and is_address(str(place[-1])) else place, path)
+    return ((entry, place) for place, entry in found.items())
 
 
 def through_bridges(bindings: Mapping[Path, Spec]) -> dict[Path, Spec]:

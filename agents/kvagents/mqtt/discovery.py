@@ -8,6 +8,7 @@ from __future__ import annotations
 import json
 import re
 import unicodedata
+import zlib
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
@@ -18,7 +19,7 @@ from kvagents.mqtt.platforms import NotUnderstood as NotUnderstood
 from kvagents.mqtt.platforms.availability import availability_readers
 from kvagents.mqtt.platforms.parts import EntitySettings
 from kvagents.mqtt.session.topics import fits
-from kvnode.core.path import Path
+from kvnode.core.path import Path, PathError
 
 
 def _pairs(text: str) -> dict[str, str]:
@@ -54,6 +55,10 @@ _NOT_NEEDED: Final = frozenset(
 )
 _DIAGNOSTIC: Final = re.compile(r"link_?quality|\blqi\b|rssi|signal_strength|last_seen|uptime")
 _CATEGORIES: Final = {"diagnostic": "diagnostic", "config": "setting"}
+_NAMED_BY_CLASS: Final = ("contact", "water_leak")
+"""Their classes, ``door`` and ``moisture``, say as much. And ``contact`` would be true for an open door."""
+_BETWEEN: Final = r"[\W_]+"
+_MISSED_WAKE_UPS: Final = 2.1
 
 
 @dataclass(frozen=True, slots=True)
@@ -106,17 +111,31 @@ def entity_of(topic: str, component: str, device: str, key: str, settings: Mappi
     if component == "device_automation":
         name = f"{settings.get('type', '')} {settings.get('subtype', '')}".strip() or key
     else:
-        name = str(settings.get("name") or settings.get("device_class") or settings.get("object_id") or key)
+        name = str(settings.get("name") or _own_name(settings, device) or settings.get("object_id") or key)
     name = _without(name, device) or component
     if component == "binary_sensor" and settings.get("device_class") == "battery" and name.lower() == "battery":
         name = "battery low"
     return Entity(topic, component, device, name, settings, key)
 
 
+def _own_name(settings: Mapping[str, Any], device: str) -> str | None:
+    """Name an entity that has no name. Its id says more than its class: ``power_phase_b`` rather than ``power``."""
+    full = str(settings.get("default_entity_id") or "").partition(".")[2] or str(settings.get("object_id") or "")
+    own = _without(full, device)
+    if own in ("", full, *_NAMED_BY_CLASS):
+        return settings.get("device_class")
+    return own
+
+
+def expiry_of_sleeper(period_s: object) -> int:
+    """Return the age at which a device has missed two wake-ups. A period that is not known counts as a day."""
+    return round(_MISSED_WAKE_UPS * (period_s if isinstance(period_s, int) and period_s > 0 else 86_400))
+
+
 def _without(name: str, device: str) -> str:
     """Strip the device's name from the start of an entity's name."""
-    words = (re.escape(word) for word in re.split(r"[\W_]+", device) if word)
-    return re.sub(rf"(?i)^{'[ _-]+'.join(words)}(?:[ _-]+|$)", "", name)
+    words = (re.escape(word) for word in re.split(_BETWEEN, device) if word)
+    return re.sub(f"(?i)^(?:{_BETWEEN})?{_BETWEEN.join(words)}(?:{_BETWEEN}|$)", "", name)
 
 
 def full_key(key: str) -> str:
@@ -155,6 +174,15 @@ def map_in(settings: Mapping[str, Any], key: str) -> Mapping[str, Any]:
     return found if isinstance(found, dict) else {}
 
 
+def path_in(entry: Mapping[str, Any], key: str) -> Path | None:
+    """Return an attribute that should be a path, or else None."""
+    given = entry.get(key)
+    try:
+        return Path.parse(given) if isinstance(given, str) else given if isinstance(given, Path) else None
+    except PathError:
+        return None
+
+
 # -- bindings ------------------------------------------------------------------------------------------------------
 
 
@@ -183,6 +211,11 @@ def kept_settings(entity: Entity) -> dict[str, Any]:
     """Return the settings that a binding keeps."""
     kept = {key: value for key, value in entity.settings.items() if key not in _NOT_NEEDED}
     return {**kept, "platform": entity.component}
+
+
+def checksum(settings: Any) -> int:
+    """Return a checksum of kept settings."""
+    return zlib.crc32(json.dumps(settings, sort_keys=True, default=str).encode())
 
 
 def parts_in(entity: Entity) -> dict[str, AnnouncedPart]:

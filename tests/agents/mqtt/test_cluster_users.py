@@ -16,6 +16,7 @@ from kvagents.mqtt.io.cluster_users import ClusterUsers
 from kvagents.mqtt.io.listeners import is_overheard
 from kvagents.mqtt.io.own_certificate import CERTIFICATES
 from kvnode.client import connect
+from kvnode.core.path import Path as KvPath
 from kvnode.security.logins import new_token
 from kvnode.security.statements import GRANT, LOGIN, USER
 from kvnode.testing.processes import NodeProcess, free_port, run_kv
@@ -32,12 +33,14 @@ def anyio_backend() -> str:
 
 
 class Client:
-    def __init__(self, port: int, user: str = "", token: str = "", cafile: str = "") -> None:
+    def __init__(
+        self, port: int, user: str = "", token: str = "", cafile: str = "", name: str = "", will: str = ""
+    ) -> None:
         answers: queue.Queue[str] = queue.Queue()
         heard: queue.Queue[tuple[str, bytes]] = queue.Queue()
         self.answers, self.heard = answers, heard
         self.paho = paho.Client(
-            CallbackAPIVersion.VERSION2, protocol=MQTTProtocolVersion.MQTTv5, reconnect_on_failure=False
+            CallbackAPIVersion.VERSION2, name, protocol=MQTTProtocolVersion.MQTTv5, reconnect_on_failure=False
         )
         self.paho.username_pw_set(user or None, token or None)
         self.paho.on_connect = lambda client, data, flags, code, more: answers.put(str(code))
@@ -45,6 +48,8 @@ class Client:
         self.paho.on_subscribe = lambda client, data, mid, codes, more: answers.put("subscribed")
         self.paho.on_message = lambda client, data, message: heard.put((message.topic, message.payload))
         self.paho.on_disconnect = lambda client, data, flags, code, more: answers.put("disconnected")
+        if will:
+            self.paho.will_set(will, "gone")
         if cafile:
             self.paho.tls_set(cafile)
         self.paho.connect("127.0.0.1", port)
@@ -87,7 +92,17 @@ async def test_tokens_and_rights(tmp_path: Path) -> None:
             client.paho.subscribe("#", 1)
             assert client.answers.get(timeout=WAIT_S) == "subscribed"
             assert {client.heard.get(timeout=WAIT_S)[0] for _ in range(2)} == {"lamp/state", "news"}
+            reader = Client(broker.port, "lamp", token, name="reader")
+            reader.paho.subscribe("cellar/+")
+            assert reader.answers.get(timeout=WAIT_S) == "subscribed"
+            reader.close()
+            willing = Client(broker.port, "lamp", token, name="willing", will="cellar/state")
+            willing.close()
+            assert willing.code == "Not authorized"
             async with connect(node.address) as kv:
+                for name, words in (("reader", "lamp may not read all of cellar/+"), ("willing", "its will to cellar")):
+                    place = f"@.errors.broker.a.client.{name}"
+                    await until(kv, KvPath.parse(place), lambda found, words=words: words in str(found))
                 await until(kv, CERTIFICATES / "a", lambda found: isinstance(found, str))
                 (tmp_path / "brokers.pem").write_text(run_kv("cluster", "certificates", "--node", node.address).stdout)
                 encrypted = Client(tls, "lamp", token, str(tmp_path / "brokers.pem"))

@@ -218,5 +218,5 @@ def test_adopt_into_a_folder(node: NodeProcess, tmp_path: Path) -> None:
         assert main([*adopt, "--into", str(folder)]) == 0
         with pytest.raises(NotFound):
             kv.get(entry)
-        assert main(adopt) == 0
-        assert yaml.safe_load((folder / "mqtt-filed.yaml").read_text()) == {"entries": {entry: kv.get(entry).value}}
+        line = {"name": "Shed", "mqtt.filed": {"adopt_device": "Shed", "discovery_prefix": "filed"}}
+        assert yaml.safe_load((folder / "mqtt-filed.yaml").read_text()) == {"values": {"home.shed": line}}

@@ -13,6 +13,8 @@ from kvnode.data.roles import Role as Role
 
 READS: Final = "reads"
 WRITES: Final = "writes"
+ADOPTS: Final = "adopts"
+"""The name of a driver's use of the subtree in which it puts the devices that it finds."""
 
 
 class Tie(Enum):

@@ -12,9 +12,9 @@ from typing import Any, Final
 
 from kvagents.framework.kind import AgentKind
 from kvagents.framework.planning.config import Config, Problem
+from kvagents.framework.planning.use import ADOPTS, Role, Tie, uses_of
 from kvagents.framework.planning.use import READS as READS
 from kvagents.framework.planning.use import WRITES as WRITES
-from kvagents.framework.planning.use import Role, Tie, uses_of
 from kvagents.framework.planning.use import Use as Use
 from kvagents.framework.running import registry
 from kvagents.framework.running.bindings import Planned
@@ -24,8 +24,6 @@ from kvnode.data.sources import SOURCES, Source
 from kvnode.data.spelling import did_you_mean
 
 BOARDS: Final = Path(("web", "board"))
-ADOPTS: Final = "adopts"
-"""The name of a driver's use of the subtree in which it puts the devices that it finds."""
 MOST_HINTS: Final = 20
 """Only this many unknown paths get a suggestion, because each is compared with all known ones."""
 

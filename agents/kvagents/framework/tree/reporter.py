@@ -74,6 +74,7 @@ class Reporter(Watcher):
         self._offline: Final[dict[Path, tuple[str, str, object]]] = {}
         """The entries whose error is that of another one, with its code, message and cause."""
         self._error_of: Final[dict[object, Path]] = {}
+        self._doubts: Final[dict[Path, Verdict]] = {}
         self._routes: Final[dict[Path, Path]] = {}
         self._heard_at: Final[dict[Path, float]] = {}
         """The time of the last reading of each point that can go stale."""
@@ -130,6 +131,16 @@ class Reporter(Watcher):
             self.works(path)
             self._offline[path] = code, message, cause
             self._unavailable[path] = Verdict(Quality.LOST, message, self._wall())
+            self._wake.set()
+
+    def doubt(self, entry: Path, quality: Quality, reason: str) -> None:
+        """Give the readings of an entry this quality until :meth:`trust`, unless an error says more."""
+        self._doubts[entry] = Verdict(quality, reason)
+        self._wake.set()
+
+    def trust(self, entry: Path) -> None:
+        """End a :meth:`doubt`."""
+        if self._doubts.pop(entry, None) is not None:
             self._wake.set()
 
     def routed(self, entry: Path, through: Path | None) -> None:
@@ -360,7 +371,7 @@ class Reporter(Watcher):
                 self.points.refused(point)
 
     def _causes(self) -> dict[Path, Verdict]:
-        causes = self._unavailable | down_of(self.book.open())
+        causes = self._doubts | self._unavailable | down_of(self.book.open())
         return causes | {entry: causes[through] for entry, through in self._routes.items() if through in causes}
 
     def _down(self) -> dict[Path, Verdict]:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import math
+from collections import Counter
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final
@@ -12,7 +14,6 @@ from kvnode.core.path import Path
 
 from . import shelly, tasmota
 
-DISCOVERY: Final = "homeassistant"
 _DETAILS: Final = {"name": "name", "maker": "manufacturer", "model": "model", "area": "suggested_area"}
 
 
@@ -40,33 +41,43 @@ def places(prefix: str) -> list[Path]:
     return [path_of(topic) for topic in (prefix, tasmota.PREFIX, shelly.PREFIX)]
 
 
-def devices_in(messages: Mapping[str, str], prefix: str) -> tuple[list[AnnouncedDevice], dict[str, str]]:
-    """Return the devices that these messages announce, and the reason for each topic that was not understood."""
-    devices: list[AnnouncedDevice] = []
-    by_identifier: dict[str, AnnouncedDevice] = {}
+def devices_in(
+    messages: Mapping[str, str], prefix: str, times: Mapping[str, float] | None = None
+) -> tuple[list[AnnouncedDevice], dict[str, str]]:
+    """Return the devices that these messages announce, and the reason for each topic that was not understood.
+
+    If two topics announce one entity, as after a rename in Z-Wave JS UI, the later of their `times` counts.
+    """
+    found: dict[str, Entity] = {}
     problems = {}
-    for topic in sorted(messages):
+    for topic in sorted(messages, key=lambda topic: ((times or {}).get(topic, math.inf), topic)):
         try:
-            found = list(_entities(topic, messages, prefix))
+            found |= {entity.id: entity for entity in _entities(topic, messages, prefix)}
         except NotUnderstood as error:
             problems[topic] = str(error)
-            continue
-        for entity in found:
-            described = map_in(entity.settings, "device")
-            identifiers = _identifiers(described) or [entity.device]
-            device = next((by_identifier[one] for one in identifiers if one in by_identifier), None)
-            if device is None:
-                devices.append(device := AnnouncedDevice(identifiers[0]))
-            by_identifier |= dict.fromkeys(identifiers, device)
-            device.details |= {key: str(described[name])[:200] for key, name in _DETAILS.items() if described.get(name)}
-            device.entities.append(entity)
-    for device in devices:  # often only the first entity names its device
-        named = (
-            entity_of(e.topic, e.component, device.name, e.key, e.settings) if e.device != device.name else e
-            for e in device.entities
-        )
-        device.entities = list({entity.id: entity for entity in named}.values())
+    devices: list[AnnouncedDevice] = []
+    by_identifier: dict[str, AnnouncedDevice] = {}
+    for entity in sorted(found.values(), key=lambda entity: entity.topic):
+        described = map_in(entity.settings, "device")
+        identifiers = _identifiers(described) or [entity.device]
+        device = next((by_identifier[one] for one in identifiers if one in by_identifier), None)
+        if device is None:
+            devices.append(device := AnnouncedDevice(identifiers[0]))
+        by_identifier |= dict.fromkeys(identifiers, device)
+        device.details |= {key: str(described[name])[:200] for key, name in _DETAILS.items() if described.get(name)}
+        device.entities.append(entity)
+    for device in devices:
+        device.entities = list(_named(device))
     return devices, problems
+
+
+def _named(device: AnnouncedDevice) -> Iterator[Entity]:
+    """Name the entities again. Often only the first has the name of its device, and ids tell equal names apart."""
+    counts = Counter(entity.name for entity in device.entities)
+    for entity in device.entities:
+        is_ambiguous = counts[entity.name] > 1 and "default_entity_id" in entity.settings
+        settings = {**entity.settings, "name": None} if is_ambiguous else entity.settings
+        yield entity_of(entity.topic, entity.component, device.name, entity.key, settings)
 
 
 def _entities(topic: str, messages: Mapping[str, str], prefix: str) -> Iterator[Entity]:

@@ -1,80 +1,110 @@
-"""The agent's binding that follows the announcements. It lists new devices, and adopts those that entries ask for."""
+"""The agent's binding that follows the announcements. It lists new devices, and keeps the adopted ones up to date."""
 
 from __future__ import annotations
 
 import logging
 from collections import deque
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any, Final, cast
 
 import anyio
 import anyio.lowlevel
 import anyio.to_thread
 
-from kvagents.framework import Failed, Link
-from kvagents.mqtt.config import Discovery
-from kvagents.mqtt.discovery import is_meant
+from kvagents.framework import Config, Failed, Link, value_at, values_below
+from kvagents.mqtt.adopted import Shared
+from kvagents.mqtt.config import AdoptionRequest, Discovery, requests_in
+from kvagents.mqtt.discovery import element_of, is_meant
 from kvagents.mqtt.fields import message_of
-from kvagents.mqtt.own_events import OwnEvents
+from kvagents.mqtt.tree.large import PARTS, is_head, joined
 from kvagents.mqtt.tree.paths import path_of, topic_of
-from kvnode.client import ABSENT, Change, Client, EventItem, KvError, Uptodate
+from kvnode.client import ABSENT, Change, Client, EventItem, KvError, Quality, Uptodate
 from kvnode.core.path import Path, Pattern
+from kvnode.data.errors import Severity
 
-from . import shelly
+from . import gateways, shelly
 from .devices import AnnouncedDevice, devices_in, places
-from .entries import Adoption, area_of
+from .entries import EDITED, RENEWED, Adoption, area_of
+from .lifecycle import Lifecycle, adopted_devices
 
 log: Final = logging.getLogger(__name__)
 
 DISCOVERED: Final = Path(("@", "mqtt", "discovered"))
 SETTLE_S: Final = 1.0
 """A device announces its entities one by one. They are looked at this long after the first."""
+RETURN_S: Final = 3.0
+"""The time that a deleted announcement gets to return. To rename a device, Zigbee2MQTT deletes them for two seconds."""
 MOST_LISTED: Final = 2_000
 MOST_REACTIONS: Final = 10_000
 USUAL_DEST: Final = Path(("home",))
+_Error = tuple[str, str, Severity]
+"""A code, a message and a severity."""
 
 
-async def discover(spec: Discovery, link: Link, events: OwnEvents) -> None:
-    """Run until cancelled. Raises :class:`Failed`."""
-    discoverer = _Discoverer(spec, link, events)
-    tops = [spec.root, discoverer.listed_at, *places(spec.prefix)]
-    patterns = [*(f"{Pattern.exact(top).text}.#" for top in tops), *shelly.PATTERNS]
+async def discover(spec: Discovery, link: Link, shared: Shared) -> None:
+    """Run until cancelled."""
+    link.up()
     try:
-        with events.tapped(discoverer.hear):
-            async with cast("Client", link.kv).follow(patterns) as stream, anyio.create_task_group() as tasks:
-                link.up()
-                tasks.start_soon(discoverer.react)
-                tasks.start_soon(discoverer.work)
-                while True:
-                    for item in await stream.take():
-                        discoverer.hear(item)
-    except* KvError as errors:
-        raise Failed("discovery", f"devices cannot be discovered: {errors.exceptions[0]}") from None
+        async with anyio.create_task_group() as tasks:
+            tasks.start_soon(shared.catch_up.run, link, shared.events)
+            await link.keep(link.path / "announcements", lambda: _Discoverer(spec, link, shared).run())
+    finally:
+        shared.announced.update(None)
 
 
 class _Discoverer:
-    def __init__(self, spec: Discovery, link: Link, events: OwnEvents) -> None:
+    def __init__(self, spec: Discovery, link: Link, shared: Shared) -> None:
         self._spec: Final = spec
         self._link: Final = link
-        self._events: Final = events
+        self._shared: Final = shared
         self._places: Final = places(spec.prefix)
-        self.listed_at: Final = DISCOVERED / spec.root[2:]
+        self._listed_at: Final = DISCOVERED / spec.root[2:]
         self._messages: Final[dict[str, str]] = {}
+        self._times: Final[dict[str, float]] = {}
+        """The time of each message that is retained."""
+        self._lists: Final[dict[str, Any]] = {}
+        """The gateways' lists of devices that have not been read yet."""
+        self._triggers: Final[dict[str, dict[str, str]]] = {}
+        self._topics: Final[dict[str, str]] = {}
+        """The topic of each entity that was announced since the start."""
+        self._followers: dict[str, list[Path]] = {}
+        """The entries that follow each topic."""
+        self._changed: Final[set[str]] = set()
+        """The topics that have changed since the last review began."""
         self._known: Final[dict[Path, Any]] = {}
         self._listed: Final[dict[Path, Any]] = {}
-        self._reported: Final[set[Path]] = set()
+        self._logged: Final[set[Path]] = set()
+        self._errors: dict[Path, _Error] = {}
         self._interviews: Final = shelly.Interviews()
         self._reactions: Final[deque[shelly.Reaction]] = deque(maxlen=MOST_REACTIONS)
-        self._is_complete = False
+        self._is_complete: Final = anyio.Event()
         self._has_changed = anyio.Event()
         self._has_reactions = anyio.Event()
 
+    async def run(self) -> None:
+        """Raises :class:`Failed`."""
+        tops = [self._spec.root, self._listed_at, *self._places]
+        patterns = [*(f"{Pattern.exact(top).text}.#" for top in tops), *shelly.PATTERNS, *gateways.PATTERNS]
+        kv = cast("Client", self._link.kv)
+        try:
+            await value_at(kv, self._places[0])  # without the right to read them, all would seem withdrawn
+            with self._shared.events.tapped(self.hear):
+                async with kv.follow(patterns) as stream, anyio.create_task_group() as tasks:
+                    tasks.start_soon(self.react)
+                    tasks.start_soon(self.work)
+                    while True:
+                        for item in await stream.take():
+                            self.hear(item)
+        except* KvError as errors:
+            raise Failed("discovery", f"devices cannot be discovered: {errors.exceptions[0]}") from None
+        finally:
+            self._shared.announced.update({})
+
     def hear(self, item: object) -> None:
         if isinstance(item, Uptodate):
-            self._is_complete = True
-            self._has_changed.set()
+            self._is_complete.set()
             self._has_reactions.set()
-        elif isinstance(item, Change) and item.path.is_below(self.listed_at):
+        elif isinstance(item, Change) and item.path.is_below(self._listed_at):
             _put(self._listed, item.path, item.value)
         elif isinstance(item, Change) and item.path.is_below(self._spec.root):
             _put(self._known, item.path, item.value)
@@ -82,89 +112,189 @@ class _Discoverer:
         elif isinstance(item, (Change, EventItem)) and (topic := topic_of(item.path)):
             payload = message_of(item.value)
             if any(item.path.is_below(place) for place in self._places):
-                _put(self._messages, topic, payload if payload and isinstance(payload, str) else ABSENT)
+                self._hear_announcement(topic, payload if payload and isinstance(payload, str) else ABSENT, item)
+            elif topic.endswith(gateways.ZIGBEE_DEVICES):
+                self._lists[topic] = payload
                 self._has_changed.set()
             elif isinstance(payload, str) and (reactions := self._interviews.hear(topic, payload)):
                 self._reactions.extend(reactions)
                 self._has_reactions.set()
 
+    def _hear_announcement(self, topic: str, payload: Any, item: Change | EventItem) -> None:
+        before = self._messages.get(topic, ABSENT)
+        if payload == before:
+            return
+        _put(self._messages, topic, payload)
+        _put(self._times, topic, item.time.timestamp() if isinstance(item, Change) and not item.deleted else ABSENT)
+        if before is not ABSENT or "/device_automation/" not in topic:  # a first press must not wait
+            self._changed.add(topic)
+            self._shared.announced.hold_back(self._followers.get(topic, ()))
+        self._has_changed.set()
+
     async def react(self) -> None:
         while True:
             await self._has_reactions.wait()
             self._has_reactions = anyio.Event()
-            while self._reactions and self._is_complete:
+            while self._reactions and self._is_complete.is_set():
                 topic, payload, retain = self._reactions.popleft()
                 try:
                     if not retain:
-                        await self._events.send(self._link, path_of(topic), payload)
+                        await self._shared.events.send(self._link, path_of(topic), payload)
                     elif payload != self._messages.get(topic):
                         await self._link.write({path_of(topic): payload})
                 except (KvError, Failed, ValueError) as error:
                     log.warning("cannot ask a device for its description: %s", error, extra={"topic": topic})
 
     async def work(self) -> None:
+        await self._is_complete.wait()
+        if requests_in(Config(self._spec.root, self._known)):
+            self._shared.catch_up.ask([gateways.BIRTH])  # not all announcements are retained
         while True:
+            self._has_changed = anyio.Event()
+            await self._review()
             await self._has_changed.wait()
             await anyio.sleep(SETTLE_S)
-            self._has_changed = anyio.Event()
-            if self._is_complete:
-                await self._review()
+            if not self._changed <= self._messages.keys():
+                await anyio.sleep(RETURN_S)
 
     async def _review(self) -> None:
-        devices, problems = await anyio.to_thread.run_sync(devices_in, dict(self._messages), self._spec.prefix)
+        reported, self._errors = self._errors, {}
+        await self._read_lists()
+        self._changed.clear()
+        messages, times = self._announcements(), dict(self._times)
+        devices, problems = await anyio.to_thread.run_sync(devices_in, messages, self._spec.prefix, times)
+        self._topics.update({entity.id: entity.topic for device in devices for entity in device.entities})
         for topic, why in problems.items():
-            self._report(path_of(topic), why)
-        adoption = Adoption(self._spec.root, self._known)
+            self._note_error(topic, "announcement", f"the announcement at {topic} is ignored: {why}", Severity.WARNING)
+
+        def is_gone(announced: Mapping[str, Any]) -> bool:
+            topic = str(announced.get("topic", ""))
+            if not topic.startswith(tuple(f"{topic_of(place)}/" for place in self._places)):
+                topic = self._topics.get(str(announced.get("id")), "")
+            return bool(topic) and topic not in problems
+
+        root, known = self._spec.root, dict(self._known)
+        for name, writes in Lifecycle(root, known, requests_in(Config(root, known)), devices, is_gone).changes():
+            await self._write(name, writes)
+        refused = await self._adopt_all(devices)
+        self._release(refused)
+        self._report_errors(reported)
+
+    async def _read_lists(self) -> None:
+        while self._lists:
+            topic, payload = self._lists.popitem()
+            if is_head(payload):
+                parts = await values_below(self._link.kv, PARTS / str(payload["parts"]))
+                payload = joined(payload, {path[-1]: piece for path, piece in parts.items()})
+            self._triggers[topic] = await anyio.to_thread.run_sync(gateways.triggers, topic, payload, self._spec.prefix)
+
+    def _announcements(self) -> dict[str, str]:
+        """Return the messages, with the triggers of each device that has any."""
+        nodes = {topic.split("/")[-3] for topic in self._messages if topic.endswith("/config") and topic.count("/") > 2}
+        triggers = (item for found in self._triggers.values() for item in found.items())
+        return {topic: payload for topic, payload in triggers if topic.split("/")[-3] in nodes} | self._messages
+
+    async def _adopt_all(self, devices: Sequence[AnnouncedDevice]) -> set[Path]:
+        """Adopt, renew and list. Return the entries that could not be written."""
+        requests = requests_in(Config(self._spec.root, self._known))
+        adoption = Adoption(self._spec.root, self._known, self._times)
+        declined = {old for device in adopted_devices(self._known).values() for old in device.replaces}
+        declined |= {str(entry.get("adopt_device")) for entry in self._known.values() if isinstance(entry, dict)}
         listed: dict[Path, Any] = {}
+        refused: set[Path] = set()
         for device in devices:
             await anyio.lowlevel.checkpoint()
-            if await self._adopt(device, adoption) or device.id in adoption.adopted or len(listed) >= MOST_LISTED:
-                continue
-            home = adoption.home(device)
-            request = {"adopt_device": device.id, "dest": str(adoption.dest(device, USUAL_DEST))}
-            listed[self.listed_at / home[-1:]] = {**device.row(), "adopt": {"path": str(home), "value": request}}
+            applying = [one for one in requests if one.device == device.id or device.id not in declined]
+            if (entries := self._entries_for(device, applying, adoption)) is not None:
+                if entries and not await self._write(device.name, entries):
+                    refused.update(entries)
+                elif entries and device.id not in adoption.adopted:
+                    await self._annotate(device, Path.parse(next(iter(entries.values()))["device"]["path"]))
+            elif self._spec.lists and len(listed) < MOST_LISTED:
+                home = adoption.home(device)
+                request = {"adopt_device": device.id, "dest": str(adoption.dest(device, USUAL_DEST))}
+                listed[self._listed_at / home[-1:]] = {**device.row(), "adopt": {"path": str(home), "value": request}}
         for path in listed.keys() | self._listed.keys():
             if listed.get(path) != self._listed.get(path):
                 self._link.tell(path, listed.get(path, ABSENT))
+        return refused
 
-    async def _adopt(self, device: AnnouncedDevice, adoption: Adoption) -> bool:
-        """Write the entries that a request asks for. Return False if none applies to the device."""
-        for request in self._spec.requests:
+    def _entries_for(
+        self, device: AnnouncedDevice, requests: Sequence[AdoptionRequest], adoption: Adoption
+    ) -> dict[Path, Any] | None:
+        """Return the new and changed entries of a device, or None if it is neither adopted nor asked for."""
+        for request in requests:
             if request.device == device.id:
-                wanted, dest = device.entities, request.dest
-            elif request.levels and (wanted := [one for one in device.entities if is_meant(one, request.levels)]):
+                wanted = device.entities
+                dest = adoption.dest(device, USUAL_DEST) if device.id in adoption.adopted else request.dest
+                break
+            if request.levels and (wanted := [one for one in device.entities if is_meant(one, request.levels)]):
                 dest = adoption.dest(device, request.dest)
-            else:
-                continue
-            rows = list(adoption.rows(device, wanted, dest))
-            for row in rows:
-                if row.note:
-                    self._report(row.path, row.note)
-            if entries := {row.path: row.entry for row in rows if row.entry is not None}:
-                await self._write(device, entries, {} if device.id in adoption.adopted else area_of(device, dest))
-            return True
-        return False
+                break
+        else:
+            if device.id not in adoption.adopted:
+                return None
+            wanted = [entity for entity in device.entities if entity.component == "device_automation"]
+            dest = adoption.dest(device, USUAL_DEST)
+        rows = list(adoption.rows(device, wanted, dest))
+        for row in rows:
+            if row.note == EDITED:
+                self._note_error(device.name, "announcement", f"{row.path}: {EDITED}", Severity.WARNING)
+            elif row.note and row.note != RENEWED:
+                self._log(row.path, row.note)
+        return {row.path: row.entry for row in rows if row.entry is not None}
 
-    async def _write(
-        self, device: AnnouncedDevice, entries: Mapping[Path, Any], annotations: Mapping[Path, Any]
-    ) -> None:
+    async def _write(self, name: str, writes: Mapping[Path, Any]) -> bool:
         try:
-            if await self._link.write(entries) is None:
+            if await self._link.write(writes) is None:
                 self._has_changed.set()
-                return
-        except (Failed, ValueError) as error:
-            self._link.failed(self._link.path, "discovery", f"{device.name} cannot be adopted: {error}")
-            return
-        self._known.update(entries)
-        for path, value in annotations.items():
+                return False
+        except (Failed, ValueError, OverflowError) as error:
+            self._note_error(name, "discovery", f"the entries of {name} cannot be written: {error}", Severity.ERROR)
+            return False
+        for path, value in writes.items():
+            if path.is_below(self._spec.root):
+                _put(self._known, path, value)
+        return True
+
+    async def _annotate(self, device: AnnouncedDevice, dest: Path) -> None:
+        for path, value in area_of(device, dest).items():
             try:
                 await self._link.kv.set(path, value, expect=ABSENT)
             except KvError as error:
-                self._report(path, f"the area was not set: {error}")
+                self._log(path, f"the area was not set: {error}")
 
-    def _report(self, path: Path, note: str) -> None:
-        if path not in self._reported:
-            self._reported.add(path)
+    def _release(self, refused: set[Path]) -> None:
+        """Let the entries read that agree with their announcements, and note the devices that are withdrawn."""
+        checksums: dict[Path, int | None] = {}
+        self._followers = {}
+        for device in adopted_devices(self._known).values():
+            for path, entry in device.entries.items():
+                checksums[path] = entry["announced"].get("checksum")
+                self._followers.setdefault(self._topics.get(str(entry["announced"].get("id")), ""), []).append(path)
+                if entry["announced"].get("withdrawn") and entry.get("enabled", True):
+                    what = f"{device.name} no longer announces {entry.get('dest')}; replace or remove it"
+                    self._note_error(device.name, "withdrawn", what, Severity.ERROR)
+        for path in refused & checksums.keys():
+            self._link.reporter.doubt(path, Quality.UNKNOWN, "its entry does not follow the device")
+        self._shared.announced.update(checksums)
+        changing = (path for topic in self._changed for path in self._followers.get(topic, ()))
+        self._shared.announced.hold_back([*refused, *changing])
+
+    def _note_error(self, subject: str, code: str, message: str, severity: Severity) -> None:
+        self._errors.setdefault(self._link.path / ("devices", element_of(subject)), (code, message, severity))
+
+    def _report_errors(self, reported: Mapping[Path, _Error]) -> None:
+        for path in self._link.reporter.book.paths():
+            if path.is_below(self._link.path / "devices") and path not in self._errors:
+                self._link.works(path)
+        for path, error in self._errors.items():
+            if error != reported.get(path):
+                self._link.failed(path, *error)
+
+    def _log(self, path: Path, note: str) -> None:
+        if path not in self._logged:
+            self._logged.add(path)
             log.warning("%s", note, extra={"path": str(path)})
 
 

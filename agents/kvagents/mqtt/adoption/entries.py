@@ -6,23 +6,37 @@ thus finds an entry wherever the user has moved it, and renews its ``entity`` on
 
 from __future__ import annotations
 
-import json
 import re
-import zlib
 from collections.abc import Container, Iterator, Mapping
 from typing import Any, Final, NamedTuple
 
-from kvagents.mqtt.discovery import Entity, NotUnderstood, element_of, is_control, map_in, part_binding, parts_in
+from kvagents.mqtt.discovery import (
+    Entity,
+    NotUnderstood,
+    checksum,
+    element_of,
+    entity_of,
+    is_control,
+    map_in,
+    part_binding,
+    parts_in,
+    path_in,
+)
 from kvagents.mqtt.platforms import STATE, AnnouncedPart, left_out
-from kvnode.core.path import Path, PathError
+from kvnode.core.path import Path
 from kvnode.data.about import ABOUT
 
 from .devices import AnnouncedDevice
+from .gateways import is_address
 
 READ_ONLY: Final = "read-only: its commands are not understood"
 _ADOPTED_KEYS: Final = frozenset(
     {"dest", "src", "kind", "unit", "category", "stale_after", "entity_id", "part", "entity", "device", "announced"}
 )
+RENEWED: Final = "renewed"
+EDITED: Final = "the device announces other settings, but yours are kept"
+_FOLLOWING: Final = ("src", "kind", "unit", "stale_after")
+"""The attributes that follow from the announcement, unless the user has changed them."""
 
 
 class ProposedEntry(NamedTuple):
@@ -33,11 +47,8 @@ class ProposedEntry(NamedTuple):
     note: str = ""
 
 
-def _checksum(settings: Any) -> int:
-    return zlib.crc32(json.dumps(settings, sort_keys=True, default=str).encode())
-
-
-def _free(parent: Path, name: str, taken: Container[Path]) -> Path:
+def free_path(parent: Path, name: str, taken: Container[Path]) -> Path:
+    """Return the path with this name below `parent`, with a number if it is taken."""
     path, count = parent / name, 1
     while path in taken:
         count += 1
@@ -45,12 +56,10 @@ def _free(parent: Path, name: str, taken: Container[Path]) -> Path:
     return path
 
 
-def _path_in(entry: Mapping[str, Any], key: str) -> Path | None:
-    given = entry.get(key)
-    try:
-        return Path.parse(given) if isinstance(given, str) else given if isinstance(given, Path) else None
-    except PathError:
-        return None
+def main_path(entry: Mapping[str, Any]) -> Path | None:
+    """Return the path of the entity that an entry is a part of."""
+    point = path_in(entry, "dest")
+    return point if point is None or entry.get("part") == STATE or len(point) == 1 else point.parent
 
 
 def area_of(device: AnnouncedDevice, dest: Path) -> dict[Path, Any]:
@@ -64,7 +73,7 @@ def without_announcements(entries: Mapping[Path, Any]) -> dict[Path, Any]:
     requested = {entry.get("adopt_device") for entry in kept.values() if isinstance(entry, dict)}
     for path in entries.keys() - kept.keys():
         device = entries[path]["device"]
-        if device["id"] not in requested:
+        if device["id"] not in requested and not entries[path]["announced"].get("requested"):
             kept[path.parent] = {**kept.get(path.parent, {}), "adopt_device": device["id"], "dest": str(device["path"])}
     return kept
 
@@ -72,18 +81,24 @@ def without_announcements(entries: Mapping[Path, Any]) -> dict[Path, Any]:
 def _is_as_announced(path: Path, entry: Any) -> bool:
     if not isinstance(entry, dict) or not entry.keys() <= _ADOPTED_KEYS or len(path) < 5:
         return False
-    device, point = _path_in(map_in(entry, "device"), "path"), _path_in(entry, "dest")
+    device, point = path_in(map_in(entry, "device"), "path"), path_in(entry, "dest")
     if device is None or point is None or not point.is_below(device) or "id" not in entry["device"]:
         return False
     has_its_name = "_".join(map(str, point[len(device) :])) == path[-1]
-    return has_its_name and map_in(entry, "announced").get("checksum") == _checksum(entry.get("entity"))
+    return has_its_name and map_in(entry, "announced").get("checksum") == checksum(entry.get("entity"))
 
 
 class Adoption:
-    """Plans entries below `root`, beside the `known` ones."""
+    """Plans entries below `root`, beside the `known` ones.
 
-    def __init__(self, root: Path, known: Mapping[Path, Any]) -> None:
+    `times` has the time of each retained announcement, by topic. Without it, all count as retained.
+    """
+
+    def __init__(self, root: Path, known: Mapping[Path, Any], times: Mapping[str, float] | None = None) -> None:
         self._root: Final = root
+        self._times: Final = times
+        self._places: Final[set[Path]] = set()
+        """The paths of devices."""
         self._taken: Final = set(known)
         """The paths of entries and points."""
         self._entries: Final[dict[str, dict[str, tuple[Path, Mapping[str, Any]]]]] = {}
@@ -101,14 +116,15 @@ class Adoption:
     def _note(self, path: Path, entry: Mapping[str, Any]) -> None:
         device = map_in(entry, "device")
         if "entity" in entry or "topic" in entry:
-            self._taken.update(filter(None, [_path_in(entry, "dest")]))
+            self._taken.update(filter(None, [path_in(entry, "dest")]))
         if "announced" in entry:
             self._entries.setdefault(str(map_in(entry, "announced").get("id")), {})[str(entry.get("part"))] = (
                 path,
                 entry,
             )
-            if (dest := _path_in(device, "path")) is not None:
+            if (dest := path_in(device, "path")) is not None:
                 self._homes[str(device.get("id"))], self._dests[str(device.get("id"))] = path.parent, dest
+                self._places.add(dest)
         elif isinstance(entry.get("adopt_device"), str):
             self._homes.setdefault(entry["adopt_device"], path)
         elif isinstance(entry.get("topic"), str):
@@ -117,23 +133,38 @@ class Adoption:
     def home(self, device: AnnouncedDevice) -> Path:
         """Return the path above the device's entries. Devices of one name get a number."""
         if device.id not in self._homes:
-            self._homes[device.id] = _free(self._root, element_of(device.name), self._owned)
-            self._owned.add(self._homes[device.id])
+            self._homes[device.id] = self.free_home(element_of(device.name))
         return self._homes[device.id]
+
+    def free_home(self, name: str) -> Path:
+        """Take a path for a device's entries."""
+        self._owned.add(path := free_path(self._root, name, self._owned))
+        return path
+
+    def free_dest(self, parent: Path, name: str) -> Path:
+        """Take a path for a device."""
+        self._places.add(path := free_path(parent, name, self._places))
+        return path
 
     def dest(self, device: AnnouncedDevice, parent: Path) -> Path:
         """Return the path of a device: where it was adopted before, or else below `parent`."""
-        return self._dests.get(device.id) or parent / (self.home(device)[-1],)
+        if device.id not in self._dests:
+            self._dests[device.id] = self.free_dest(parent, element_of(device.name))
+        return self._dests[device.id]
 
     def rows(self, device: AnnouncedDevice, entities: list[Entity], dest: Path) -> Iterator[ProposedEntry]:
-        """Yield the new and the changed entries for these entities of a device at `dest`."""
-        for entity in entities:
+        """Yield the new entries for these entities of a device at `dest`, and the changed ones of all its entities."""
+        wanted = {entity.id for entity in entities}
+        for entity in device.entities:
             try:
-                yield from list(self._of_entity(device, entity, dest))
+                if entity.id in wanted or self._entries.get(entity.id):
+                    yield from list(self._of_entity(device, entity, dest, entity.id in wanted))
             except NotUnderstood as error:
                 yield ProposedEntry(self.home(device) / element_of(entity.name), None, str(error))
 
-    def _of_entity(self, device: AnnouncedDevice, entity: Entity, dest: Path) -> Iterator[ProposedEntry]:
+    def _of_entity(
+        self, device: AnnouncedDevice, entity: Entity, dest: Path, is_wanted: bool
+    ) -> Iterator[ProposedEntry]:
         parts, known = parts_in(entity), self._entries.setdefault(entity.id, {})
         name, base = self._place(device, entity, dest, parts)
         about = {"id": device.id, "path": str(dest), **{k: v for k, v in device.details.items() if k != "area"}}
@@ -141,13 +172,20 @@ class Adoption:
         if is_control(entity) and not any(part.write for part in parts.values()):
             notes.append(READ_ONLY)
         for part in parts.values():
-            point = base if part.name == STATE else base / part.name
+            point = path_in(known[part.name][1], "dest") if part.name in known else None
+            point = point or (base if part.name == STATE else base / part.name)
             entry = part_binding(entity, part, point, point / "set")
-            entry |= {"device": about, "announced": {"id": entity.id, "checksum": _checksum(entry["entity"])}}
+            announced = {"id": entity.id, "checksum": checksum(entry["entity"])}
+            if self._times is None or entity.topic in self._times:
+                announced["topic"] = entity.topic
+            entry |= {"device": about, "announced": announced}
+            is_new = self._read_by(entity, part) is None if part.name == STATE else is_wanted
             if part.name in known:
                 yield from self._renewed(*known[part.name], entry)
-            elif part.name != STATE or self._read_by(entity, part) is None:
-                path = _free(self.home(device), name if part.name == STATE else f"{name}_{part.name}", self._taken)
+            elif is_new:
+                if device.id not in self.adopted and is_address(device.name) and dest[-1] == element_of(device.name):
+                    announced["provisional"] = True
+                path = free_path(self.home(device), name if part.name == STATE else f"{name}_{part.name}", self._taken)
                 self._taken.update((path, base))
                 known[part.name] = (path, entry)
                 yield ProposedEntry(path, entry, "; ".join(notes))
@@ -161,10 +199,9 @@ class Adoption:
         if STATE in parts and (other := self._read_by(entity, parts[STATE])) is not None:
             known.append({**other, "part": STATE})
         for entry in known:
-            if point := _path_in(entry, "dest"):
-                base = point if entry.get("part") == STATE or len(point) == 1 else point.parent
+            if base := main_path(entry):
                 return element_of(str(base[-1])), base
-        base = _free(dest, element_of(entity.name), self._taken)
+        base = free_path(dest, element_of(entity.name), self._taken)
         return str(base[-1]), base
 
     def _read_by(self, entity: Entity, part: AnnouncedPart) -> Mapping[str, Any] | None:
@@ -181,9 +218,32 @@ class Adoption:
 
     def _renewed(self, path: Path, old: Mapping[str, Any], new: dict[str, Any]) -> Iterator[ProposedEntry]:
         before = map_in(old, "announced").get("checksum")
-        if before == new["announced"]["checksum"]:
+        if before == new["announced"]["checksum"] and map_in(old, "device").get("name") == new["device"].get("name"):
             return
-        if _checksum(old.get("entity")) != before:
-            yield ProposedEntry(path, None, "the device announces other settings, but yours are kept")
-        else:
-            yield ProposedEntry(path, {**old, "entity": new["entity"], "announced": new["announced"]}, "renewed")
+        if checksum(old.get("entity")) != before:
+            if before != new["announced"]["checksum"]:
+                yield ProposedEntry(path, None, EDITED)
+            return
+        renewed = {**old, "entity": new["entity"], "device": new["device"]}
+        renewed["announced"] = {**map_in(old, "announced"), **new["announced"]}
+        if _unit_in(old) != _unit_in(new) and self._times and (time := self._times.get(new["announced"].get("topic"))):
+            renewed["announced"]["since"] = time
+        original = _original(old)
+        for key in _FOLLOWING:
+            if old.get(key) == original.get(key):
+                renewed[key] = new.get(key)
+        if new.get("src") is None:
+            renewed["src"] = None
+        kept = {key: value for key, value in renewed.items() if value is not None or old.get(key, True) is None}
+        yield ProposedEntry(path, kept, RENEWED)
+
+
+def _unit_in(entry: Mapping[str, Any]) -> Any:
+    return map_in(entry, "entity").get("unit_of_measurement") or map_in(entry, "entity").get("temperature_unit")
+
+
+def _original(entry: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Return an entry as adoption wrote it, before any edits."""
+    entity, point = entity_of("", entry["entity"]["platform"], "", "", entry["entity"]), path_in(entry, "dest")
+    part = parts_in(entity).get(entry.get("part", STATE))
+    return {} if part is None or point is None else part_binding(entity, part, point, point / "set")

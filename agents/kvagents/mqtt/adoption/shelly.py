@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any, Final, NamedTuple
 
-from kvagents.mqtt.discovery import Entity, NotUnderstood, entity_of, map_in
+from kvagents.mqtt.discovery import Entity, NotUnderstood, entity_of, expiry_of_sleeper, map_in
 from kvagents.mqtt.platforms.parts import as_map, compact
 
 PREFIX: Final = "kvnode-discovery/shelly"
@@ -122,6 +122,8 @@ def _description(prefix: str, answers: Mapping[int, Mapping[str, Any]]) -> React
         components[key] = {"fields": sorted(fields), "name": settings.get("name"), "type": kind}
         if "ct_range" in settings:
             components[key]["ct_range"] = settings["ct_range"]
+        if "wakeup_period" in status:
+            components[key]["wakeup_period"] = status["wakeup_period"]
     name = map_in(map_in(config, "sys"), "device").get("name") or info.get("name")
     found = {"prefix": prefix, "id": info.get("id"), "name": name, "model": info.get("model"), "components": components}
     return Reaction(description_topic(prefix), compact(found), retain=True)
@@ -148,7 +150,10 @@ def _entities(topic: str, description: Mapping[str, Any]) -> Iterator[Entity]:
         },
         "refresh": [{"topic": f"{prefix}/rpc", "payload": _call(prefix, _QUESTIONS[_STATUS], _STATUS)}],
     }
-    if "wakeup_period" not in map_in(components, "sys").get("fields", ()):
+    system = map_in(components, "sys")
+    if "wakeup_period" in system.get("fields", ()):
+        shared["expire_after"] = expiry_of_sleeper(system.get("wakeup_period"))
+    else:
         shared |= {
             "availability_topic": f"{prefix}/online",
             "payload_available": "true",
@@ -189,6 +194,12 @@ class _Component:
 
     def _value(self, field: str) -> dict[str, Any]:
         return {"state_topic": self._topics, "value_template": self._template(field)}
+
+    def _consumed(self) -> str:
+        """Return a template for the energy drawn. A Shelly's total also counts the energy that it has returned."""
+        returned = self._template("ret_aenergy.total")
+        total = self._template("aenergy.total", "(x - (back | float)) | round(3)")
+        return f"{{% set back %}}{returned}{{% endset %}}{{% if back %}}{total}{{% endif %}}"
 
     def _rpc(self, method: str, **params: Any) -> str:
         return _call(self._prefix, method, id=self._id, **params)
@@ -275,5 +286,7 @@ class _Component:
             if field in _MEASURED:
                 device_class, unit = _MEASURED[field]
                 settings = {**self._value(field), "device_class": device_class, "unit_of_measurement": unit}
+                if field == "aenergy.total" and "ret_aenergy.total" in self._fields:
+                    settings["value_template"] = self._consumed()
                 category = {"entity_category": "diagnostic"} if field in _DIAGNOSTIC else {}
                 yield _NAMES.get(field, field), "sensor", settings | category

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
-from kvagents.mqtt.discovery import Entity, NotUnderstood, entity_of, map_in
+from kvagents.mqtt.discovery import Entity, NotUnderstood, entity_of, expiry_of_sleeper, map_in
 from kvagents.mqtt.platforms.parts import as_map
 
 PREFIX: Final = "tasmota/discovery"
@@ -91,7 +91,9 @@ class _Device:
                 {"topic": f"{self._cmnd}STATUS", "payload": "10"},
             ],
         }
-        if not config.get("dslp"):  # a device in deep sleep is offline between its reports
+        if config.get("dslp"):  # a device in deep sleep is offline between its reports
+            self.shared["expire_after"] = expiry_of_sleeper(None)
+        else:
             self.shared.update(
                 availability_topic=f"{self._tele}LWT",
                 payload_available=config.get("onln", "Online"),

@@ -10,9 +10,11 @@ import anyio
 import asyncclick as click
 
 from kvagents.framework import values_below
-from kvagents.framework.cli.console import PathParam, command, console_of
-from kvagents.framework.cli.into import INTO, write_into
+from kvagents.framework.cli.console import Console, PathParam, command, console_of
+from kvagents.framework.cli.into import INTO, section_text, write_new
 from kvnode.core.path import Path
+from kvnode.data.about import ABOUT
+from kvnode.data.plural import counted
 
 if TYPE_CHECKING:
     from kvagents.mqtt.adoption.entries import ProposedEntry
@@ -111,9 +113,8 @@ async def _adopt(
     auto: bool = False,
     into: FilePath | None = None,
 ) -> None:
-    from kvagents.mqtt.adoption.entries import ProposedEntry, without_announcements
+    from kvagents.mqtt.adoption.entries import ProposedEntry
     from kvagents.mqtt.session.topics import FilterError, fits, parse_filter
-    from kvnode.data.about import ABOUT
 
     try:
         levels = parse_filter(filter).levels
@@ -146,8 +147,30 @@ async def _adopt(
             rows = [row for batch in batches for row in await _stored(kv, batch, console.timeout_s)]
     shown = [_shown(row) for row in rows if row.path[0] != "@" or row.entry is None]
     console.show(("ENTRY", "VALUE AT"), shown, empty="nothing new was announced at these topics")
-    if into is not None and not dry_run and (entries := {row.path: row.entry for row in rows if row.entry}):
-        write_into(console, into, f"mqtt-{agent}", without_announcements(entries))
+    if into is not None and not dry_run:
+        _write_file(console, into, agent, rows, known, prefix)
+
+
+def _write_file(
+    console: Console, folder: FilePath, agent: str, rows: list[ProposedEntry], known: Mapping[Path, Any], prefix: str
+) -> None:
+    """Write one line for each device. The agent makes the entries of its points."""
+    from kvagents.mqtt.adoption.gateways import is_address
+
+    entries = {row.path: row.entry for row in rows if row.entry and row.path not in known}
+    requested = {entry.get("adopt_device") for entry in known.values() if isinstance(entry, dict)}
+    devices = {entry["device"]["id"]: entry["device"] for entry in entries.values() if "announced" in entry}
+    values = {}
+    for device in (device for id, device in devices.items() if id not in requested):
+        path = Path.parse(device["path"])
+        request = {"adopt_device": device["id"], **({} if prefix == DISCOVERY else {"discovery_prefix": prefix})}
+        labels = {} if is_address(device.get("name", "")) else {"name": device.get("name", str(path[-1]))}
+        values[path] = {**labels, **entries.get(ABOUT / path, {}), f"mqtt.{agent}": request}
+    filters = {path: entry for path, entry in entries.items() if "adopt" in entry}
+    if text := section_text("values", values) + section_text("entries", filters):
+        file = write_new(folder, f"mqtt-{agent}", text)
+        done = f"wrote {counted(len(values), 'device')} to {file}; next: kv plan {folder}"
+        console.answer({"file": str(file), "entries": len(values) + len(filters)}, done)
 
 
 async def _stored(kv: Client, rows: list[ProposedEntry], timeout_s: float) -> list[ProposedEntry]:
@@ -191,6 +214,30 @@ async def _discovered(ctx: click.Context, prefix: str, all: bool) -> None:
     )
 
 
+async def _replace(ctx: click.Context, path: Path, device: str, prefix: str) -> None:
+    from kvagents.mqtt.adoption.devices import devices_in
+    from kvagents.mqtt.adoption.lifecycle import adopted_devices
+    from kvnode.client import Del, Put
+
+    console = console_of(ctx)
+    async with console.session() as session:
+        with session.limit():
+            known = await values_below(session.client, _AGENTS)
+        old = next((one for one in adopted_devices(known).values() if one.path == path), None)
+        if old is None:
+            raise click.UsageError(f"no device is adopted at {path}")
+        announced, _ = await _announced(session.client, prefix, dry_run=False)
+        ids = [one.id for one in devices_in(_messages(announced), prefix)[0] if device in (one.id, one.name)]
+        if len(ids := [id for id in ids if id != old.id]) != 1:
+            raise click.UsageError(f"expected the name or id of one other device, not {device}; see kv mqtt discovered")
+        requests = {entry.get("adopt_device"): at for at, entry in known.items() if isinstance(entry, dict)}
+        at = requests.get(old.id) or next(iter(old.entries)).parent
+        writes: list[Put | Del] = [Put(at, {**known.get(at, {}), "adopt_device": ids[0], "dest": str(path)})]
+        writes += [Del(requests[id]) for id in ids if id in requests]
+        await session.client.batch(writes, timeout=console.timeout_s)
+    console.answer({"path": str(path), "old": old.id, "new": ids[0]}, f"{ids[0]} replaces {old.id} at {path}")
+
+
 _PREFIX: Final = click.Option(
     ["--prefix"], metavar="TOPIC", default=DISCOVERY, show_default=True, help="The discovery prefix."
 )
@@ -224,4 +271,13 @@ discovered: Final = command(
     help="List the devices that have announced themselves and are not adopted yet.",
     examples=("kv mqtt discovered",),
     params=(click.Option(["--all"], is_flag=True, help="Include adopted devices."), _PREFIX),
+)
+
+replace: Final = command(
+    "replace",
+    _replace,
+    help="Put DEVICE in the place of the adopted device at PATH. It takes over the paths, and so the rules and the "
+    "history.\n\nDEVICE is a name or id from kv mqtt discovered --all. The running agent makes the change.",
+    examples=("kv mqtt replace home.hall_lamp 'New lamp'",),
+    params=(click.Argument(["path"], type=PathParam()), click.Argument(["device"]), _PREFIX),
 )

@@ -71,8 +71,8 @@ class BrokerReporter:
             self._reported.pop((_name_of(client), self._reporter.book[place].code), None)
             self._reporter.works(place)
 
-    async def run(self, kv: Client, name: str) -> None:
-        """Report under this name, or that of the first node, until cancelled."""
+    async def run(self, kv: Client, name: str, places: Mapping[str, list[str]]) -> None:
+        """Report under this name, or that of the first node, until cancelled. `places` are the addresses, by option."""
         node = await first_node(kv)
         name = name or node
         self._root /= name
@@ -91,7 +91,7 @@ class BrokerReporter:
                 while True:
                     close_past_refusals(reporter, started, SYSTEM.now())
                     facts = {"clients": len(self._broker.connections), "sessions": len(self._broker.sessions)}
-                    reporter.tell_facts({**facts, "pid": os.getpid()})
+                    reporter.tell_facts({**facts, **places, "pid": os.getpid()})
                     await anyio.sleep(until_next(STATUS_EVERY_S))
 
     async def say_goodbye(self, nodes: Sequence[str], identity: Identity | None) -> None:

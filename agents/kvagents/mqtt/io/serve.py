@@ -77,6 +77,7 @@ class Parts:
         )
         self.broker: Final = Broker(upstream, options.limits, _new_id, wants_login=wants_login)
         upstream.broker = self.broker
+        self.broker.on_denied = lambda client, why: self._problem(client, "not_authorized", why)
         self.server: Final = Server(self.broker, clock, login)
         self.server.next_due = upstream.presence.next_due
         self.link: Final = NodeLink(kv, upstream, clock, self.server.flush)
@@ -153,7 +154,11 @@ async def serve(options: Options, *, task_status: TaskStatus[list[Address]] = an
             tasks.start_soon(parts.link.run)
             tasks.start_soon(parts.publish_statistics)
             tasks.start_soon(report_health, kv)
-            tasks.start_soon(parts.report.run, kv, options.name)
+            places: dict[str, list[str]] = {}
+            for place in options.places:
+                if not place.websocket:
+                    places.setdefault("tls_listen" if place.tls else "listen", []).append(str(place.address))
+            tasks.start_soon(parts.report.run, kv, options.name, places)
             tasks.start_soon(parts.server.run, listeners, CONNECTIONS)
             task_status.started([listener.address for listener in listeners])
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any, Final, NamedTuple
 
+from kvagents.framework import Failed
 from kvagents.mqtt.fields import NOTHING
 
 from .parts import (
@@ -28,6 +29,7 @@ from .parts import (
 )
 
 _STATES: Final = ("open", "opening", "closed", "closing", "stopped")
+_ENDS: Final = {"open": 100, "closed": 0}
 
 
 class PositionRange(NamedTuple):
@@ -78,6 +80,19 @@ def _payload(settings: EntitySettings, name: str) -> str | None:
     return None if given is None else str(given)
 
 
+def _opener(settings: EntitySettings) -> Write | None:
+    """Return the writer for a cover that takes no position, such as a garage door."""
+    payloads = {100: _payload(settings, "open"), 0: _payload(settings, "close")}
+    known = {end: payload for end, payload in payloads.items() if payload is not None}
+
+    def convert(value: Any) -> str:
+        if within(value, 0, 100) not in known:
+            raise Failed("bad_value", f"this cover takes no position: set it to {' or '.join(map(str, known))}")
+        return known[value]
+
+    return writer(settings.sender("command_topic"), convert) if known else None
+
+
 def cover(settings: EntitySettings) -> Iterator[AnnouncedPart]:
     """The position, the tilt, the commands to move and stop, and the reported status."""
     limits = _limits(settings)
@@ -85,6 +100,9 @@ def cover(settings: EntitySettings) -> Iterator[AnnouncedPart]:
     position = ("position_topic", "position_template")
     readers = settings.readers(*position, in_field("position", numbers(span.percent)), **limits)
     write = _positioner(settings.sender("set_position_topic", "set_position_template"), span, "position", limits)
+    ends = {word: _ENDS[status] for word, status in _status(settings).items() if status in _ENDS}
+    readers = readers or settings.readers("state_topic", "value_template", words(ends))
+    write = write or _opener(settings)
     yield AnnouncedPart(STATE, readers, write, "cover", travels=True)
 
     if settings.has("tilt_status_topic") or settings.has("tilt_command_topic"):

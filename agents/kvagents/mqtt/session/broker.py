@@ -85,6 +85,8 @@ class Broker:
         """Connections that are ready for more retained messages. See :meth:`replay`."""
         self.on_filter: Callable[[Filter], None] = lambda parsed: None
         """Called for each new subscription."""
+        self.on_denied: Callable[[str, str], None] = lambda client, why: None
+        """Called for a will or a subscription for which a client lacks the right."""
         self.is_replay_paused: Callable[[], bool] = lambda: False
         self._dirty: list[Connection] = []
         self._filters: FilterIndex[Granted | Group] = FilterIndex()
@@ -237,6 +239,10 @@ class Broker:
             granted = Granted(wanted.qos, wanted.no_local or bridge, wanted.retain_as_published or bridge, ids)
             self.add(session, wanted.filter, parsed, granted)
             reasons.append(wanted.qos)
+            is_named = parsed.levels[0] not in ("+", "#") and not parsed.levels[0].startswith("$")
+            sample = "/".join("any" if level in ("+", "#") else level for level in parsed.levels)
+            if is_named and self.access is not None and not self.access.may(session.user, sample, write=False):
+                self.on_denied(session.client_id, f"{session.user} may not read all of {wanted.filter[:200]}")
             if not parsed.group and _wants_retained(wanted, is_new):
                 self._replay_later(connection, parsed, granted)
         return Suback(packet.packet_id, tuple(reasons))

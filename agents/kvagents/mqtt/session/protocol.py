@@ -122,6 +122,7 @@ class ClientProtocol(Connection):
         """Accept the client as `user`, unless it may not publish its will or another user holds its client id."""
         access, will = self.broker.access, packet.will
         if access is not None and will is not None and not access.may(user, will.topic, write=True):
+            self.broker.on_denied(packet.client_id, f"{user} cannot connect: it may not write its will to {will.topic}")
             self.refuse(Reason.NOT_AUTHORIZED, f"{user} may not publish the will")
             return
         if will is not None and not self.broker.may(user, packet.client_id, will.topic, write=True):

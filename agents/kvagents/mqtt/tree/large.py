@@ -7,6 +7,7 @@ names them: ``{"parts": ID, "count": 3, "bytes": 5000000}``. Parts that no entry
 from __future__ import annotations
 
 import zlib
+from collections.abc import Mapping
 from typing import Any, Final
 
 from kvnode.client import Change, Del, Put
@@ -32,6 +33,15 @@ def split(payload: bytes, name: str) -> tuple[list[Put], dict[str, Any]]:
     pieces = [packed[at : at + PART_BYTES] for at in range(0, len(packed), PART_BYTES)]
     parts = [Put(PARTS / (name, number), piece) for number, piece in enumerate(pieces)]
     return parts, {"parts": name, "count": len(parts), "bytes": len(payload)}
+
+
+def joined(head: dict[str, Any], pieces: Mapping[Any, bytes]) -> bytes | None:
+    """Return the payload that an entry stands for, or None if a part is missing."""
+    try:
+        packed = b"".join(pieces[number] for number in range(head["count"]))
+        return zlib.decompressobj().decompress(packed, LARGEST_PAYLOAD)
+    except (KeyError, zlib.error):
+        return None
 
 
 class LargeMessages:
@@ -71,12 +81,7 @@ class LargeMessages:
 
     def payload(self, head: dict[str, Any]) -> bytes | None:
         """Return the payload that an entry stands for, or None while parts are missing."""
-        pieces = self._pieces.get(str(head["parts"]), {})
-        try:
-            packed = b"".join(pieces[number] for number in range(head["count"]))
-            return zlib.decompressobj().decompress(packed, LARGEST_PAYLOAD)
-        except (KeyError, zlib.error):
-            return None
+        return joined(head, self._pieces.get(str(head["parts"]), {}))
 
     def unused(self, now: float) -> list[Put | Del]:
         """Return the deletions of the parts that are no longer needed."""

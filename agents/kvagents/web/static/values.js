@@ -293,7 +293,8 @@ export function verdictOf(entry, row, status, now) {
     const state = stateOf(status, now);
     if (state !== "running") return lost(state === "lost" ? t("the agent {agent} has stopped reporting", source) : t("the agent {agent} is not running", source));
     const cause = covering(status.down, source.config);
-    if (cause) return cause.quality === "fault" ? is("fault", String(cause.reason ?? "")) : lost(String(cause.reason ?? ""));
+    const why = String(cause?.reason ?? "");
+    if (cause && (cause.quality !== "unknown" || (row && !old))) return ["fault", "missing", "unknown"].includes(cause.quality) ? is(cause.quality, why) : lost(why);
     const started = Date.parse(plain(status.since));
     const isUnconfirmed = !row || (written < started && (typeof source.stale_after !== "number" || isOld));
     if (Math.abs(now - started) < STARTING_MS && isUnconfirmed) return is("unknown", t("the agent {agent} is starting", source));

@@ -1,0 +1,99 @@
+"""``kv mqtt login``: a user, its rights and a token for a gateway or device, with the lines for its configuration."""
+
+from __future__ import annotations
+
+import platform
+from itertools import count
+from typing import Final, NamedTuple
+
+import asyncclick as click
+
+from kvagents.framework import values_below
+from kvagents.framework.cli.console import command, console_of
+from kvagents.mqtt.ports import PORT
+from kvnode.client import Address, parse_address
+from kvnode.core.path import Pattern
+from kvnode.data.sources import STATUS
+
+
+class Program(NamedTuple):
+    """The `topics` that a program uses, or None for all values, and a template for its `settings`."""
+
+    topics: tuple[str, ...] | None
+    settings: str
+
+
+_FORM: Final = "  Host      {host}\n  Port      {port}\n  User      {user}\n  Password  {password}"
+PROGRAMS: Final = {
+    "zigbee2mqtt": Program(
+        ("zigbee2mqtt", "homeassistant"),
+        "# for configuration.yaml\nmqtt:\n  server: mqtt://{host}:{port}\n  user: {user}\n  password: '{password}'\n"
+        "homeassistant:\n  enabled: true\navailability:\n  enabled: true",
+    ),
+    "zwave": Program(
+        ("zwave", "homeassistant"),
+        f"In Z-Wave JS UI, under Settings, MQTT, turn on Retain and Auth:\n{_FORM}\n"
+        "Under Gateway, choose ValueID topics, without node names and locations.\n"
+        "Under Home Assistant, turn on MQTT Discovery and Retained discovery.",
+    ),
+    "tasmota": Program(
+        ("tasmota", "cmnd", "stat", "tele"),
+        "In the device's console:\nBacklog MqttHost {host}; MqttPort {port}; MqttUser {user}; MqttPassword {password}",
+    ),
+    "shelly": Program(
+        ("shellies",),
+        f"Under Settings, MQTT, turn on RPC and its status notifications:\n{_FORM}\n  Prefix    shellies/NAME",
+    ),
+    "homeassistant": Program(None, f"In Home Assistant, add the integration MQTT:\n{_FORM}"),
+}
+
+
+async def _login(ctx: click.Context, program: str, user: str | None, topic: tuple[str, ...], tls: bool) -> None:
+    from kvagents.mqtt.tree.paths import path_of
+    from kvnode.cli.admin import administering
+    from kvnode.cli.rows import check_names
+    from kvnode.security.logins import new_token
+    from kvnode.security.statements import LOGIN, USER
+
+    user, topics = user or program, PROGRAMS[program].topics
+    check_names([user])
+    if "." in user:
+        raise click.UsageError(f"{user!r}: the name must not contain a dot")
+    try:
+        patterns = [Pattern.below(path_of(one.removesuffix("/#"))).text for one in (*(topics or ()), *topic)]
+    except ValueError as error:
+        raise click.UsageError(f"--topic: {error}") from None
+    rule = (["#"], ["agent.#"]) if topics is None else (patterns, [])
+    async with administering(ctx) as (link, admin):
+        statuses = await values_below(link.client, STATUS / "broker")
+        if admin.trust.value(USER, user) is None:
+            await admin.change(USER, user, {})
+        await admin.grant(user, [[*rule, mode] for mode in ("read", "write")])
+        label = next(f"mqtt-{n}" for n in count(1) if admin.trust.value(LOGIN, f"{user}.mqtt-{n}") is None)
+        password, login = new_token()
+        await admin.change(LOGIN, f"{user}.{label}", login if tls else login | {"clear": True})
+        own = statuses.get(STATUS / ("broker", link.client.node), {})
+    addresses = [parse_address(text, PORT) for text in own.get("tls_listen" if tls else "listen", ())]
+    address = min(addresses, key=lambda one: one.is_loopback, default=Address("tcp", "::", PORT))
+    host = platform.node() if address.host in ("::", "0.0.0.0") else address.host  # noqa: S104  # nothing is bound
+    fields = {"host": host, "port": address.port, "user": user, "password": password}
+    text = PROGRAMS[program].settings.format(**fields).replace("mqtt://", "mqtts://" if tls else "mqtt://")
+    console_of(ctx).answer(fields | {"login": label}, text)
+    if address.is_loopback:
+        click.echo('only this machine reaches the broker; for others, set broker: {listen: "[::]:1883"}', err=True)
+    click.echo(f"to revoke this password: kv user remove {user} {label}", err=True)
+
+
+login: Final = command(
+    "login",
+    _login,
+    help="Make a login for PROGRAM, with the rights on its topics, and print its settings.\n\nPROGRAM is zigbee2mqtt, "
+    "zwave, tasmota, shelly or homeassistant. Each call makes another password, and the earlier ones stay valid.",
+    examples=("kv mqtt login zigbee2mqtt", "kv mqtt login zigbee2mqtt --user garage --topic garage"),
+    params=(
+        click.Argument(["program"], type=click.Choice(list(PROGRAMS)), metavar="PROGRAM"),
+        click.Option(["--user"], metavar="NAME", help="The user's name (default: PROGRAM)."),
+        click.Option(["--topic"], metavar="TOPIC", multiple=True, help="Also allow this topic and all below it."),
+        click.Option(["--tls"], is_flag=True, help="From other machines, accept the password only over TLS."),
+    ),
+)
