@@ -2,17 +2,20 @@
 
 from __future__ import annotations
 
+import json
 from contextlib import ExitStack
 
 import pytest
 import yaml
 
+from kvagents.mqtt.tree.paths import path_of
 from kvnode.client import KvError, sync
 from kvnode.core.path import Path
-from tests.support import zigbee2mqtt
+from tests.support import zigbee2mqtt, zwave
 from tests.support.houses import RealHouse, real_house
 from tests.support.nodes import wait_for
 from tests.support.zigbee2mqtt import BUTTON, CONTACT, LAMP, Zigbee2Mqtt
+from tests.support.zwave import LEAK_SENSOR, SWITCH, ZwaveJsUi
 
 __all__ = ["real_house"]
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(600)]
@@ -45,6 +48,11 @@ def paths_below(house: RealHouse, top: str) -> set[str]:
 def zigbee_of(house: RealHouse) -> Zigbee2Mqtt:
     """Configure the gateway with the lines that ``kv mqtt login`` prints."""
     return Zigbee2Mqtt(house.root / "z2m", 0, **yaml.safe_load(house.kv("mqtt", "login", "zigbee2mqtt")))
+
+
+def zwave_of(house: RealHouse, *, retain: bool) -> ZwaveJsUi:
+    login = json.loads(house.kv("mqtt", "login", "zwave", "--format", "json"))
+    return ZwaveJsUi(house.root / "zwave", login["port"], (login["user"], login["password"]), retain=retain)
 
 
 @zigbee2mqtt.NEEDS
@@ -114,3 +122,40 @@ def test_zigbee_devices_in_the_files_through_a_restart_a_rename_and_their_remova
             house.apply()
             quality_is(house, "home.shower.door", "missing")
             assert paths_below(house, "agent.mqtt.house") == set()
+
+
+@zwave.NEEDS
+def test_z_wave_devices_are_adopted_switched_and_read(real_house: RealHouse) -> None:
+    house, switch = real_house, f"home.nodeid_{SWITCH}.switch"
+    house.init()
+    with house.up("--compact"), zwave_of(house, retain=True) as gateway:
+        house.kv("mqtt", "adopt", "house", "zwave/#", "home", "--auto")
+        house.until(switch, False)
+        house.kv("set", switch, "true")
+        wait_for(lambda: gateway.call("isOn", SWITCH), "the switch")
+        house.until(switch, True)
+        gateway.call("wet", LEAK_SENSOR)
+        house.until(f"home.nodeid_{LEAK_SENSOR}.water_alarm", True)
+        assert errors_of(house) == []
+
+
+@pytest.mark.proof
+@zwave.NEEDS
+@pytest.mark.parametrize("retain", [True, False])
+def test_a_z_wave_switch_gets_its_name_and_is_asked_after_a_restart(real_house: RealHouse, retain: bool) -> None:
+    house = real_house
+    house.init()
+    with ExitStack() as stack:
+        with house.up("--compact"), sync.connect(house.address) as kv:
+            with zwave_of(house, retain=retain) as gateway:
+                house.kv("mqtt", "adopt", "house", "zwave/#", "home", "--auto")
+                house.until(f"home.nodeid_{SWITCH}.switch", False)
+                kv.send(path_of(f"{zwave.API}/setNodeName/set"), json.dumps({"args": [SWITCH, "Pump"]}))
+                wait_for(lambda: "Pump" in (house.root / "zwave/nodes.json").read_text(), "the name")
+            stack.enter_context(gateway)  # it announces a name at its next start
+            quality_is(house, "home.pump.switch", "fresh")
+            assert f"nodeid_{SWITCH}" not in paths_below(house, "home")
+        if not retain:
+            gateway.call("flip", SWITCH, True)
+            with house.up("--compact"):
+                house.until("home.pump.switch", True)

@@ -34,7 +34,7 @@ PROGRAMS: Final = {
         ("zwave", "homeassistant"),
         f"In Z-Wave JS UI, under Settings, MQTT, turn on Retain and Auth:\n{_FORM}\n"
         "Under Gateway, choose ValueID topics, without node names and locations.\n"
-        "Under Home Assistant, turn on MQTT Discovery and Retained discovery.",
+        "Under Home Assistant, turn on MQTT Discovery and Retained discovery, with the prefix homeassistant.",
     ),
     "tasmota": Program(
         ("tasmota", "cmnd", "stat", "tele"),
