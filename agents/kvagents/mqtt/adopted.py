@@ -227,7 +227,8 @@ class _Point:
             self._feed.unavailable()
         else:
             self._feed.tell(value)
-        self._trust()
+        if self._is_in_doubt:
+            self._trust()
         self._report_offline()
 
     def _note_availability(self, heard: _Heard, is_online: bool) -> None:
