@@ -19,7 +19,7 @@ from kvagents.framework.planning.config import Config
 from kvagents.hass.adopted import config as hass
 from kvagents.modbus.descriptions import describe, read_yaml
 from kvagents.mqtt.agent import Mqtt
-from kvagents.mqtt.config import AdoptionRequest
+from kvagents.mqtt.config import AdoptionRequest, requests_in
 from kvagents.mqtt.shared_topics import SharedTopics
 from kvagents.mqtt.tree.large import LargeMessages, is_head
 from kvagents.notify.agent import Notify
@@ -199,9 +199,9 @@ def test_an_adopted_mqtt_entity():
 
 def test_a_discovered_device_can_be_adopted():
     offer = VALUES[P("@.mqtt.discovered.house.porch")]["adopt"]
-    plan = Mqtt().plan(Config(P("agent.mqtt.house"), {P(offer["path"]): offer["value"]}))
-    requests = [request for spec in plan.bindings.values() for request in spec.requests]
-    assert requests == [AdoptionRequest("porch", (), P("home.porch"))]
+    config = Config(P("agent.mqtt.house"), {P(offer["path"]): offer["value"]})
+    assert not Mqtt().plan(config).problems
+    assert requests_in(config) == [AdoptionRequest(P(offer["path"]), "porch", (), P("home.porch"))]
 
 
 def test_adopted_entities_of_home_assistant():

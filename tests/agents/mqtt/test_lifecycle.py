@@ -7,6 +7,7 @@ import os
 import subprocess
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
+from pathlib import Path as FilePath
 from typing import Any
 
 import anyio
@@ -18,7 +19,7 @@ from kvagents.framework.testing.contract import QUICK
 from kvagents.mqtt.adoption.devices import devices_in
 from kvagents.mqtt.adoption.entries import Adoption
 from kvagents.mqtt.adoption.gateways import triggers
-from kvagents.mqtt.adoption.lifecycle import Lifecycle
+from kvagents.mqtt.adoption.lifecycle import Lifecycle, adopted_devices
 from kvagents.mqtt.adoption.shelly import Interviews
 from kvagents.mqtt.agent import Mqtt
 from kvagents.mqtt.config import requests_in
@@ -121,6 +122,17 @@ def test_kind_and_age_follow_the_announcement_unless_they_were_edited() -> None:
     changed = said("0x1", "Washer", device_class="power", unit_of_measurement="W", expire_after=20)
     (entry,) = reviewed(known, changed).values()
     assert (entry["kind"], entry["stale_after"]) == ("power", 99)
+
+
+def test_stored_marks_keep_their_meaning() -> None:
+    lines = (FilePath(__file__).parents[2] / "fixtures/house-entries/mqtt-devices.jsonl").read_text().splitlines()
+    known = {Path.parse(row["path"]): row["value"] for row in map(json.loads, lines)}
+    bindings = Mqtt().plan(Config(ROOT, known)).bindings
+    assert bindings[ROOT / ("gone", "energy")].announcement.is_withdrawn
+    assert bindings[ROOT / ("washer", "energy")].announcement.since == 1798285616.5
+    assert adopted_devices(known)["zigbee2mqtt_0x2"].replaces == {"zigbee2mqtt_0x1"}
+    del known[ROOT / "washer"]
+    assert points(reviewed(known, said(ADDRESS, "Oven"))).keys() == {"home.oven.energy", "home.gone.energy"}
 
 
 def test_names_tell_phases_and_settings_apart() -> None:

@@ -87,7 +87,6 @@ class _Discoverer:
         patterns = [*(f"{Pattern.exact(top).text}.#" for top in tops), *shelly.PATTERNS, *gateways.PATTERNS]
         kv = cast("Client", self._link.kv)
         try:
-            await value_at(kv, self._places[0])  # without the right to read them, all would seem withdrawn
             with self._shared.events.tapped(self.hear):
                 async with kv.follow(patterns) as stream, anyio.create_task_group() as tasks:
                     tasks.start_soon(self.react)
@@ -159,6 +158,8 @@ class _Discoverer:
 
     async def _review(self) -> None:
         reported, self._errors = self._errors, {}
+        if not self._messages and adopted_devices(self._known):
+            await value_at(self._link.kv, self._places[0])  # fails without the right, or all would seem withdrawn
         await self._read_lists()
         self._changed.clear()
         messages, times = self._announcements(), dict(self._times)
