@@ -89,11 +89,14 @@ async def _watch(pack: Pack, monitor: Monitor, inputs: Inputs, link: Link) -> No
     relay = Leases(link, LEASE_S)
     readings = Leases(link, LEASE_S)
     conditions = Conditions(link)
-    paths, max_ages = _outputs(pack), dict.fromkeys(pack.readings(), pack.max_age)
+    paths = _outputs(pack)
+    max_ages = dict.fromkeys(pack.readings(), pack.max_age)
     units = {name: UNITS[name.partition(".")[0]] for name in pack.readings()}
     saved_at, saved_soc = -math.inf, monitor.soc
     while True:
-        now, image, trips = anyio.current_time(), inputs.image(max_ages, units), monitor.trips
+        now = anyio.current_time()
+        image = inputs.image(max_ages, units)
+        trips = monitor.trips
         if image.value("unlock") is True:
             monitor.unlock()
             link.tell(pack.at / "unlock", ABSENT)

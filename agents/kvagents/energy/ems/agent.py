@@ -70,7 +70,9 @@ class Ems(AgentKind[Site]):
 
     async def run(self, path: Path, spec: Site, link: Link) -> None:
         """Control the site until cancelled, then release its devices."""
-        outputs, max_ages, units = _Outputs(spec, link), spec.max_ages(), spec.units()
+        outputs = _Outputs(spec, link)
+        max_ages = spec.max_ages()
+        units = spec.units()
         async with link.inputs(spec.inputs()) as inputs, anyio.create_task_group() as tasks:
             link.up()
             link.outputs.declare_manual(spec.dest / "mode")
@@ -120,7 +122,8 @@ class _Outputs:
     async def write(self, decision: Decision, image: Image) -> None:
         site, orders = self._site, {order.part.name: order for order in decision.orders}
         for part in site.parts:
-            order, turn = orders.get(part.name), Turn.from_value(image.last(part.key("turn")))
+            order = orders.get(part.name)
+            turn = Turn.from_value(image.last(part.key("turn")))
             await self._devices[part.name].set(order.setpoints if order else {}, turn)
             reason = f"{part.name} {order.state}: {order.reason}" if order else ""
             self.reasons.update((part.paths[signal], reason) for signal in part.writes)

@@ -29,7 +29,8 @@ async def entries_of(session: ConsoleSession, kind: str) -> dict[Path, Any]:
 
 async def site_of(session: ConsoleSession, name: str) -> Site:
     """The site of an ems. Raises ClickException."""
-    root, everything = Path(("agent", "ems", name)), await entries_of(session, "ems")
+    root = Path(("agent", "ems", name))
+    everything = await entries_of(session, "ems")
     entries = {path: value for path, value in everything.items() if path.is_below(root)}
     if not entries:
         names = ", ".join(sorted({str(path[2]) for path in everything})) or "none"

@@ -64,7 +64,8 @@ class StorageControl:
 
     def span(self, image: Image, now: float) -> DrawSpan:
         """The power, with the changes that its reading may not show yet. Call it once in each cycle."""
-        power, age_s = self.power(image) or 0.0, reading_age_s(image, self.part.key("power"))
+        power = self.power(image) or 0.0
+        age_s = reading_age_s(image, self.part.key("power"))
         return self._commands.span(power, age_s, power if self._last is None else self._last, now)
 
     def headroom(self, image: Image, direction: float) -> float:

@@ -173,7 +173,8 @@ def _part(name: str, given: Mapping[str, Any], has_buffer: bool) -> Part:
 
 
 def _paths(given: Mapping[str, Any], signals: list[str]) -> dict[str, Path]:
-    at, named = path_of(given, "at"), given.get("paths", {})
+    at = path_of(given, "at")
+    named = given.get("paths", {})
     for signal, path in named.items():
         if signal not in signals:
             raise AttributeProblem("paths", f"unknown name {signal!r}; expected one of {', '.join(signals)}")
@@ -235,7 +236,8 @@ def _check_layout(parts: list[Part]) -> None:
 def _plant(given: Mapping[str, Any], parts: list[Part]) -> Plant:
     if misplaced := given.keys() - {"dest", "outside", "forecast", "plan", "zone", "cycle", "home", "enabled"}:
         raise AttributeProblem(min(misplaced), "belongs in the entry of a part, below this one")
-    dest, cycle_s = path_of(given, "dest"), cycle_of(given, 5)
+    dest = path_of(given, "dest")
+    cycle_s = cycle_of(given, 5)
     reads = {key: path_of(given, key) for key in ("outside", "forecast", "plan") if key in given or key == "outside"}
     reads |= {key: dest / key for key in ("mode", "test", "saved")}
     return Plant(dest, zone_of(given), cycle_s, reads, tuple(parts))

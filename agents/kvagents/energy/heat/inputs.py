@@ -85,7 +85,8 @@ class Wiring:
         for key, (name, signal) in self._sensors.items():
             if key in self.fitted:
                 parts[name][signal] = plausible(signal, image.value(key))
-        mode, test = mode_of(image.value("mode")), image.value("test")
+        mode = mode_of(image.value("mode"))
+        test = image.value("test")
         site = image.value("site")
         has_spare_sun = isinstance(site, dict) and site.get(SUN_FOR_HEAT) is True
         return Inputs(

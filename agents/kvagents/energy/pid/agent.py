@@ -104,7 +104,8 @@ async def _control(loop: Loop, controller: PidLoop, inputs: Inputs, link: Link) 
         saved_at -= SAVE_EVERY_S
     is_driving = False
     while True:
-        now, image = anyio.current_time(), inputs.image({"input": loop.max_age_s}, _units(inputs))
+        now = anyio.current_time()
+        image = inputs.image({"input": loop.max_age_s}, _units(inputs))
         dt_s, stepped_at = min(now - stepped_at, lease_s), now
         try:
             output = round(controller.step(image, dt_s), loop.digits or None)

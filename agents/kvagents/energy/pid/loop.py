@@ -36,7 +36,8 @@ def read_loop(config: Config, path: Path) -> Loop | None:
     if "output" not in config.own(path) and (config.has_below(path) or "input" not in given):
         return None
     at = path_of(config.own(path), "at", Path(path[1:]))
-    output, goal = path_of(config.own(path), "output"), finite(required(given, "goal"))
+    output = path_of(config.own(path), "output")
+    goal = finite(required(given, "goal"))
     inputs = {"input": path_of(given, "input"), "manual": at / "manual", "saved": at / "saved"}
     if goal is None:
         inputs["goal"] = path_of(given, "goal")
@@ -52,7 +53,8 @@ def read_loop(config: Config, path: Path) -> Loop | None:
     gains = Gains(required(given, "kp"), given.get("ki", 0), given.get("kd", 0), filter_s)
     if min(gains[:3]) < 0 < max(gains[:3]):
         raise AttributeProblem("kp", "kp, ki and kd must have the same sign")
-    turn, max_age_s = optional_path(given, "turn"), seconds_of(given, "max_age", math.inf)
+    turn = optional_path(given, "turn")
+    max_age_s = seconds_of(given, "max_age", math.inf)
     if turn is not None and interval_s > 10:
         raise AttributeProblem("interval", "must be at most 10 s for an output with a turn")
     inputs["output"] = output

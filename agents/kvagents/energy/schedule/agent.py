@@ -68,7 +68,9 @@ class Schedule(AgentKind[ScheduleSettings]):
 
     async def run(self, path: Path, spec: ScheduleSettings, link: Link) -> None:
         """Keep the plan current. When planning fails, the last plan stays and expires by itself."""
-        site, scheduler, conditions = spec.site, Scheduler(spec), Conditions(link)
+        site = spec.site
+        scheduler = Scheduler(spec)
+        conditions = Conditions(link)
         totals = {f"quarter.{name}": site.dest / ("quarter", name) for name in RECORDED}
         curves = {name: curve for series in spec.paths for name, curve in spec.inputs(series).items()}
         reads = [anyio.current_time() + delay_s for delay_s in HISTORY_READS_S]
@@ -79,7 +81,8 @@ class Schedule(AgentKind[ScheduleSettings]):
                 if reads and anyio.current_time() >= reads[0]:
                     del reads[0]
                     await _learn_history(scheduler, spec, link)
-                image, wall = inputs.image(site.max_ages(), site.units()), link.wall().timestamp()
+                image = inputs.image(site.max_ages(), site.units())
+                wall = link.wall().timestamp()
                 if (triggers := _triggers(spec, image, wall)) != planned_for or anyio.current_time() >= due:
                     _learn_latest(scheduler, image, wall)
                     failure = await _publish(scheduler, image, wall, site.dest / "plan", link)

@@ -110,7 +110,8 @@ class Backtest:
     def _least_cost(self, start: int, stored: float) -> float:
         steps = self.steps[start : self.tested.stop + HORIZON].reshape(-1, len(COLUMNS))
         pv, load, buy, sell = steps[~np.isnan(steps).any(1)].T
-        hours, hardware = np.full(len(pv), 0.25 / self.steps.shape[1]), Hardware.of(self.site)
+        hours = np.full(len(pv), 0.25 / self.steps.shape[1])
+        hardware = Hardware.of(self.site)
         # The power that the house really drew must not be penalised as a breach of the limit.
         hardware = hardware._replace(import_max=max(hardware.import_max, np.nanmax(self.steps[..., 1])))
         problem = Problem(
@@ -128,7 +129,8 @@ class Backtest:
         return optimise(problem, Solver()).objective
 
     def _run(self, strategy: str, progress: Callable[[int], None]) -> tuple[float, float]:
-        hardware, planner = Hardware.of(self.site), Planner(self.site, self.place)
+        hardware = Hardware.of(self.site)
+        planner = Planner(self.site, self.place)
         if strategy == NONE:
             hardware = hardware._replace(power=0)
         means, hours = self.steps.mean(1), 0.25 / self.steps.shape[1]

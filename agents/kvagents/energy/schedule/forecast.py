@@ -49,7 +49,8 @@ def _window(day_of: Callable[[int], Array], start: int, end: int) -> Array:
 
 def _means(groups: Array, values: Array, fallback: Array) -> Array:
     """The mean of the known values in each group, or its `fallback`."""
-    known, size = ~np.isnan(values), len(fallback)
+    known = ~np.isnan(values)
+    size = len(fallback)
     counts = np.bincount(groups[known], minlength=size)
     return np.where(counts, np.bincount(groups[known], values[known], size) / np.maximum(counts, 1), fallback)
 
@@ -147,10 +148,12 @@ class Forecaster:
     def load(self, now: int) -> Array:
         """The mean of each quarter hour on working days or weekends, plus a fading part of the present deviation."""
         start = now - LOAD_DAYS * DAY
-        past, local = self.past("load", start, now), self.local(start, now + HORIZON)
+        past = self.past("load", start, now)
+        local = self.local(start, now + HORIZON)
         if np.isnan(past).all():
             return np.full(HORIZON, DEFAULT_LOAD)
-        groups, at_home = _habit_groups(local), _without_absences(past, local[:-HORIZON])
+        groups = _habit_groups(local)
+        at_home = _without_absences(past, local[:-HORIZON])
         any_day = _means(local[:-HORIZON] % DAY, at_home, np.full(DAY, np.nanmean(at_home)))
         means = _means(groups[:-HORIZON], at_home, np.tile(any_day, 2))
         # The base load recurs every day. Activity on top of it varies in time, and stops when nobody is at home.
@@ -165,7 +168,8 @@ class Forecaster:
     def load_error(self, now: int) -> Array:
         """The standard deviation of the load at each time of day."""
         start, zeros = now - LOAD_DAYS * DAY, np.zeros(DAY)
-        past, clock = self.past("load", start, now), self.local(start, now + HORIZON) % DAY
+        past = self.past("load", start, now)
+        clock = self.local(start, now + HORIZON) % DAY
         variance = _means(clock[:-HORIZON], past**2, zeros) - _means(clock[:-HORIZON], past, zeros) ** 2
         return np.asarray(np.sqrt(np.maximum(variance, 0))[clock[-HORIZON:]])
 

@@ -110,7 +110,8 @@ class Solver:
         entries = entries[:, np.argsort(entries[1], kind="stable")]
         rows, columns, factors = entries[0].astype(np.int32), entries[1].astype(np.int32), entries[2].copy()
         starts = np.searchsorted(columns, np.arange(len(cost))).astype(np.int32)
-        shape, is_integer = (len(cost), len(row_low)), np.zeros(len(cost), np.int32)
+        shape = (len(cost), len(row_low))
+        is_integer = np.zeros(len(cost), np.int32)
         head = (*shape, len(rows), int(highspy.MatrixFormat.kColwise), int(highspy.ObjSense.kMinimize), 0.0)
 
         def load() -> None:
@@ -155,7 +156,8 @@ class Solver:
         highs.run()
         if highs.getModelStatus() != highspy.HighsModelStatus.kOptimal:
             raise self._failure()
-        self._bases, solution = {shape: highs.getBasis()}, highs.getSolution()
+        self._bases = {shape: highs.getBasis()}
+        solution = highs.getSolution()
         return Result(np.array(solution.col_value), np.array(solution.row_dual), highs.getObjectiveValue())
 
     def _failure(self) -> Failed:

@@ -178,7 +178,8 @@ class _Program:
         model, pump, hours, size = self.model, heating.pump, self.problem.hours, self.size
         cop = np.maximum(pump.cop + COP_PER_KELVIN * (heating.outside - 7), 1)
         demand = np.maximum(HEATING_LIMIT - heating.outside, 0) * pump.heat_loss / 1000
-        power, on = self.consumer(pump.name, pump.max_power / 1000), self.switches(pump.key("on"), np.arange(size))
+        power = self.consumer(pump.name, pump.max_power / 1000)
+        on = self.switches(pump.key("on"), np.arange(size))
         model.rows([(power, 1), (on, -pump.max_power / 1000)], high=0)
         model.rows([(power, 1), (on, -pump.min_power / 1000)], low=0)
         starts = model.columns(size, high=1, cost=PUMP_START * self.price)

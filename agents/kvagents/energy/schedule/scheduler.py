@@ -45,7 +45,8 @@ class Scheduler:
     def plan(self, image: Image, wall: float) -> dict[str, Any]:
         """Make a plan, in the form in which the tree stores it. Raises :class:`Failed`."""
         site, planner, now = self._site, self._planner, int(wall // QUARTER_S)
-        soc, batteries = site.soc(image), site.all(Storage)
+        soc = site.soc(image)
+        batteries = site.all(Storage)
         if batteries and soc is None:
             paths = " or ".join(str(one.paths["soc"]) for one in batteries)
             raise Failed("stale_input", f"{paths} is missing or stale")
@@ -71,7 +72,8 @@ class Scheduler:
         if timetable := self._settings.timetables.get(name):
             clock = self._planner.forecaster.local(now, now + HORIZON) % QUARTERS_A_DAY
             return np.array(list(timetable.values()), float)[np.searchsorted(list(timetable), clock, "right") - 1]
-        total, inputs = np.zeros(HORIZON), self._settings.inputs(name)
+        total = np.zeros(HORIZON)
+        inputs = self._settings.inputs(name)
         for key in inputs or (name,):  # simulations fill the image without paths
             value = image.last(key)  # a curve carries its own times, so it stays valid while its source is away
             try:
@@ -91,7 +93,8 @@ class Scheduler:
                 if rest := [power / 1000 for power in part.profile[done:]]:
                     yield DeferrableLoad(part.name, rest, (need.by - start) / HOUR_S, need.started is not None)
             elif isinstance(part, HeatPump):
-                outside, level = self._series("temperature", image, now), image.number(part.key("level"), 0, 100)
+                outside = self._series("temperature", image, now)
+                level = image.number(part.key("level"), 0, 100)
                 usual = DEFAULTS["temperature"] if np.isnan(outside).all() else np.nanmean(outside)
                 stored = part.capacity * (50 if level is None else level) / 100
                 is_on = (image.number(part.key("power")) or 0) > RUNNING_W

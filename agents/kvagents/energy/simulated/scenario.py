@@ -109,7 +109,8 @@ class Scenario:
 
     def weather_forecast(self, now: float) -> dict[str, Any]:
         """Daily clearness in percent, issued every six hours: off by 15 % today and by 7 % more each day ahead."""
-        today, errors = self.index(now) // STEPS_A_DAY, Random(f"forecast {self.seed} {int(now // (6 * HOUR_S))}")
+        today = self.index(now) // STEPS_A_DAY
+        errors = Random(f"forecast {self.seed} {int(now // (6 * HOUR_S))}")
         days = enumerate(self._clearness[today : today + 3])
         values = [100 * clamp(true * errors.gauss(1, 0.15 + 0.07 * ahead), 0.05, 1) for ahead, true in days]
         return {"start": now - (now - self.origin) % DAY_S, "step": DAY_S, "values": values}
@@ -168,7 +169,8 @@ class Scenario:
         """Hourly prices with a morning and an evening peak, lowered by sun, wind and weekends."""
         wind = 0.0
         for day, noon in enumerate(self._noons):
-            wind, summer = 0.7 * wind + random.gauss(0, 0.025), _summer(noon)
+            wind = 0.7 * wind + random.gauss(0, 0.025)
+            summer = _summer(noon)
             sun = min(0.02 + 0.14 * summer, 0.11) * clamp(random.gauss(0.3 + self._clearness[day] / 2, 0.1), 0, 1.2)
             weekend = 0.02 if noon.weekday() >= 5 else 0
             for clock in self._clocks[day * STEPS_A_DAY : (day + 1) * STEPS_A_DAY]:

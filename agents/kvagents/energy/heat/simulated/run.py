@@ -83,7 +83,8 @@ class Simulation:
             air = winter.air[hour]
             room += (winter.gains[hour] - LOSS * (room - air)) / MASS
             goal = max(self._target((hour + 1 + ahead) * HOUR_S) - 0.25 * ahead for ahead in range(12))
-            heat, room = max(0, goal - room) * MASS, max(goal, room)
+            heat = max(0, goal - room) * MASS
+            room = max(goal, room)
             supply = room + 50 * math.pow(heat / RADIATORS, 1 / 1.3) + heat / (2 * CIRCUIT_FLOW * WATER)
             by_pump = POWER_PRICE / cop(air, supply + 1) / (1 - 0.07 * icing(air))
             cost += heat * (min(by_pump, by_boiler) if heat <= capacity(air, supply) else by_boiler)

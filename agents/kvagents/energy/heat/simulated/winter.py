@@ -39,7 +39,8 @@ class Winter:
             spell += weather.gauss(0, 4.6 / 6) - spell / 72
             cloud = clamp(cloud + (0.55 - cloud) / 20 + weather.gauss(0, 0.12), 0, 1)
             self.air.append(5 - 5.5 * _wave(hour / 24 - 100, 365) + spell + (4.2 - 3 * cloud) * _wave(hour - 15, 24))
-            daylight, from_noon = 12 - 4 * _wave(hour / 24 - 70, 365), abs(hour % 24 - 12)
+            daylight = 12 - 4 * _wave(hour / 24 - 70, 365)
+            from_noon = abs(hour % 24 - 12)
             sun = _wave(from_noon, 2 * daylight) if from_noon < daylight / 2 else 0
             self.gains.append(0.35 + 2.2 * sun * (1 - 0.85 * cloud))
         for day in range(days + 1):
