@@ -144,7 +144,7 @@ export default function energy(kv) {
       <svg viewBox="0 0 100 100" preserveAspectRatio="none" aria-hidden="true">
         <path class="ticks" d=${ticks(slots).map(({ x }) => `M${x} 0V100`).join("")}></path><path d=${`M0 ${y(0)}${outline}V${y(0)}`}></path>
       </svg>
-      <div class="axis quiet small">${ticks(slots).map(({ time, x }) => html`<span .style=${`left: ${x}%; translate: ${x < 10 ? 0 : x > 90 ? -100 : -50}%`}>${clock(time)}</span>`)}</div>
+      <div class="axis quiet small">${ticks(slots).map(({ time, x }) => html`<span .style=${`left: ${x}%; translate: ${x < 5 ? 0 : x > 95 ? -100 : -50}%`}>${new Date(time).getHours() ? values.clock(time) : values.weekday(time)}</span>`)}</div>
     </figure>`;
   }
 

@@ -39,7 +39,7 @@ def test_it_shows_flows_plan_and_reasons_and_sets_the_mode(tab, web, node):
     for text in ("3.6 kW", "plan (decides)", "Charge from the grid", "<b>car</b> misses 2 kWh"):
         expect(page.get_by_text(text).first).to_be_visible()
     expect(page.locator(".flow ul").last).to_contain_text("Battery")
-    expect(page.locator("figure.buy .axis span").first).to_have_text(re.compile(r"\w{3} (00|12):00"))
+    expect(page.locator("figure.buy .axis span")).to_have_text([re.compile(r"^([A-Z][a-z]{2}|12:00)$")] * 4)
     tab.press(page.get_by_role("button", name="Hold"), "Enter")
     web.wait_for("home.energy.mode", "hold")
     expect(page.get_by_role("button", name="Hold", pressed=True)).to_be_visible()
