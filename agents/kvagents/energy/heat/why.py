@@ -137,10 +137,11 @@ def _reason(controller: HeatController, one: Sequencer, job: str, inputs: Inputs
         case "fill":
             reason = f"filling the buffer to {controller.full(one.source):.1f} °C, bottom {layers[LOW]:.1f}"
         case "standby" if controller.lead:
-            reason = f"{controller.lead.source.name} leads"
+            reason = f"not needed while {controller.lead.source.name} heats"
             if math.isfinite(controller.below) and one.errors < 2:
-                forecast = "" if inputs.forecast is None else f", forecast {inputs.forecast:.1f}"
-                reason += f": mean {figure(controller.mean)}{forecast}, boiler below {controller.below:g}"
+                forecast = "" if inputs.forecast is None else f", forecast {inputs.forecast:.1f} °C"
+                reason += f"; outside {figure(controller.mean)} °C on average{forecast}"
+                reason += f"; the boiler heats below {controller.below:g} °C"
         case "hot":
             is_full = max(layers, default=0) > BUFFER_LIMIT
             reason = f"buffer above {BUFFER_LIMIT} °C" if is_full else f"water too hot to start into, {has}"

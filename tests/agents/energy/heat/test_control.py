@@ -125,7 +125,9 @@ def test_the_boiler_leads_in_the_cold_for_at_least_three_hours():
     ):
         desk.inputs.forecast = forecast
         assert desk.run(seconds).controller.lead.source.name == lead
-    assert desk.why("pellet")["reason"] == "pump leads: mean 5.0, forecast 1.1, boiler below 1"
+    assert desk.why("pellet")["reason"] == (
+        "not needed while pump heats; outside 5.0 °C on average, forecast 1.1 °C; the boiler heats below 1 °C"
+    )
 
 
 @pytest.mark.parametrize(("broken", "other", "outside"), [("pump", "pellet", 5), ("pellet", "pump", -5)])
