@@ -102,3 +102,33 @@ def test_a_refusal_closes_with_its_cause_or_a_restart(real_house):
         wait_until(is_open=True)
     with house.up("--compact"):
         wait_until(is_open=False)
+
+
+def test_a_lamp_is_adopted_replaced_and_removed_on_the_page(real_house, chromium):
+    house = real_house
+    house.write("agents: {mqtt: {}}\n")
+    with house.up("--compact"):
+        login = house.mqtt_login("zigbee", "zigbee2mqtt", "homeassistant")
+        with (
+            Zigbee2Mqtt(house.root / "z2m", house.ports["broker"], login) as gateway,
+            new_tab(chromium, house.url, viewport=PHONE) as tab,
+        ):
+            old, new = gateway.join(LAMP, "Old"), gateway.join(LAMP, "New")
+            page = tab.open(owners_link(house))
+            dialog = page.get_by_role("dialog")
+            tab.open("#/setup")
+            button(page, "Adopt Old").click()
+            dialog.get_by_label("Room").fill("Hall")
+            button(dialog, "Adopt").click()
+            tab.open("#/")
+            page.get_by_role("switch", name="Old, Hall").click()
+            wait_for(lambda: old.is_on, "the old lamp")
+            page.get_by_role("link", name="Old").click()
+            button(page, "Replace").click()
+            dialog.get_by_label("New device").select_option(f"zigbee2mqtt_{new.ieee}")
+            button(dialog, "Replace").click()
+            wait_for(lambda: new.ieee in house.kv("get", "agent.mqtt.house.old.light", code=None), "the successor")
+            wait_for(lambda: house.kv("set", "home.old.light", "true", code=None) is None or new.is_on, "the new lamp")
+            button(page, "Remove").click()
+            button(dialog, "Remove").click()
+            expect(page.get_by_text("Nothing to show yet")).to_be_visible()

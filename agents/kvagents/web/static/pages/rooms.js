@@ -17,7 +17,7 @@ const LOOK_MS = 10_000;
 const [CARD_WIDTH, CARD_HEIGHT, TITLE_HEIGHT] = [230, 150, 50];
 
 /**
- * Paths of values, leaving out configuration, the system's own entries, and the scratch values of rules.
+ * Paths of values, leaving out configuration, raw MQTT topics, the system's own entries, and the scratch values of rules.
  * @param {import("../kvnode.js").Kv} kv
  * @param {number} most
  */
@@ -25,7 +25,7 @@ export async function plainValues({ api }, most) {
   /** @type {string[]} */
   const all = [];
   for (const { path } of (await api.ask("children/:")).rows.slice(0, MOST_PLAIN)) {
-    if (["@", "agent", "web"].includes(path) || all.length >= most) continue;
+    if (["@", "agent", "web", "mqtt"].includes(path) || all.length >= most) continue;
     for (const row of (await api.ask("entries", { query: { path, keys: true, limit: most - all.length } })).rows) {
       if (!row.author?.startsWith("rules/")) all.push(row.path);
     }
