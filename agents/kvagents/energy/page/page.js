@@ -135,8 +135,8 @@ export default function energy(kv) {
 
   /** @param {Entry[]} slots @param {string} key @param {string} title @param {(value: number) => string} text */
   function strip(slots, key, title, text) {
-    const values = slots.map((slot) => slot[key]);
-    const [low, high] = [Math.min(...values), Math.max(...values)];
+    const figures = slots.map((slot) => slot[key]);
+    const [low, high] = [Math.min(...figures), Math.max(...figures)];
     const y = (/** @type {number} */ value) => 100 - (96 * (value - Math.min(low, 0))) / (Math.max(high, 0) - Math.min(low, 0) || 1);
     const outline = slots.map((slot) => `V${y(slot[key])}h${(slot.step * 100_000) / SPAN_MS}`).join("");
     return html`<figure class=${key}>
