@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import http.client
+import logging
 import os
 import signal
 import statistics
@@ -188,6 +189,7 @@ class Tour:
 
 
 def main(count: int, runs: int) -> None:
+    logging.getLogger("pymodbus").setLevel(logging.CRITICAL)  # it complains of each master that vanishes
     with tempfile.TemporaryDirectory(prefix="kv-") as folder:
         tour = Tour(Path(folder), count)
         try:

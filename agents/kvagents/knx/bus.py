@@ -29,6 +29,8 @@ from xknx.telegram.apci import GroupValueRead, GroupValueResponse, GroupValueWri
 from kvagents.framework import Failed, Lost
 from kvagents.knx.config import Bus
 from kvagents.knx.datapoints import Payload
+from kvnode.data.clock import SYSTEM, until_next
+from kvnode.data.hosts import SILENCE_S
 
 log = logging.getLogger(__name__)
 
@@ -247,11 +249,32 @@ class KnxConnection:
 Connection = KnxConnection  # its former name
 
 
+class _Pulse:
+    """Notices that this process has stood still. The gateway may have given its channel to another host meanwhile."""
+
+    def __init__(self) -> None:
+        self._beat_at = SYSTEM.steady()
+        self._woke_at = -math.inf
+
+    async def run(self) -> None:
+        while True:
+            await anyio.sleep(until_next(1.0))
+            self.has_just_woken()
+
+    def has_just_woken(self) -> bool:
+        now = SYSTEM.steady()
+        if now >= self._beat_at + SILENCE_S:
+            self._woke_at = now
+        self._beat_at = now
+        return now < self._woke_at + SILENCE_S
+
+
 @asynccontextmanager
 async def connected(bus: Bus, secrets: Mapping[str, Any]) -> AsyncGenerator[KnxConnection]:
     """Connect to a bus for the block, which is cancelled if the bus is lost. Raises :class:`Failed`."""
     xknx = XKNX(connection_config=_settings(bus, secrets))
     connection = KnxConnection(bus, xknx)
+    pulse: _Pulse | None = None
     xknx.telegram_queue.register_telegram_received_cb(connection.take)
     xknx.connection_manager.register_connection_state_changed_cb(connection.state)
     try:
@@ -261,10 +284,15 @@ async def connected(bus: Bus, secrets: Mapping[str, Any]) -> AsyncGenerator[KnxC
         except (XKNXException, OSError) as error:  # OSError includes TimeoutError
             raise Failed("unreachable", f"KNX {bus}: {str(error) or 'no answer'}") from None
         async with anyio.create_task_group() as tasks:
+            pulse = _Pulse()
+            tasks.start_soon(pulse.run)
             tasks.start_soon(connection.run)
             yield connection
             tasks.cancel_scope.cancel()
     finally:
+        tunnel: Any = xknx.knxip_interface._interface
+        if pulse is not None and pulse.has_just_woken() and hasattr(tunnel, "communication_channel"):
+            tunnel.communication_channel = None  # a request to disconnect would end the other host's tunnel
         # xknx first flushes its queue, to a gateway that may be gone.
         with anyio.move_on_after(STOP_S, shield=True):
             with suppress(XKNXException, OSError):
