@@ -78,7 +78,8 @@ BUGS = {
         {
             f"{MACHINE}._command": lambda original: (
                 lambda self, part, order: original(self, part, replace(order, written=self._wall))
-            )
+            ),
+            "kvnode.client.points._Waiting.given_up": returns({}),
         },
     ),
     "outcomes are not recorded": Bug(1916, "commands_work", {f"{DRIVING}.parts.Part.answer": returns(None)}),
