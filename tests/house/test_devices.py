@@ -151,7 +151,7 @@ def test_a_z_wave_switch_gets_its_name_and_is_asked_after_a_restart(real_house: 
                 house.kv("mqtt", "adopt", "house", "zwave/#", "home", "--auto")
                 house.until(f"home.nodeid_{SWITCH}.switch", False)
                 kv.send(path_of(f"{zwave.API}/setNodeName/set"), json.dumps({"args": [SWITCH, "Pump"]}))
-                wait_for(lambda: "Pump" in (house.root / "zwave/nodes.json").read_text(), "the name")
+                wait_for(lambda: "Success zwave api call setNodeName" in gateway.log, "the name")
             stack.enter_context(gateway)  # it announces a name at its next start
             quality_is(house, "home.pump.switch", "fresh")
             assert f"nodeid_{SWITCH}" not in paths_below(house, "home")

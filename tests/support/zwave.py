@@ -58,7 +58,7 @@ class ZwaveJsUi(AbstractContextManager["ZwaveJsUi"]):
             )
         os.close(theirs)
         try:
-            for step in ("Listening on port", "Interview started", f"[Node {LEAK_SENSOR:03}] Ready"):
+            for step in ("Listening on port", "Driver is READY", f"[Node {LEAK_SENSOR:03}] Ready"):
                 wait_for(lambda step=step: step in (self._folder / "log").read_text(), step)
         except BaseException:
             self.__exit__(True)
