@@ -61,7 +61,8 @@ class _Discoverer:
         self._listed_at: Final = DISCOVERED / spec.root[2:]
         self._messages: Final[dict[str, str]] = {}
         self._times: Final[dict[str, float]] = {}
-        """The time of each message that is retained."""
+        self._retained: Final[dict[str, float]] = {}
+        """The time of each message, and of each one that is retained."""
         self._lists: Final[dict[str, Any]] = {}
         """The gateways' lists of devices that have not been read yet."""
         self._triggers: Final[dict[str, dict[str, str]]] = {}
@@ -124,7 +125,9 @@ class _Discoverer:
         if payload == before:
             return
         _put(self._messages, topic, payload)
-        _put(self._times, topic, item.time.timestamp() if isinstance(item, Change) and not item.deleted else ABSENT)
+        time = (item.time if isinstance(item, Change) else self._link.wall()).timestamp()
+        _put(self._times, topic, ABSENT if payload is ABSENT else time)
+        _put(self._retained, topic, time if isinstance(item, Change) and payload is not ABSENT else ABSENT)
         if before is not ABSENT or "/device_automation/" not in topic:  # a first press must not wait
             self._changed.add(topic)
             self._shared.announced.hold_back(self._followers.get(topic, ()))
@@ -198,7 +201,7 @@ class _Discoverer:
     async def _adopt_all(self, devices: Sequence[AnnouncedDevice]) -> set[Path]:
         """Adopt, renew and list. Return the entries that could not be written."""
         requests = requests_in(Config(self._spec.root, self._known))
-        adoption = Adoption(self._spec.root, self._known, self._times)
+        adoption = Adoption(self._spec.root, self._known, self._retained)
         declined = {old for device in adopted_devices(self._known).values() for old in device.replaces}
         declined |= {str(entry.get("adopt_device")) for entry in self._known.values() if isinstance(entry, dict)}
         listed: dict[Path, Any] = {}
