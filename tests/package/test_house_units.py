@@ -240,18 +240,25 @@ def test_a_compact_host_gets_a_new_agent_and_reboots(new_host: Callable[[str], H
     assert attic.units() == {"kvnode-attic", "kvhouse-attic", "kvagent-gpio-house"}
 
 
+# The image has no logins, which would start this.
 USER_MANAGER = """
-useradd --create-home --uid 1500 eva; cp -r /mnt/house /home/eva; chown -R eva /home/eva
-mkdir -p /etc/systemd/system/user@.service.d
-printf '[Service]\\nEnvironment=XDG_RUNTIME_DIR=/run/user/1500\\n' > /etc/systemd/system/user@.service.d/runtime.conf
-systemctl daemon-reload; systemctl start user@1500
+[Service]
+User=eva
+Type=notify
+Delegate=yes
+KillMode=mixed
+RuntimeDirectory=user/1500
+Environment=XDG_RUNTIME_DIR=/run/user/1500
+ExecStart=/lib/systemd/systemd --user
 """
 
 
 def test_a_user_installs_a_house_without_root(new_host: Callable[[str], Host], tmp_path: Path) -> None:
     (tmp_path / "house/hosts.yaml").write_text("hosts: {attic: {}}\n")
     attic = new_host("attic")
-    attic(USER_MANAGER)
+    (tmp_path / "eva.service").write_text(USER_MANAGER)
+    attic("useradd --create-home --uid 1500 eva; cp -r /mnt/house /home/eva; chown -R eva /home/eva")
+    attic("cp /mnt/eva.service /etc/systemd/system; systemctl start eva")
 
     def eva(script: str) -> str:
         return attic(f"runuser -u eva -- env XDG_RUNTIME_DIR=/run/user/1500 sh -ec {shlex.quote(f'cd; {script}')}")
@@ -263,6 +270,6 @@ def test_a_user_installs_a_house_without_root(new_host: Callable[[str], Host], t
     assert "kvnode attic up" in eva("kv up house --install")
     check_rule_of_eva()
     assert "started series/house" in eva("echo 'agents: {series: {}}' > house/more.yaml; kv apply house --yes 2>&1")
-    attic("systemctl restart user@1500")
+    attic("systemctl restart eva")
     check_rule_of_eva()
     eva("systemctl --user is-active kvagent-series-house")
