@@ -194,6 +194,10 @@ SETTINGS = {
         ),
         patient=("kv list", "kv heat"),
     ),
+    "how-to/move-from-home-assistant": Setting(
+        actual={"/srv/homeassistant": "."},
+        files={"configuration.yaml": "homeassistant: {time_zone: UTC}\ninput_boolean: {guests: {name: Guests}}\n"},
+    ),
     "how-to/upgrade": Setting(),
     "install": Setting(),
     "internals/debug-a-seed": Setting(("python -m kvnode.testing.sim --seed 3 --no-shrink | sed '$d' > lost.txt",)),

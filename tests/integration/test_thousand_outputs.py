@@ -93,7 +93,8 @@ async def test_all_obey_with_few_writes_and_a_lost_connection_is_one_record(tmp_
             await until(lambda: has_errors(kv))
             (record,) = map(ErrorRecord.from_value, await values(kv, "@.errors"))
             assert record is not None
-            assert (str(record.path), record.message) == ("agent.lamps.t", "the gateway is gone")
+            assert str(record.path) == "agent.lamps.t"
+            assert record.message in ("the gateway is gone", "gw does not answer")  # the latter after the first retry
             kind.is_there = True
             await kv.set("set.l7", 7)
             await until(lambda: is_seven(kv))
