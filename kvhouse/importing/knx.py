@@ -10,9 +10,9 @@ from xknx.dpt.dpt import DPTBase
 from kvagents.knx.config import DEFAULT_PORT
 from kvagents.knx.datapoints import kind_of, type_number
 from kvagents.modbus.importing.draft import flag, number, require_known
-from kvagents.mqtt.platforms.meanings import BINARY_KINDS, meaning_of
 from kvagents.rules.home_assistant.syntax import listed, mapping
 from kvhouse.importing.draft import STATE, Draft, Part
+from kvnode.data.device_classes import BINARY_KINDS, meaning_of
 from kvnode.data.host_port import join_host
 from kvnode.data.kinds import kinds
 

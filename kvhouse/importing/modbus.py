@@ -14,10 +14,10 @@ from kvagents.modbus.importing.home_assistant import (
     points_of,
     with_copies,
 )
-from kvagents.mqtt.platforms.meanings import BINARY_KINDS
 from kvagents.rules.home_assistant.definitions import sections
 from kvagents.rules.home_assistant.syntax import Unreadable, listed
 from kvhouse.importing.draft import STATE, Draft, Part, slug
+from kvnode.data.device_classes import BINARY_KINDS
 from kvnode.data.host_port import join_host
 
 _TIMEOUT_S: Final = 3
