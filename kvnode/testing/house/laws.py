@@ -213,7 +213,7 @@ def errors_tell(journal: Journal) -> Iterator[str]:
             if is_due and not is_reported and all(device in one.places for one in troubles):
                 yield f"{look.host} shows no error at {look.time:.1f} s, although {device} is off"
     for path, text in journal.looks[-1].errors.items() if journal.looks else ():
-        is_of_command = path.endswith((".command", ".clock")) or text.startswith("late: ")
+        is_of_command = path.endswith((".command", ".clock")) or text.startswith(("late: ", "missed: "))
         if not is_of_command or not (journal.faults or _channels(journal, "setpoint")):
             yield f"{path} is still open: {text}"
 
