@@ -8,6 +8,7 @@ module      job
 documents   parse a file, with the position of every key
 folder      merge the files of a folder
 compiling   turn values, rules and agents into entries of the tree
+model       the result: entries, their places in the files, and hosts
 placing     decide where agents and rules run
 options     check that a host's programs can start
 checks      find mistakes across agents

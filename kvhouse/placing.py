@@ -8,14 +8,12 @@ off goes on controlling its own devices. The same holds for single rules, which 
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kvagents.framework.planning.use import WRITES, Role, Tie
 from kvagents.framework.running.survey import Survey, survey
+from kvhouse.model import House
 from kvnode.core.path import Path
-
-if TYPE_CHECKING:
-    from kvhouse.compiling import House
 
 RULES: Final = Path(("agent", "rules", "house"))
 

@@ -32,6 +32,7 @@ _OTHERS: Final = [
     "acknowledged",
     "answer",
     "ask",
+    "beat",
     "buses",
     "claims",
     "commands",

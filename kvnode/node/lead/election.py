@@ -1,7 +1,7 @@
 """The election of the lead, as one host sees it. Pure: times are arguments, in seconds of a steady clock.
 
 An agent with instances on several hosts *roams*, and those hosts are *candidates*. Each sends a :class:`Beat` every
-second. There is no vote, since two hosts have no majority. Instead, a host tells a dead rival from its own pulled cable
+second. There is no vote, since two hosts have no majority. Instead, a host knows a dead rival from its own pulled cable
 by *witnesses*: the router and the network devices of the house.
 
 1. A roaming agent runs on the lead. If the lead cannot run it, it stays where it is, or goes to the best other host.

@@ -1,4 +1,4 @@
-"""Tells an instance whether its host is the one to run the agent.
+"""Reports to an instance whether its host is the one to run the agent.
 
 The instance announces itself to its node, and follows that node's entry below ``@.hosts``. If other hosts have
 instances too, the agent *roams*, and the nodes elect its host (``kvnode.node.lead``). Otherwise, and on a node that
