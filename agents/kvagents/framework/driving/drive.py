@@ -11,7 +11,7 @@ from collections.abc import Awaitable, Callable
 from contextlib import ExitStack, suppress
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING, Any, Concatenate, Final, ParamSpec, TypeVar
+from typing import TYPE_CHECKING, Any, Concatenate, Final, ParamSpec, TypeVar, cast
 
 import anyio
 
@@ -28,6 +28,7 @@ from kvagents.framework.supervision.connection import Lost
 from kvagents.framework.tree.kv import WatchItem
 from kvagents.framework.tree.reporter import COMMAND
 from kvnode.client import ABSENT, Change, Uptodate
+from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM
 from kvnode.data.holds import HOLDS, Mark, SafetyHold, is_automatic
 from kvnode.data.wakeup import Wakeup
@@ -119,6 +120,7 @@ class Driver:
 
     def __init__(self, link: Link, output: Output, machine: DeviceMachine, part: Part) -> None:
         self._link: Final = link
+        self._drivers: Final = cast("dict[Path, Driver]", link.outputs.drivers)
         self._output: Final = output
         self._machine: Final = machine
         self._part: Final = part
@@ -142,7 +144,7 @@ class Driver:
             else:
                 link.failed(effect.part / (COMMAND,), effect.code, effect.message, effect.severity)
         for key, part in machine.parts.items():
-            driver = link.outputs.drivers.get(key)
+            driver = self._drivers.get(key)
             if driver is not None and driver._wake_at != (deadline := machine.deadline(part)):
                 driver._wake_at = deadline
                 driver._wake.set()
@@ -251,7 +253,7 @@ class Driver:
 
     async def _write(self, write: Write, apply: Apply, join: Apply | None) -> None:
         output = self._output
-        values = {self._link.outputs.drivers[part.key]: value for part, value in write.values.items()}
+        values = {self._drivers[part.key]: value for part, value in write.values.items()}
         try:
             if output.rules.is_action and not await self._link.outputs.store(output.src):
                 raise Failed("unavailable", "the action was not sent, because no node could record it")

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Container, Iterable
 from dataclasses import replace
 from datetime import datetime
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final, Protocol
 
 import anyio
 from anyio.abc import TaskGroup
@@ -31,10 +31,17 @@ from kvnode.data.holds import MANUAL, Decision
 from kvnode.data.outcomes import COMMANDS as COMMANDS
 from kvnode.data.outcomes import Last
 
-if TYPE_CHECKING:
-    from kvagents.framework.driving.drive import Driver
-
 AGAIN_S: Final = 1.0
+
+
+class DeviceListener(Protocol):
+    """The running side of an output, to which the agent's other parts pass events."""
+
+    def reported(self, value: Any, delta: float = 0.0) -> bool:
+        """Handle a reading. Returns True if that has changed the record."""
+
+    def tell(self, event: Callable[..., Any], *args: Any, **more: Any) -> Any:
+        """Pass an event to the device's machine."""
 
 
 class Outputs:
@@ -73,7 +80,7 @@ class Outputs:
         """The command path, device and machine of each output that this run has driven."""
         self._turns: Final[dict[Path, DeviceTurns]] = {}
         self._manual: Final[set[Path]] = set()
-        self.drivers: Final[dict[Path, Driver]] = {}
+        self.drivers: Final[dict[Path, DeviceListener]] = {}
         self.inputs: Final[dict[Path, Input]] = {}
         self.readings: Final[dict[Path, Any]] = {}
         self.absent: Final[dict[Path, str]] = {}
