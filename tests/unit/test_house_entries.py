@@ -25,10 +25,13 @@ from kvagents.mqtt.tree.large import LargeMessages, is_head
 from kvagents.notify.agent import Notify
 from kvagents.notify.outbox import Outbox
 from kvagents.rules.state import PendingSteps, State, Want
+from kvagents.web.remembered import Remembered
 from kvnode.client import Reading, connect
 from kvnode.core.path import Path
 from kvnode.core.ticks import Dot
+from kvnode.data.applied import hashes_in
 from kvnode.data.holds import Decision, Intent, Mark, SafetyHold
+from kvnode.data.hosts import Standing
 from kvnode.data.points import Points
 from kvnode.data.sources import PartOf, Quality
 from kvnode.data.value_text import parse_json
@@ -227,3 +230,21 @@ def test_a_modbus_description():
     assert (power["sunspec"], power["optional"]) == (["103:W", "101:W"], True)
     assert energy["expect"] == {"register": 11, "values": [340, 341]}
     assert ([write["register"] for write in limit["writes"]], found.unreadable) == ([50, 51], {P("limit")})
+
+
+@pytest.mark.anyio
+async def test_the_entries_of_several_hosts() -> None:
+    rows = map(json.loads, (FOLDER / "hosts.jsonl").read_text(encoding="utf-8").splitlines())
+    values = {P(row["path"]): parse_json(json.dumps(row["value"])) for row in rows}
+    standing = Standing.from_value(values[P("@.hosts.cellar")])
+    assert (standing.active_host("knx/house"), standing.taken_over) == ("cellar", {"knx/house": at("12:00")})
+    decision = Decision.from_record(values[P("@.commands.mqtt.house.home.lamp.set")])
+    assert (decision.via, decision.outdated) == (P("home.lamp.brightness.set"), "attic:7")
+    assert list(hashes_in(values[P("@.house")])) == [P("agent.rules.house.hall")]
+
+    async def get(path: Path) -> SimpleNamespace:
+        return SimpleNamespace(value=values[path])
+
+    logins = Remembered(clock=SimpleNamespace(trusted=at("13:00").timestamp), kv=SimpleNamespace(get=get))
+    await logins.refresh("cookie")
+    assert logins.find("cookie") == ("eva", "made-up password")
