@@ -165,7 +165,8 @@ class Points:
 
     def misdirected(self, path: Path) -> str | None:
         """Describe the mistake if a command for `path` is meant for a device, but would only be written."""
-        if path in self.sources or not path:
+        is_helper = self.abouts.get(path, _NO_ABOUT).kind is not None and path not in self._parts
+        if path in self.sources or not path or is_helper:
             return None
         if parts := self._parts.get(path):
             settable = sorted(str(part) for part in parts if self.sources[part].set is not None)

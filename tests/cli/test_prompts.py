@@ -12,6 +12,7 @@ import pexpect
 import pytest
 
 from kvnode.testing.processes import NodeProcess
+from tests.support.nodes import wait_for
 
 pytestmark = pytest.mark.integration
 
@@ -55,6 +56,8 @@ def test_a_prompt_can_be_abandoned(terminal, key: str) -> None:
     def abandon(line: str, prompt: str) -> None:
         command = terminal(line)
         command.expect(prompt)
+        stat = Path(f"/proc/{command.pid}/stat")  # Python misses a signal that comes just before it begins to read
+        wait_for(lambda: stat.read_text().rpartition(") ")[2].startswith("S"), "the read")
         command.sendcontrol(key)
         status, output = finish(command)
         assert status == 130, output

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import json
 import os
 import re
 import subprocess
 import sys
 import tempfile
+import urllib.request
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -30,6 +32,9 @@ class RealHouse:
         self.address = f"unix:{root}/kvnode/{host}.sock"
         places = dict.fromkeys(("HOME", "XDG_STATE_HOME", "XDG_CONFIG_HOME", "XDG_RUNTIME_DIR"), str(root))
         self._variables = places | {"KV_NODE": self.address}
+        self._browser = urllib.request.build_opener(
+            urllib.request.ProxyHandler({}), urllib.request.HTTPCookieProcessor()
+        )
         self.folder.mkdir(parents=True, exist_ok=True)
 
     @property
@@ -110,6 +115,20 @@ class RealHouse:
         for mode in ("read", "write"):
             self.kv("grant", user, mode, *(f"mqtt.{topic}.#" for topic in topics))
         return user, self.kv("user", "token", user, "device")
+
+    def log_in(self) -> None:
+        """Open the owner's link, for :meth:`page`."""
+        token = (self.root / "kvnode/admin/login-link").read_text().strip().partition("#login=owner:")[2]
+        self.page("POST", "session", {"user": "owner", "password": token})
+
+    def page(self, method: str, route: str, body: Any = None) -> Any:
+        """Make a request below ``api/v1/`` as the page does, and return the reply's JSON."""
+        data = None if body is None else json.dumps(body).encode()
+        headers = {"Content-Type": "application/json", "Origin": self.url.rstrip("/")}
+        with self._browser.open(
+            urllib.request.Request(f"{self.url}api/v1/{route}", data, headers, method=method)
+        ) as reply:
+            return json.loads(reply.read() or "null")
 
 
 @pytest.fixture
