@@ -13,7 +13,7 @@ from typing import Any, Final
 from jinja2 import Environment, TemplateSyntaxError, nodes
 
 from kvagents.framework import shown
-from kvagents.framework.planning.expression import MAX_CHARS, Expression, ExpressionError
+from kvagents.framework.planning.expression import MAX_CHARS, ExpressionError
 from kvagents.framework.planning.moments import DAYS
 from kvagents.rules.home_assistant.entities import entity_ids
 from kvagents.rules.home_assistant.logic import (
@@ -30,13 +30,21 @@ from kvagents.rules.home_assistant.logic import (
     unless,
     words_of,
 )
+from kvagents.rules.home_assistant.operands import (
+    UNDEFINED,
+    TooComplex,
+    as_boolean,
+    as_native,
+    as_operand,
+    calculated,
+    item_of,
+    type_of,
+)
 from kvagents.rules.home_assistant.scope import Computed, Scope
 from kvagents.rules.home_assistant.syntax import (
     Unsupported,
-    is_number,
     is_template,
     mapping,
-    number,
     require_readable,
     seconds,
 )
@@ -73,11 +81,6 @@ PRESENT: Final = Computed(type="object")
 _NOW: Final = Computed(type="now")
 _ABSTRACT: Final = ("object", "weekday", "now", "moment", "age")
 """Types that a template may test, but not yield."""
-_UNDEFINED: Final = object()
-
-
-class _TooComplex(Exception):
-    pass
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,11 +99,11 @@ def rendered(value: Any, scope: Scope) -> Any:
         return value
     try:
         found = _Translator(scope).block(_parsed(value).body)
-        if any(_type(one) in _ABSTRACT for one in _leaves(found)):
-            raise _TooComplex
+        if any(type_of(one) in _ABSTRACT for one in _leaves(found)):
+            raise TooComplex
         if len(found.expression if isinstance(found, Computed) else str(found)) > MAX_TEXT:
-            raise _TooComplex
-    except (_TooComplex, TemplateSyntaxError, ExpressionError, RecursionError):
+            raise TooComplex
+    except (TooComplex, TemplateSyntaxError, ExpressionError, RecursionError):
         raise Unsupported(f"the template does more than compare and calculate: {shown(value)}") from None
     return found
 
@@ -175,8 +178,8 @@ class _Translator:
         return replace(text, expression=text.expression.strip()) if isinstance(text, Computed) else text.strip()
 
     def _joined(self, pieces: Sequence[Any]) -> Any:
-        if any(_type(piece) in _ABSTRACT for piece in pieces):
-            raise _TooComplex
+        if any(type_of(piece) in _ABSTRACT for piece in pieces):
+            raise TooComplex
         texts = [piece if isinstance(piece, Computed) else self._text(piece) for piece in pieces]
         return (
             joined(texts, self._entities)
@@ -194,7 +197,7 @@ class _Translator:
             elif isinstance(node, nodes.If):
                 pieces += self._if([node, *node.elif_], node.else_)
             else:
-                raise _TooComplex
+                raise TooComplex
         return pieces
 
     def _if(self, branches: Sequence[nodes.If], otherwise: Sequence[nodes.Node]) -> list[Any]:
@@ -207,8 +210,8 @@ class _Translator:
         sides = [self._pieces(branches[0].body), self._if(branches[1:], otherwise)]
         values = [[piece for piece in side if not isinstance(piece, str) or piece.strip()] for side in sides]
         if self._variables is not variables or any(len(side) != 1 for side in values):
-            raise _TooComplex
-        return [self._choice(test, *(_native(side[0]) for side in values))]
+            raise TooComplex
+        return [self._choice(test, *(as_native(side[0]) for side in values))]
 
     def _decision(self, node: nodes.Node) -> str:
         """Return the test by which a template chooses. It is constant in a branch that assumes its result."""
@@ -230,22 +233,22 @@ class _Translator:
     def _choice(self, test: str, first: Any, second: Any) -> Any:
         if test in (TRUE, FALSE):
             return first if test == TRUE else second
-        if _type(first) != _type(second) or _type(first) not in ("boolean", "number", "text"):
-            raise _TooComplex
-        if _type(first) == "boolean":
+        if type_of(first) != type_of(second) or type_of(first) not in ("boolean", "number", "text"):
+            raise TooComplex
+        if type_of(first) == "boolean":
             others = all_of([unless(test, self._entities), self._test(second)])
-            return _boolean(any_of([all_of([test, self._test(first)]), others]))
-        return Computed(f"({_operand(first)} if holds({test}) else {_operand(second)})", _type(first))
+            return as_boolean(any_of([all_of([test, self._test(first)]), others]))
+        return Computed(f"({as_operand(first)} if holds({test}) else {as_operand(second)})", type_of(first))
 
     def _value(self, node: nodes.Node) -> Any:
         found = self._maybe(node)
-        if found is _UNDEFINED or (isinstance(found, Computed) and len(found.expression) > MAX_CHARS):
-            raise _TooComplex
+        if found is UNDEFINED or (isinstance(found, Computed) and len(found.expression) > MAX_CHARS):
+            raise TooComplex
         return found
 
     def _or_empty(self, node: nodes.Node) -> Any:
         """A variable that was not given, such as an optional field of a script, is false and shows as nothing."""
-        is_absent = isinstance(node, nodes.Name) and self._maybe(node) is _UNDEFINED
+        is_absent = isinstance(node, nodes.Name) and self._maybe(node) is UNDEFINED
         return "" if is_absent else self._value(node)
 
     def _maybe(self, node: nodes.Node) -> Any:
@@ -258,7 +261,7 @@ class _Translator:
         if isinstance(node, nodes.Name | nodes.Getattr):
             return self._named(_dotted(node))
         if isinstance(node, nodes.Getitem):
-            return _item(self._value(node.node), self._value(node.arg))
+            return item_of(self._value(node.node), self._value(node.arg))
         if isinstance(node, nodes.Concat):
             return self._joined([self._value(one) for one in node.nodes])
         if isinstance(node, nodes.CondExpr):
@@ -266,7 +269,7 @@ class _Translator:
         if isinstance(node, nodes.Compare):
             sides = [self._value(node.expr), *(self._or_empty(one.expr) for one in node.ops)]
             links = zip(sides, (one.op for one in node.ops), sides[1:], strict=False)
-            return _boolean(all_of(self._test(self._compare(*link)) for link in links))
+            return as_boolean(all_of(self._test(self._compare(*link)) for link in links))
         if isinstance(node, nodes.Call | nodes.Filter):
             return self._call(node)
         if isinstance(node, nodes.Test) and node.name in ("defined", "none"):
@@ -278,13 +281,13 @@ class _Translator:
     def _has(self, test: str, value: Any) -> Any:
         """Translate ``is defined`` and ``is none``."""
         if not isinstance(value, Computed):
-            return value is not _UNDEFINED if test == "defined" else value is None
+            return value is not UNDEFINED if test == "defined" else value is None
         if value.type == "field":
             if test == "none":
-                raise _TooComplex
-            return _boolean(f"known({value.expression})")
+                raise TooComplex
+            return as_boolean(f"known({value.expression})")
         if test == "none" and value.entity is not None and value.is_attribute:
-            return _boolean(f"not holds({name_of(value.entity, self._entities)} != '')")
+            return as_boolean(f"not holds({name_of(value.entity, self._entities)} != '')")
         return test == "defined"
 
     def _operation(self, node: nodes.Node) -> Any:
@@ -293,21 +296,21 @@ class _Translator:
             if not isinstance(left, Computed):
                 return self._value(node.right) if bool(left) == isinstance(node, nodes.And) else left
             sides = [left, self._value(node.right)]
-            if any(_type(side) != "boolean" for side in sides):
-                raise _TooComplex
-            return _boolean((all_of if isinstance(node, nodes.And) else any_of)(map(self._test, sides)))
+            if any(type_of(side) != "boolean" for side in sides):
+                raise TooComplex
+            return as_boolean((all_of if isinstance(node, nodes.And) else any_of)(map(self._test, sides)))
         if isinstance(node, nodes.Not):
-            return _boolean(unless(self._test(self._value(node.node)), self._entities))
+            return as_boolean(unless(self._test(self._value(node.node)), self._entities))
         if isinstance(node, nodes.BinExpr):
             left, right = self._value(node.left), self._value(node.right)
-            if node.operator == "-" and left == _NOW and _type(right) == "moment":
+            if node.operator == "-" and left == _NOW and type_of(right) == "moment":
                 return replace(right, type="age")
-            if node.operator == "+" and "text" in (_type(left), _type(right)):
+            if node.operator == "+" and "text" in (type_of(left), type_of(right)):
                 return self._joined([left, right])
-            return _calculated(f"({{}} {node.operator} {{}})", left, right)
+            return calculated(f"({{}} {node.operator} {{}})", left, right)
         if isinstance(node, nodes.Neg):
-            return _calculated("(-{})", self._value(node.node))
-        raise _TooComplex
+            return calculated("(-{})", self._value(node.node))
+        raise TooComplex
 
     def _named(self, name: str) -> Any:
         first, *rest = name.split(".")
@@ -331,16 +334,16 @@ class _Translator:
         if parent.startswith("trigger.event.data") and "trigger.event.data" in self._variables:
             return Computed(name.replace("trigger.event.data", "value", 1), "field")
         if isinstance(self._variables.get(parent), dict):
-            return self._variables[parent].get(key, _UNDEFINED)
+            return self._variables[parent].get(key, UNDEFINED)
         if rest or first in ("trigger", "this", "states", "wait", "repeat", "context", "pi", "e", "tau"):
-            raise _TooComplex
-        return _UNDEFINED
+            raise TooComplex
+        return UNDEFINED
 
     def _last_change(self, entity: str) -> Computed:
         """A rule that the change itself triggers would still see the change before."""
         is_cause = self._variables.get("trigger.entity_id") == entity and not self._scope.lead_s
         if is_cause or entity.startswith(("cover.", "person.", "device_tracker.")):
-            raise _TooComplex
+            raise TooComplex
         return Computed(str(self._entities.path(entity_ids(entity)[0])), "moment")
 
     def _call(self, node: nodes.Call | nodes.Filter) -> Any:
@@ -350,7 +353,7 @@ class _Translator:
         if method is not None and method.attr in _AS_SECONDS:
             return self._function("as_timestamp", [self._value(method.node)], has_default=False)
         if node.node is None or node.dyn_args or node.dyn_kwargs or any(one.key != "default" for one in node.kwargs):
-            raise _TooComplex
+            raise TooComplex
         given = [*node.args, *(one.value for one in node.kwargs)]
         if method is not None and method.attr in _TEXT_METHODS:
             return self._method(method.attr, self._value(method.node), *map(self._value, given))
@@ -365,13 +368,13 @@ class _Translator:
         if name == "default" and isinstance(node, nodes.Filter) and len(given) in (1, 2):
             found, if_empty = self._maybe(node.node), len(given) == 2 and self._value(given[1])
             if isinstance(found, Computed) and (if_empty or found.type == "field"):
-                raise _TooComplex
-            return self._value(given[0]) if found is _UNDEFINED or (if_empty and not found) else found
+                raise TooComplex
+            return self._value(given[0]) if found is UNDEFINED or (if_empty and not found) else found
         arguments = [self._value(one) for one in operands]
         return self._function(name, arguments, has_default=bool(node.kwargs))
 
     def _function(self, name: str, arguments: list[Any], *, has_default: bool) -> Any:
-        if arguments and _type(arguments[0]) in _TIMES and name in ("as_timestamp", "int", "float"):
+        if arguments and type_of(arguments[0]) in _TIMES and name in ("as_timestamp", "int", "float"):
             return arguments[0]
         if name == "state_attr" and arguments == [self._variables.get("this.entity_id"), "last_triggered"]:
             return self._named("this.attributes.last_triggered")
@@ -385,7 +388,7 @@ class _Translator:
             return _TEXT_FILTERS[name](self._text(arguments[0]))
         if name == "replace" and arguments:
             return self._method(name, self._text(arguments[0]), *arguments[1:])
-        if name == "bool" and arguments and _type(arguments[0]) == "boolean":
+        if name == "bool" and arguments and type_of(arguments[0]) == "boolean":
             return arguments[0]
         if name == "bool" and arguments and self._text(arguments[0]).lower() in _TRUTHS:
             return _TRUTHS[self._text(arguments[0]).lower()]
@@ -394,25 +397,25 @@ class _Translator:
         if name in ("min", "max") and len(arguments) == 1 and isinstance(arguments[0], list):
             arguments = arguments[0]
         if name in ("abs", "round", "min", "max") and arguments and not has_default:
-            return _calculated(f"{name}({', '.join('{}' for _ in arguments)})", *arguments)
-        raise _TooComplex
+            return calculated(f"{name}({', '.join('{}' for _ in arguments)})", *arguments)
+        raise TooComplex
 
     def _method(self, name: str, text: Any, *arguments: Any) -> Any:
         """Call a method of constant text. The result is at most the product of their lengths."""
         if not isinstance(text, str) or (len(text) + 1) * len(self._text(list(arguments))) > 100 * MAX_TEXT:
-            raise _TooComplex
+            raise TooComplex
         try:
             return getattr(text, name)(*arguments)
         except (TypeError, ValueError):
-            raise _TooComplex from None
+            raise TooComplex from None
 
     def _of_entity(self, function: str, entity: Any, *more: Any) -> Any:
         if any(isinstance(one, Computed) for one in _leaves([entity, *more])) or len(entity_ids(entity)) != 1:
-            raise _TooComplex
+            raise TooComplex
         (entity,) = entity_ids(entity)
         has_attribute = function.endswith("_attr")
         if len(more) != has_attribute + function.startswith("is_"):
-            raise _TooComplex
+            raise TooComplex
         if has_attribute and more[0] == "friendly_name" and function == "state_attr":
             if isinstance(title := self._entities.title(entity), Unsupported):
                 raise title
@@ -421,7 +424,7 @@ class _Translator:
             self._scope.extras.attributes.add(entity)
         (subject,) = subjects({"entity_id": entity, "attribute": more[0] if has_attribute else None})
         if function == "has_value":
-            return _boolean(f"known({name_of(subject, self._entities)})")
+            return as_boolean(f"known({name_of(subject, self._entities)})")
         if function.startswith("is_"):
             return self._compare(Computed(entity=subject), "in" if isinstance(more[-1], list) else "eq", more[-1])
         return Computed(entity=subject)
@@ -430,47 +433,47 @@ class _Translator:
         if isinstance(value, Computed) and (value.entity is not None or value.type == "previous"):
             entity = value.entity or value.expression
             if entity.startswith(("input_text.", "input_select.", "text.", "select.")) or words_of(entity):
-                raise _TooComplex
+                raise TooComplex
             text = as_number(entity, self._entities)
             if value.entity is None:
                 text = self._entities.scaled(entity, "old", to_tree=False)
             elif default is not None:
-                text = f"({text} if known({name_of(entity, self._entities)}) else {_operand(default)})"
+                text = f"({text} if known({name_of(entity, self._entities)}) else {as_operand(default)})"
             value = Computed(text, "number")
-        value = _native(value)
-        return value if function == "float" and _type(value) == "number" else _calculated("int({})", value)
+        value = as_native(value)
+        return value if function == "float" and type_of(value) == "number" else calculated("int({})", value)
 
     def _compare(self, left: Any, operator: str, right: Any) -> Any:
-        if _type(left) == "age" and isinstance(right, int | float) and operator in ("lt", "lteq", "gt", "gteq"):
+        if type_of(left) == "age" and isinstance(right, int | float) and operator in ("lt", "lteq", "gt", "gteq"):
             recent = self._scope.recent(left.expression, max(right - self._scope.lead_s, 1))
-            return _boolean(recent if operator.startswith("lt") else f"not {recent}")
-        if operator in ("eq", "ne") and {_type(left), _type(right)} == {"previous", "state"}:
+            return as_boolean(recent if operator.startswith("lt") else f"not {recent}")
+        if operator in ("eq", "ne") and {type_of(left), type_of(right)} == {"previous", "state"}:
             if (left.entity or left.expression) != (right.entity or right.expression):
-                raise _TooComplex
+                raise TooComplex
             return operator == "ne"  # only a change triggers a rule
         if operator in ("in", "notin") and isinstance(right, dict | str) and not isinstance(left, Computed):
             return (self._text(left) in right) == (operator == "in")
-        if _type(left) == "weekday":
+        if type_of(left) == "weekday":
             days = enumerate(DAYS, int(left.expression))
             tests = {day: self._test(self._compare(index, operator, right)) for index, day in days}
-            return _boolean(any_of(all_of([f"day_of_week == {day!r}", test]) for day, test in tests.items()))
+            return as_boolean(any_of(all_of([f"day_of_week == {day!r}", test]) for day, test in tests.items()))
         if operator in ("eq", "ne") and isinstance(right, Computed) and right.entity is not None:
             left, right = right, left
         if operator in ("eq", "ne", "in", "notin") and not any(isinstance(one, Computed) for one in _leaves(right)):
             if isinstance(right, list) != operator.endswith("in"):
-                raise _TooComplex
+                raise TooComplex
             test = self._is_among(left, right if isinstance(right, list) else [right])
-            return _boolean(test if operator in ("eq", "in") else unless(test, self._entities))
+            return as_boolean(test if operator in ("eq", "in") else unless(test, self._entities))
         switches = [one.entity for one in (left, right) if isinstance(one, Computed) and one.entity]
         if operator in ("eq", "ne") and len(switches) == 2 and words_of(switches[0]) == words_of(switches[1]) != {}:
             same = any_of(
                 all_of(is_in(one, word, self._entities) for one in switches) for word in words_of(switches[0]).values()
             )
-            return _boolean(same if operator == "eq" else unless(same, self._entities))
+            return as_boolean(same if operator == "eq" else unless(same, self._entities))
         if operator not in _SIGNS:
-            raise _TooComplex
-        found = _calculated(f"{{}} {_SIGNS[operator]} {{}}", *map(self._attribute_as_number, (left, right)))
-        return _boolean(found.expression) if isinstance(found, Computed) else found
+            raise TooComplex
+        found = calculated(f"{{}} {_SIGNS[operator]} {{}}", *map(self._attribute_as_number, (left, right)))
+        return as_boolean(found.expression) if isinstance(found, Computed) else found
 
     def _attribute_as_number(self, value: Any) -> Any:
         """Attributes have types, whereas a state is text."""
@@ -486,18 +489,18 @@ class _Translator:
         if value.type == "previous" and all(isinstance(one, str) for one in options):
             return has_state("old", value.expression, [one for one in options if one not in UNKNOWN], self._entities)
         if value.type == "field":
-            return any_of(f"holds({value.expression} == {_operand(option)})" for option in options)
+            return any_of(f"holds({value.expression} == {as_operand(option)})" for option in options)
         if value.entity is None:
-            return any_of(f"{_operand(value)} == {_operand(option)}" for option in options)
+            return any_of(f"{as_operand(value)} == {as_operand(option)}" for option in options)
         if None in options or (value.entity.count(".") == 1 and not all(isinstance(one, str) for one in options)):
-            raise _TooComplex
+            raise TooComplex
         return is_in(value.entity, options, self._entities)
 
     def _test(self, value: Any) -> str:
         if not isinstance(value, Computed):
             return TRUE if value else FALSE
         if value.type != "boolean":
-            raise _TooComplex
+            raise TooComplex
         return value.expression
 
     def _text(self, value: Any) -> str:
@@ -505,7 +508,7 @@ class _Translator:
 
     def _constant(self, value: Any) -> Any:
         if any(isinstance(one, Computed) for one in _leaves(value)) or len(str(value)) > MAX_TEXT:
-            raise _TooComplex
+            raise TooComplex
         return value
 
 
@@ -516,47 +519,4 @@ def _dotted(node: nodes.Node) -> str:
         return f"{_dotted(node.node)}.{node.attr}"
     if isinstance(node, nodes.Call) and not node.args:
         return f"{_dotted(node.node)}()"
-    raise _TooComplex
-
-
-def _item(container: Any, key: Any) -> Any:
-    if not isinstance(container, list | dict | str) or not isinstance(key, int | str):
-        raise _TooComplex
-    try:
-        return container[key]  # type: ignore[index]  # a key of the wrong type is caught
-    except (LookupError, TypeError):
-        return _UNDEFINED
-
-
-def _native(value: Any) -> Any:
-    """Read a piece of output as Home Assistant reads the result of a template."""
-    if not isinstance(value, str):
-        return value
-    text = value.strip()
-    return number(text) if is_number(text) else {"true": True, "false": False}.get(text.lower(), text)
-
-
-def _boolean(test: str) -> Any:
-    return test == TRUE if test in (TRUE, FALSE) else Computed(test, "boolean")
-
-
-def _type(value: Any) -> str:
-    if isinstance(value, Computed):
-        return value.type
-    return {bool: "boolean", int: "number", float: "number", str: "text"}.get(type(value), "other")
-
-
-def _operand(value: Any) -> str:
-    if _type(value) not in ("number", "text"):
-        raise _TooComplex
-    if isinstance(value, Computed):
-        return value.expression
-    return f"({value})" if _type(value) == "number" and value < 0 else repr(value)
-
-
-def _calculated(form: str, *operands: Any) -> Any:
-    """Fill numbers into an expression, and evaluate it if they are all constant."""
-    if any(_type(one) != "number" for one in operands):
-        raise _TooComplex
-    text = form.format(*map(_operand, operands))
-    return Computed(text, "number") if any(isinstance(one, Computed) for one in operands) else Expression(text)(None)
+    raise TooComplex

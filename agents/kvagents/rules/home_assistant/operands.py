@@ -1,0 +1,63 @@
+"""The operands of a translated template: constants, and values that are computed when the rule runs."""
+
+from __future__ import annotations
+
+from typing import Any, Final
+
+from kvagents.framework.planning.expression import Expression
+from kvagents.rules.home_assistant.logic import FALSE, TRUE
+from kvagents.rules.home_assistant.scope import Computed
+from kvagents.rules.home_assistant.syntax import is_number, number
+
+UNDEFINED: Final = object()
+
+
+class TooComplex(Exception):
+    """The template does more than an expression can."""
+
+
+def item_of(container: Any, key: Any) -> Any:
+    """Return an item of a constant, or :data:`UNDEFINED` if it is missing."""
+    if not isinstance(container, list | dict | str) or not isinstance(key, int | str):
+        raise TooComplex
+    try:
+        return container[key]  # type: ignore[index]  # a key of the wrong type is caught
+    except (LookupError, TypeError):
+        return UNDEFINED
+
+
+def as_native(value: Any) -> Any:
+    """Read a piece of output as Home Assistant reads the result of a template."""
+    if not isinstance(value, str):
+        return value
+    text = value.strip()
+    return number(text) if is_number(text) else {"true": True, "false": False}.get(text.lower(), text)
+
+
+def as_boolean(test: str) -> Any:
+    """Return a test as a value, which is constant if the test is."""
+    return test == TRUE if test in (TRUE, FALSE) else Computed(test, "boolean")
+
+
+def type_of(value: Any) -> str:
+    """Return the name of the type of a constant or a computed value."""
+    if isinstance(value, Computed):
+        return value.type
+    return {bool: "boolean", int: "number", float: "number", str: "text"}.get(type(value), "other")
+
+
+def as_operand(value: Any) -> str:
+    """Write a number or a text as part of an expression."""
+    if type_of(value) not in ("number", "text"):
+        raise TooComplex
+    if isinstance(value, Computed):
+        return value.expression
+    return f"({value})" if type_of(value) == "number" and value < 0 else repr(value)
+
+
+def calculated(form: str, *operands: Any) -> Any:
+    """Fill numbers into an expression, and evaluate it if they are all constant."""
+    if any(type_of(one) != "number" for one in operands):
+        raise TooComplex
+    text = form.format(*map(as_operand, operands))
+    return Computed(text, "number") if any(isinstance(one, Computed) for one in operands) else Expression(text)(None)
