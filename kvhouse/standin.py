@@ -13,6 +13,7 @@ from typing import Any, Final
 import anyio
 
 from kvagents.framework.driving.drive import drive
+from kvagents.framework.errors import Failed, shown
 from kvagents.framework.kind import AgentKind
 from kvagents.framework.link import Link
 from kvagents.framework.planning.attributes import Input, Output
@@ -24,6 +25,7 @@ from kvagents.framework.running.survey import Survey
 from kvhouse.compiling import House
 from kvnode.core.path import Path
 from kvnode.data.kinds import kinds
+from kvnode.data.literals import Domain
 from kvnode.data.sources import ACTION, Source
 from kvnode.data.units import conversion
 
@@ -77,7 +79,9 @@ class StandIn(AgentKind[Any]):
     async def run(self, path: Path, spec: Any, link: Link) -> None:
         """Report a first value for each point, and carry out commands."""
         flows = [replace(flow, converter=IDENTITY) for flow in self.flows(spec)]
-        first = {point: first_value(source) for point, source in sources_of("", self.flows(spec)).items()}
+        sources = sources_of("", self.flows(spec))
+        first = {point: first_value(source) for point, source in sources.items()}
+        switches = {source.set for source in sources.values() if _is_switch(source)}
         feeds = [(flow, Feed(link, flow)) for flow in flows if isinstance(flow, Input)]
         link.up()
         for flow, feed in feeds:
@@ -87,9 +91,19 @@ class StandIn(AgentKind[Any]):
         async with anyio.create_task_group() as tasks:
             for output in (flow for flow in flows if isinstance(flow, Output)):
                 state = None if output.state is None else first.get(output.state)
-                obey = partial(_obey, by_command.get(output.src))
+                obey = partial(_switch if output.src in switches else _obey, by_command.get(output.src))
                 tasks.start_soon(partial(drive, link, output, obey, read=partial(_obey, None, state)))
             await anyio.sleep_forever()
+
+
+def _is_switch(source: Source) -> bool:
+    return source.accepts != ACTION and Domain(kinds().get(source.kind or ""), None, source.options).type == "boolean"
+
+
+async def _switch(feed: Feed | None, value: Any) -> Any:
+    if value not in (False, True):
+        raise Failed("bad_value", f"expected true or false, not {shown(value)}")
+    return await _obey(feed, value)
 
 
 async def _obey(feed: Feed | None, value: Any) -> Any:

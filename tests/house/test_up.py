@@ -117,6 +117,20 @@ def test_a_compact_house_shares_one_process_but_not_with_hardware(root: Path) ->
         assert machine.child("gpio/house") == apart
 
 
+def test_a_lamp_takes_the_words_of_a_house_file_and_refuses_a_typo(root: Path) -> None:
+    machine, house = Machine(root / "a", "attic"), root / "house"
+    house.mkdir()
+    shutil.copy(FIXTURE / "house.yaml", house)
+    with machine.up(house, "--simulate"):
+        machine.until("home.hall.lamp", "false")
+        machine.kv("set", "home.hall.lamp", "on")
+        assert machine.kv("get", "home.hall.lamp.set") == "true"
+        machine.until("home.hall.lamp", "true")
+        machine.kv("set", "home.hall.lamp", "onn", code=None)
+        assert "expected true or false, not 'onn'" in machine.kv("why", "home.hall.lamp")
+        assert machine.kv("get", "home.hall.lamp") == "true"
+
+
 def test_a_simulated_house_is_changed_exported_and_renamed(root: Path) -> None:
     machine, house = Machine(root / "a", "attic"), root / "house"
     house.mkdir()

@@ -70,6 +70,7 @@ async def set_(
 ) -> None:
     """See the help text above."""
     from kvnode.client.points import load_commanded
+    from kvnode.data.literals import Domain, word_of
     from kvnode.data.points import Points
 
     wanted = expected(expect, if_absent)
@@ -87,6 +88,8 @@ async def set_(
             points, point = (Points(), path) if is_plain else await load_commanded(link.client, path)
         source = points.sources.get(point)
         if source is not None and (point != path or source.set not in (None, path)):
+            if not as_text and word_of(parsed) is not None and Domain.of(points.point(point)).type == "boolean":
+                parsed = word_of(parsed)
             await command_point(link, out, points, point, parsed, ack=ack, ttl=ttl, if_changed=if_changed)
             return
         await write_and_print(link, out, path, write, f"{path} = {short_value(parsed)}")
