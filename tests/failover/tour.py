@@ -182,9 +182,9 @@ class Tour:
         lead = self.lead()
         standby = next(host for host in self.hosts if host is not lead)
         lead.kv("set", "agent.modbus.house", f'{{"host": "{DEVICES}:1502", "interval": 600}}')
-        time.sleep(10)
+        time.sleep(10)  # keeps the restart of the agent out of the measurement
         before = standby.cpu_s()
-        time.sleep(30)
+        time.sleep(30)  # the measured period
         say(f"all programs of a standby at rest: {(standby.cpu_s() - before) / 30:.2%} of a core")
 
 

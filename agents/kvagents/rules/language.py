@@ -173,7 +173,7 @@ class _Reader:
         if "repeat" not in own:
             return 0.0
         if "do" not in own:
-            raise AttributeProblem("repeat", "there is no do to repeat")
+            raise AttributeProblem("repeat", "allowed only with do")
         if own.keys() & {"when", "at"} and "until" not in own:
             raise AttributeProblem("repeat", "it would never end: add until, such as until: not button")
         repeat_s = read_seconds(own, "repeat")

@@ -54,7 +54,11 @@ class Rig:
     def __init__(self, store: Store) -> None:
         self.store = store
         catalogue = Catalogue([Rule((Pattern("home.#"),)), Rule((Pattern("home.people.#"),), record=False)])
-        last = lambda path: (found := store.series.get(path)) and SimpleNamespace(time=found.last)  # noqa: E731
+
+        def last(path):
+            found = store.series.get(path)
+            return found and SimpleNamespace(time=found.last)
+
         self.logbook = Logbook(catalogue, last)
         for path, source in SOURCES.items():
             catalogue.take(Path(("@", "sources", *path)), source.value())

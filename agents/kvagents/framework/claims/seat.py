@@ -82,7 +82,7 @@ class Seat:
         return self.is_own(claim) and claim.node != self.node
 
     def outlasts(self, claim: Claim) -> bool:
-        """Return True if there is no use in waiting for the release of a claim on another host."""
+        """Return True if waiting for another host to release its claim is pointless."""
         has_waited = SYSTEM.steady() >= self._here_since + HANDOVER_S
         return self.is_foreign(claim) and (has_waited or claim.node in self.standing.unheard)
 

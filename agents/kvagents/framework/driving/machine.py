@@ -43,7 +43,7 @@ from kvnode.data.outcomes import ON_ITS_WAY, Outcome, Result, unmarked
 SETTLE_S: Final = 5.0
 """For this long after a write or a return, a change at the device is not taken for a person's."""
 ONE_STEP: Final = timedelta(milliseconds=5)
-"""Writes of one author that are no further apart were made in one step."""
+"""Writes by one author within this interval count as one step."""
 SAVE_HOLD_S: Final = 300.0
 """The interval at which the time that is left of a hand hold is recorded."""
 LONGEST_REACTION_S: Final = 30.0
@@ -909,7 +909,7 @@ def _is_protective(job: Job) -> bool:
 
 
 def _fails_for_good(part: Part, job: Job) -> bool:
-    """A person who was told that the door did not open walks away."""
+    """Return True if a failure is final. A lock must not open later, after the person has left."""
     return job.cause is Cause.COMMAND and part.traits.habits.kind == "lock"
 
 

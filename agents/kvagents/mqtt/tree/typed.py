@@ -96,7 +96,7 @@ class TypedValues:
         return path in self._points.sources and self._points.point(path).repeats_a_write(author)
 
     def command_topic(self, path: Path) -> str | None:
-        """Return the topic that takes the commands for a point, or None if there is no other than its own.
+        """Return the topic that takes the commands for a point, or None if the point uses its own topic.
 
         Raises ValueError for a part that a device lacks.
         """
