@@ -74,6 +74,7 @@ class Tab:
     def reach(self, target: Locator) -> None:
         """Press Tab until the element has the focus."""
         expect(target).to_be_visible()
+        self.settle()  # the last step may still move the focus, or replace the element
         element = target.element_handle()
         for _ in range(MAX_TAB_STOPS):
             if element.evaluate("element => element === document.activeElement"):

@@ -47,8 +47,11 @@ def test_the_board_fills_itself_sends_commands_and_is_arranged(tab, web):
     tab.type(page.get_by_label("Path of a value"), "home.note")
     page.keyboard.press("Enter")
     expect(page.locator(".tile")).to_have_count(3)
-    tab.press(button(light, "Move left"))
-    button(page, "Save").press("Enter")
+    # Both happen within one frame, as on a slow phone. The moved tile must not take the focus back.
+    controls = [button(light, "Move left").element_handle(), button(page, "Save").element_handle()]
+    page.evaluate("([move, save]) => { move.click(); save.focus(); }", controls)
+    tab.settle()
+    page.keyboard.press("Enter")
     expect(page.locator(".tile .name")).to_have_text(["Hall", "Attic", "Note"])
     expect(page.locator(".tile").last).to_contain_text(MARKUP)
     assert web.read("web.board.home")["tiles"][0]["path"] == "home.hall.light"

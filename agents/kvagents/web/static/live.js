@@ -313,10 +313,14 @@ export function poll(load, everyMs) {
 }
 
 /**
- * Focus an element once it has been drawn.
+ * Focus an element once it has been drawn, unless the user has moved the focus by then.
  * @param {string} selector
  */
 export function focusSoon(selector) {
+  const before = document.activeElement;
   changed();
-  requestAnimationFrame(() => /** @type {HTMLElement | null} */ (document.querySelector(selector))?.focus());
+  requestAnimationFrame(() => {
+    const isLost = document.activeElement === document.body; // the redraw has removed its element
+    if (isLost || document.activeElement === before) /** @type {HTMLElement | null} */ (document.querySelector(selector))?.focus();
+  });
 }
