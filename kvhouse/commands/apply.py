@@ -9,32 +9,27 @@ import asyncclick as click
 
 from kvhouse.commands.shared import ask_first, folder_argument, planning, show_plan, yes_option
 from kvnode.cli.command import command
+from kvnode.cli.console import Console
 from kvnode.cli.durations import DURATION
 from kvnode.cli.errors import Exit, usage
-from kvnode.cli.render import Output
-from kvnode.cli.settings import settings_of
 from kvnode.cli.text import printable
 
 MAX_SINCE_S: Final = 3660 * 86_400
 
 
-@command(
-    "plan",
-    help="""Check the house in DIR, and show how the tree differs from it. Nothing is written.
-
-    Each difference has a sign: + to add, ~ to change, - to delete, ! changed outside the files, and ? only in the tree.
-    The exit code is 0 if files and tree agree, 1 if not, and 2 if the files have mistakes, which needs no node.""",
-    examples=("kv plan house", "kv plan house --since 7d"),
-)
+@command("plan", examples=("kv plan house", "kv plan house --since 7d"))
 @folder_argument
 @click.option("--since", type=DURATION, help="Replay the changed rules on this much of the recorded past.")
-@click.pass_context
-async def plan(ctx: click.Context, folder: FilePath, since: float | None) -> Exit:
-    """See the help text above."""
+async def plan(console: Console, folder: FilePath, since: float | None) -> Exit:
+    """Check the house in DIR, and show how the tree differs from it. Nothing is written.
+
+    Each difference has a sign: + to add, ~ to change, - to delete, ! changed outside the files, and ? only in the tree.
+    The exit code is 0 if files and tree agree, 1 if not, and 2 if the files have mistakes, which needs no node.
+    """
     if since is not None and not 1 <= since <= MAX_SINCE_S:
         raise usage("--since must be between a second and ten years")
-    out = Output(settings_of(ctx).format)
-    async with planning(settings_of(ctx), folder) as (link, found):
+    out = console.output()
+    async with planning(console, folder) as (link, found):
         replayed = None
         if since is not None:
             from kvhouse.replay import replay
@@ -47,24 +42,20 @@ async def plan(ctx: click.Context, folder: FilePath, since: float | None) -> Exi
     return Exit.NOT_FOUND if found.size or found.kept else Exit.OK
 
 
-@command(
-    "apply",
-    help="""Put the changes of the house in DIR into effect, in one atomic batch. Agents start and stop as needed.
-
-    Entries that were removed from the files are deleted, with the values and commands of their bindings. Edits outside
-    the files, as on the page, are kept. If an entry was changed in both places, nothing is applied.""",
-    examples=("kv apply house", "kv apply house --yes --force"),
-)
+@command("apply", examples=("kv apply house", "kv apply house --yes --force"))
 @folder_argument
 @yes_option
 @click.option("--force", is_flag=True, help="Also overwrite entries that were changed outside the files.")
-@click.pass_context
-async def apply(ctx: click.Context, folder: FilePath, yes: bool, force: bool) -> None:
-    """See the help text above."""
+async def apply(console: Console, folder: FilePath, yes: bool, force: bool) -> None:
+    """Put the changes of the house in DIR into effect, in one atomic batch. Agents start and stop as needed.
+
+    Entries that were removed from the files are deleted, with the values and commands of their bindings. Edits outside
+    the files, as on the page, are kept. If an entry was changed in both places, nothing is applied.
+    """
     from kvhouse import applying, readiness
 
-    async with planning(settings_of(ctx), folder, force=force) as (link, found):
-        show_plan(Output(settings_of(ctx).format), found)
+    async with planning(console, folder, force=force) as (link, found):
+        show_plan(console.output(), found)
         if not force:
             applying.refuse_drift(found)
         if found.size:

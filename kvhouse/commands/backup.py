@@ -12,41 +12,36 @@ import asyncclick as click
 from kvhouse.commands.shared import FOLDER
 from kvnode.cli.command import command
 from kvnode.cli.commands.store import fetch_backup, size_text, store_errors
+from kvnode.cli.console import Console
 from kvnode.cli.errors import usage
 from kvnode.cli.progress import Progress
-from kvnode.cli.render import Output
-from kvnode.cli.settings import settings_of
 from kvnode.cli.text import printable
 
 if TYPE_CHECKING:
     from kvhouse.hosts import Layout
 
 
-@command(
-    "backup",
-    help="""Write a backup of this whole host to FILE, while it runs.
-
-    It holds the store, recorded series, the broker's sessions, all keys and the agents' secrets. Only you can read
-    it; keep it as safe as the keys themselves. The files of the house are not in it.""",
-    examples=("sudo kv backup attic.tar", "kv backup attic.tar --force"),
-)
+@command("backup", examples=("sudo kv backup attic.tar", "kv backup attic.tar --force"))
 @click.argument("file", type=click.Path(dir_okay=False, path_type=FilePath))
 @click.option("--data", type=FOLDER, metavar="DIR", help="The node's data folder, if it is not in the usual place.")
 @click.option("--force", is_flag=True, help="Replace FILE, once the new backup is complete.")
-@click.pass_context
-async def backup(ctx: click.Context, file: FilePath, data: FilePath | None, force: bool) -> None:
-    """See the help text above."""
+async def backup(console: Console, file: FilePath, data: FilePath | None, force: bool) -> None:
+    """Write a backup of this whole host to FILE, while it runs.
+
+    It holds the store, recorded series, the broker's sessions, all keys and the agents' secrets. Only you can read it;
+    keep it as safe as the keys themselves. The files of the house are not in it.
+    """
     from kvhouse import archive
 
     _check_target(file, force=force)
     with tempfile.TemporaryDirectory(prefix=".kv-backup-", dir=file.parent) as scratch:
         store = FilePath(scratch, archive.STORE)
-        layout = _layout_of(await fetch_backup(ctx, str(store), force=False), data)
+        layout = _layout_of(await fetch_backup(console, str(store), force=False), data)
         with Progress() as progress:
             archive.write_backup(file, layout, archive.folders_of(layout, data), store, progress.show)
     size = _size(file)
     text = printable(f"{file}: backup of {layout.name}, {size_text(size)}")
-    Output(settings_of(ctx).format).one({"backup": str(file), "of": layout.name, "bytes": size}, lambda: text)
+    console.output().one({"backup": str(file), "of": layout.name, "bytes": size}, lambda: text)
 
 
 def _size(file: FilePath) -> int:
@@ -74,25 +69,20 @@ def _layout_of(name: str, data: FilePath | None) -> Layout:
     return next((layout for layout in found if is_served(layout.socket)), found[0])
 
 
-@command(
-    "restore",
-    local=True,
-    help="""Restore a host from FILE, a backup of kv backup. Then start the host with kv up.
-
-    The host must not have a store. The whole file is checked first, and no existing file is overwritten.""",
-    examples=("sudo kv restore attic.tar", "kv restore attic.tar --user"),
-)
+@command("restore", local=True, examples=("sudo kv restore attic.tar", "kv restore attic.tar --user"))
 @click.argument("file", type=click.Path(dir_okay=False, path_type=FilePath))
 @click.option(
     "--user/--system", "user", default=None, help="Restore for you, or for system services (default: as it was)."
 )
-@click.pass_context
-async def restore(ctx: click.Context, file: FilePath, user: bool | None) -> None:
-    """See the help text above."""
+async def restore(console: Console, file: FilePath, user: bool | None) -> None:
+    """Restore a host from FILE, a backup of kv backup. Then start the host with kv up.
+
+    The host must not have a store. The whole file is checked first, and no existing file is overwritten.
+    """
     layout = _restore(file, user)
     next_step = "kv up DIR" if layout.places.user else "kv up DIR --install"
     text = printable(f"{layout.name} is restored to {layout.data}; next: {next_step}")
-    Output(settings_of(ctx).format).one({"restored": layout.name, "data": str(layout.data)}, lambda: text)
+    console.output().one({"restored": layout.name, "data": str(layout.data)}, lambda: text)
 
 
 def _restore(file: FilePath, user: bool | None) -> Layout:

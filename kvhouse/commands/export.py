@@ -4,29 +4,21 @@ from __future__ import annotations
 
 from pathlib import Path as FilePath
 
-import asyncclick as click
-
 from kvhouse.commands.shared import folder_argument
 from kvnode.cli.command import command
+from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit
-from kvnode.cli.render import Output
-from kvnode.cli.session import session
-from kvnode.cli.settings import settings_of
 from kvnode.cli.text import printable
 
 
-@command(
-    "export",
-    help="""Write the configuration that was made outside the files, as on the page, back to DIR.
+@command("export", examples=("kv export house",))
+@folder_argument
+async def export(console: Console, folder: FilePath) -> None:
+    """Write the configuration that was made outside the files, as on the page, back to DIR.
 
     An edited entry is changed where it stands, and comments are kept. New entries go to a new file, house.yaml or else
-    exported-N.yaml. What devices have announced stays out: each is one line.""",
-    examples=("kv export house",),
-)
-@folder_argument
-@click.pass_context
-async def export(ctx: click.Context, folder: FilePath) -> None:
-    """See the help text above."""
+    exported-N.yaml. What devices have announced stays out: each is one line.
+    """
     from kvagents.framework.running.survey import survey
     from kvhouse import applying, exporting
     from kvhouse.compiling import House, compile_house
@@ -41,7 +33,7 @@ async def export(ctx: click.Context, folder: FilePath) -> None:
 
     texts = read_texts(folder) if files_in(folder) else {}
     house = compile_house(merge(texts)) if texts else House()
-    async with session(ctx) as link:
+    async with console.session() as link:
         tree = await read_tree(link, house.entries)
         values = tree.values
         decided = applying.decided(values)
@@ -66,7 +58,7 @@ async def export(ctx: click.Context, folder: FilePath) -> None:
             await applying.record_export(link, tree, after, [*lacking, *edits], lacking)
     files = [*changed, *([] if new is None else [str(new)])]
     row = {"file": new and str(new), "edited": list(changed), "entries": len(lacking) + len(edits)}
-    Output(settings_of(ctx).format).one(row, lambda: "\n".join(map(printable, files)) or "nothing to export")
+    console.output().one(row, lambda: "\n".join(map(printable, files)) or "nothing to export")
 
 
 def _create(folder: FilePath, text: str) -> FilePath:

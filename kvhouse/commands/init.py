@@ -15,24 +15,15 @@ import asyncclick as click
 
 from kvhouse.commands.shared import folder_argument
 from kvnode.cli.command import command
+from kvnode.cli.console import Console
 from kvnode.cli.errors import usage
-from kvnode.cli.render import Output
-from kvnode.cli.settings import settings_of
 from kvnode.cli.text import printable
 
 SCHEMA_FILE: Final = "house.schema.json"
 
 
 @command(
-    "init",
-    local=True,
-    help="""Write a small, commented house to DIR. It runs as it is, without any device.
-
-    With --from, the house is converted from Home Assistant's knx, modbus and mqtt sections, and its helpers, scenes and
-    automations. import-report.txt lists what is left to do, and what was left out. No node is needed.
-
-    Also writes a JSON Schema, which gives editors completion, and a .gitignore that keeps secrets.yaml out of git.""",
-    examples=("kv init house", "kv init house --from /srv/homeassistant", "kv init house --schema"),
+    "init", local=True, examples=("kv init house", "kv init house --from /srv/homeassistant", "kv init house --schema")
 )
 @folder_argument
 @click.option("--schema", "only_schema", is_flag=True, help="Only write the schema again, as after an upgrade.")
@@ -41,16 +32,21 @@ SCHEMA_FILE: Final = "house.schema.json"
 )
 @click.option("--zone", metavar="ZONE", help="The time zone, such as Europe/Berlin.")
 @click.option("--place", metavar="LAT,LON", help="With --from: latitude and longitude, for sunrise and sunset.")
-@click.pass_context
 async def init(
-    ctx: click.Context,
+    console: Console,
     folder: FilePath,
     only_schema: bool,
     source: FilePath | None = None,
     zone: str | None = None,
     place: str | None = None,
 ) -> None:
-    """See the help text above."""
+    """Write a small, commented house to DIR. It runs as it is, without any device.
+
+    With --from, the house is converted from Home Assistant's knx, modbus and mqtt sections, and its helpers, scenes and
+    automations. import-report.txt lists what is left to do, and what was left out. No node is needed.
+
+    Also writes a JSON Schema, which gives editors completion, and a .gitignore that keeps secrets.yaml out of git.
+    """
     _check_options(folder, source, zone, only_schema=only_schema)
     texts: dict[str, str] = {}
     report: dict[str, Any] = {}
@@ -72,7 +68,7 @@ async def init(
         lines = [f"next: kv up {folder}"]
     written = [str(file) for file in _write(folder, texts)]
     lines = [*(f"wrote {file}" for file in written), *lines]
-    Output(settings_of(ctx).format).one({"files": written} | report, lambda: "\n".join(map(printable, lines)))
+    console.output().one({"files": written} | report, lambda: "\n".join(map(printable, lines)))
 
 
 def _check_options(folder: FilePath, source: FilePath | None, zone: str | None, *, only_schema: bool) -> None:

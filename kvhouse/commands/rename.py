@@ -8,30 +8,27 @@ import asyncclick as click
 
 from kvhouse.commands.shared import FOLDER, ask_first, warn, yes_option
 from kvnode.cli.command import command
+from kvnode.cli.console import Console
 from kvnode.cli.errors import usage
-from kvnode.cli.render import Output
 from kvnode.cli.rows import PATH
-from kvnode.cli.session import session
-from kvnode.cli.settings import settings_of
 from kvnode.cli.text import printable
 from kvnode.core.path import Path
 
 
 @command(
     "rename",
-    help="""Rename the value OLD, and everything below it, to NEW.
-
-    Bindings, rules, boards, grants, values, counters, recorded series and Home Assistant's entities all follow. The
-    files of the house are edited, with their comments kept, and applied. Without such files, only the tree changes.""",
     examples=("kv rename home.hall.lamp home.hall.ceiling", "kv rename home.attic home.studio --dir house --yes"),
 )
 @click.argument("old", type=PATH)
 @click.argument("new", type=PATH)
 @click.option("--dir", "folder", type=FOLDER, default=".", metavar="DIR", help="The folder of the house (default: .).")
 @yes_option
-@click.pass_context
-async def rename(ctx: click.Context, old: Path, new: Path, folder: FilePath, yes: bool) -> None:
-    """See the help text above."""
+async def rename(console: Console, old: Path, new: Path, folder: FilePath, yes: bool) -> None:
+    """Rename the value OLD, and everything below it, to NEW.
+
+    Bindings, rules, boards, grants, values, counters, recorded series and Home Assistant's entities all follow. The
+    files of the house are edited, with their comments kept, and applied. Without such files, only the tree changes.
+    """
     from kvhouse.folder import files_in, read_texts
     from kvhouse.moving import carry_out, plan_move
     from kvhouse.renaming import Rename
@@ -41,7 +38,7 @@ async def rename(ctx: click.Context, old: Path, new: Path, folder: FilePath, yes
         raise usage("OLD and NEW must not be the same, nor lie below one another")
     if {old[0], new[0]} & {"@", "agent"} or "set" in (*old, *new):
         raise usage("only values can be renamed, not commands, nor entries below @ and agent; see kv move")
-    async with session(ctx) as link:
+    async with console.session() as link:
         tree = await read_tree(link)
         if tree.record is not None and not files_in(folder):
             raise usage(f"this cluster is configured from files, and {folder} has none; name their folder with --dir")
@@ -51,7 +48,7 @@ async def rename(ctx: click.Context, old: Path, new: Path, folder: FilePath, yes
         warn(move.warnings)
         lines = [*(f"{sign} {path}" for sign, path in move.changes), f"{len(move.changes)} to change"]
         changes = [{"sign": sign, "entry": str(path)} for sign, path in move.changes]
-        Output(settings_of(ctx).format).one(
+        console.output().one(
             {"changes": changes, "files": list(move.texts), "values": len(values)},
             lambda: "\n".join(map(printable, lines)),
         )

@@ -10,17 +10,13 @@ import asyncclick as click
 
 from kvhouse.commands.shared import FOLDER, folder_argument
 from kvnode.cli.command import AfterLoop, command
+from kvnode.cli.console import Console
 from kvnode.cli.errors import usage
 
 
 @command(
     "up",
     local=True,
-    help="""Run this host of the house in DIR: its node, MQTT broker, web interface and agents, until SIGTERM or Ctrl-C.
-
-    The first start founds a secured cluster and applies the house. Later starts run what was last applied, even if the
-    files have a mistake. Agents start and stop as kv apply and the page change the house. Each is a process with the
-    rights that it needs, and is restarted if it dies.""",
     examples=(
         "kv up house",
         "kv up house --simulate",
@@ -43,6 +39,7 @@ from kvnode.cli.errors import usage
 @click.option("--dry-run", is_flag=True, help="With --install: print the units without changing anything.")
 @click.option("--follow", is_flag=True, hidden=True, help="With --install: keep the services in step with the tree.")
 async def up(
+    console: Console,
     folder: FilePath,
     host: str | None,
     invitation: FilePath | None,
@@ -55,7 +52,12 @@ async def up(
     compact: bool = False,
     follow: bool = False,
 ) -> AfterLoop:
-    """See the help text above."""
+    """Run this host of the house in DIR: its node, MQTT broker, web interface and agents, until SIGTERM or Ctrl-C.
+
+    The first start founds a secured cluster and applies the house. Later starts run what was last applied, even if the
+    files have a mistake. Agents start and stop as kv apply and the page change the house. Each is a process with the
+    rights that it needs, and is restarted if it dies.
+    """
     from kvhouse import foreground
     from kvhouse.lineup import Request
 

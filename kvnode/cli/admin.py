@@ -20,11 +20,9 @@ from kvnode.data.prompts import ask_secret
 from .errors import CliError, Exit
 from .key_files import admin_folder
 from .session import CommandSession, open_session
-from .settings import GlobalOptions, settings_of
+from .settings import GlobalOptions
 
 if TYPE_CHECKING:
-    import asyncclick as click
-
     from kvnode.security.identity import Identity
     from kvnode.security.keys import PrivateKey
     from kvnode.security.trustset import TrustSet
@@ -237,10 +235,10 @@ class Admin:
 
 
 @asynccontextmanager
-async def administering(ctx: click.Context | GlobalOptions) -> AsyncIterator[tuple[CommandSession, Admin]]:
+async def administering(settings: GlobalOptions) -> AsyncIterator[tuple[CommandSession, Admin]]:
     """Open a node session as the admin, for one turn. Raises CliError if the key is missing or no longer valid."""
     identity = load_admin()
-    async with open_session(ctx if isinstance(ctx, GlobalOptions) else settings_of(ctx)) as link:
+    async with open_session(settings) as link:
         admin = Admin(link, identity)
         async with admin.turn():
             yield link, admin

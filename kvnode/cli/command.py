@@ -1,4 +1,4 @@
-"""Base classes for commands: global options before and after the subcommand, examples in the help, lazy loading.
+"""Defines the commands of ``kv``, built-in or not: global options anywhere, examples in the help, lazy loading.
 
 A command's module is imported on demand, and heavy dependencies are imported inside the command. So ``kv get`` starts
 without loading the code of ``kv demo``, and completion loads only option definitions.
@@ -7,16 +7,17 @@ without loading the code of ``kv demo``, and completion loads only option defini
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from difflib import get_close_matches
 from importlib import import_module
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar, overload
 
 import asyncclick as click
 from asyncclick.parser import _OptionParser, _ParsingState
 
 from kvnode.data.after_loop import AfterLoop as AfterLoop
 
+from .console import console_of
 from .elsewhere import NAMES
 from .settings import DEFAULT_TIMEOUT_S, FORMATS, GlobalOptions, settings_of
 
@@ -27,18 +28,26 @@ COMMON: Final = ("node", "format", "timeout")
 AFTER_DASHES: Final = "kvnode.after_dashes"
 """The key in ``ctx.meta`` of the arguments that follow ``--``."""
 
+Callback = Callable[..., Awaitable[Any]]
+_C = TypeVar("_C", bound=Callback)
+
 
 # -- global options ------------------------------------------------------------------------------------------
 
 
 def adopted(found: click.Command) -> click.Command:
     """Add the global options to a plug-in command and its subcommands."""
-    if not any(param.name in COMMON for param in found.params):
-        found.params = [*found.params, *common_options(hidden=False)]
+    _add_common_options(found, hidden=False)
     found.no_args_is_help = False  # report a missing subcommand in one line, as built-in groups do
     for below in found.commands.values() if isinstance(found, click.Group) else ():
         adopted(below)
     return found
+
+
+def _add_common_options(command: click.Command, *, hidden: bool) -> None:
+    """Add the global options, unless the command has one of their names for an option of its own."""
+    if not any(param.name in COMMON and isinstance(param, click.Option) for param in command.params):
+        command.params = [*command.params, *common_options(hidden)]
 
 
 def _store(field: str) -> Callable[[click.Context, click.Parameter, Any], None]:
@@ -132,7 +141,7 @@ class KvCommand(click.Command):
     def __init__(self, *args: Any, examples: Sequence[str] = (), local: bool = False, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
         self.examples = tuple(examples)
-        self.params = [*self.params, *common_options(hidden=local)]
+        _add_common_options(self, hidden=local)
 
     async def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         """Parse, and note what follows ``--``."""
@@ -148,11 +157,23 @@ class KvCommand(click.Command):
 
     def format_options(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         """List the command's options, then the global ones."""
-        _write_options(self, ctx, formatter)
+        own: list[tuple[str, str]] = []
+        common: list[tuple[str, str]] = []
+        for param in self.get_params(ctx):
+            record = param.get_help_record(ctx)
+            if record is not None:
+                (common if param.name in COMMON and not param.expose_value else own).append(record)
+        for title, rows in (("Options", own), ("Global options", common)):
+            if rows:
+                with formatter.section(title):
+                    formatter.write_dl(rows)
 
     def format_epilog(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         """Print the examples, one per line."""
-        _write_examples(self.examples, formatter)
+        if self.examples:
+            with formatter.section("Examples"):
+                for example in self.examples:
+                    formatter.write(f"{'':>{formatter.current_indent}}{example}\n")
         super().format_epilog(ctx, formatter)
 
 
@@ -169,21 +190,29 @@ class Lazy(NamedTuple):
         return found
 
 
-class KvGroup(click.Group):
+class KvGroup(KvCommand, click.Group):
     """A group that imports its commands on demand."""
 
     def __init__(
         self, *args: Any, lazy: Mapping[str, Lazy] | None = None, examples: Sequence[str] = (), **kwargs: Any
     ) -> None:
         kwargs.setdefault("no_args_is_help", False)
-        super().__init__(*args, **kwargs)
+        super().__init__(*args, examples=examples, **kwargs)
         self.lazy = dict(lazy or {})
-        self.examples = tuple(examples)
-        self.params = [*self.params, *common_options(hidden=False)]
+
+    def subcommand(self, name: str, **details: Any) -> Callable[[Callback], KvCommand]:
+        """Like the decorator :func:`command`, for a command of this group."""
+
+        def decorate(callback: Callback) -> KvCommand:
+            made: KvCommand = command(name, **details)(callback)
+            self.add_command(made)
+            return made
+
+        return decorate
 
     def list_commands(self, ctx: click.Context) -> list[str]:
-        """List the commands in table order, most common first."""
-        return [*self.lazy, *(name for name in self.commands if name not in self.lazy)]
+        """List the commands in table order, most common first, and then the others by name."""
+        return [*self.lazy, *sorted(self.commands.keys() - self.lazy.keys())]
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
         """Return the command, importing it if necessary."""
@@ -221,7 +250,7 @@ class KvGroup(click.Group):
         for title, names in self._sections(ctx).items():
             with formatter.section(title):
                 formatter.write_dl([(name, self._short_help(ctx, name)) for name in names])
-        _write_options(self, ctx, formatter)
+        super().format_options(ctx, formatter)
 
     def _sections(self, ctx: click.Context) -> dict[str, list[str]]:
         names = self.list_commands(ctx)
@@ -233,42 +262,48 @@ class KvGroup(click.Group):
         command = self.get_command(ctx, name)
         return command.get_short_help_str(limit=100) if command else ""
 
-    def format_epilog(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        """Print the examples, one per line."""
-        _write_examples(self.examples, formatter)
-        super().format_epilog(ctx, formatter)
 
-
-def _write_options(command: click.Command, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-    own: list[tuple[str, str]] = []
-    common: list[tuple[str, str]] = []
-    for param in command.get_params(ctx):
-        record = param.get_help_record(ctx)
-        if record is not None:
-            (common if param.name in COMMON and not param.expose_value else own).append(record)
-    for title, rows in (("Options", own), ("Global options", common)):
-        if rows:
-            with formatter.section(title):
-                formatter.write_dl(rows)
-
-
-def _write_examples(examples: Sequence[str], formatter: click.HelpFormatter) -> None:
-    if not examples:
-        return
-    with formatter.section("Examples"):
-        for example in examples:
-            formatter.write(f"{'':>{formatter.current_indent}}{example}\n")
-
-
+@overload
 def command(
-    name: str, *, help: str, examples: Sequence[str], local: bool = False, short_help: str | None = None
-) -> Callable[[Callable[..., Any]], KvCommand]:
-    """Build a :class:`KvCommand` from a coroutine function. `local` hides the node-related options."""
+    name: str, *, help: str | None = None, examples: Sequence[str], local: bool = False, short_help: str | None = None
+) -> Callable[[Callback], KvCommand]: ...
+@overload
+def command(
+    name: str, callback: Callback, *, help: str, examples: Sequence[str], params: Sequence[click.Parameter] = ()
+) -> KvCommand: ...
+def command(
+    name: str,
+    callback: Callback | None = None,
+    *,
+    help: str | None = None,
+    examples: Sequence[str],
+    params: Sequence[click.Parameter] = (),
+    **details: Any,
+) -> KvCommand | Callable[[Callback], KvCommand]:
+    """Decorate a coroutine function that takes the console and the parameters, and returns the exit code or None.
 
-    def decorate(callback: Callable[..., Any]) -> KvCommand:
-        params = list(reversed(getattr(callback, "__click_params__", [])))
-        return KvCommand(
-            name, params=params, callback=callback, help=help, short_help=short_help, examples=examples, local=local
-        )
+    Its docstring is the default `help`. `local` hides the node-related options. With a `callback`, the command is
+    returned at once; that function takes click's context in place of the console.
+    """
+    if callback is not None:
+        return KvCommand(name, callback=click.pass_context(callback), params=[*params], help=help, examples=examples)
+
+    def decorate(function: Callback) -> KvCommand:
+        async def run(**given: Any) -> Any:
+            return await function(console_of(click.get_current_context()), **given)
+
+        declared = list(reversed(getattr(function, "__click_params__", [])))
+        text = help or function.__doc__
+        return KvCommand(name, callback=run, params=declared, help=text, examples=examples, **details)
+
+    return decorate
+
+
+def parameters(*shared: click.Parameter) -> Callable[[_C], _C]:
+    """Like ``click.option`` and ``click.argument``, for parameters that exist already."""
+
+    def decorate(function: _C) -> _C:
+        vars(function).setdefault("__click_params__", []).extend(reversed(shared))
+        return function
 
     return decorate

@@ -1,19 +1,23 @@
-"""The object that ``kv`` passes to plug-in commands, so that they need not import its modules."""
+"""The object that ``kv`` passes to every command. It imports its parts on demand."""
 
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Iterable, Sequence
-from contextlib import AbstractAsyncContextManager
+from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from typing import TYPE_CHECKING, Any
+
+import asyncclick as click
 
 from .settings import GlobalOptions
 
 if TYPE_CHECKING:
     from pathlib import Path as FilePath
 
+    from kvnode.client import Client
     from kvnode.core.path import Path
 
     from .progress import Progress
+    from .render import Output
     from .session import CommandSession
 
 
@@ -27,6 +31,19 @@ class Console(GlobalOptions):
         from .session import open_session
 
         return open_session(self)
+
+    @asynccontextmanager
+    async def client(self, extra_s: float = 0.0) -> AsyncIterator[Client]:
+        """Connect to the selected node, and apply the timeout to the whole block."""
+        async with self.session() as link:
+            with link.limit(extra_s):
+                yield link.client
+
+    def output(self) -> Output:
+        """Return a printer for the selected format."""
+        from .render import Output
+
+        return Output(self.format)
 
     async def enrol(self, kind: str, name: str, folder: FilePath, *, operator: bool = False) -> str | None:
         """Give an agent a user and a key in `folder`. Returns the name for its grants; None without an admin key."""
@@ -52,32 +69,36 @@ class Console(GlobalOptions):
         """Print rows as table cells or machine-readable values. `empty` replaces an empty table."""
         from kvnode.data.value_text import to_data
 
-        from .render import Output
         from .table import print_rows
 
         data = ((cells, to_data(value)) for cells, value in rows)
-        print_rows(Output(self.format), headings, data, empty=empty)
+        print_rows(self.output(), headings, data, empty=empty)
 
     def answer(self, value: Any, text: str) -> None:
         """Print a single result: `text`, which may have several lines, or `value` in a machine format."""
         from kvnode.data.value_text import to_data
 
-        from .render import Output
         from .text import printable
 
-        Output(self.format).one(to_data(value), lambda: printable(text, multiline=True))
+        self.output().one(to_data(value), lambda: printable(text, multiline=True))
 
     def record(self, value: Any, text: str) -> None:
         """Print the next result of an endless stream immediately. Ctrl-C then counts as a normal exit."""
         from kvnode.data.value_text import to_data
 
-        from .render import Output
-
         self.endless = True
-        Output(self.format).record(to_data(value), lambda: text)
+        self.output().record(to_data(value), lambda: text)
 
     def progress(self, total: int | None = None) -> Progress:
         """Show progress on a terminal. The result's ``show(text, done)`` can be called at any rate."""
         from .progress import Progress
 
         return Progress(total)
+
+
+def console_of(ctx: click.Context) -> Console:
+    """Return the console provided by ``kv``. Raises UsageError if the command runs outside ``kv``."""
+    found: Console | None = ctx.find_root().obj
+    if found is None:
+        raise click.UsageError("this command runs within kv")
+    return found

@@ -7,12 +7,11 @@ from contextlib import asynccontextmanager
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
-import asyncclick as click
-
+from kvnode.cli.console import Console
 from kvnode.cli.errors import complain
 from kvnode.cli.hints import nothing_below, similar
 from kvnode.cli.render import Output, short_value
-from kvnode.cli.session import CommandSession, session
+from kvnode.cli.session import CommandSession
 from kvnode.core.path import Path, Pattern
 
 if TYPE_CHECKING:
@@ -26,22 +25,22 @@ STALE_MARK = "(stale)"
 
 @asynccontextmanager
 async def readings(
-    ctx: click.Context, path: Path, pattern: Pattern | None, depth: int | None, *, keys: bool = False
+    console: Console, path: Path, pattern: Pattern | None, depth: int | None, *, keys: bool = False
 ) -> AsyncIterator[AsyncIterator[Reading]]:
     """Stream the readings in path order. The timeout applies to each one."""
-    async with session(ctx) as link, _stream(link, path, pattern, depth, keys) as rows:
+    async with console.session() as link, _stream(link, path, pattern, depth, keys) as rows:
         yield rows
 
 
 @asynccontextmanager
 async def judged_readings(
-    ctx: click.Context, path: Path, pattern: Pattern | None, depth: int | None, *, keys: bool = False
+    console: Console, path: Path, pattern: Pattern | None, depth: int | None, *, keys: bool = False
 ) -> AsyncIterator[AsyncIterator[tuple[Reading, Verdict | None]]]:
     """Like :func:`readings`, with the verdict on each value that an agent provides. `keys` leaves verdicts out."""
     from kvnode.client.points import load_points_below
     from kvnode.data.points import Points
 
-    async with session(ctx) as link:
+    async with console.session() as link:
         with link.limit():
             points = Points() if keys else await load_points_below(link.client, path, depth)
         now = datetime.now(UTC)
@@ -64,7 +63,7 @@ async def _stream(
         await rows.__aexit__(None, None, None)
 
 
-async def advise(ctx: click.Context, out: Output, path: Path, pattern: Pattern | None) -> None:
+async def advise(console: Console, out: Output, path: Path, pattern: Pattern | None) -> None:
     """Report that nothing was found, with hints about likely mistakes such as wildcards or slashes."""
     if line := nothing_below(path, pattern):
         out.line(line)
@@ -73,7 +72,7 @@ async def advise(ctx: click.Context, out: Output, path: Path, pattern: Pattern |
     if pattern is not None:
         complain(f"{what} match {pattern.text}")
         return
-    async with session(ctx) as link:
+    async with console.session() as link:
         meant = await similar(link, path)
     complain(f"{what}; did you mean {meant}?" if meant else what)
 

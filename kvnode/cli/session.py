@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterable, AsyncIterator, Iterator
-from contextlib import AbstractAsyncContextManager, asynccontextmanager, contextmanager
+from contextlib import asynccontextmanager, contextmanager
 from typing import TYPE_CHECKING, Final, TypeVar
 
 import anyio
@@ -11,11 +11,9 @@ import anyio
 from .address import node_address
 from .errors import CliError, Exit
 from .key_files import own_identity
-from .settings import GlobalOptions, settings_of
+from .settings import GlobalOptions
 
 if TYPE_CHECKING:
-    import asyncclick as click
-
     from kvnode.client import Client
 
 _T = TypeVar("_T")
@@ -53,11 +51,6 @@ class CommandSession:
 
 
 Session = CommandSession  # its former name
-
-
-def session(ctx: click.Context) -> AbstractAsyncContextManager[CommandSession]:
-    """Connect to the node that the global options select."""
-    return open_session(settings_of(ctx))
 
 
 @asynccontextmanager

@@ -9,9 +9,9 @@ from typing import Any, Final
 
 import asyncclick as click
 
+from .console import Console
 from .errors import usage
 from .render import Output, json_line
-from .settings import settings_of
 from .text import printable
 
 FIELDS: Final = ("path", "value", "node", "tick", "time", "author", "conflict", "lease", "until", "expired")
@@ -64,9 +64,9 @@ def _field(value: Any, field: str, spec: str, *, as_json: bool) -> str:
         return format(text, f"{found['align'] or '>'}{found['width']}")
 
 
-def values_output(ctx: click.Context, template: str | None, columns: tuple[str, ...] = FIELDS) -> Output:
+def values_output(console: Console, template: str | None, columns: tuple[str, ...] = FIELDS) -> Output:
     """Create the output for a command that prints values. Raises CliError."""
-    chosen = settings_of(ctx).format
+    chosen = console.format
     if template is None:
         return Output(chosen, columns=columns)
     if chosen != "human":

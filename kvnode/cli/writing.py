@@ -8,11 +8,11 @@ from typing import TYPE_CHECKING, Any
 
 import asyncclick as click
 
+from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit, usage
 from kvnode.cli.render import Output
 from kvnode.cli.rows import DOT
-from kvnode.cli.session import WRITE_GRACE_S, CommandSession, session
-from kvnode.cli.settings import settings_of
+from kvnode.cli.session import WRITE_GRACE_S, CommandSession
 from kvnode.core.path import Path
 from kvnode.core.ticks import Dot
 
@@ -59,11 +59,11 @@ def successor(old: Reading, path: Path, value: Any, expect: Reading | Absent | N
 
 
 async def write_one(
-    ctx: click.Context, path: Path, write: Callable[[CommandSession], Awaitable[Written]], said: str
+    console: Console, path: Path, write: Callable[[CommandSession], Awaitable[Written]], said: str
 ) -> None:
     """Write and print the dot, even if the write was applied but not acknowledged in time."""
-    async with session(ctx) as link:
-        await write_and_print(link, Output(settings_of(ctx).format), path, write, said)
+    async with console.session() as link:
+        await write_and_print(link, console.output(), path, write, said)
 
 
 async def write_and_print(

@@ -5,24 +5,12 @@ Its help works without the extra, so :mod:`.actions` is imported late.
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
 from pathlib import Path as FilePath
-from typing import Any, Final
+from typing import Final
 
 import asyncclick as click
 
-from kvagents.framework.cli.console import AgentGroup, DurationParam, command, console_of, load_kind
-
-
-def _action(name: str) -> Callable[..., Awaitable[Any]]:
-    async def run(ctx: click.Context, **arguments: Any) -> Any:
-        load_kind("cal")
-        from kvagents.cal import actions
-
-        return await getattr(actions, name)(console_of(ctx), **arguments)
-
-    return run
-
+from kvagents.framework.cli.console import AgentGroup, DurationParam, command, lazily
 
 _CALENDAR: Final = click.Argument(["name"], metavar="CALENDAR")
 
@@ -33,7 +21,7 @@ cal: Final = AgentGroup(
     commands=[
         command(
             "scan",
-            _action("scan"),
+            lazily("kvagents.cal.actions:scan", "cal"),
             help="List the calendars on a CalDAV server. Needs no node.",
             examples=("kv cal scan https://dav.lan/ --user me", "kv cal scan https://dav.lan/ --secrets secrets.yaml"),
             params=(
@@ -47,7 +35,7 @@ cal: Final = AgentGroup(
         ),
         command(
             "list",
-            _action("agenda"),
+            lazily("kvagents.cal.actions:agenda", "cal"),
             help="List the events of one calendar, or of all.",
             examples=("kv cal list --days 7", "kv cal list family --from 2027-01-01 --days 31"),
             params=(
@@ -58,14 +46,14 @@ cal: Final = AgentGroup(
         ),
         command(
             "alarms",
-            _action("alarms"),
+            lazily("kvagents.cal.actions:alarms", "cal"),
             help="List the alarms that are open, or due within 24 hours.",
             examples=("kv cal alarms", "kv cal alarms --all"),
             params=(click.Option(["--all", "everything"], is_flag=True, help="Include finished and later alarms."),),
         ),
         command(
             "ack",
-            _action("ack"),
+            lazily("kvagents.cal.actions:ack", "cal"),
             help="Acknowledge an alarm, given by its KEY or its event's name, or else all open alarms.",
             examples=("kv cal ack", "kv cal ack Pills --snooze 10min"),
             params=(
@@ -76,7 +64,7 @@ cal: Final = AgentGroup(
         ),
         command(
             "add",
-            _action("add"),
+            lazily("kvagents.cal.actions:add", "cal"),
             help="Add an event. START is in the calendar's time zone; a date alone makes an all-day event.",
             examples=(
                 "kv cal add family Dentist '2027-01-12 09:30' --for 1h --alarm 30min",
@@ -99,14 +87,14 @@ cal: Final = AgentGroup(
         ),
         command(
             "remove",
-            _action("remove"),
+            lazily("kvagents.cal.actions:remove", "cal"),
             help="Remove an event with all its repetitions, from the server too. EVENT is its name or UID.",
             examples=("kv cal remove family Dentist", "kv cal remove house.family Pills"),
             params=(_CALENDAR, click.Argument(["event"])),
         ),
         command(
             "import",
-            _action("import_file"),
+            lazily("kvagents.cal.actions:import_file", "cal"),
             help="Add the events of an iCalendar file, replacing those with the same UID. Exits 1 if it skips any.",
             examples=("kv cal import waste waste.ics", "kv cal import family export.ics --dry-run"),
             params=(

@@ -8,12 +8,25 @@ from typing import TYPE_CHECKING, Any, Final
 
 import asyncclick as click
 
-from kvagents.framework.cli.console import AgentGroup, DurationParam, Unreachable, command, console_of
+from kvagents.framework.cli.console import AgentGroup, Console, DurationParam, Unreachable, parameters
 
 if TYPE_CHECKING:
     from kvagents.gpio.chip import Chip, Edge, GpioLine, LineInfo, LineSettings
 
 USER: Final = "kv gpio"
+
+CHIP: Final = click.Argument(["chip"])
+LINES: Final = click.Argument(["line"], nargs=-1, required=True)
+ACTIVE_LOW: Final = click.Option(["--active-low"], is_flag=True, help="A low voltage means true.")
+BIAS: Final = click.Option(
+    ["--bias"], type=click.Choice(["up", "down", "none"]), help="The internal pull resistor (default: unchanged)."
+)
+
+gpio: Final = AgentGroup(
+    "gpio",
+    help="List, read, set and watch this machine's pins. CHIP is a label or device, LINE a number or name.",
+    examples=("kv gpio list", "kv gpio read pinctrl-rp1 17 --bias up", "kv gpio watch pinctrl-bcm2711 GPIO17"),
+)
 
 
 @asynccontextmanager
@@ -55,7 +68,10 @@ def _settings(given: dict[str, Any], *, is_output: bool = False, edges: str = "b
     return LineSettings(is_output, edges, active_low=given["active_low"], bias=given.get("bias"))
 
 
-async def _list(ctx: click.Context, chip: tuple[str, ...]) -> None:
+@gpio.subcommand("list", examples=("kv gpio list", "kv gpio list pinctrl-rp1 --format json"))
+@click.argument("chip", nargs=-1)
+async def _list(console: Console, chip: tuple[str, ...]) -> None:
+    """List the lines of all chips, or of those given, with their names and who uses them."""
     labels = dict.fromkeys(chip, "")
     if not chip:
         from kvagents.gpio.kernel import devices
@@ -76,20 +92,32 @@ async def _list(ctx: click.Context, chip: tuple[str, ...]) -> None:
                 )
                 rows.append((cells, {**about, "used_by": line.used_by or None}))
     empty = "no accessible GPIO chip; check the permissions with `ls -l /dev/gpiochip*`"
-    console_of(ctx).show(("CHIP", "LINE", "NAME", "DIRECTION", "USED BY"), rows, empty=empty)
+    console.show(("CHIP", "LINE", "NAME", "DIRECTION", "USED BY"), rows, empty=empty)
 
 
-async def _read(ctx: click.Context, chip: str, line: tuple[str, ...], **given: Any) -> None:
+@gpio.subcommand(
+    "read", examples=("kv gpio read pinctrl-rp1 17 27", "kv gpio read pinctrl-rp1 GPIO17 --active-low --bias up")
+)
+@parameters(CHIP, LINES, ACTIVE_LOW, BIAS)
+async def _read(console: Console, chip: str, line: tuple[str, ...], **given: Any) -> None:
+    """Read lines. Outputs remain outputs unless --bias is given."""
     rows = []
     async with _opened(chip) as opened:
         for name in line:
             async with _requested(opened, chip, name, _settings(given, edges="none")) as (found, requested):
                 level = await requested.get()
             rows.append(((name, str(level).lower()), {"line": found.number, "name": found.name, "value": level}))
-    console_of(ctx).show(("LINE", "VALUE"), rows)
+    console.show(("LINE", "VALUE"), rows)
 
 
-async def _write(ctx: click.Context, chip: str, line: str, value: bool, hold: float | None, **given: Any) -> None:
+@gpio.subcommand("write", examples=("kv gpio write pinctrl-rp1 17 true", "kv gpio write pinctrl-rp1 17 on --for 2s"))
+@parameters(CHIP)
+@click.argument("line")
+@click.argument("value", type=bool)
+@click.option("--for", "hold", type=DurationParam(), help="Switch back after this time.")
+@parameters(ACTIVE_LOW)
+async def _write(console: Console, chip: str, line: str, value: bool, hold: float | None, **given: Any) -> None:
+    """Set a line. Some chips reset it when the command exits; a Raspberry Pi keeps the level."""
     import anyio
 
     settings = _settings(given, is_output=True)
@@ -103,13 +131,15 @@ async def _write(ctx: click.Context, chip: str, line: str, value: bool, hold: fl
                     await requested.set(not value)
     now = value if hold is None else not value
     text = f"line {line} is {str(now).lower()} now"
-    console_of(ctx).answer({"line": found.number, "name": found.name, "value": now}, text)
+    console.answer({"line": found.number, "name": found.name, "value": now}, text)
 
 
-async def _watch(ctx: click.Context, chip: str, line: tuple[str, ...], **given: Any) -> None:
+@gpio.subcommand("watch", examples=("kv gpio watch pinctrl-rp1 17 27 --bias up",))
+@parameters(CHIP, LINES, ACTIVE_LOW, BIAS)
+async def _watch(console: Console, chip: str, line: tuple[str, ...], **given: Any) -> None:
+    """Show the levels of lines, now and whenever they change, until Ctrl-C."""
     import anyio
 
-    console = console_of(ctx)
     console.endless = True
 
     def report(name: str, level: bool, edge: Edge | None = None) -> None:
@@ -126,53 +156,3 @@ async def _watch(ctx: click.Context, chip: str, line: tuple[str, ...], **given: 
     async with _opened(chip) as opened, anyio.create_task_group() as tasks:
         for name in line:
             tasks.start_soon(follow, name)
-
-
-CHIP: Final = click.Argument(["chip"])
-LINES: Final = click.Argument(["line"], nargs=-1, required=True)
-ACTIVE_LOW: Final = click.Option(["--active-low"], is_flag=True, help="A low voltage means true.")
-BIAS: Final = click.Option(
-    ["--bias"], type=click.Choice(["up", "down", "none"]), help="The internal pull resistor (default: unchanged)."
-)
-
-gpio: Final = AgentGroup(
-    "gpio",
-    help="List, read, set and watch this machine's pins. CHIP is a label or device, LINE a number or name.",
-    examples=("kv gpio list", "kv gpio read pinctrl-rp1 17 --bias up", "kv gpio watch pinctrl-bcm2711 GPIO17"),
-    commands={
-        "list": command(
-            "list",
-            _list,
-            help="List the lines of all chips, or of those given, with their names and who uses them.",
-            examples=("kv gpio list", "kv gpio list pinctrl-rp1 --format json"),
-            params=(click.Argument(["chip"], nargs=-1),),
-        ),
-        "read": command(
-            "read",
-            _read,
-            help="Read lines. Outputs remain outputs unless --bias is given.",
-            examples=("kv gpio read pinctrl-rp1 17 27", "kv gpio read pinctrl-rp1 GPIO17 --active-low --bias up"),
-            params=(CHIP, LINES, ACTIVE_LOW, BIAS),
-        ),
-        "write": command(
-            "write",
-            _write,
-            help="Set a line. Some chips reset it when the command exits; a Raspberry Pi keeps the level.",
-            examples=("kv gpio write pinctrl-rp1 17 true", "kv gpio write pinctrl-rp1 17 on --for 2s"),
-            params=(
-                CHIP,
-                click.Argument(["line"]),
-                click.Argument(["value"], type=bool),
-                click.Option(["--for", "hold"], type=DurationParam(), help="Switch back after this time."),
-                ACTIVE_LOW,
-            ),
-        ),
-        "watch": command(
-            "watch",
-            _watch,
-            help="Show the levels of lines, now and whenever they change, until Ctrl-C.",
-            examples=("kv gpio watch pinctrl-rp1 17 27 --bias up",),
-            params=(CHIP, LINES, ACTIVE_LOW, BIAS),
-        ),
-    },
-)

@@ -9,14 +9,13 @@ from typing import Any, Final
 import asyncclick as click
 
 from kvagents.framework import ROOT, Config, reading_at, values_below
-from kvagents.framework.cli.console import AgentGroup, Console, PathParam, command, console_of
+from kvagents.framework.cli.console import AgentGroup, Console, PathParam, command, lazily, parameters
 from kvagents.framework.cli.systemd import DRY_RUN, MODE, START
 from kvagents.hass.adopted.command import adopt
 from kvagents.hass.checks import problems_of
 from kvagents.hass.config import Spec, read_plan
 from kvagents.hass.devices import Entity, HassDevice
 from kvagents.hass.moving import moved
-from kvagents.hass.setup import setup
 from kvagents.hass.view import View, entries_of
 from kvnode.client import ABSENT, Client, Del, Put
 from kvnode.core.path import Path, PathError, Pattern
@@ -27,6 +26,32 @@ from kvnode.data.sources import STATUS, Source, source_of, state_of
 
 HOUSE: Final = "house"
 PATH: Final = PathParam()
+
+_AGENT: Final = click.Option(["--agent"], metavar="NAME", default=HOUSE, show_default=True, help="Name of the agent.")
+_ONE: Final = click.Argument(["path"], type=PATH)
+
+hass: Final = AgentGroup(
+    "hass",
+    help="Choose which values Home Assistant shows, and adopt its devices.",
+    examples=("sudo kv hass setup", "kv hass on 'home.#'", "kv hass expose home.away --kind switch", "kv hass check"),
+    commands=[
+        command(
+            "setup",
+            lazily("kvagents.hass.setup:setup"),
+            help="Install a node, a broker and the agent as services, "
+            "and print the settings to enter in Home Assistant. Existing services are left alone.",
+            examples=("sudo kv hass setup", "kv hass setup --dry-run"),
+            params=(
+                _AGENT,
+                MODE,
+                START,
+                click.Option(["--new-password"], is_flag=True, help="Generate a new password for Home Assistant."),
+                DRY_RUN,
+            ),
+        ),
+        adopt,
+    ],
+)
 
 
 # -- reading and writing the tree --------------------------------------------------------------------------------
@@ -75,8 +100,25 @@ async def _write(console: Console, client: Client, entries: Mapping[Path, Any]) 
 # -- on, off -----------------------------------------------------------------------------------------------------
 
 
-async def _on(ctx: click.Context, pattern: tuple[str, ...], agent: str, **given: str | None) -> None:
-    console, root = console_of(ctx), ROOT / ("hass", agent)
+@hass.subcommand("on", examples=("kv hass on", "kv hass on 'home.#' 'garden.#'", "kv hass on --form component"))
+@click.argument("pattern", nargs=-1)
+@parameters(_AGENT)
+@click.option(
+    "--by",
+    type=click.Choice(["place", "agent"]),
+    help="Group values into devices by parent path (default) or by agent.",
+)
+@click.option(
+    "--form",
+    type=click.Choice(["device", "component"]),
+    help="Form of the discovery messages; component for releases before 2024.11.",
+)
+@click.option("--prefix", metavar="TOPIC", help="Home Assistant's discovery prefix, if changed.")
+async def _on(console: Console, pattern: tuple[str, ...], agent: str, **given: str | None) -> None:
+    """Show all values of known kind that match PATTERN in Home Assistant, grouped by parent path. Without PATTERN, keep
+    the previous selection, or show everything.
+    """
+    root = ROOT / ("hass", agent)
     attributes: dict[str, Any] = {key: value for key, value in given.items() if value is not None}
     if pattern:
         attributes["pattern"] = pattern[0] if len(pattern) == 1 else list(pattern)
@@ -87,11 +129,10 @@ async def _on(ctx: click.Context, pattern: tuple[str, ...], agent: str, **given:
         raise click.UsageError(f"the pattern: {error}") from None
     if wrong := read_plan(Config(root, {root: attributes})).problems:
         raise click.UsageError(str(wrong[0]))
-    async with console.session() as session:
-        with session.limit():
-            await _change(console, session.client, root, {**attributes, "enabled": True})
-            view = await _view(session.client, await _spec(session.client, agent))
-            is_running = await _runs(session.client, agent)
+    async with console.client() as client:
+        await _change(console, client, root, {**attributes, "enabled": True})
+        view = await _view(client, await _spec(client, agent))
+        is_running = await _runs(client, agent)
     entities = sum(len(device.entities) for device in view.devices)
     text = f"Home Assistant shows {counted(entities, 'value')} of {counted(len(view.devices), 'device')}"
     if not is_running:
@@ -99,61 +140,78 @@ async def _on(ctx: click.Context, pattern: tuple[str, ...], agent: str, **given:
     console.answer({"agent": agent, "entities": entities, "devices": len(view.devices), "running": is_running}, text)
 
 
-async def _off(ctx: click.Context, agent: str) -> None:
-    console = console_of(ctx)
-    async with console.session() as session:
-        with session.limit():
-            client = session.client
-            await _change(console, client, ROOT / ("hass", agent), {"enabled": False})
-            is_running = await _runs(client, agent)
-            if not is_running:  # no agent will remove the entities, so do it here
-                view = await _view(client, Spec((), prefix=(await _spec(client, agent)).prefix))
-                now = datetime.now(UTC)
-                await _write(console, client, {**entries_of(view.next_step(now)), **view.availability(now)})
+@hass.subcommand("off", examples=("kv hass off",))
+@parameters(_AGENT)
+async def _off(console: Console, agent: str) -> None:
+    """Remove all entities from Home Assistant. Per-value settings are kept for the next time."""
+    async with console.client() as client:
+        await _change(console, client, ROOT / ("hass", agent), {"enabled": False})
+        is_running = await _runs(client, agent)
+        if not is_running:  # no agent will remove the entities, so do it here
+            view = await _view(client, Spec((), prefix=(await _spec(client, agent)).prefix))
+            now = datetime.now(UTC)
+            await _write(console, client, {**entries_of(view.next_step(now)), **view.availability(now)})
     console.answer({"agent": agent, "running": is_running}, "Home Assistant no longer shows any values")
 
 
 # -- single values -----------------------------------------------------------------------------------------------
 
 
-async def _expose(ctx: click.Context, path: Path, options: str | None, **given: str | None) -> None:
+@hass.subcommand(
+    "expose",
+    examples=(
+        "kv hass expose home.away --kind switch --name 'Nobody home'",
+        "kv hass expose home.mode --kind choice --options eco,comfort",
+    ),
+)
+@parameters(_ONE)
+@click.option("--kind", metavar="KIND", help="The kind of value, such as temperature.")
+@click.option("--name", metavar="TEXT", help="The name in Home Assistant.")
+@click.option("--options", metavar="A,B,...", help="The options of a choice.")
+async def _expose(console: Console, path: Path, options: str | None, **given: str | None) -> None:
+    """Show one value regardless of the pattern, even if no agent writes it. If such a value is a switch or another
+    control, Home Assistant writes to PATH itself.
+    """
     about: dict[str, Any] = {"hass": True, **{key: value for key, value in given.items() if value is not None}}
     if options is not None:
         about["options"] = [option.strip() for option in options.split(",") if option.strip()]
-    console = console_of(ctx)
-    async with console.session() as session:
-        with session.limit():
-            found = await reading_at(session.client, source_of(path))
-            source = Source.from_value(found.value) if found else None
-            known = await reading_at(session.client, ABOUT / path)
-            name = about.get("kind") or About.from_value(known and known.value).kind or (source and source.kind)
-            if not name:
-                raise click.UsageError(f"the kind of {path} is unknown; give --kind, one of {', '.join(kinds())}")
-            try:
-                kind(name)
-            except KindError as error:
-                raise click.UsageError(f"--kind: {error}") from None
-            value = await _change(console, session.client, ABOUT / path, about)
+    async with console.client() as client:
+        found = await reading_at(client, source_of(path))
+        source = Source.from_value(found.value) if found else None
+        known = await reading_at(client, ABOUT / path)
+        name = about.get("kind") or About.from_value(known and known.value).kind or (source and source.kind)
+        if not name:
+            raise click.UsageError(f"the kind of {path} is unknown; give --kind, one of {', '.join(kinds())}")
+        try:
+            kind(name)
+        except KindError as error:
+            raise click.UsageError(f"--kind: {error}") from None
+        value = await _change(console, client, ABOUT / path, about)
     console.answer({"path": str(path), "about": value}, f"Home Assistant shows {path} as {kind(name).title.lower()}")
 
 
-async def _unexpose(ctx: click.Context, path: Path) -> None:
-    console = console_of(ctx)
-    async with console.session() as session:
-        with session.limit():
-            value = await _change(console, session.client, ABOUT / path, {"hass": False})
+@hass.subcommand("unexpose", examples=("kv hass unexpose home.attic.signal",))
+@parameters(_ONE)
+async def _unexpose(console: Console, path: Path) -> None:
+    """Hide one value regardless of the pattern."""
+    async with console.client() as client:
+        value = await _change(console, client, ABOUT / path, {"hass": False})
     console.answer({"path": str(path), "about": value}, f"Home Assistant does not show {path}")
 
 
-async def _move(ctx: click.Context, old: Path, new: Path) -> None:
+@hass.subcommand("move", examples=("kv hass move home.attic home.loft", "kv hass move home.attic.temp home.attic.air"))
+@click.argument("old", type=PATH)
+@click.argument("new", type=PATH)
+async def _move(console: Console, old: Path, new: Path) -> None:
+    """Record that a value or a room has moved from OLD to NEW. Home Assistant keeps its entities, with their settings
+    and their history.
+    """
     if new.is_below(old) or old.is_below(new):
         raise click.UsageError("neither path may be at or below the other")
-    console = console_of(ctx)
-    async with console.session() as session:
-        with session.limit():
-            abouts = await values_below(session.client, ABOUT)
-            by_subject = {Path(path[len(ABOUT) :]): value for path, value in abouts.items()}
-            await _write(console, session.client, moved(by_subject, old, new))
+    async with console.client() as client:
+        abouts = await values_below(client, ABOUT)
+        by_subject = {Path(path[len(ABOUT) :]): value for path, value in abouts.items()}
+        await _write(console, client, moved(by_subject, old, new))
     text = f"moved {old} to {new}; Home Assistant keeps its entities and their history"
     console.answer({"old": str(old), "new": str(new)}, text)
 
@@ -161,11 +219,12 @@ async def _move(ctx: click.Context, old: Path, new: Path) -> None:
 # -- list, check -------------------------------------------------------------------------------------------------
 
 
-async def _list(ctx: click.Context, agent: str) -> None:
-    console = console_of(ctx)
-    async with console.session() as session:
-        with session.limit():
-            view = await _view(session.client, await _spec(session.client, agent))
+@hass.subcommand("list", examples=("kv hass list", "kv hass list --format jsonl"))
+@parameters(_AGENT)
+async def _list(console: Console, agent: str) -> None:
+    """List what Home Assistant shows: each value with its entity, name, device and area, and where it is set."""
+    async with console.client() as client:
+        view = await _view(client, await _spec(client, agent))
     rows = [_listed(device, entity) for device in view.devices for entity in device.entities]
     console.show(("PATH", "ENTITY", "NAME", "DEVICE", "AREA", "SET"), rows, empty="Home Assistant shows nothing")
 
@@ -183,117 +242,16 @@ def _listed(device: HassDevice, entity: Entity) -> tuple[tuple[str, ...], dict[s
     return tuple(str(cell or "-") for cell in row.values()), row
 
 
-async def _check(ctx: click.Context, agent: str) -> int:
-    console = console_of(ctx)
-    async with console.session() as session:
-        with session.limit():
-            client = session.client
-            view = await _view(client, await _spec(client, agent))
-            found = await problems_of(client, view, agent, datetime.now(UTC))
+@hass.subcommand("check", examples=("kv hass check",))
+@parameters(_AGENT)
+async def _check(console: Console, agent: str) -> int:
+    """Find out why Home Assistant is missing values. Prints one line per problem, and exits with code 1 if there are
+    any.
+    """
+    async with console.client() as client:
+        view = await _view(client, await _spec(client, agent))
+        found = await problems_of(client, view, agent, datetime.now(UTC))
     rows = [((item.about, item.message), {"about": item.about, "message": item.message}) for item in found]
     entities = sum(len(device.entities) for device in view.devices)
     console.show(("ABOUT", "PROBLEM"), rows, empty=f"no problems; Home Assistant shows {counted(entities, 'value')}")
     return 1 if found else 0
-
-
-_AGENT: Final = click.Option(["--agent"], metavar="NAME", default=HOUSE, show_default=True, help="Name of the agent.")
-_ONE: Final = click.Argument(["path"], type=PATH)
-
-hass: Final = AgentGroup(
-    "hass",
-    help="Choose which values Home Assistant shows, and adopt its devices.",
-    examples=("sudo kv hass setup", "kv hass on 'home.#'", "kv hass expose home.away --kind switch", "kv hass check"),
-    commands={
-        "setup": command(
-            "setup",
-            setup,
-            help="Install a node, a broker and the agent as services, "
-            "and print the settings to enter in Home Assistant. Existing services are left alone.",
-            examples=("sudo kv hass setup", "kv hass setup --dry-run"),
-            params=(
-                _AGENT,
-                MODE,
-                START,
-                click.Option(["--new-password"], is_flag=True, help="Generate a new password for Home Assistant."),
-                DRY_RUN,
-            ),
-        ),
-        "adopt": adopt,
-        "on": command(
-            "on",
-            _on,
-            help="Show all values of known kind that match PATTERN in Home Assistant, grouped by parent path. "
-            "Without PATTERN, keep the previous selection, or show everything.",
-            examples=("kv hass on", "kv hass on 'home.#' 'garden.#'", "kv hass on --form component"),
-            params=(
-                click.Argument(["pattern"], nargs=-1),
-                _AGENT,
-                click.Option(
-                    ["--by"],
-                    type=click.Choice(["place", "agent"]),
-                    help="Group values into devices by parent path (default) or by agent.",
-                ),
-                click.Option(
-                    ["--form"],
-                    type=click.Choice(["device", "component"]),
-                    help="Form of the discovery messages; component for releases before 2024.11.",
-                ),
-                click.Option(["--prefix"], metavar="TOPIC", help="Home Assistant's discovery prefix, if changed."),
-            ),
-        ),
-        "off": command(
-            "off",
-            _off,
-            help="Remove all entities from Home Assistant. Per-value settings are kept for the next time.",
-            examples=("kv hass off",),
-            params=(_AGENT,),
-        ),
-        "expose": command(
-            "expose",
-            _expose,
-            help="Show one value regardless of the pattern, even if no agent writes it. If such a value is a switch or "
-            "another control, Home Assistant writes to PATH itself.",
-            examples=(
-                "kv hass expose home.away --kind switch --name 'Nobody home'",
-                "kv hass expose home.mode --kind choice --options eco,comfort",
-            ),
-            params=(
-                _ONE,
-                click.Option(["--kind"], metavar="KIND", help="The kind of value, such as temperature."),
-                click.Option(["--name"], metavar="TEXT", help="The name in Home Assistant."),
-                click.Option(["--options"], metavar="A,B,...", help="The options of a choice."),
-            ),
-        ),
-        "unexpose": command(
-            "unexpose",
-            _unexpose,
-            help="Hide one value regardless of the pattern.",
-            examples=("kv hass unexpose home.attic.signal",),
-            params=(_ONE,),
-        ),
-        "move": command(
-            "move",
-            _move,
-            help="Record that a value or a room has moved from OLD to NEW. Home Assistant keeps its entities, "
-            "with their settings and their history.",
-            examples=("kv hass move home.attic home.loft", "kv hass move home.attic.temp home.attic.air"),
-            params=(click.Argument(["old"], type=PATH), click.Argument(["new"], type=PATH)),
-        ),
-        "list": command(
-            "list",
-            _list,
-            help="List what Home Assistant shows: each value with its entity, name, device and area, and the path "
-            "where it is set.",
-            examples=("kv hass list", "kv hass list --format jsonl"),
-            params=(_AGENT,),
-        ),
-        "check": command(
-            "check",
-            _check,
-            help="Find out why Home Assistant is missing values. Prints one line per problem, and exits with "
-            "code 1 if there are any.",
-            examples=("kv hass check",),
-            params=(_AGENT,),
-        ),
-    },
-)

@@ -18,7 +18,7 @@ from typing import Any, Final
 
 import asyncclick as click
 
-from kvagents.framework.cli.console import Console, console_of
+from kvagents.framework.cli.console import Console
 from kvagents.framework.cli.systemd import folder_of, is_secured
 from kvnode.client import KvError
 from kvnode.service import install
@@ -75,10 +75,10 @@ def secured_steps(agent: str, *, add_user: bool, new_token: bool, more: Sequence
 
 
 async def setup(
-    ctx: click.Context, agent: str, user: bool | None, start: bool, new_password: bool, dry_run: bool
+    console: Console, agent: str, user: bool | None, start: bool, new_password: bool, dry_run: bool
 ) -> None:
     """Run ``kv hass setup``."""
-    console, places = console_of(ctx), Places.chosen(user)
+    places = Places.chosen(user)
     users = folder_of(places, "mqtt", "") / "users"
     has_node = any(places.units.glob("kvnode-*.service")) or await _answers(console)
     host = platform.node()
@@ -127,9 +127,8 @@ def _has_login(users: FilePath) -> bool:
 async def _answers(console: Console) -> bool:
     """Return True if a node answers, even if it was not installed as a service."""
     try:
-        async with console.session() as session:
-            with session.limit():
-                await session.client.status()
+        async with console.client() as client:
+            await client.status()
     except (KvError, OSError, click.ClickException):
         return False
     return True

@@ -13,12 +13,12 @@ import asyncclick as click
 from kvagents.framework import Config, Failed, Machine, shown
 from kvagents.framework.cli.console import (
     AgentGroup,
+    Console,
     PathParam,
     Unreachable,
     ValueParam,
-    command,
-    console_of,
     load_kind,
+    parameters,
 )
 from kvagents.http.chart import chart
 from kvagents.http.fields import leaves, parse_field
@@ -31,14 +31,24 @@ if TYPE_CHECKING:
 
 _ENTRY: Final = Path(("entry",))
 
+_SECRETS: Final = click.Option(["--secrets"], type=FilePath, metavar="FILE", help="The secrets file to use.")
 
-async def _list(ctx: click.Context) -> None:
+http: Final = AgentGroup(
+    "http",
+    help="Prices, forecasts and other JSON over HTTP.",
+    examples=("kv http list", "kv http scan http://plug.lan/status"),
+)
+
+
+@http.subcommand("list", examples=("kv http list", "kv http list --format json"))
+async def _list(console: Console) -> None:
+    """List the built-in services, the host to allow for each, and the attributes it needs."""
     rows = []
     for name, service in SERVICES.items():
         host = service.base.removeprefix("https://")
         record = {"service": name, "provides": service.summary, "host": host, "needs": list(service.needs)}
         rows.append(((name, service.summary, host, ", ".join(service.needs)), record))
-    console_of(ctx).show(("SERVICE", "PROVIDES", "HOST", "NEEDS"), rows)
+    console.show(("SERVICE", "PROVIDES", "HOST", "NEEDS"), rows)
 
 
 async def _fetch(entry: Any, secrets: FilePath | None) -> tuple[Resource, Any]:
@@ -62,17 +72,33 @@ async def _fetch(entry: Any, secrets: FilePath | None) -> tuple[Resource, Any]:
         raise Unreachable(error.message) from None
 
 
-async def _scan(ctx: click.Context, url: str, secrets: FilePath | None) -> None:
+@http.subcommand(
+    "scan", examples=("kv http scan http://plug.lan/status", "kv http scan https://nas.lan/api --secrets secrets.yaml")
+)
+@click.argument("url")
+@parameters(_SECRETS)
+async def _scan(console: Console, url: str, secrets: FilePath | None) -> None:
+    """Fetch URL and list the fields of its JSON. Needs no node."""
     _, document = await _fetch({"url": url}, secrets)
     rows = []
     for field, value in leaves(document):
         dotted = ".".join(field)
         text = dotted if dotted.isprintable() and parse_field(dotted) == field else json.dumps(field)
         rows.append(((text, shown(value)), {"field": list(field), "value": value}))
-    console_of(ctx).show(("FIELD", "VALUE"), rows)
+    console.show(("FIELD", "VALUE"), rows)
 
 
-async def _test(ctx: click.Context, entry: Any, secrets: FilePath | None) -> None:
+@http.subcommand(
+    "test",
+    examples=(
+        """kv http test '{"service": "energy-charts", "market": "NL"}'""",
+        """kv http test '{"url": "http://plug.lan/status", "field": "meters.0.power"}'""",
+    ),
+)
+@click.argument("entry", type=ValueParam())
+@parameters(_SECRETS)
+async def _test(console: Console, entry: Any, secrets: FilePath | None) -> None:
+    """Fetch what ENTRY describes and show what the agent would write. Needs no node."""
     resource, document = await _fetch(entry, secrets)
     results, texts = {}, []
     for value in resource.values:
@@ -84,14 +110,15 @@ async def _test(ctx: click.Context, entry: Any, secrets: FilePath | None) -> Non
             raise Unreachable(error.message) from None
         results[dest] = result.as_value() if isinstance(result, Forecast) else result
         texts.append(f"{dest}{unit}: {_drawn(result) if isinstance(result, Forecast) else json.dumps(result)}")
-    console_of(ctx).answer(results, "\n".join(texts))
+    console.answer(results, "\n".join(texts))
 
 
-async def _plot(ctx: click.Context, path: Path) -> None:
-    console = console_of(ctx)
-    async with console.session() as session:
-        with session.limit():
-            value = (await session.client.get(path)).value
+@http.subcommand("plot", examples=("kv http plot home.tariff.buy", "kv http plot home.forecast.pv"))
+@click.argument("path", type=PathParam())
+async def _plot(console: Console, path: Path) -> None:
+    """Draw the forecast stored at PATH."""
+    async with console.client() as client:
+        value = (await client.get(path)).value
     try:
         text = _drawn(Forecast(int(value["start"].timestamp()), value["step"], tuple(value["values"])))
     except (KeyError, TypeError, ValueError, AttributeError, ArithmeticError):
@@ -102,44 +129,3 @@ async def _plot(ctx: click.Context, path: Path) -> None:
 def _drawn(forecast: Forecast) -> str:
     hours = len(forecast.values) * forecast.step / 3600
     return f"{hours:g} h in steps of {forecast.step / 60:g} min\n{chart(forecast)}"
-
-
-_SECRETS: Final = click.Option(["--secrets"], type=FilePath, metavar="FILE", help="The secrets file to use.")
-
-http: Final = AgentGroup(
-    "http",
-    help="Prices, forecasts and other JSON over HTTP.",
-    examples=("kv http list", "kv http scan http://plug.lan/status"),
-    commands={
-        "list": command(
-            "list",
-            _list,
-            help="List the built-in services, the host to allow for each, and the attributes it needs.",
-            examples=("kv http list", "kv http list --format json"),
-        ),
-        "scan": command(
-            "scan",
-            _scan,
-            help="Fetch URL and list the fields of its JSON. Needs no node.",
-            examples=("kv http scan http://plug.lan/status", "kv http scan https://nas.lan/api --secrets secrets.yaml"),
-            params=(click.Argument(["url"]), _SECRETS),
-        ),
-        "test": command(
-            "test",
-            _test,
-            help="Fetch what ENTRY describes and show what the agent would write. Needs no node.",
-            examples=(
-                """kv http test '{"service": "energy-charts", "market": "NL"}'""",
-                """kv http test '{"url": "http://plug.lan/status", "field": "meters.0.power"}'""",
-            ),
-            params=(click.Argument(["entry"], type=ValueParam()), _SECRETS),
-        ),
-        "plot": command(
-            "plot",
-            _plot,
-            help="Draw the forecast stored at PATH.",
-            examples=("kv http plot home.tariff.buy", "kv http plot home.forecast.pv"),
-            params=(click.Argument(["path"], type=PathParam()),),
-        ),
-    },
-)

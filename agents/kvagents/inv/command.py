@@ -9,7 +9,7 @@ from typing import Final
 
 import asyncclick as click
 
-from kvagents.framework.cli.console import AgentGroup, console_of
+from kvagents.framework.cli.console import AgentGroup, Console
 from kvagents.inv import cabling, store, views
 from kvagents.inv.check import check
 from kvagents.inv.edit import Draft, existing
@@ -31,10 +31,9 @@ WRITERS: Final = {
 }
 
 
-async def _load(ctx: click.Context) -> store.Snapshot:
-    async with console_of(ctx).session() as session:
-        with session.limit(EXTRA_S):
-            return await store.load(session.client)
+async def _load(console: Console) -> store.Snapshot:
+    async with console.client(EXTRA_S) as client:
+        return await store.load(client)
 
 
 def _read_file(name: str) -> str:
@@ -63,30 +62,30 @@ def _write_files(files: Mapping[FilePath, str]) -> None:
             raise InventoryError(f"cannot write {path}: {error.strerror}") from None
 
 
-async def _show(ctx: click.Context, name: str) -> None:
-    inventory = (await _load(ctx)).inventory
+async def _show(console: Console, name: str) -> None:
+    inventory = (await _load(console)).inventory
     described = views.describe(inventory, views.find(inventory, name))
-    console_of(ctx).answer(described, views.details(described))
+    console.answer(described, views.details(described))
 
 
-async def _list(ctx: click.Context, what: str) -> None:
-    found, keys = views.listing((await _load(ctx)).inventory, what), views.COLUMNS[what]
+async def _list(console: Console, what: str) -> None:
+    found, keys = views.listing((await _load(console)).inventory, what), views.COLUMNS[what]
     rows = [([views.cell(key, row.get(key)) for key in keys], row) for row in found]
     empty = "no agent sees any devices" if what == "seen" else f"no {what}; add one with `kv inv {what[:-1]} add`"
-    console_of(ctx).show([key.upper() for key in keys], rows, empty=empty)
+    console.show([key.upper() for key in keys], rows, empty=empty)
 
 
-async def _free(ctx: click.Context, net: str) -> None:
-    inventory = (await _load(ctx)).inventory
+async def _free(console: Console, net: str) -> None:
+    inventory = (await _load(console)).inventory
     net, rows = existing("net", net, inventory.nets), []
     for gap in inventory.free(net):
         first, last = (str(inventory.nets[net].addresses(number)[0]) for number in (gap[0], gap[-1]))
         rows.append(((first, last, str(size_of(gap))), {"first": first, "last": last, "count": size_of(gap)}))
-    console_of(ctx).show(("FIRST", "LAST", "COUNT"), rows, empty=f"net {net} has no free address")
+    console.show(("FIRST", "LAST", "COUNT"), rows, empty=f"net {net} has no free address")
 
 
-async def _trace(ctx: click.Context, source: str, target: str | None) -> None:
-    inventory = (await _load(ctx)).inventory
+async def _trace(console: Console, source: str, target: str | None) -> None:
+    inventory = (await _load(console)).inventory
     host, path = views.find_host(inventory, source), views.find(inventory, source)
     if target is None:
         ports = [Port(host, str(path[3]))] if len(path) == 4 else inventory.hosts[host].ports
@@ -94,11 +93,11 @@ async def _trace(ctx: click.Context, source: str, target: str | None) -> None:
     else:
         cables = cabling.trace(inventory, host, views.find_host(inventory, target))
     rows = [((str(one), str(other)), {"from": str(one), "to": str(other)}) for one, other in cables]
-    console_of(ctx).show(("FROM", "TO"), rows, empty=f"{source} has no cable")
+    console.show(("FROM", "TO"), rows, empty=f"{source} has no cable")
 
 
-async def _check(ctx: click.Context, reports: Sequence[str]) -> int:
-    snapshot = await _load(ctx)
+async def _check(console: Console, reports: Sequence[str]) -> int:
+    snapshot = await _load(console)
     inventory = snapshot.inventory
     found = check(inventory, snapshot.conflicts)
     for report in reports:
@@ -107,11 +106,11 @@ async def _check(ctx: click.Context, reports: Sequence[str]) -> int:
             raise click.UsageError("--lldp expects HOST=FILE, such as server=lldp.json")
         found += lldp.compare(inventory, views.find_host(inventory, host), lldp.read(_read_file(file)))
     rows = [((one.severity, str(one.path), one.message), {**one._asdict(), "path": str(one.path)}) for one in found]
-    console_of(ctx).show(("SEVERITY", "ENTRY", "PROBLEM"), rows, empty="no problems")
+    console.show(("SEVERITY", "ENTRY", "PROBLEM"), rows, empty="no problems")
     return int(any(one.severity == "error" for one in found))
 
 
-async def _import(ctx: click.Context, tool: str, files: Sequence[str], dry_run: bool) -> None:
+async def _import(console: Console, tool: str, files: Sequence[str], dry_run: bool) -> None:
     texts = _read_files(files)
 
     def edit(draft: Draft) -> Merge:
@@ -120,17 +119,17 @@ async def _import(ctx: click.Context, tool: str, files: Sequence[str], dry_run: 
             raise InventoryError(f"nothing to import: {next(iter(merge.skipped), f'found no {tool} records')}")
         return merge
 
-    merge, inventory, _, _ = await apply(ctx, edit, dry_run=dry_run)
+    merge, inventory, _, _ = await apply(console, edit, dry_run=dry_run)
     changed = {str(path): inventory.entries[path] for path in merge.draft.changed()}
     lines = [f"{path}  {views.cell('', value)}".rstrip() for path, value in changed.items() if dry_run]
     lines += [f"skipped {note}" for note in merge.skipped]
     written = f"{'would write' if dry_run else 'wrote'} {counted(len(changed), 'entry', 'entries')}"
     lines.append(f"read {counted(merge.records, 'record')}, skipped {len(merge.skipped)}, {written}")
-    console_of(ctx).answer({"changed": changed, "skipped": merge.skipped, "dry_run": dry_run}, "\n".join(lines))
+    console.answer({"changed": changed, "skipped": merge.skipped, "dry_run": dry_run}, "\n".join(lines))
 
 
-async def _export(ctx: click.Context, tool: str, output: FilePath | None) -> None:
-    snapshot = await _load(ctx)
+async def _export(console: Console, tool: str, output: FilePath | None) -> None:
+    snapshot = await _load(console)
     inventory = snapshot.inventory
     if errors := sum(one.severity == "error" for one in check(inventory, snapshot.conflicts)):
         click.echo(f"warning: the inventory has {counted(errors, 'error')}; see `kv inv check`", err=True)
@@ -142,7 +141,7 @@ async def _export(ctx: click.Context, tool: str, output: FilePath | None) -> Non
         sys.stdout.write(WRITERS[tool](inventory))
         return
     _write_files(files)
-    console_of(ctx).answer(list(map(str, files)), "\n".join(f"wrote {path}" for path in files))
+    console.answer(list(map(str, files)), "\n".join(f"wrote {path}" for path in files))
 
 
 inv: Final = AgentGroup(

@@ -9,7 +9,7 @@ from typing import Any, Final
 
 import asyncclick as click
 
-from kvagents.framework.cli.console import AgentGroup, command, console_of
+from kvagents.framework.cli.console import AgentGroup, Console, command, parameters
 from kvagents.inv import fields, store, views
 from kvagents.inv.edit import Draft, existing
 from kvagents.inv.fields import INV, InventoryError, Port
@@ -25,22 +25,23 @@ def subcommand(
 ) -> click.Command:
     """A command that reports an InventoryError in one line."""
 
-    async def callback(ctx: click.Context, **given: Any) -> Any:
+    @command(name, help=summary, examples=[f"kv inv {one}" for one in examples])
+    @parameters(*params)
+    async def callback(console: Console, **given: Any) -> Any:
         try:
-            return await run(ctx, **given)
+            return await run(console, **given)
         except InventoryError as error:
             raise click.ClickException(str(error)) from None
 
-    return command(name, callback, help=summary, examples=[f"kv inv {one}" for one in examples], params=params)
+    return callback
 
 
 async def apply(
-    ctx: click.Context, edit: Callable[[Draft], store.T], *, dry_run: bool = False
+    console: Console, edit: Callable[[Draft], store.T], *, dry_run: bool = False
 ) -> store.EditResult[store.T]:
     """Apply an edit, and print the warnings it causes."""
-    async with console_of(ctx).session() as session:
-        with session.limit(EXTRA_S):
-            outcome = await store.change(session.client, edit, dry_run=dry_run)
+    async with console.client(EXTRA_S) as client:
+        outcome = await store.change(client, edit, dry_run=dry_run)
     for warning in outcome.warnings:
         click.echo(f"warning: {warning.path}: {warning.message}", err=True)
     return outcome
@@ -49,13 +50,13 @@ async def apply(
 def _editing(edit: Callable[..., Path | str]) -> Callable[..., Awaitable[None]]:
     """Turn `edit` into a command callback. `edit` returns the entry to show afterwards, or a message."""
 
-    async def run(ctx: click.Context, **given: Any) -> None:
-        result, inventory, _, writes = await apply(ctx, lambda draft: edit(draft, **given))
+    async def run(console: Console, **given: Any) -> None:
+        result, inventory, _, writes = await apply(console, lambda draft: edit(draft, **given))
         if isinstance(result, str):
-            console_of(ctx).answer({"changed": [str(write.path) for write in writes]}, result)
+            console.answer({"changed": [str(write.path) for write in writes]}, result)
         else:
             described = views.describe(inventory, result)
-            console_of(ctx).answer(described, views.details(described))
+            console.answer(described, views.details(described))
 
     return run
 

@@ -9,7 +9,7 @@ from typing import Any, Final
 import asyncclick as click
 
 from kvagents.framework import Failed, ask
-from kvagents.framework.cli.console import AgentGroup, Console, Unreachable, command, console_of
+from kvagents.framework.cli.console import AgentGroup, Console, Unreachable, parameters
 from kvagents.framework.cli.named_entries import find_named, maps_below, nearest, open_errors
 from kvagents.framework.toolbox.text import printable
 from kvagents.job.config import EACH
@@ -23,6 +23,12 @@ from kvnode.data.value_text import to_data
 JOBS: Final = Path(("agent", "job"))
 JOB: Final = click.Argument(["name"], metavar="JOB")
 HOST: Final = click.Option(["--host"], metavar="HOST", help="For a job that runs on each host, select this one.")
+
+job: Final = AgentGroup(
+    "job",
+    help="Inspect and start jobs. JOB is a name such as backup, or house.backup with its agent.",
+    examples=("kv job list", "kv job run backup"),
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,11 +95,11 @@ async def _chosen(client: Client, text: str, host: str | None) -> list[_Row]:
     return found
 
 
-async def _list(ctx: click.Context) -> None:
-    console = console_of(ctx)
-    async with console.session() as session:
-        with session.limit():
-            rows = await _rows(session.client)
+@job.subcommand("list", examples=("kv job list",))
+async def _list(console: Console) -> None:
+    """List the jobs with their hosts, states and run times."""
+    async with console.client() as client:
+        rows = await _rows(client)
     table = []
     for row in rows:
         record, now = row.record, datetime.now(UTC)
@@ -115,11 +121,12 @@ def _print(console: Console, rows: list[_Row]) -> None:
     console.answer([row.value() for row in rows], text)
 
 
-async def _show(ctx: click.Context, name: str, host: str | None) -> None:
-    console = console_of(ctx)
-    async with console.session() as session:
-        with session.limit():
-            _print(console, await _chosen(session.client, name, host))
+@job.subcommand("show", examples=("kv job show backup",))
+@parameters(JOB, HOST)
+async def _show(console: Console, name: str, host: str | None) -> None:
+    """Show the result and the output of a job's last run."""
+    async with console.client() as client:
+        _print(console, await _chosen(client, name, host))
 
 
 async def _run_on(console: Console, client: Client, row: _Row) -> _Row:
@@ -134,38 +141,13 @@ async def _run_on(console: Console, client: Client, row: _Row) -> _Row:
     return _Row(row.name, Record.from_value({**value, "running": False}))
 
 
-async def _run(ctx: click.Context, name: str, host: str | None) -> int:
-    console = console_of(ctx)
+@job.subcommand("run", examples=("kv job run backup", "kv job run disk --host attic"))
+@parameters(JOB, HOST)
+async def _run(console: Console, name: str, host: str | None) -> int:
+    """Run a job now and wait for it. The exit code is 1 if it fails. Ctrl-C ends the wait, not the job."""
     async with console.session() as session:
         with session.limit():
             rows = await _chosen(session.client, name, host)
         done = [row if row.obstacle else await _run_on(console, session.client, row) for row in rows]
     _print(console, done)
     return int(any(row.state != "ok" for row in done))
-
-
-job: Final = AgentGroup(
-    "job",
-    help="Inspect and start jobs. JOB is a name such as backup, or house.backup with its agent.",
-    examples=("kv job list", "kv job run backup"),
-    commands={
-        "list": command(
-            "list", _list, help="List the jobs with their hosts, states and run times.", examples=("kv job list",)
-        ),
-        "show": command(
-            "show",
-            _show,
-            help="Show the result and the output of a job's last run.",
-            examples=("kv job show backup",),
-            params=(JOB, HOST),
-        ),
-        "run": command(
-            "run",
-            _run,
-            help="Run a job now and wait for it. The exit code is 1 if it fails. Ctrl-C ends the wait, not the job.",
-            examples=("kv job run backup", "kv job run disk --host attic"),
-            params=(JOB, HOST),
-        ),
-    },
-)
-"""The command group."""

@@ -19,8 +19,7 @@ from kvagents.framework.cli.console import (
     PathParam,
     Unreachable,
     ValueParam,
-    command,
-    console_of,
+    parameters,
     usage_errors,
 )
 from kvagents.framework.cli.into import INTO, write_into
@@ -41,6 +40,16 @@ HOST: Final = click.Option(
     ["--host"], envvar="KV_KNX", metavar="HOST:PORT", help="The KNX/IP gateway (default: $KV_KNX, or else discovered)."
 )
 DPT: Final = click.Option(["--dpt"], metavar="TYPE", help="The data point type, such as 9.001 or temperature.")
+
+knx: Final = AgentGroup(
+    "knx",
+    help="Read, write and monitor a KNX bus, and import ETS projects.",
+    examples=(
+        "kv knx scan",
+        "kv knx read 4/0/1 --dpt temperature",
+        "kv knx import house.knxproj house --src home.set",
+    ),
+)
 
 
 @asynccontextmanager
@@ -85,7 +94,11 @@ def _number(address: str) -> int:
         return address_number(address)
 
 
-async def _read(ctx: click.Context, address: str, host: str | None, dpt: str | None) -> int:
+@knx.subcommand("read", examples=("kv knx read 4/0/1 --dpt 9.001 --host gateway.lan",))
+@click.argument("address")
+@parameters(HOST, DPT)
+async def _read(console: Console, address: str, host: str | None, dpt: str | None) -> int:
+    """Read the value of a group address."""
     from kvagents.knx.telegrams import shown
 
     number, datapoint = _number(address), _datapoint(dpt)
@@ -104,11 +117,16 @@ async def _read(ctx: click.Context, address: str, host: str | None, dpt: str | N
         end()
     if not answers:
         raise Unreachable(f"no device answers at {address}; check its read flag")
-    console_of(ctx).answer({"address": address, "value": answers[0]}, _text(answers[0]))
+    console.answer({"address": address, "value": answers[0]}, _text(answers[0]))
     return 0
 
 
-async def _write(ctx: click.Context, address: str, value: Any, host: str | None, dpt: str | None) -> None:
+@knx.subcommand("write", examples=("kv knx write 1/0/1 true", "kv knx write 1/2/1 40 --dpt percent"))
+@click.argument("address")
+@click.argument("value", type=ValueParam())
+@parameters(HOST, DPT)
+async def _write(console: Console, address: str, value: Any, host: str | None, dpt: str | None) -> None:
+    """Send a value to a group address."""
     number, datapoint = _number(address), _datapoint(dpt)
     if datapoint is None:
         if not isinstance(value, bool):
@@ -119,13 +137,16 @@ async def _write(ctx: click.Context, address: str, value: Any, host: str | None,
         payload = datapoint.encode(value)
     async with _bus(host) as bus:
         await bus.write(number, payload)
-    console_of(ctx).answer({"address": address, "value": value}, f"{address} is set to {_text(value)}")
+    console.answer({"address": address, "value": value}, f"{address} is set to {_text(value)}")
 
 
-async def _monitor(ctx: click.Context, host: str | None, agent: str | None) -> None:
+@knx.subcommand("monitor", examples=("kv knx monitor --agent house",))
+@parameters(HOST)
+@click.option("--agent", metavar="NAME", help="Use this agent's names and types.")
+async def _monitor(console: Console, host: str | None, agent: str | None) -> None:
+    """Print all telegrams until Ctrl-C."""
     from kvagents.knx.telegrams import record
 
-    console = console_of(ctx)
     names = {} if agent is None else await _names(console, agent)
     async with _bus(host) as bus:
         send, receive = anyio.create_memory_object_stream[Any](1000)
@@ -154,22 +175,37 @@ async def _names(console: Console, agent: str) -> dict[int, tuple[str, Datapoint
 
 
 async def _entries(console: Console, root: Path) -> dict[Path, Any]:
-    async with console.session() as session:
-        with session.limit():
-            return await values_below(session.client, root)
+    async with console.client() as client:
+        return await values_below(client, root)
 
 
-async def _scan(ctx: click.Context) -> None:
+@knx.subcommand("scan", examples=("kv knx scan",))
+async def _scan(console: Console) -> None:
+    """Find KNX/IP gateways on the network."""
     rows = []
     for found in await _gateways():
         where = f"{found.ip_addr}:{found.port}"
         ways = [name for name in ("tunnelling", "routing") if getattr(found, f"supports_{name}")]
         rows.append(((where, found.name, ", ".join(ways)), {"host": where, "name": found.name, "supports": ways}))
-    console_of(ctx).show(("HOST", "NAME", "SUPPORTS"), rows, empty="no gateway answers")
+    console.show(("HOST", "NAME", "SUPPORTS"), rows, empty="no gateway answers")
 
 
+@knx.subcommand(
+    "import",
+    examples=(
+        "kv knx import house.knxproj house --dry-run",
+        "kv knx import addresses.csv house --src home.set",
+    ),
+)
+@click.argument("file", type=click.Path(dir_okay=False))
+@click.argument("agent")
+@click.option("--src", type=PathParam(), help="Read commands below this path.")
+@click.option("--dry-run", is_flag=True, help="Only show what would be written.")
+@click.option("--password-file", type=click.Path(exists=True), help="File with the project password.")
+@click.option("--dest", type=PathParam(), help="With --into: the agent's dest, for names and rooms.")
+@parameters(INTO)
 async def _import(
-    ctx: click.Context,
+    console: Console,
     file: str,
     agent: str,
     src: Path | None,
@@ -178,11 +214,14 @@ async def _import(
     dest: Path | None,
     into: FilePath | None,
 ) -> None:
+    """Write entries for the agent AGENT from an ETS project, or from its group addresses exported as CSV or XML.
+    Importing again only writes what has changed, and keeps what you added.
+    """
     from kvagents.framework import Config
     from kvagents.knx.ets import EtsError, read_file
     from kvagents.knx.ets_entries import addresses, as_before, changes, commands, entries, labels, lamps
 
-    console, root = console_of(ctx), Path(("agent", "knx", agent))
+    root = Path(("agent", "knx", agent))
 
     if dest is not None and into is None:
         raise click.UsageError(f"--dest applies only with --into; otherwise the dest at {root} is used")
@@ -302,58 +341,3 @@ async def _write_all(console: Console, values: dict[Path, Any]) -> None:
 
 def _text(value: Any) -> str:
     return value if isinstance(value, str) else json.dumps(value, ensure_ascii=False, default=str)
-
-
-knx: Final = AgentGroup(
-    "knx",
-    help="Read, write and monitor a KNX bus, and import ETS projects.",
-    examples=(
-        "kv knx scan",
-        "kv knx read 4/0/1 --dpt temperature",
-        "kv knx import house.knxproj house --src home.set",
-    ),
-    commands={
-        "scan": command("scan", _scan, help="Find KNX/IP gateways on the network.", examples=("kv knx scan",)),
-        "read": command(
-            "read",
-            _read,
-            help="Read the value of a group address.",
-            examples=("kv knx read 4/0/1 --dpt 9.001 --host gateway.lan",),
-            params=(click.Argument(["address"]), HOST, DPT),
-        ),
-        "write": command(
-            "write",
-            _write,
-            help="Send a value to a group address.",
-            examples=("kv knx write 1/0/1 true", "kv knx write 1/2/1 40 --dpt percent"),
-            params=(click.Argument(["address"]), click.Argument(["value"], type=ValueParam()), HOST, DPT),
-        ),
-        "monitor": command(
-            "monitor",
-            _monitor,
-            help="Print all telegrams until Ctrl-C.",
-            examples=("kv knx monitor --agent house",),
-            params=(HOST, click.Option(["--agent"], metavar="NAME", help="Use this agent's names and types.")),
-        ),
-        "import": command(
-            "import",
-            _import,
-            help="Write entries for the agent AGENT from an ETS project, or from its group addresses exported as CSV "
-            "or XML. Importing again only writes what has changed, and keeps what you added.",
-            examples=(
-                "kv knx import house.knxproj house --dry-run",
-                "kv knx import addresses.csv house --src home.set",
-            ),
-            params=(
-                click.Argument(["file"], type=click.Path(dir_okay=False)),
-                click.Argument(["agent"]),
-                click.Option(["--src"], type=PathParam(), help="Read commands below this path."),
-                click.Option(["--dry-run"], is_flag=True, help="Only show what would be written."),
-                click.Option(["--password-file"], type=click.Path(exists=True), help="File with the project password."),
-                click.Option(["--dest"], type=PathParam(), help="With --into: the agent's dest, for names and rooms."),
-                INTO,
-            ),
-        ),
-    },
-)
-"""The command group."""

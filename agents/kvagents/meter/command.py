@@ -6,16 +6,26 @@ from typing import Final
 
 import asyncclick as click
 
-from kvagents.framework.cli.console import AgentGroup, Unreachable, command, console_of, load_kind, usage_errors
+from kvagents.framework.cli.console import AgentGroup, Console, Unreachable, load_kind, usage_errors
+
+meter: Final = AgentGroup(
+    "meter", help="Try out a household electricity meter.", examples=("kv meter scan /dev/ttyUSB0",)
+)
 
 
-async def _scan(ctx: click.Context, port: str, baud: int | None) -> int:
+@meter.subcommand("scan", examples=("kv meter scan /dev/ttyUSB0", "kv meter scan p1.lan:8088"))
+@click.argument("port")
+@click.option("--baud", type=click.IntRange(300), help="Default: try 115200 and 9600.")
+async def _scan(console: Console, port: str, baud: int | None) -> int:
+    """Read one telegram from a serial port or from HOST:PORT. Needs no node. Exits with 1 if the meter cannot be a grid
+    meter.
+    """
     load_kind("meter")
     from kvagents.framework import Failed, read_meaning
     from kvagents.meter.line import MeterLine, listen
     from kvagents.meter.telegram import Telegram, kind_of
 
-    console, found = console_of(ctx), list[Telegram]()
+    found = list[Telegram]()
 
     def take_one(telegram: Telegram) -> bool:
         found.append(telegram)
@@ -37,23 +47,3 @@ async def _scan(ctx: click.Context, port: str, baud: int | None) -> int:
         {"dialect": telegram.dialect, "readings": readings, "refusal": refusal}, "\n".join([verdict, *lines])
     )
     return 1 if refusal else 0
-
-
-meter: Final = AgentGroup(
-    "meter",
-    help="Try out a household electricity meter.",
-    examples=("kv meter scan /dev/ttyUSB0",),
-    commands=(
-        command(
-            "scan",
-            _scan,
-            help="Read one telegram from a serial port or from HOST:PORT. Needs no node. "
-            "Exits with 1 if the meter cannot be a grid meter.",
-            examples=("kv meter scan /dev/ttyUSB0", "kv meter scan p1.lan:8088"),
-            params=(
-                click.Argument(["port"]),
-                click.Option(["--baud"], type=click.IntRange(300), help="Default: try 115200 and 9600."),
-            ),
-        ),
-    ),
-)

@@ -8,7 +8,7 @@ from typing import Final
 import asyncclick as click
 
 from kvagents.framework import AttributeProblem, Failed, ask
-from kvagents.framework.cli.console import AgentGroup, PathParam, Unreachable, command, console_of
+from kvagents.framework.cli.console import AgentGroup, Console, PathParam, Unreachable
 from kvagents.framework.cli.named_entries import find_named, maps_below, nearest, open_errors
 from kvagents.notify.message import DEFAULT_EVENTS, METHODS, PRIORITIES, STATES
 from kvnode.client import Client
@@ -20,6 +20,12 @@ from kvnode.data.value_text import to_data
 CHANNELS: Final = Path(("agent", "notify"))
 TEST_S: Final = 40.0
 """A little longer than the agent waits for a server."""
+
+notify: Final = AgentGroup(
+    "notify",
+    help="Send notifications, and check the channels that deliver them.",
+    examples=("kv notify test phone", "kv notify send 'Dinner is ready'"),
+)
 
 
 async def _channels(client: Client) -> dict[Path, str]:
@@ -34,12 +40,12 @@ async def _running(client: Client) -> set[object]:
     return {name[0] for name, status in statuses.items() if state_of(status, datetime.now(UTC)) == "running"}
 
 
-async def _list(ctx: click.Context) -> None:
-    console = console_of(ctx)
-    async with console.session() as session:
-        with session.limit():
-            channels, running = await _channels(session.client), await _running(session.client)
-            states, errors = await maps_below(session.client, STATES), await open_errors(session.client, "notify")
+@notify.subcommand("list", examples=("kv notify list",))
+async def _list(console: Console) -> None:
+    """List the channels, with their counts and problems."""
+    async with console.client() as client:
+        channels, running = await _channels(client), await _running(client)
+        states, errors = await maps_below(client, STATES), await open_errors(client, "notify")
     rows = []
     for name, method in channels.items():
         state = states.get(name, {})
@@ -57,18 +63,26 @@ async def _list(ctx: click.Context) -> None:
     console.show(headings, rows, empty="no channels yet; add one below agent.notify.NAME")
 
 
-async def _send(ctx: click.Context, text: tuple[str, ...], title: str, priority: str, path: Path) -> None:
-    console = console_of(ctx)
-    async with console.session() as session:
-        with session.limit():
-            await session.client.send(path, {"message": " ".join(text), "title": title, "priority": priority})
-            if not await _running(session.client):
-                click.echo("warning: no running notify agent is visible, so the message may be late or lost", err=True)
+@notify.subcommand("send", examples=("kv notify send 'Water in the cellar' --title Alarm --priority urgent",))
+@click.argument("text", nargs=-1, required=True)
+@click.option("--title", default="", help="The title, or the subject of a mail.")
+@click.option(
+    "--priority", type=click.Choice(PRIORITIES), default="default", help="Urgent messages ignore quiet hours."
+)
+@click.option("--path", type=PathParam(), default=str(DEFAULT_EVENTS), show_default=True, help="The path of the event.")
+async def _send(console: Console, text: tuple[str, ...], title: str, priority: str, path: Path) -> None:
+    """Send a message as an event, like a rule does. It does not wait for delivery."""
+    async with console.client() as client:
+        await client.send(path, {"message": " ".join(text), "title": title, "priority": priority})
+        if not await _running(client):
+            click.echo("warning: no running notify agent is visible, so the message may be late or lost", err=True)
     console.answer({"path": str(path)}, f"sent to {path}")
 
 
-async def _test(ctx: click.Context, channel: str) -> None:
-    console = console_of(ctx)
+@notify.subcommand("test", examples=("kv notify test phone", "kv notify test house.mail"))
+@click.argument("channel")
+async def _test(console: Console, channel: str) -> None:
+    """Have the agent send a test message through CHANNEL now, and show whether the server accepted it."""
     async with console.session() as session:
         with session.limit():
             name = find_named(await _channels(session.client), channel, "channel")
@@ -88,68 +102,21 @@ async def _test(ctx: click.Context, channel: str) -> None:
     console.answer({"channel": str(name), "accepted": True}, f"{name}: the server accepted the message")
 
 
-async def _alive(ctx: click.Context, channel: str, time: str) -> None:
+@notify.subcommand("alive", examples=("kv notify alive phone 09:00", "kv notify alive phone off"))
+@click.argument("channel")
+@click.argument("time")
+async def _alive(console: Console, channel: str, time: str) -> None:
+    """Have CHANNEL send a sign of life every day at TIME, so that its absence shows a dead house."""
     from kvagents.notify.config import read_alive
 
-    console, value = console_of(ctx), time.lower() != "off" and time
+    value = time.lower() != "off" and time
     try:
         read_alive(value)
     except AttributeProblem as error:
         raise click.UsageError(f"{error}, or off") from None
-    async with console.session() as session:
-        with session.limit():
-            name = find_named(await _channels(session.client), channel, "channel")
-            entry = await session.client.get(CHANNELS / name)
-            await session.client.set(CHANNELS / name, {**entry.value, "alive": value}, expect=entry.dots)
+    async with console.client() as client:
+        name = find_named(await _channels(client), channel, "channel")
+        entry = await client.get(CHANNELS / name)
+        await client.set(CHANNELS / name, {**entry.value, "alive": value}, expect=entry.dots)
     text = f"{name} sends a sign of life every day at {time}" if value else f"{name} sends no sign of life"
     console.answer({"channel": str(name), "alive": value}, text)
-
-
-notify: Final = AgentGroup(
-    "notify",
-    help="Send notifications, and check the channels that deliver them.",
-    examples=("kv notify test phone", "kv notify send 'Dinner is ready'"),
-    commands={
-        "alive": command(
-            "alive",
-            _alive,
-            help="Have CHANNEL send a sign of life every day at TIME, so that its absence shows a dead house.",
-            examples=("kv notify alive phone 09:00", "kv notify alive phone off"),
-            params=(click.Argument(["channel"]), click.Argument(["time"])),
-        ),
-        "list": command(
-            "list", _list, help="List the channels, with their counts and problems.", examples=("kv notify list",)
-        ),
-        "send": command(
-            "send",
-            _send,
-            help="Send a message as an event, like a rule does. It does not wait for delivery.",
-            examples=("kv notify send 'Water in the cellar' --title Alarm --priority urgent",),
-            params=(
-                click.Argument(["text"], nargs=-1, required=True),
-                click.Option(["--title"], default="", help="The title, or the subject of a mail."),
-                click.Option(
-                    ["--priority"],
-                    type=click.Choice(PRIORITIES),
-                    default="default",
-                    help="Urgent messages ignore quiet hours.",
-                ),
-                click.Option(
-                    ["--path"],
-                    type=PathParam(),
-                    default=str(DEFAULT_EVENTS),
-                    show_default=True,
-                    help="The path of the event.",
-                ),
-            ),
-        ),
-        "test": command(
-            "test",
-            _test,
-            help="Have the agent send a test message through CHANNEL now, and show whether the server accepted it.",
-            examples=("kv notify test phone", "kv notify test house.mail"),
-            params=(click.Argument(["channel"]),),
-        ),
-    },
-)
-"""The command group."""

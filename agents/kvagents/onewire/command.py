@@ -8,15 +8,7 @@ from typing import Any, Final
 import asyncclick as click
 
 from kvagents.framework import ROOT, Config, reading_at, values_below
-from kvagents.framework.cli.console import (
-    AgentGroup,
-    ParsedParam,
-    PathParam,
-    Unreachable,
-    command,
-    console_of,
-    usage_errors,
-)
+from kvagents.framework.cli.console import AgentGroup, Console, ParsedParam, PathParam, Unreachable, usage_errors
 from kvagents.onewire.agent import OneWire
 from kvagents.onewire.bus import DeviceError, OwserverSession, ServerError, open_session
 from kvagents.onewire.config import DEFAULT_PORT, DEFAULT_SERVER, parse_server
@@ -27,11 +19,32 @@ from kvnode.core.path import Path
 
 PATH: Final = PathParam()
 
+onewire: Final = AgentGroup(
+    "onewire",
+    help="Find 1-Wire devices and bind them to paths.",
+    examples=("kv onewire scan", "kv onewire bind house 28.67452301EF00 home.attic.temp"),
+)
+
 
 # -- scan ---------------------------------------------------------------------------------------------------------
 
 
-async def _scan(ctx: click.Context, server: str, dest: Path | None) -> None:
+@onewire.subcommand(
+    "scan",
+    examples=(
+        "kv onewire scan",
+        "kv onewire scan --server cellar.lan --dest home.cellar",
+        "kv onewire scan --format jsonl",
+    ),
+)
+@click.option(
+    "--server", metavar="HOST:PORT", default=f"{DEFAULT_SERVER}:{DEFAULT_PORT}", show_default=True, help="The owserver."
+)
+@click.option("--dest", type=PATH, help="Suggest paths below this one.")
+async def _scan(console: Console, server: str, dest: Path | None) -> None:
+    """List an owserver's devices, including those behind hubs, with their readable and writable quantities and a
+    suggested path. Needs no node.
+    """
     with usage_errors("--server"):
         host, port = parse_server(server)
     try:
@@ -42,7 +55,7 @@ async def _scan(ctx: click.Context, server: str, dest: Path | None) -> None:
         raise Unreachable(f"{error.message}; use --server to choose another") from None
     in_order = sorted(found.items(), key=lambda item: (item[1], item[0]))
     rows = [_found(rom, bus, types[rom], dest) for rom, bus in in_order]
-    console_of(ctx).show(("DEVICE", "BUS", "TYPE", "READS", "SETS", "ENTRY"), rows, empty="no devices")
+    console.show(("DEVICE", "BUS", "TYPE", "READS", "SETS", "ENTRY"), rows, empty="no devices")
 
 
 async def _type(rom: Rom, bus: str, session: OwserverSession) -> str:
@@ -81,7 +94,27 @@ def _listed(names: list[str]) -> str:
 # -- bind ---------------------------------------------------------------------------------------------------------
 
 
-async def _bind(ctx: click.Context, agent: str, device: Rom, dest: Path, name: Path | None, **options: Any) -> None:
+@onewire.subcommand(
+    "bind",
+    examples=(
+        "kv onewire bind house 28.67452301EF00 home.attic.temp",
+        "kv onewire bind house 28.67452301EF00 home.attic.temp --name attic",
+        "kv onewire bind house 29.67452301EF10 home.pump.on --attr PIO.3 --src home.pump.set",
+    ),
+)
+@click.argument("agent")
+@click.argument("device", type=ParsedParam("device", Rom.parse))
+@click.argument("dest", type=PATH)
+@click.option("--name", type=PATH, help="Name of the entry (default: the id).")
+@click.option("--attr", metavar="NAME", help="Bind only this quantity of the device, such as PIO.3.")
+@click.option("--src", type=PATH, help="Read commands for a switch from this path.")
+@click.option("--state", type=PATH, help="Write the switch's read-back to this path.")
+@click.option("--server", metavar="HOST:PORT", help="The owserver, if it differs from the agent's.")
+@click.option("--interval", type=float, metavar="SECONDS", help="Time between readings.")
+async def _bind(console: Console, agent: str, device: Rom, dest: Path, name: Path | None, **options: Any) -> None:
+    """Configure agent AGENT to write the values of DEVICE to DEST. The entry is validated first, and a running agent
+    applies it immediately.
+    """
     own = {key: str(value) if isinstance(value, Path) else value for key, value in options.items() if value is not None}
     path = ROOT / ("onewire", agent) / (name or Path([str(device)]))
     entry: dict[str, Any] = {"dest": str(dest), **own}
@@ -90,11 +123,9 @@ async def _bind(ctx: click.Context, agent: str, device: Rom, dest: Path, name: P
     elif "attr" in own:
         path /= str(own["attr"])
         entry["device"] = str(device)
-    console = console_of(ctx)
-    async with console.session() as session:
-        with session.limit():
-            expect = await _check(session.client, path, entry)
-            await session.client.set(path, entry, timeout=console.timeout_s, expect=expect)
+    async with console.client() as client:
+        expect = await _check(client, path, entry)
+        await client.set(path, entry, timeout=console.timeout_s, expect=expect)
     console.show(("ENTRY", "VALUE"), [((str(path), str(entry)), {"path": str(path), "value": entry})])
 
 
@@ -112,56 +143,3 @@ async def _check(client: Client, path: Path, entry: dict[str, Any]) -> Expect:
         raise click.UsageError(str(wrong[0]))
     reading = await reading_at(client, path)
     return ABSENT if reading is None else reading.dots
-
-
-onewire: Final = AgentGroup(
-    "onewire",
-    help="Find 1-Wire devices and bind them to paths.",
-    examples=("kv onewire scan", "kv onewire bind house 28.67452301EF00 home.attic.temp"),
-    commands={
-        "scan": command(
-            "scan",
-            _scan,
-            help="List an owserver's devices, including those behind hubs, with their readable and writable "
-            "quantities and a suggested path. Needs no node.",
-            examples=(
-                "kv onewire scan",
-                "kv onewire scan --server cellar.lan --dest home.cellar",
-                "kv onewire scan --format jsonl",
-            ),
-            params=(
-                click.Option(
-                    ["--server"],
-                    metavar="HOST:PORT",
-                    default=f"{DEFAULT_SERVER}:{DEFAULT_PORT}",
-                    show_default=True,
-                    help="The owserver.",
-                ),
-                click.Option(["--dest"], type=PATH, help="Suggest paths below this one."),
-            ),
-        ),
-        "bind": command(
-            "bind",
-            _bind,
-            help="Configure agent AGENT to write the values of DEVICE to DEST. The entry is validated first, and a "
-            "running agent applies it immediately.",
-            examples=(
-                "kv onewire bind house 28.67452301EF00 home.attic.temp",
-                "kv onewire bind house 28.67452301EF00 home.attic.temp --name attic",
-                "kv onewire bind house 29.67452301EF10 home.pump.on --attr PIO.3 --src home.pump.set",
-            ),
-            params=(
-                click.Argument(["agent"]),
-                click.Argument(["device"], type=ParsedParam("device", Rom.parse)),
-                click.Argument(["dest"], type=PATH),
-                click.Option(["--name"], type=PATH, help="Name of the entry (default: the id)."),
-                click.Option(["--attr"], metavar="NAME", help="Bind only this quantity of the device, such as PIO.3."),
-                click.Option(["--src"], type=PATH, help="Read commands for a switch from this path."),
-                click.Option(["--state"], type=PATH, help="Write the switch's read-back to this path."),
-                click.Option(["--server"], metavar="HOST:PORT", help="The owserver, if it differs from the agent's."),
-                click.Option(["--interval"], type=float, metavar="SECONDS", help="Time between readings."),
-            ),
-        ),
-    },
-)
-"""The command group."""

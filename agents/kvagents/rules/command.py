@@ -11,7 +11,7 @@ from typing import Any, Final
 import asyncclick as click
 
 from kvagents.framework import Failed, ask, reading_at
-from kvagents.framework.cli.console import AgentGroup, Console, DurationParam, command, console_of
+from kvagents.framework.cli.console import AgentGroup, Console, DurationParam, parameters
 from kvagents.rules.importing import import_
 from kvagents.rules.overview import RuleView, find, read_rules
 from kvagents.rules.replay_command import test
@@ -24,6 +24,13 @@ from kvnode.data.yamlout import to_yaml
 ASK_S: Final = 3.0
 RULE: Final = click.Argument(["rule"], metavar="RULE")
 
+rules: Final = AgentGroup(
+    "rules",
+    help="Inspect, test and import automation rules. RULE is a name such as hall, or house.hall with its agent.",
+    examples=("kv rules list", "kv rules trace hall", "kv rules pause hall 2h"),
+    commands=[import_, test],
+)
+
 
 async def _find(client: Client, name: str) -> RuleView:
     """Look up a rule by name. Raises UsageError."""
@@ -33,11 +40,11 @@ async def _find(client: Client, name: str) -> RuleView:
         raise click.UsageError(error.message) from None
 
 
-async def _list(ctx: click.Context) -> None:
-    console = console_of(ctx)
-    async with console.session() as session:
-        with session.limit():
-            rules = await read_rules(session.client)
+@rules.subcommand("list", examples=("kv rules list", "kv rules list --format jsonl"))
+async def _list(console: Console) -> None:
+    """List the rules with their state, last run, and cause or problem."""
+    async with console.client() as client:
+        rules = await read_rules(client)
     now = datetime.now(UTC)
     rows = []
     for one in rules:
@@ -49,11 +56,12 @@ async def _list(ctx: click.Context) -> None:
     console.show(("RULE", "STATE", "LAST RUN", "CAUSE OR PROBLEM"), rows, empty=empty)
 
 
-async def _show(ctx: click.Context, rule: str) -> None:
-    console = console_of(ctx)
-    async with console.session() as session:
-        with session.limit():
-            found = await _find(session.client, rule)
+@rules.subcommand("show", examples=("kv rules show hall",))
+@parameters(RULE)
+async def _show(console: Console, rule: str) -> None:
+    """Show a rule's definition and state."""
+    async with console.client() as client:
+        found = await _find(client, rule)
     now = datetime.now(UTC)
     lines = [to_yaml({found.rule: to_data(dict(found.entry))}), "", f"state    {found.condition(now)}"]
     if found.state is not None and found.state.since is not None:
@@ -63,12 +71,13 @@ async def _show(ctx: click.Context, rule: str) -> None:
     console.answer(to_data({**found.value(now), "entry": dict(found.entry)}), "\n".join(lines))
 
 
-async def _trace(ctx: click.Context, rule: str) -> None:
-    console = console_of(ctx)
-    async with console.session() as session:
-        with session.limit(ASK_S):
-            found = await _find(session.client, rule)
-            view = await _ask(session.client, found)
+@rules.subcommand("trace", examples=("kv rules trace hall", "kv rules trace house.hall --format json"))
+@parameters(RULE)
+async def _trace(console: Console, rule: str) -> None:
+    """Show what a rule is waiting for, and its last ten runs with their causes and inputs."""
+    async with console.client(ASK_S) as client:
+        found = await _find(client, rule)
+        view = await _ask(client, found)
     runs = [] if found.state is None else found.state.runs
     lines = [f"now: {found.problem}"] if view is None and found.problem else [*_status_lines(view)]
     for run in runs:
@@ -130,15 +139,18 @@ def _clock(time: datetime) -> str:
     return time.astimezone().strftime("%Y-%m-%d %H:%M:%S")
 
 
-async def _pause(ctx: click.Context, rule: str, length: float | None, end: bool) -> None:
+@rules.subcommand("pause", examples=("kv rules pause hall 2h", "kv rules pause hall --end"))
+@parameters(RULE)
+@click.argument("length", type=DurationParam(), required=False, metavar="[LENGTH]")
+@click.option("--end", is_flag=True, help="End the pause now.")
+async def _pause(console: Console, rule: str, length: float | None, end: bool) -> None:
+    """Pause a rule for LENGTH. When the pause ends, the rule acts if its condition has changed."""
     if (length is None) is not end:
         raise click.UsageError("give either a duration, such as 2h, or --end")
-    console = console_of(ctx)
-    async with console.session() as session:
-        with session.limit():
-            found = await _find(session.client, rule)
-            until = None if length is None else datetime.now(UTC).replace(microsecond=0) + timedelta(seconds=length)
-            await _set_pause(console, session.client, found, until)
+    async with console.client() as client:
+        found = await _find(client, rule)
+        until = None if length is None else datetime.now(UTC).replace(microsecond=0) + timedelta(seconds=length)
+        await _set_pause(console, client, found, until)
     text = f"{found.name} is no longer paused" if until is None else f"{found.name} is paused until {_clock(until)}"
     console.answer({"rule": found.name, "paused": None if until is None else until.isoformat()}, text)
 
@@ -151,46 +163,3 @@ async def _set_pause(console: Console, client: Client, rule: RuleView, until: da
     if until is not None:
         entry["paused"] = until.isoformat().replace("+00:00", "Z")
     await client.set(rule.path, entry, timeout=console.timeout_s, expect=reading.dots)
-
-
-rules: Final = AgentGroup(
-    "rules",
-    help="Inspect, test and import automation rules. RULE is a name such as hall, or house.hall with its agent.",
-    examples=("kv rules list", "kv rules trace hall", "kv rules pause hall 2h"),
-    commands={
-        "list": command(
-            "list",
-            _list,
-            help="List the rules with their state, last run, and cause or problem.",
-            examples=("kv rules list", "kv rules list --format jsonl"),
-        ),
-        "show": command(
-            "show",
-            _show,
-            help="Show a rule's definition and state.",
-            examples=("kv rules show hall",),
-            params=(RULE,),
-        ),
-        "trace": command(
-            "trace",
-            _trace,
-            help="Show what a rule is waiting for, and its last ten runs with their causes and inputs.",
-            examples=("kv rules trace hall", "kv rules trace house.hall --format json"),
-            params=(RULE,),
-        ),
-        "import": import_,
-        "test": test,
-        "pause": command(
-            "pause",
-            _pause,
-            help="Pause a rule for LENGTH. When the pause ends, the rule acts if its condition has changed.",
-            examples=("kv rules pause hall 2h", "kv rules pause hall --end"),
-            params=(
-                RULE,
-                click.Argument(["length"], type=DurationParam(), required=False, metavar="[LENGTH]"),
-                click.Option(["--end"], is_flag=True, help="End the pause now."),
-            ),
-        ),
-    },
-)
-"""The command group."""

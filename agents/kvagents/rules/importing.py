@@ -13,7 +13,7 @@ from typing import Any, Final
 import asyncclick as click
 
 from kvagents.framework import Config, Failed, values_below
-from kvagents.framework.cli.console import Console, command, console_of
+from kvagents.framework.cli.console import Console, command, parameters
 from kvagents.framework.cli.into import INTO, write_into
 from kvagents.rules.catalogue import declarations
 from kvagents.rules.checks import IGNORED, read_plan
@@ -166,8 +166,35 @@ async def _needs(
     return needs_of(translations, usage, present, entities, agents)
 
 
-async def _import(ctx: click.Context, file: str, name: str, dry_run: bool, prints: bool, **options: Any) -> int:
-    console, root = console_of(ctx), RULES / (name,)
+@command(
+    "import",
+    examples=(
+        "kv rules import rules.yaml",
+        "kv rules import automations.yaml --map entities.yaml --zone Europe/Berlin --dry-run",
+    ),
+)
+@click.argument("file", metavar="FILE")
+@parameters(NAME)
+@click.option("--map", metavar="FILE", help="Paths of entities, in lines such as light.hall: home.hall.lamp.")
+@click.option(
+    "--config",
+    metavar="FILE",
+    help="Home Assistant's configuration.yaml, for scripts, scenes, groups and helpers (default: the one "
+    "beside FILE, or in the folder above).",
+)
+@click.option("--turned-off", is_flag=True, help="Also import automations that are off in Home Assistant.")
+@click.option("--zone", metavar="ZONE", help="Set the agent's time zone, such as Europe/Berlin.")
+@click.option("--place", metavar="LAT,LON", help="Set the agent's latitude and longitude.")
+@parameters(INTO)
+@click.option("--dry-run", is_flag=True, help="Only show what would be written.")
+@click.option("--print", "prints", is_flag=True, help="Print the rules as a file instead of writing them.")
+async def import_(console: Console, file: str, name: str, dry_run: bool, prints: bool, **options: Any) -> int:
+    """Write the rules in FILE (- for standard input) into the tree.
+
+    FILE is YAML or JSON. If it is a map of rules by name, all of them are written or none. If it holds Home Assistant
+    automations, those that fit the language are written; the others are listed with the reason, and the exit code is 1.
+    """
+    root = RULES / (name,)
     document, paths = _read_input(file), _entity_map(options["map"])
     automations = automations_in(document)
     place, main = (None if one in (None, "-") else FilePath(one) for one in (file, options["config"]))
@@ -222,33 +249,3 @@ async def _import(ctx: click.Context, file: str, name: str, dry_run: bool, print
         rows = [((str(path), "changed" if path in old else "new"), {"path": str(path)}) for path in changed]
         console.show(("RULE", "WOULD BE" if dry_run else "IS NOW"), rows, empty="nothing to change")
     return int(any(one.problem for one in translations))
-
-
-import_: Final = command(
-    "import",
-    _import,
-    help="Write the rules in FILE (- for standard input) into the tree.\n\nFILE is YAML or JSON. If it is a map of "
-    "rules by name, all of them are written or none. If it holds Home Assistant automations, those that fit the "
-    "language are written; the others are listed with the reason, and the exit code is 1.",
-    examples=(
-        "kv rules import rules.yaml",
-        "kv rules import automations.yaml --map entities.yaml --zone Europe/Berlin --dry-run",
-    ),
-    params=(
-        click.Argument(["file"], metavar="FILE"),
-        NAME,
-        click.Option(["--map"], metavar="FILE", help="Paths of entities, in lines such as light.hall: home.hall.lamp."),
-        click.Option(
-            ["--config"],
-            metavar="FILE",
-            help="Home Assistant's configuration.yaml, for scripts, scenes, groups and helpers (default: the one "
-            "beside FILE, or in the folder above).",
-        ),
-        click.Option(["--turned-off"], is_flag=True, help="Also import automations that are off in Home Assistant."),
-        click.Option(["--zone"], metavar="ZONE", help="Set the agent's time zone, such as Europe/Berlin."),
-        click.Option(["--place"], metavar="LAT,LON", help="Set the agent's latitude and longitude."),
-        INTO,
-        click.Option(["--dry-run"], is_flag=True, help="Only show what would be written."),
-        click.Option(["--print", "prints"], is_flag=True, help="Print the rules as a file instead of writing them."),
-    ),
-)

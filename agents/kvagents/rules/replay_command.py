@@ -12,7 +12,7 @@ from typing import Any, Final
 import asyncclick as click
 
 from kvagents.framework import Config, Failed, values_below
-from kvagents.framework.cli.console import Console, DurationParam, command, console_of
+from kvagents.framework.cli.console import Console, DurationParam, command, parameters
 from kvagents.framework.past import Past
 from kvagents.rules.catalogue import declarations
 from kvagents.rules.checks import read_plan
@@ -58,10 +58,18 @@ async def _rules(client: Client, target: str, agent: str) -> list[Rule]:
     ]
 
 
-async def _test(ctx: click.Context, target: str, name: str, since: float, until: float) -> None:
+@command("test", examples=("kv rules test hall", "kv rules test rules.yaml --since 30d --until 7d"))
+@click.argument("target", metavar="RULE|FILE")
+@click.option("--since", type=DurationParam(), default="7d", show_default=True, help="Start this long ago.")
+@click.option("--until", type=DurationParam(), default="0", help="Stop this long ago (default: now).")
+@parameters(NAME)
+async def test(console: Console, target: str, name: str, since: float, until: float) -> None:
+    """Replay recorded history through a rule, or through the rules in a file, and show what they would have done beside
+    what happened. Nothing is written.
+    """
     if not until + 1 <= since <= MAX_SINCE_S:
         raise click.UsageError("--since must be earlier than --until, and at most ten years ago")
-    console, now = console_of(ctx), datetime.now(UTC)
+    now = datetime.now(UTC)
     start, end = now - timedelta(seconds=since), now - timedelta(seconds=until)
     async with console.session() as session:
         try:
@@ -98,18 +106,3 @@ def _cells(line: ReplayLine) -> tuple[str, ...]:
     happened = "(event)" if line.is_event else value if line.happened else "-"
     time = f"{line.time.astimezone():%Y-%m-%d %H:%M:%S}"
     return time, str(line.path), value if line.rule else "-", happened, line.rule or "-"
-
-
-test: Final = command(
-    "test",
-    _test,
-    help="Replay recorded history through a rule, or through the rules in a file, and show what they would have done "
-    "beside what happened. Nothing is written.",
-    examples=("kv rules test hall", "kv rules test rules.yaml --since 30d --until 7d"),
-    params=(
-        click.Argument(["target"], metavar="RULE|FILE"),
-        click.Option(["--since"], type=DurationParam(), default="7d", show_default=True, help="Start this long ago."),
-        click.Option(["--until"], type=DurationParam(), default="0", help="Stop this long ago (default: now)."),
-        NAME,
-    ),
-)

@@ -12,7 +12,7 @@ import anyio
 import asyncclick as click
 
 from kvagents.framework import Failed, ask
-from kvagents.framework.cli.console import AgentGroup, PathParam, Unreachable, command, console_of
+from kvagents.framework.cli.console import AgentGroup, Console, PathParam, Unreachable, parameters
 from kvagents.framework.cli.named_entries import find_named
 from kvagents.satellite.image import MAX_DRIVER_BYTES
 from kvagents.satellite.messages import printable
@@ -25,6 +25,15 @@ from kvnode.data.encodings import encoding_of
 ANSWER_TIMEOUT_S: Final = 30.0
 TRIAL_TIMEOUT_S: Final = 360.0
 
+NAME: Final = click.Argument(["name"])
+PIN: Final = click.IntRange(0, 255)
+
+satellite: Final = AgentGroup(
+    "satellite",
+    help="Install and manage microcontrollers. NAME is the agent's name and the board's, such as house.attic.",
+    examples=("kv satellite install /dev/ttyUSB0 house.attic", "kv satellite list"),
+)
+
 
 @contextmanager
 def _cli_errors() -> Iterator[None]:
@@ -35,8 +44,8 @@ def _cli_errors() -> Iterator[None]:
 
 
 @asynccontextmanager
-async def _board(ctx: click.Context, text: str) -> AsyncGenerator[tuple[Client, Path, dict[str, Any]]]:
-    async with console_of(ctx).session() as session:
+async def _board(console: Console, text: str) -> AsyncGenerator[tuple[Client, Path, dict[str, Any]]]:
+    async with console.session() as session:
         with session.limit():
             boards = await read_boards(session.client)
         name = find_named(boards, text, "satellite")
@@ -57,19 +66,43 @@ async def _ask(
     return found
 
 
-async def _install(ctx: click.Context, port: str, name: Path, **given: Any) -> None:
+@satellite.subcommand(
+    "install",
+    examples=(
+        "kv satellite install /dev/ttyUSB0 house.attic",
+        "kv satellite install /dev/ttyUSB0 house.shed --wifi HomeNet --agent 192.168.1.10",
+    ),
+)
+@click.argument("port")
+@click.argument("name", type=PathParam())
+@click.option(
+    "--wifi", metavar="SSID", help="Join this network. Asks for the password, unless KV_WIFI_PASSWORD is set."
+)
+@click.option(
+    "--agent", metavar="IP[:PORT]", multiple=True, help="Connect to this agent over TCP. Repeat for standbys."
+)
+@click.option("--encrypt", is_flag=True, help="Encrypt a serial line too. TCP is always encrypted.")
+@click.option(
+    "--secrets",
+    type=click.Path(dir_okay=False, path_type=FilePath),
+    help="Store the key here instead of in the agent's default secrets file.",
+)
+@click.option("--force", is_flag=True, help="Overwrite another program on the board.")
+async def _install(console: Console, port: str, name: Path, **given: Any) -> None:
+    """Install the firmware on the MicroPython board at PORT, and give it a NAME. This needs no node."""
     try:
         from kvagents.satellite.pairing import pair
     except ModuleNotFoundError as error:
         raise click.ClickException(f"{error.name} is not installed; run pip install 'kvnode[satellite]'") from None
     with _cli_errors():
-        await pair(console_of(ctx), port, name, given)
+        await pair(console, port, name, given)
 
 
-async def _list(ctx: click.Context) -> None:
-    async with console_of(ctx).session() as session:
-        with session.limit():
-            boards = await read_boards(session.client)
+@satellite.subcommand("list", examples=("kv satellite list",))
+async def _list(console: Console) -> None:
+    """List the satellites and their states."""
+    async with console.client() as client:
+        boards = await read_boards(client)
     keys = ("name", "state", "port", "platform", "app")
     rows = []
     for board in boards.values():
@@ -77,13 +110,15 @@ async def _list(ctx: click.Context) -> None:
         problem = board["errors"][0] if board["errors"] else "-"
         rows.append(([*cells, problem], board))
     empty = "no satellites are configured; start with kv satellite install"
-    console_of(ctx).show(("NAME", "STATE", "PORT", "PLATFORM", "FIRMWARE", "PROBLEM"), rows, empty=empty)
+    console.show(("NAME", "STATE", "PORT", "PLATFORM", "FIRMWARE", "PROBLEM"), rows, empty=empty)
 
 
-async def _show(ctx: click.Context, name: str) -> None:
-    async with _board(ctx, name) as (kv, path, board):
+@satellite.subcommand("show", examples=("kv satellite show house.attic",))
+@parameters(NAME)
+async def _show(console: Console, name: str) -> None:
+    """Show a satellite's state, problems and channels."""
+    async with _board(console, name) as (kv, path, board):
         channels = await read_channels(kv, path)
-    console = console_of(ctx)
     labels = {"app": "firmware", "heap": "free bytes", "reason": "last start"}
     keys = ("name", "state", "since", "port", "platform", "app", "config", "heap", "reason")
     facts = {**board, "since": f"{board['since'].astimezone():%Y-%m-%d %H:%M:%S}"} if "since" in board else board
@@ -101,12 +136,19 @@ def _cell(value: Any) -> str:
     return json.dumps(value) if isinstance(value, bool) else str(value)
 
 
-async def _scan(ctx: click.Context, name: str, onewire: tuple[int, ...], i2c: tuple[tuple[int, int], ...]) -> None:
-    async with _board(ctx, name) as (kv, _, board):
+@satellite.subcommand(
+    "scan", examples=("kv satellite scan house.attic", "kv satellite scan house.attic --onewire 4 --i2c 21 22")
+)
+@parameters(NAME)
+@click.option("--onewire", type=PIN, metavar="PIN", multiple=True, help="Scan this 1-Wire bus.")
+@click.option("--i2c", type=PIN, nargs=2, metavar="SDA SCL", multiple=True, help="Scan this I2C bus.")
+async def _scan(console: Console, name: str, onewire: tuple[int, ...], i2c: tuple[tuple[int, int], ...]) -> None:
+    """List the devices on a satellite's 1-Wire and I2C buses; by default, on those that its channels use."""
+    async with _board(console, name) as (kv, _, board):
         found = await _ask(kv, board, "scan", buses=[*([pin] for pin in onewire), *map(list, i2c)])
     rows = [((row["bus"], " ".join(map(str, row["pins"])), row["address"]), row) for row in found]
     advice = "check wiring and pull-up resistors" if onewire or i2c else "name a bus with --onewire or --i2c"
-    console_of(ctx).show(("BUS", "PINS", "ADDRESS"), rows, empty=f"nothing found; {advice}")
+    console.show(("BUS", "PINS", "ADDRESS"), rows, empty=f"nothing found; {advice}")
 
 
 def _read_drivers(files: tuple[FilePath, ...]) -> dict[str, str]:
@@ -121,9 +163,19 @@ def _read_drivers(files: tuple[FilePath, ...]) -> dict[str, str]:
     return drivers
 
 
-async def _push(ctx: click.Context, name: str, driver: tuple[FilePath, ...], no_wait: bool) -> None:
-    console, drivers = console_of(ctx), _read_drivers(driver)
-    async with _board(ctx, name) as (kv, path, board):
+@satellite.subcommand("push", examples=("kv satellite push house.attic", "kv satellite push house.attic --no-wait"))
+@parameters(NAME)
+@click.option(
+    "--driver",
+    type=click.Path(exists=True, dir_okay=False, path_type=FilePath),
+    multiple=True,
+    help="Include a custom driver. Name all of them with every push.",
+)
+@click.option("--no-wait", is_flag=True, help="Return as soon as the files are on the board.")
+async def _push(console: Console, name: str, driver: tuple[FilePath, ...], no_wait: bool) -> None:
+    """Update a satellite to its agent's firmware, and wait for the trial. A failed update is rolled back."""
+    drivers = _read_drivers(driver)
+    async with _board(console, name) as (kv, path, board):
         with console.progress(100) as progress:
 
             def show(part: dict[str, Any]) -> None:
@@ -155,107 +207,20 @@ async def _await_commit(kv: Client, name: Path, app: str, since: Any) -> None:
     raise Unreachable(f"{name} has not finished its trial; see kv satellite show {name}")
 
 
-async def _console(ctx: click.Context, name: str) -> None:
-    console = console_of(ctx)
+@satellite.subcommand("console", examples=("kv satellite console house.attic",))
+@parameters(NAME)
+async def _console(console: Console, name: str) -> None:
+    """Follow what a satellite prints, until Ctrl-C."""
     console.endless = True
-    async with _board(ctx, name) as (kv, path, _), kv.events(CONSOLES / path) as events:
+    async with _board(console, name) as (kv, path, _), kv.events(CONSOLES / path) as events:
         async for event in events:
             console.record({"text": event.value}, printable(str(event.value)))
 
 
-async def _restart(ctx: click.Context, name: str) -> None:
-    async with _board(ctx, name) as (kv, path, board):
+@satellite.subcommand("restart", examples=("kv satellite restart house.attic",))
+@parameters(NAME)
+async def _restart(console: Console, name: str) -> None:
+    """Restart a satellite. It leaves safe mode, and tries a rolled-back configuration again."""
+    async with _board(console, name) as (kv, path, board):
         await _ask(kv, board, "restart")
-    console_of(ctx).answer({"name": str(path), "state": "restarting"}, f"{path} is restarting")
-
-
-NAME: Final = click.Argument(["name"])
-PIN: Final = click.IntRange(0, 255)
-_COMMANDS: Final = (
-    command(
-        "install",
-        _install,
-        help="Install the firmware on the MicroPython board at PORT, and give it a NAME. This needs no node.",
-        examples=(
-            "kv satellite install /dev/ttyUSB0 house.attic",
-            "kv satellite install /dev/ttyUSB0 house.shed --wifi HomeNet --agent 192.168.1.10",
-        ),
-        params=(
-            click.Argument(["port"]),
-            click.Argument(["name"], type=PathParam()),
-            click.Option(
-                ["--wifi"],
-                metavar="SSID",
-                help="Join this network. Asks for the password, unless KV_WIFI_PASSWORD is set.",
-            ),
-            click.Option(
-                ["--agent"],
-                metavar="IP[:PORT]",
-                multiple=True,
-                help="Connect to this agent over TCP. Repeat for standbys.",
-            ),
-            click.Option(["--encrypt"], is_flag=True, help="Encrypt a serial line too. TCP is always encrypted."),
-            click.Option(
-                ["--secrets"],
-                type=click.Path(dir_okay=False, path_type=FilePath),
-                help="Store the key here instead of in the agent's default secrets file.",
-            ),
-            click.Option(["--force"], is_flag=True, help="Overwrite another program on the board."),
-        ),
-    ),
-    command("list", _list, help="List the satellites and their states.", examples=("kv satellite list",)),
-    command(
-        "show",
-        _show,
-        help="Show a satellite's state, problems and channels.",
-        examples=("kv satellite show house.attic",),
-        params=(NAME,),
-    ),
-    command(
-        "scan",
-        _scan,
-        help="List the devices on a satellite's 1-Wire and I2C buses; by default, on those that its channels use.",
-        examples=("kv satellite scan house.attic", "kv satellite scan house.attic --onewire 4 --i2c 21 22"),
-        params=(
-            NAME,
-            click.Option(["--onewire"], type=PIN, metavar="PIN", multiple=True, help="Scan this 1-Wire bus."),
-            click.Option(["--i2c"], type=PIN, nargs=2, metavar="SDA SCL", multiple=True, help="Scan this I2C bus."),
-        ),
-    ),
-    command(
-        "push",
-        _push,
-        help="Update a satellite to its agent's firmware, and wait for the trial. A failed update is rolled back.",
-        examples=("kv satellite push house.attic", "kv satellite push house.attic --no-wait"),
-        params=(
-            NAME,
-            click.Option(
-                ["--driver"],
-                type=click.Path(exists=True, dir_okay=False, path_type=FilePath),
-                multiple=True,
-                help="Include a custom driver. Name all of them with every push.",
-            ),
-            click.Option(["--no-wait"], is_flag=True, help="Return as soon as the files are on the board."),
-        ),
-    ),
-    command(
-        "console",
-        _console,
-        help="Follow what a satellite prints, until Ctrl-C.",
-        examples=("kv satellite console house.attic",),
-        params=(NAME,),
-    ),
-    command(
-        "restart",
-        _restart,
-        help="Restart a satellite. It leaves safe mode, and tries a rolled-back configuration again.",
-        examples=("kv satellite restart house.attic",),
-        params=(NAME,),
-    ),
-)
-satellite: Final = AgentGroup(
-    "satellite",
-    help="Install and manage microcontrollers. NAME is the agent's name and the board's, such as house.attic.",
-    examples=("kv satellite install /dev/ttyUSB0 house.attic", "kv satellite list"),
-    commands=_COMMANDS,
-)
+    console.answer({"name": str(path), "state": "restarting"}, f"{path} is restarting")

@@ -2,16 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
 from datetime import datetime, tzinfo
-from importlib import import_module
 from pathlib import Path as FilePath
-from typing import Any, Final
+from typing import Final
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 import asyncclick as click
 
-from kvagents.framework.cli.console import AgentGroup, ParsedParam, PathParam, command
+from kvagents.framework.cli.console import AgentGroup, ParsedParam, PathParam, command, lazily
 from kvagents.series.when import before, moment
 
 STATISTICS: Final = ("mean", "low", "high", "last", "gain", "rate", "share")
@@ -43,13 +41,6 @@ def _zone(text: str) -> tzinfo:
         raise ValueError(f"{text!r} is not a time zone, such as UTC or Europe/Berlin") from None
 
 
-def _lazy(module: str, name: str) -> Callable[..., Awaitable[None]]:
-    async def run(ctx: click.Context, **given: Any) -> None:
-        await getattr(import_module(f"kvagents.series.commands.{module}"), name)(ctx, **given)
-
-    return run
-
-
 _TIME: Final = ParsedParam("time", lambda text: moment(text, datetime.now().astimezone()))
 _SINCE: Final = click.Option(
     ["--since"], type=_TIME, default="1d", metavar="TIME", help="Start: 7d, 2026-01-31, 12:30 (default: 1d)."
@@ -75,7 +66,7 @@ series = AgentGroup(
     commands={
         "query": command(
             "query",
-            _lazy("query", "query"),
+            lazily("kvagents.series.commands.query:query"),
             help="""Show recorded points, or statistics by hour, day or month.
 
             The statistics are mean, low, high and last; gain and rate (gain per hour) for counters; and share, the
@@ -101,7 +92,7 @@ series = AgentGroup(
         ),
         "plot": command(
             "plot",
-            _lazy("draw", "draw"),
+            lazily("kvagents.series.commands.draw:draw"),
             help="""Plot recorded values in the terminal, or to an image file.
 
             Values of one unit share a panel. Booleans are drawn as bars.""",
@@ -126,14 +117,14 @@ series = AgentGroup(
         ),
         "list": command(
             "list",
-            _lazy("query", "inventory"),
+            lazily("kvagents.series.commands.query:inventory"),
             help="List the series in the embedded store.",
             examples=["kv series list", "kv series list home.+.temp --format json"],
             params=[click.Argument(["path"], nargs=-1, metavar="[PATH]..."), _AGENT],
         ),
         "export": command(
             "export",
-            _lazy("export", "export"),
+            lazily("kvagents.series.commands.export:export"),
             help="Write points as CSV, JSON lines or InfluxDB line protocol.",
             examples=["kv series export home.meter --file meter.csv", "kv series export 'home.#' --since 7d --as line"],
             params=[
@@ -150,7 +141,7 @@ series = AgentGroup(
         ),
         "import": command(
             "import",
-            _lazy("edit", "import_"),
+            lazily("kvagents.series.commands.edit:import_"),
             help="""Add points from a file to the embedded store.
 
             FILE is CSV, JSON lines, line protocol or Home Assistant's database; - is standard input, and @.history is
@@ -193,7 +184,7 @@ series = AgentGroup(
         ),
         "correct": command(
             "correct",
-            _lazy("rewrite", "correct"),
+            lazily("kvagents.series.commands.rewrite:correct"),
             help="""Set what a counter gained in one hour. Days and months follow, and the readings stay as they are.
 
             To find the hour, use kv series query --by hour.""",
@@ -211,21 +202,21 @@ series = AgentGroup(
         ),
         "rename": command(
             "rename",
-            _lazy("rewrite", "rename"),
+            lazily("kvagents.series.commands.rewrite:rename"),
             help="Move the series at and below OLD to NEW, and merge them with what is recorded there.",
             examples=["kv series rename home.temp home.attic.temp", "kv series rename home.office home.nursery"],
             params=[click.Argument(["old"], type=PathParam()), click.Argument(["new"], type=PathParam()), _AGENT],
         ),
         "backup": command(
             "backup",
-            _lazy("rewrite", "backup"),
+            lazily("kvagents.series.commands.rewrite:backup"),
             help="Copy the store in DATA, the folder of an agent that may be running, to the new folder TARGET.",
             examples=["kv series backup ./series ./series-copy", "kv series backup ./series /mnt/backup/series"],
             params=[click.Argument(["data"], type=_FOLDER), click.Argument(["target"], type=_FOLDER)],
         ),
         "delete": command(
             "delete",
-            _lazy("edit", "delete"),
+            lazily("kvagents.series.commands.edit:delete"),
             help="""Delete points from the embedded store, and recompute the statistics.
 
             Without --yes, it only shows what would be deleted.""",

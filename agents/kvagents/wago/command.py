@@ -14,11 +14,11 @@ import asyncclick as click
 from kvagents.framework import Failed
 from kvagents.framework.cli.console import (
     AgentGroup,
+    Console,
     DurationParam,
     ParsedParam,
     Unreachable,
-    command,
-    console_of,
+    parameters,
     usage_errors,
 )
 from kvagents.wago.protocol import PORT, Card, Channel, parse_host
@@ -36,14 +36,14 @@ def _channel(text: str) -> Channel:
 
 
 @asynccontextmanager
-async def _connected(ctx: click.Context, host: str, poll_s: float | None = None) -> AsyncGenerator[ControllerLink]:
+async def _connected(console: Console, host: str, poll_s: float | None = None) -> AsyncGenerator[ControllerLink]:
     from kvagents.framework import Lost
     from kvagents.wago.bus import connect
 
     with usage_errors():
         address = parse_host(host)
     try:
-        async with connect(str(address), poll_s=poll_s, timeout_s=console_of(ctx).timeout_s) as controller:
+        async with connect(str(address), poll_s=poll_s, timeout_s=console.timeout_s) as controller:
             yield controller
     except Failed as error:
         raise (Unreachable if isinstance(error, Lost) else click.ClickException)(error.message) from None
@@ -60,43 +60,6 @@ def _record(channel: Channel, level: bool) -> dict[str, Any]:
     return {"card": channel.card, "channel": channel.number, "value": level}
 
 
-async def _list(ctx: click.Context, host: str) -> None:
-    async with _connected(ctx, host) as controller:
-        rows = [_card_row(card) for card in controller.cards.values()]
-    console_of(ctx).show(("CARD", "TYPE", "MODEL", "CHANNELS", "LEVELS"), rows, empty="the controller has no cards")
-
-
-async def _read(ctx: click.Context, host: str, channel: tuple[Channel, ...]) -> None:
-    async with _connected(ctx, host) as controller:
-        levels = {each: await controller.read(each) for each in channel}
-    rows = [((str(each), str(level).lower()), _record(each, level)) for each, level in levels.items()]
-    console_of(ctx).show(("CHANNEL", "VALUE"), rows)
-
-
-async def _write(ctx: click.Context, host: str, channel: Channel, value: bool, hold: float | None) -> None:
-    async with _connected(ctx, host) as controller:
-        await controller.write(channel, value, *(() if hold is None else (hold,)))
-        if hold is None and await controller.read(channel) != value:
-            raise Failed("read_back", f"{channel} did not switch: it still reads {str(not value).lower()}")
-    duration = "" if hold is None else f" for {hold:g} s"
-    console_of(ctx).answer({**_record(channel, value), "for": hold}, f"{channel} is {str(value).lower()}{duration}")
-
-
-async def _watch(ctx: click.Context, host: str, channel: tuple[Channel, ...], poll: float | None) -> None:
-    console = console_of(ctx)
-    console.endless = True
-
-    def report(each: Channel, level: bool) -> None:
-        console.record(_record(each, level), f"{each}  {str(level).lower()}")
-
-    async with _connected(ctx, host, poll) as controller, anyio.create_task_group() as tasks:
-        cards = [card for card in controller.cards.values() if card.direction == "input"]
-        if not cards:
-            raise Failed("no_channel", f"{controller.name} has no digital inputs")
-        for each in channel or [Channel(card.number, n + 1) for card in cards for n in range(card.channels)]:
-            tasks.start_soon(controller.levels, each, partial(report, each))
-
-
 HOST: Final = click.Argument(["host"])
 CHANNEL: Final = ParsedParam("channel", _channel)
 
@@ -105,47 +68,58 @@ wago: Final = AgentGroup(
     help=f"List, read, set and watch the channels of a WAGO controller. HOST may include a port (default {PORT}). "
     "CHANNEL is written CARD:CHANNEL, both counted from 1.",
     examples=("kv wago list wago.lan", "kv wago watch wago.lan", "kv wago write wago.lan 2:4 on --for 2s"),
-    commands={
-        "list": command(
-            "list",
-            _list,
-            help="List the cards and the levels of their channels, channel 1 first.",
-            examples=("kv wago list wago.lan", "kv wago list wago.lan --format json"),
-            params=(HOST,),
-        ),
-        "read": command(
-            "read",
-            _read,
-            help="Read inputs or outputs.",
-            examples=("kv wago read wago.lan 1:2 2:4",),
-            params=(HOST, click.Argument(["channel"], type=CHANNEL, nargs=-1, required=True)),
-        ),
-        "write": command(
-            "write",
-            _write,
-            help="Set an output. This stops any oneshot or pulse that is running on it.",
-            examples=("kv wago write wago.lan 2:4 off", "kv wago write wago.lan 2:4 on --for 2s"),
-            params=(
-                HOST,
-                click.Argument(["channel"], type=CHANNEL),
-                click.Argument(["value"], type=bool),
-                click.Option(
-                    ["--for", "hold"], type=DurationParam(), help="Have the controller switch back after this time."
-                ),
-            ),
-        ),
-        "watch": command(
-            "watch",
-            _watch,
-            help="Print the levels of inputs, then every change, until Ctrl-C. Watches all inputs by default.",
-            examples=("kv wago watch wago.lan", "kv wago watch wago.lan 1:2 --poll 20ms"),
-            params=(
-                HOST,
-                click.Argument(["channel"], type=CHANNEL, nargs=-1),
-                click.Option(
-                    ["--poll"], type=DurationParam(), help="Set the controller's sampling interval, for all clients."
-                ),
-            ),
-        ),
-    },
 )
+
+
+@wago.subcommand("list", examples=("kv wago list wago.lan", "kv wago list wago.lan --format json"))
+@parameters(HOST)
+async def _list(console: Console, host: str) -> None:
+    """List the cards and the levels of their channels, channel 1 first."""
+    async with _connected(console, host) as controller:
+        rows = [_card_row(card) for card in controller.cards.values()]
+    console.show(("CARD", "TYPE", "MODEL", "CHANNELS", "LEVELS"), rows, empty="the controller has no cards")
+
+
+@wago.subcommand("read", examples=("kv wago read wago.lan 1:2 2:4",))
+@parameters(HOST)
+@click.argument("channel", type=CHANNEL, nargs=-1, required=True)
+async def _read(console: Console, host: str, channel: tuple[Channel, ...]) -> None:
+    """Read inputs or outputs."""
+    async with _connected(console, host) as controller:
+        levels = {each: await controller.read(each) for each in channel}
+    rows = [((str(each), str(level).lower()), _record(each, level)) for each, level in levels.items()]
+    console.show(("CHANNEL", "VALUE"), rows)
+
+
+@wago.subcommand("write", examples=("kv wago write wago.lan 2:4 off", "kv wago write wago.lan 2:4 on --for 2s"))
+@parameters(HOST)
+@click.argument("channel", type=CHANNEL)
+@click.argument("value", type=bool)
+@click.option("--for", "hold", type=DurationParam(), help="Have the controller switch back after this time.")
+async def _write(console: Console, host: str, channel: Channel, value: bool, hold: float | None) -> None:
+    """Set an output. This stops any oneshot or pulse that is running on it."""
+    async with _connected(console, host) as controller:
+        await controller.write(channel, value, *(() if hold is None else (hold,)))
+        if hold is None and await controller.read(channel) != value:
+            raise Failed("read_back", f"{channel} did not switch: it still reads {str(not value).lower()}")
+    duration = "" if hold is None else f" for {hold:g} s"
+    console.answer({**_record(channel, value), "for": hold}, f"{channel} is {str(value).lower()}{duration}")
+
+
+@wago.subcommand("watch", examples=("kv wago watch wago.lan", "kv wago watch wago.lan 1:2 --poll 20ms"))
+@parameters(HOST)
+@click.argument("channel", type=CHANNEL, nargs=-1)
+@click.option("--poll", type=DurationParam(), help="Set the controller's sampling interval, for all clients.")
+async def _watch(console: Console, host: str, channel: tuple[Channel, ...], poll: float | None) -> None:
+    """Print the levels of inputs, then every change, until Ctrl-C. Watches all inputs by default."""
+    console.endless = True
+
+    def report(each: Channel, level: bool) -> None:
+        console.record(_record(each, level), f"{each}  {str(level).lower()}")
+
+    async with _connected(console, host, poll) as controller, anyio.create_task_group() as tasks:
+        cards = [card for card in controller.cards.values() if card.direction == "input"]
+        if not cards:
+            raise Failed("no_channel", f"{controller.name} has no digital inputs")
+        for each in channel or [Channel(card.number, n + 1) for card in cards for n in range(card.channels)]:
+            tasks.start_soon(controller.levels, each, partial(report, each))

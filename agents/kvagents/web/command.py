@@ -13,7 +13,14 @@ from typing import TYPE_CHECKING, Any, Final
 
 import asyncclick as click
 
-from kvagents.framework.cli.console import LOG_LEVELS, AgentGroup, address_option, command, console_of, nodes_of
+from kvagents.framework.cli.console import (
+    LOG_LEVELS,
+    AgentGroup,
+    Console,
+    address_option,
+    command,
+    nodes_of,
+)
 from kvagents.framework.cli.systemd import DRY_RUN, MODE, START, HostServer
 from kvnode.data.after_loop import AfterLoop
 
@@ -106,27 +113,6 @@ def _import_aiohttp() -> None:
             os.environ["SSL_CERT_FILE"] = before
 
 
-async def _invite(ctx: click.Context, name: str, url: str | None) -> None:
-    try:
-        import segno
-    except ModuleNotFoundError as error:
-        raise click.UsageError(f"{error}; it comes with the extra web") from None
-    from kvagents.web.invitations import invite, is_local, served_url
-    from kvnode.cli.admin import administering
-
-    if url and not url.startswith(("https://", "http://")):
-        raise click.UsageError("--url: expected an address that starts with https://")
-    async with administering(ctx) as (session, admin):
-        url = url or await served_url(session.client) or f"https://{platform.node()}:{PORT}/"
-        label, link = await invite(admin, name, url)
-    code = io.StringIO()
-    segno.make_qr(link, error="m").terminal(out=code, compact=True, border=2)
-    text = f"{code.getvalue()}{link}\nthis logs a device in as {name}; to revoke it: kv user remove {name} {label}"
-    if is_local(url):
-        text += '\nonly this computer can open the link; for a phone, let the page listen on "[::]:27580"'
-    console_of(ctx).answer({"user": name, "login": label, "link": link}, text)
-
-
 _SERVER: Final = HostServer(("web",), OPTIONS, _FILES, launch)
 
 web: Final = AgentGroup(
@@ -138,8 +124,8 @@ web: Final = AgentGroup(
     "sets the cluster's values. The same address serves the HTTP API; see docs/reference/http.md. Only "
     "this machine can connect until the cluster has users.",
     examples=("kv web", "kv web --node unix:/run/kvnode/attic.sock", "kv web install"),
-    commands={
-        "install": command(
+    commands=[
+        command(
             "install",
             _SERVER.install,
             help="Install the web interface as a systemd service that starts now and at boot.\n\n"
@@ -147,23 +133,40 @@ web: Final = AgentGroup(
             examples=("kv web install", "kv web install --host attic.example"),
             params=(*OPTIONS, MODE, START, DRY_RUN),
         ),
-        "invite": command(
-            "invite",
-            _invite,
-            help="Print a QR code that logs a phone in as the user NAME. Needs the admin key.\n\n"
-            "A new user joins the group family. If that group has no grant yet, it gets to read and write home.#.",
-            examples=("kv web invite eva", "kv web invite eva --url https://home.example/"),
-            params=(
-                click.Argument(["name"]),
-                click.Option(["--url"], metavar="URL", help="The page's address (default: that of a running server)."),
-            ),
-        ),
-        "uninstall": command(
+        command(
             "uninstall",
             _SERVER.uninstall,
             help="Stop the service of the web interface and remove its unit.",
             examples=("kv web uninstall",),
             params=(MODE,),
         ),
-    },
+    ],
 )
+
+
+@web.subcommand("invite", examples=("kv web invite eva", "kv web invite eva --url https://home.example/"))
+@click.argument("name")
+@click.option("--url", metavar="URL", help="The page's address (default: that of a running server).")
+async def _invite(console: Console, name: str, url: str | None) -> None:
+    """Print a QR code that logs a phone in as the user NAME. Needs the admin key.
+
+    A new user joins the group family. If that group has no grant yet, it gets to read and write home.#.
+    """
+    try:
+        import segno
+    except ModuleNotFoundError as error:
+        raise click.UsageError(f"{error}; it comes with the extra web") from None
+    from kvagents.web.invitations import invite, is_local, served_url
+    from kvnode.cli.admin import administering
+
+    if url and not url.startswith(("https://", "http://")):
+        raise click.UsageError("--url: expected an address that starts with https://")
+    async with administering(console) as (session, admin):
+        url = url or await served_url(session.client) or f"https://{platform.node()}:{PORT}/"
+        label, link = await invite(admin, name, url)
+    code = io.StringIO()
+    segno.make_qr(link, error="m").terminal(out=code, compact=True, border=2)
+    text = f"{code.getvalue()}{link}\nthis logs a device in as {name}; to revoke it: kv user remove {name} {label}"
+    if is_local(url):
+        text += '\nonly this computer can open the link; for a phone, let the page listen on "[::]:27580"'
+    console.answer({"user": name, "login": label, "link": link}, text)

@@ -11,11 +11,10 @@ import anyio
 import asyncclick as click
 
 from kvnode.cli.command import command
+from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit
-from kvnode.cli.render import Output
 from kvnode.cli.rows import NUMBER, ack_option, path_argument
-from kvnode.cli.session import WRITE_GRACE_S, CommandSession, session
-from kvnode.cli.settings import settings_of
+from kvnode.cli.session import WRITE_GRACE_S, CommandSession
 from kvnode.cli.writing import print_unacked, successor
 from kvnode.core.path import Path
 
@@ -26,25 +25,21 @@ MAX_PAUSE_S: Final = 0.02
 """The longest pause between attempts. Pauses are random, so that competing writers fall out of step."""
 
 
-@command(
-    "add",
-    help="""Add N to the number at PATH, and print the sum. A missing value counts as 0.
-
-    Additions on one node are atomic: none is lost. Concurrent additions on different nodes become a conflict, so
-    give each node its own counter. A lease keeps its remaining time.""",
-    examples=("kv add home.door.openings 1", "kv add home.attic.target -0.5"),
-)
+@command("add", examples=("kv add home.door.openings 1", "kv add home.attic.target -0.5"))
 @path_argument
 @click.argument("amount", metavar="N", type=NUMBER)
 @ack_option
-@click.pass_context
-async def add(ctx: click.Context, path: Path, amount: float, ack: str) -> None:
-    """See the help text above."""
+async def add(console: Console, path: Path, amount: float, ack: str) -> None:
+    """Add N to the number at PATH, and print the sum. A missing value counts as 0.
+
+    Additions on one node are atomic: none is lost. Concurrent additions on different nodes become a conflict, so give
+    each node its own counter. A lease keeps its remaining time.
+    """
     from kvnode.client import AckTimeout
     from kvnode.client.rows import written_row
 
-    out = Output(settings_of(ctx).format)
-    async with session(ctx) as link:
+    out = console.output()
+    async with console.session() as link:
         try:
             total, written = await add_to(link, path, amount, ack)
         except AckTimeout as error:

@@ -9,10 +9,11 @@ import asyncclick as click
 
 from kvnode.cli.address import node_address
 from kvnode.cli.command import AfterLoop, command
+from kvnode.cli.console import Console
 from kvnode.cli.progress import Progress
 from kvnode.cli.render import Output
 from kvnode.cli.rows import ack_option
-from kvnode.cli.settings import GlobalOptions, settings_of
+from kvnode.cli.settings import GlobalOptions
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator
@@ -31,11 +32,6 @@ CLEAN_UP_S: Final = 60.0
 
 @command(
     "bench",
-    help="""Measure the latency and throughput of a node, as seen by a client on this machine.
-
-    Values are written to a temporary subtree, kv-bench-ID, which is deleted at the end. A watcher connects to --far
-    (default: the same node). The run takes a few seconds and keeps the nodes busy. CPU is this client's time per
-    operation, in microseconds. See docs/reference/performance.md for figures to compare with.""",
     examples=(
         "kv bench",
         "kv bench --node 127.0.0.1:27590 --far 127.0.0.1:27591",
@@ -45,11 +41,14 @@ CLEAN_UP_S: Final = 60.0
 @click.option("--far", metavar="HOST:PORT|unix:PATH", help="Connect the watcher to this node of the cluster.")
 @ack_option
 @click.option("--quick", is_flag=True, help="Run fewer operations, for a rough estimate.")
-@click.pass_context
-async def bench(ctx: click.Context, far: str | None, ack: str, quick: bool) -> AfterLoop:
-    """See the help text above."""
-    settings = settings_of(ctx)
-    return AfterLoop(lambda: _run(settings, far, ack, QUICK if quick else FULL))
+async def bench(console: Console, far: str | None, ack: str, quick: bool) -> AfterLoop:
+    """Measure the latency and throughput of a node, as seen by a client on this machine.
+
+    Values are written to a temporary subtree, kv-bench-ID, which is deleted at the end. A watcher connects to --far
+    (default: the same node). The run takes a few seconds and keeps the nodes busy. CPU is this client's time per
+    operation, in microseconds. See docs/reference/performance.md for figures to compare with.
+    """
+    return AfterLoop(lambda: _run(console, far, ack, QUICK if quick else FULL))
 
 
 def _run(settings: GlobalOptions, far: str | None, ack: str, divisor: int) -> int:

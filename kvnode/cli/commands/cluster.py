@@ -10,12 +10,11 @@ import asyncclick as click
 
 from kvnode.cli.admin import Admin, administering, create_admin, discard_admin, held_by
 from kvnode.cli.command import KvGroup, Lazy, command
+from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit, complain, usage
 from kvnode.cli.key_files import admin_folder
-from kvnode.cli.render import Output
 from kvnode.cli.rows import check_names
-from kvnode.cli.session import CommandSession, session
-from kvnode.cli.settings import settings_of
+from kvnode.cli.session import CommandSession
 from kvnode.cli.table import print_rows
 
 cluster: Final = KvGroup(
@@ -41,18 +40,13 @@ cluster: Final = KvGroup(
 )
 
 
-@command(
-    "members",
-    help="List the nodes, users and admins of the cluster.",
-    examples=("kv cluster members", "kv cluster members --format json"),
-)
-@click.pass_context
-async def members(ctx: click.Context) -> None:
-    """See the help text above."""
+@command("members", examples=("kv cluster members", "kv cluster members --format json"))
+async def members(console: Console) -> None:
+    """List the nodes, users and admins of the cluster."""
     from kvnode.security.keys import id_of
     from kvnode.security.statements import NODE, SETTING, USER
 
-    async with session(ctx) as link:
+    async with console.session() as link:
         trust = await held_by(link)
         with link.limit():
             status = await link.client.status()
@@ -75,32 +69,28 @@ async def members(ctx: click.Context) -> None:
     for id, value in trust.admins().items():
         label = str(value.get("label", ""))
         rows.append((("admin", label, "", id.hex()), {"kind": "admin", "name": label, "state": "", "key": id.hex()}))
-    out = Output(settings_of(ctx).format)
+    out = console.output()
     print_rows(out, ("KIND", "NAME", "STATE", "KEY"), rows)
     if out.human and (trust.value(SETTING, "plain") or {}).get("allowed"):
         complain("unencrypted connections are still accepted; run kv cluster lock to refuse them")
 
 
-@command(
-    "secure",
-    help="""Secure the cluster of the node on this machine.
+@command("secure", examples=("kv cluster secure",))
+@click.option("--yes", "sure", is_flag=True, help="Do not ask to confirm the recovery code.")
+@click.option("--new", is_flag=True, help="Start over with the same data, if all admin keys and the code are lost.")
+async def secure(console: Console, sure: bool, new: bool) -> None:
+    """Secure the cluster of the node on this machine.
 
     Creates an admin key, stored for your user on this host, and a recovery code. The recovery code is shown only once,
     so write it down. The node keeps running.
 
     The command then prints a join code and waits for the other hosts; run kv node join CODE on each. Hosts that have
-    not joined, and agents without a key, can still connect until you run kv cluster lock.""",
-    examples=("kv cluster secure",),
-)
-@click.option("--yes", "sure", is_flag=True, help="Do not ask to confirm the recovery code.")
-@click.option("--new", is_flag=True, help="Start over with the same data, if all admin keys and the code are lost.")
-@click.pass_context
-async def secure(ctx: click.Context, sure: bool, new: bool) -> None:
-    """See the help text above."""
+    not joined, and agents without a key, can still connect until you run kv cluster lock.
+    """
     from kvnode.cli.admission import found_cluster, wait_for
     from kvnode.client import Refused
 
-    async with session(ctx) as link:
+    async with console.session() as link:
         if not link.address.startswith("unix:"):
             raise usage("a node is secured through its Unix socket: run this on its host, with --node unix:PATH")
         with link.limit():
@@ -127,12 +117,6 @@ async def secure(ctx: click.Context, sure: bool, new: bool) -> None:
 
 @command(
     "invite",
-    help="""Invite hosts to the secured cluster: new ones, or existing ones that have not joined yet.
-
-    Prints a join code and waits; run kv node join CODE on each host. The code expires when this command exits.
-
-    --file writes an invitation instead of waiting. Put it in the host's data folder under the name invitation, and the
-    node joins when it starts. Keep the file safe: anyone who has it can join as that host.""",
     examples=(
         "kv cluster invite garage",
         "kv cluster invite garage shed",
@@ -143,16 +127,21 @@ async def secure(ctx: click.Context, sure: bool, new: bool) -> None:
 @click.option(
     "--file", type=click.Path(dir_okay=False, path_type=Path), metavar="FILE", help="Write an invitation file."
 )
-@click.pass_context
-async def invite(ctx: click.Context, names: tuple[str, ...], file: Path | None) -> None:
-    """See the help text above."""
+async def invite(console: Console, names: tuple[str, ...], file: Path | None) -> None:
+    """Invite hosts to the secured cluster: new ones, or existing ones that have not joined yet.
+
+    Prints a join code and waits; run kv node join CODE on each host. The code expires when this command exits.
+
+    --file writes an invitation instead of waiting. Put it in the host's data folder under the name invitation, and the
+    node joins when it starts. Keep the file safe: anyone who has it can join as that host.
+    """
     from kvnode.cli.admission import enclosures_for, wait_for, write_invitation
     from kvnode.security.statements import NODE
 
     check_names(names)
     if file is not None and len(names) != 1:
         raise usage("--file: each host needs a file of its own")
-    async with administering(ctx) as (link, admin):
+    async with administering(console) as (link, admin):
         if link.client.node in names:
             raise usage(f"{link.client.node} is this node; name the host to invite")
         if file is None:
@@ -161,53 +150,43 @@ async def invite(ctx: click.Context, names: tuple[str, ...], file: Path | None) 
             raise CliError(f"{names[0]} has already joined; run kv cluster remove {names[0]} first", Exit.REFUSED)
         else:
             await write_invitation(admin, NODE, names[0], file, (await enclosures_for(link, names[0])).lines())
-            Output(settings_of(ctx).format).one(
-                {"file": str(file)}, lambda: f"wrote the invitation for {names[0]} to {file}"
-            )
+            console.output().one({"file": str(file)}, lambda: f"wrote the invitation for {names[0]} to {file}")
 
 
-@command(
-    "admit",
-    help="""Readmit the removed host or user NAME with their old key. Never use this for a stolen host.
-
-    If the two sides of a partition have removed each other, run it on one node of each side. A user's rights and
-    passwords are not restored.""",
-    examples=("kv cluster admit garage", "kv cluster admit eva --user"),
-)
+@command("admit", examples=("kv cluster admit garage", "kv cluster admit eva --user"))
 @click.argument("name")
 @click.option("--user", is_flag=True, help="NAME is a user, not a host.")
-@click.pass_context
-async def admit(ctx: click.Context, name: str, user: bool) -> None:
-    """See the help text above."""
+async def admit(console: Console, name: str, user: bool) -> None:
+    """Readmit the removed host or user NAME with their old key. Never use this for a stolen host.
+
+    If the two sides of a partition have removed each other, run it on one node of each side. A user's rights and
+    passwords are not restored.
+    """
     from kvnode.security.statements import NODE, USER
 
     kind = USER if user else NODE
-    async with administering(ctx) as (_, admin):
+    async with administering(console) as (_, admin):
         if admin.trust.value(kind, name) is None:
             value = admin.trust.withdrawn(kind).get(name)
             if value is None:
                 raise CliError(f"no key is known for the {kind} {name!r}; send a new invitation", Exit.NOT_FOUND)
             await admin.sign(kind, name, value)
-    Output(settings_of(ctx).format).one({"admitted": name}, lambda: f"{name} is admitted")
+    console.output().one({"admitted": name}, lambda: f"{name} is admitted")
 
 
-@command(
-    "remove",
-    help="""Remove the host NAME from the cluster. Each node disconnects from it as soon as it learns of the removal.
-
-    The host keeps its copy of the data. It is also retired, as by kv node retire, and the users of the agents installed
-    on it are removed. --stolen lists the passwords and tokens that a thief may have learned from it. Replace them.""",
-    examples=("kv cluster remove garage", "kv cluster remove garage --stolen"),
-)
+@command("remove", examples=("kv cluster remove garage", "kv cluster remove garage --stolen"))
 @click.argument("name")
 @click.option("--stolen", is_flag=True, help="List the logins to renew.")
-@click.pass_context
-async def remove(ctx: click.Context, name: str, stolen: bool) -> None:
-    """See the help text above."""
+async def remove(console: Console, name: str, stolen: bool) -> None:
+    """Remove the host NAME from the cluster. Each node disconnects from it as soon as it learns of the removal.
+
+    The host keeps its copy of the data. It is also retired, as by kv node retire, and the users of the agents installed
+    on it are removed. --stolen lists the passwords and tokens that a thief may have learned from it. Replace them.
+    """
     from kvnode.client import KvError
     from kvnode.security.statements import LOGIN, NODE, USER
 
-    async with administering(ctx) as (link, admin):
+    async with administering(console) as (link, admin):
         if admin.trust.value(NODE, name) is None:
             raise CliError(f"the cluster has no node {name!r}", Exit.NOT_FOUND)
         if name == link.client.node:
@@ -227,7 +206,7 @@ async def remove(ctx: click.Context, name: str, stolen: bool) -> None:
         unaware = [other for other in admin.trust.names(NODE) if other not in reached]
         logins = [label.replace(".", " ", 1) for label in admin.trust.names(LOGIN)] if stolen else []
     result = {"removed": name, "renew": logins, "not_linked": unaware}
-    Output(settings_of(ctx).format).one(result, lambda: f"{name} was removed from the cluster")
+    console.output().one(result, lambda: f"{name} was removed from the cluster")
     for other in unaware:
         complain(f"{other} is not linked to this node, and accepts {name} until the removal reaches it")
     for login in logins:
@@ -236,17 +215,12 @@ async def remove(ctx: click.Context, name: str, stolen: bool) -> None:
         complain(f"if one of these users kept a key on {name}, replace it with kv user invite: {', '.join(suspects)}")
 
 
-@command(
-    "lock",
-    help="Refuse unencrypted connections from now on. Lists the hosts and programs that this shuts out.",
-    examples=("kv cluster lock",),
-)
-@click.pass_context
-async def lock(ctx: click.Context) -> None:
-    """See the help text above."""
+@command("lock", examples=("kv cluster lock",))
+async def lock(console: Console) -> None:
+    """Refuse unencrypted connections from now on. Lists the hosts and programs that this shuts out."""
     from kvnode.security.statements import NODE, SETTING
 
-    async with administering(ctx) as (link, admin):
+    async with administering(console) as (link, admin):
         missing = [name for name in await _other_nodes(link) if admin.trust.value(NODE, name) is None]
         with link.limit():
             plain = (await link.client.status()).get("plain_clients", ())
@@ -255,28 +229,22 @@ async def lock(ctx: click.Context) -> None:
         complain(f"{label} has no key and is now locked out; create one with kv agent install or kv user invite")
     for name in missing:
         complain(f"{name} has not joined and is now locked out; run kv cluster invite {name}")
-    Output(settings_of(ctx).format).one({"locked": True, "out": missing}, lambda: "the cluster is locked")
+    console.output().one({"locked": True, "out": missing}, lambda: "the cluster is locked")
 
 
-@command(
-    "certificates",
-    help="""Print the self-signed certificates of all brokers as one PEM file.
+@command("certificates", examples=("kv cluster certificates > brokers.pem",))
+async def certificates(console: Console) -> None:
+    """Print the self-signed certificates of all brokers as one PEM file.
 
-    An MQTT client that trusts this file can connect by TLS to any of them.""",
-    examples=("kv cluster certificates > brokers.pem",),
-)
-@click.pass_context
-async def certificates(ctx: click.Context) -> None:
-    """See the help text above."""
+    An MQTT client that trusts this file can connect by TLS to any of them.
+    """
     from kvnode.cli.text import printable
 
-    async with session(ctx) as link:
-        with link.limit():
-            async with link.client.tree("@.mqtt.certificates") as rows:
-                found = {str(row.path[-1]): row.value async for row in rows if isinstance(row.value, str)}
+    async with console.client() as client, client.tree("@.mqtt.certificates") as rows:
+        found = {str(row.path[-1]): row.value async for row in rows if isinstance(row.value, str)}
     if not found:
         raise CliError("no broker has made a certificate: kv mqtt serve --tls-listen ... --data DIR", Exit.NOT_FOUND)
-    Output(settings_of(ctx).format).one(found, lambda: printable("".join(found.values()).strip(), multiline=True))
+    console.output().one(found, lambda: printable("".join(found.values()).strip(), multiline=True))
 
 
 async def _other_nodes(link: CommandSession) -> list[str]:

@@ -19,11 +19,10 @@ from kvnode.cli.admin import (
     read_secret,
 )
 from kvnode.cli.command import KvGroup, Lazy, command
+from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit, usage
 from kvnode.cli.key_files import admin_folder
 from kvnode.cli.render import Output
-from kvnode.cli.session import session
-from kvnode.cli.settings import settings_of
 from kvnode.cli.table import print_rows
 from kvnode.data.value_text import to_data
 
@@ -48,40 +47,38 @@ admin: Final = KvGroup(
 
 @command(
     "recover",
-    help="""Create an admin key on this host. Prompts for the recovery code.
-
-    Use this if the admin key or its host is lost. Existing admins remain. If all hosts are lost, start a node under its
-    old name with a restored store, and pass the backup's .trust file to --members.""",
     examples=("kv cluster recover", "kv cluster recover --check", "kv cluster recover --members attic.backup.trust"),
 )
 @click.option("--check", is_flag=True, help="Only check that the code belongs to this cluster.")
 @click.option(
     "--members", type=click.Path(dir_okay=False), metavar="FILE", help="A backup's .trust file, if all hosts are lost."
 )
-@click.pass_context
-async def recover(ctx: click.Context, check: bool, members: str | None) -> None:
-    """See the help text above."""
-    await _become_admin(ctx, check=check, members=members)
+async def recover(console: Console, check: bool, members: str | None) -> None:
+    """Create an admin key on this host. Prompts for the recovery code.
+
+    Use this if the admin key or its host is lost. Existing admins remain. If all hosts are lost, start a node under its
+    old name with a restored store, and pass the backup's .trust file to --members.
+    """
+    await _become_admin(console, check=check, members=members)
 
 
-@command("add", help="Make yourself an admin on this host.", examples=("kv cluster admin add",))
-@click.pass_context
-async def add(ctx: click.Context) -> None:
-    """See the help text above."""
-    await _become_admin(ctx, check=False)
+@command("add", examples=("kv cluster admin add",))
+async def add(console: Console) -> None:
+    """Make yourself an admin on this host."""
+    await _become_admin(console, check=False)
 
 
-async def _become_admin(ctx: click.Context, *, check: bool, members: str | None = None) -> None:
+async def _become_admin(console: Console, *, check: bool, members: str | None = None) -> None:
     from kvnode.cli.admission import issue_key
     from kvnode.client import Refused
     from kvnode.security.keys import PrivateKey
     from kvnode.security.statements import NODE
     from kvnode.security.trustset import add_admin
 
-    async with session(ctx) as link:
+    async with console.session() as link:
         trust = await held_by(link) if members is None else _read_members(members)
         owner = await _owner(trust)
-        out = Output(settings_of(ctx).format)
+        out = console.output()
         if check:
             out.one({"fits": True}, lambda: "the code belongs to this cluster")
             return
@@ -116,21 +113,20 @@ def _read_members(file: str) -> TrustSet:
 
 @command(
     "remove",
-    help="""Remove an admin. NAME is the name or key ID that kv cluster members shows.
-
-    The hosts, users, logins and grants that the old key signed are signed again with your key, so they stay valid. A
-    thief may have added some: review them with --dry-run, and use --drop for any that you do not recognise.""",
     examples=("kv cluster admin remove root@attic --dry-run", "kv cluster admin remove root@attic --drop guest"),
 )
 @click.argument("name")
 @click.option("--drop", multiple=True, metavar="NAME", help="Do not keep the entries for NAME. Can be repeated.")
 @click.option("--dry-run", is_flag=True, help="List what would be kept, and change nothing.")
-@click.pass_context
-async def remove(ctx: click.Context, name: str, drop: tuple[str, ...], dry_run: bool) -> None:
-    """See the help text above."""
+async def remove(console: Console, name: str, drop: tuple[str, ...], dry_run: bool) -> None:
+    """Remove an admin. NAME is the name or key ID that kv cluster members shows.
+
+    The hosts, users, logins and grants that the old key signed are signed again with your key, so they stay valid. A
+    thief may have added some: review them with --dry-run, and use --drop for any that you do not recognise.
+    """
     from kvnode.security.statements import ADMIN
 
-    async with administering(ctx) as (link, own):
+    async with administering(console) as (link, own):
         trust = own.trust
         found = [id for id, value in trust.admins().items() if name in (id.hex(), value.get("label"))]
         if len(found) != 1:
@@ -144,7 +140,7 @@ async def remove(ctx: click.Context, name: str, drop: tuple[str, ...], dry_run: 
             raise CliError(f"--drop: {name} has signed nothing for {', '.join(sorted(unknown))}", Exit.NOT_FOUND)
         kept = [said for said in signed if said.name not in drop]
         if dry_run:
-            _list_signed(Output(settings_of(ctx).format), kept)
+            _list_signed(console.output(), kept)
             return
         owner = await _owner(trust)
         # Locally the removal comes first, so the old key's numbers cannot block ours. The node gets all at once.
@@ -154,7 +150,7 @@ async def remove(ctx: click.Context, name: str, drop: tuple[str, ...], dry_run: 
         own.save()
         with link.limit():
             await link.client.trust.put(trust)
-    Output(settings_of(ctx).format).one({"removed": name}, lambda: f"{name} is removed")
+    console.output().one({"removed": name}, lambda: f"{name} is removed")
 
 
 def _list_signed(out: Output, bodies: list[Body]) -> None:
@@ -170,25 +166,18 @@ def _list_signed(out: Output, bodies: list[Body]) -> None:
     print_rows(out, ("KIND", "NAME", "VALUE"), rows)
 
 
-@command(
-    "passphrase",
-    local=True,
-    help="""Encrypt your admin key with a passphrase, which every command that signs then asks for.
+@command("passphrase", local=True, examples=("kv cluster admin passphrase",))
+async def passphrase(console: Console) -> None:
+    """Encrypt your admin key with a passphrase, which every command that signs then asks for.
 
-    An empty passphrase removes the protection.""",
-    examples=("kv cluster admin passphrase",),
-)
-@click.pass_context
-async def passphrase(ctx: click.Context) -> None:
-    """See the help text above."""
+    An empty passphrase removes the protection.
+    """
     from kvnode.data.private_files import write_private
 
     identity = load_admin()
     text = read_secret("new passphrase", confirm=True)
     write_private(identity.folder / "key.pem", identity.key.pem(text.encode()))
-    Output(settings_of(ctx).format).one(
-        {"protected": bool(text)}, lambda: f"the admin key has {'a' if text else 'no'} passphrase"
-    )
+    console.output().one({"protected": bool(text)}, lambda: f"the admin key has {'a' if text else 'no'} passphrase")
 
 
 async def _owner(trust: TrustSet) -> PrivateKey:

@@ -15,11 +15,11 @@ import asyncclick as click
 from kvnode.cli.admin import catch_up, load_admin, now_us
 from kvnode.cli.admission import issue_key, new_cluster
 from kvnode.cli.command import command
+from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit, complain, usage
 from kvnode.cli.key_files import admin_folder
-from kvnode.cli.render import Output
 from kvnode.cli.session import CommandSession, open_session
-from kvnode.cli.settings import GlobalOptions, settings_of
+from kvnode.cli.settings import GlobalOptions
 from kvnode.core.path import Pattern, typed
 from kvnode.core.ticks import check_name
 from kvnode.data.folder_lock import FolderLock
@@ -37,11 +37,6 @@ RETRY_S: Final = 0.2
 
 @command(
     "provision",
-    help="""Secure the nodes at these Unix sockets and write keys for their agents, without prompts.
-
-    This is for containers and scripts on one machine. The first run creates the admin key and writes the recovery
-    code to a file beside it. Later runs add only what is missing: rights that you changed stay as they are, and users
-    that you removed stay removed.""",
     examples=(
         "kv cluster provision /run/kvnode/attic.sock --user meters modbus/meters ./keys --grant meters write 'home.#'",
     ),
@@ -64,22 +59,25 @@ RETRY_S: Final = 0.2
     help="Let a new user read or write. Can be repeated.",
 )
 @click.option("--owner", type=click.IntRange(min=0), metavar="UID", help="Give the keys to this Unix user.")
-@click.pass_context
 async def provision(
-    ctx: click.Context,
+    console: Console,
     sockets: tuple[str, ...],
     users: tuple[tuple[str, str, Path], ...],
     grants: tuple[tuple[str, str, str], ...],
     owner: int | None,
 ) -> None:
-    """See the help text above."""
+    """Secure the nodes at these Unix sockets and write keys for their agents, without prompts.
+
+    This is for containers and scripts on one machine. The first run creates the admin key and writes the recovery code
+    to a file beside it. Later runs add only what is missing: rights that you changed stay as they are, and users that
+    you removed stay removed.
+    """
     rules = _rules(users, grants)
-    settings = settings_of(ctx)
     async with AsyncExitStack() as stack:
         links = []
         for path in sockets:
-            settings.node = f"unix:{path.removeprefix('unix:')}"
-            links.append(await _connect(stack, settings))
+            console.node = f"unix:{path.removeprefix('unix:')}"
+            links.append(await _connect(stack, console))
         admin_folder().mkdir(parents=True, exist_ok=True, mode=0o700)
         await stack.enter_async_context(FolderLock(admin_folder()))
         held: dict[CommandSession, TrustSet | None] = {}
@@ -99,7 +97,7 @@ async def provision(
                     await link.client.trust.secure(keys[link], admin.trust)
                 elif refused := await link.client.trust.put(admin.trust):
                     raise CliError(f"{link.client.node} refused the change: {refused[0]}", Exit.REFUSED)
-    Output(settings.format).one({"added": added}, lambda: f"added {', '.join(added) or 'nothing'}")
+    console.output().one({"added": added}, lambda: f"added {', '.join(added) or 'nothing'}")
 
 
 async def _connect(stack: AsyncExitStack, settings: GlobalOptions) -> CommandSession:

@@ -13,10 +13,9 @@ import asyncclick as click
 
 from kvnode.cli.admin import own_label
 from kvnode.cli.command import command
+from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit, complain
-from kvnode.cli.render import Output
-from kvnode.cli.session import CommandSession, session
-from kvnode.cli.settings import settings_of
+from kvnode.cli.session import CommandSession
 from kvnode.cli.table import print_rows
 from kvnode.client import ABSENT, AckTimeout, CasFailed, Del, KvError, NotFound, Unavailable
 from kvnode.data.upgrade import CLAIM, UpgradeState
@@ -30,11 +29,6 @@ _STDERR: Final = 2
 
 @command(
     "upgrade",
-    help="""Restart all nodes, or those named, one at a time into the version that is installed on their hosts.
-
-    Install the new version first, or let --run do it. Each node checks that the new version loads and accepts its
-    settings, restarts, and catches up before the next one begins. The command stops at the first node that fails.
-    Nodes that already run their installed version are skipped, so it is safe to run again.""",
     examples=(
         "kv cluster upgrade",
         "kv cluster upgrade cellar --force",
@@ -52,12 +46,16 @@ _STDERR: Final = 2
     help="How long each node may take to come back (default 600).",
 )
 @click.option("--dry-run", is_flag=True, help="List the nodes in order, and change nothing.")
-@click.pass_context
 async def upgrade(
-    ctx: click.Context, names: tuple[str, ...], script: str | None, force: bool, wait: float, dry_run: bool
+    console: Console, names: tuple[str, ...], script: str | None, force: bool, wait: float, dry_run: bool
 ) -> None:
-    """See the help text above."""
-    async with session(ctx) as link:
+    """Restart all nodes, or those named, one at a time into the version that is installed on their hosts.
+
+    Install the new version first, or let --run do it. Each node checks that the new version loads and accepts its
+    settings, restarts, and catches up before the next one begins. The command stops at the first node that fails. Nodes
+    that already run their installed version are skipped, so it is safe to run again.
+    """
+    async with console.session() as link:
         with link.limit():
             versions = _plan(await link.client.status(), names)
         answers = {name: {"state": "planned"} for name in versions}
@@ -68,7 +66,7 @@ async def upgrade(
         for name, answer in answers.items()
     ]
     cells = (([text or "-" for text in row.values()], row) for row in rows)
-    print_rows(Output(settings_of(ctx).format), ("NODE", "BEFORE", "AFTER", "STATE"), cells)
+    print_rows(console.output(), ("NODE", "BEFORE", "AFTER", "STATE"), cells)
 
 
 def _plan(status: dict[str, Any], names: Sequence[str]) -> dict[str, str | None]:

@@ -8,6 +8,7 @@ import asyncclick as click
 from asyncclick.shell_completion import get_completion_class
 
 from kvnode.cli.command import command
+from kvnode.cli.console import Console
 
 _BASH: Final = """\
 %(complete_func)s() {
@@ -92,10 +93,6 @@ commas or shell metacharacters (see :mod:`kvnode.cli.shells`).
 @command(
     "completion",
     local=True,
-    help="""Print a completion script for SHELL: bash, zsh or fish.
-
-    It completes commands, options and paths. Paths come from the node that the command would connect to. Completion
-    never loads plug-ins.""",
     examples=(
         "kv completion bash > ~/.local/share/bash-completion/completions/kv",
         "kv completion zsh > ~/.zfunc/_kv",
@@ -103,14 +100,17 @@ commas or shell metacharacters (see :mod:`kvnode.cli.shells`).
     ),
 )
 @click.argument("shell", type=click.Choice(["bash", "zsh", "fish"]))
-@click.pass_context
-async def completion(ctx: click.Context, shell: str) -> None:
-    """See the help text above."""
+async def completion(console: Console, shell: str) -> None:
+    """Print a completion script for SHELL: bash, zsh or fish.
+
+    It completes commands, options and paths. Paths come from the node that the command would connect to. Completion
+    never loads plug-ins.
+    """
     from kvnode.cli.main import COMPLETE_VAR
 
     kind = get_completion_class(shell)
     if kind is None:
-        raise click.UsageError(f"no completion for {shell}", ctx)
-    made = kind(ctx.find_root().command, cast("dict[str, Any]", {}), "kv", COMPLETE_VAR)
+        raise click.UsageError(f"no completion for {shell}")
+    made = kind(click.get_current_context().find_root().command, cast("dict[str, Any]", {}), "kv", COMPLETE_VAR)
     template = SCRIPTS.get(shell, kind.source_template)
     click.echo(template % made.source_vars(), nl=False)

@@ -8,11 +8,11 @@ from typing import TYPE_CHECKING, Any, Final
 import asyncclick as click
 
 from kvnode.cli.command import KvGroup, Lazy, command
+from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit, usage
-from kvnode.cli.render import Output, short_value
+from kvnode.cli.render import short_value
 from kvnode.cli.rows import ack_option, path_argument, string_option, value_of
-from kvnode.cli.session import CommandSession, session
-from kvnode.cli.settings import settings_of
+from kvnode.cli.session import CommandSession
 from kvnode.cli.table import Table
 from kvnode.cli.writing import write_limit
 from kvnode.core.path import Path
@@ -56,18 +56,12 @@ def _add(table: Table, path: str, reading: Reading, now: datetime) -> None:
 _HEADINGS: Final = ("PATH", "", "VALUE", "DOT", "AGE", "AUTHOR")
 
 
-@command(
-    "list",
-    help="List all conflicts. With --format jsonl, each line has path and siblings.",
-    examples=("kv conflicts list", "kv conflicts list --format jsonl"),
-)
-@click.pass_context
-async def list_(ctx: click.Context) -> None:
-    """See the help text above."""
-    out = Output(settings_of(ctx).format)
-    async with session(ctx) as link:
-        with link.limit():
-            found = await link.client.conflicts()
+@command("list", examples=("kv conflicts list", "kv conflicts list --format jsonl"))
+async def list_(console: Console) -> None:
+    """List all conflicts. With --format jsonl, each line has path and siblings."""
+    out = console.output()
+    async with console.client() as client:
+        found = await client.conflicts()
     if not out.human:
         out.many(conflict_row(reading) for reading in found)
         return
@@ -86,17 +80,12 @@ async def _find(link: CommandSession, path: Path) -> Reading:
         return await link.client.get(path)
 
 
-@command(
-    "show",
-    help="Show the versions at PATH. If there is no conflict, the exit code is 1.",
-    examples=("kv conflicts show home.heating.set", "kv conflicts show home.heating.set --format json"),
-)
+@command("show", examples=("kv conflicts show home.heating.set", "kv conflicts show home.heating.set --format json"))
 @path_argument
-@click.pass_context
-async def show(ctx: click.Context, path: Path) -> None:
-    """See the help text above."""
-    out = Output(settings_of(ctx).format)
-    async with session(ctx) as link:
+async def show(console: Console, path: Path) -> None:
+    """Show the versions at PATH. If there is no conflict, the exit code is 1."""
+    out = console.output()
+    async with console.session() as link:
         reading = await _find(link, path)
     if not reading.conflict:
         raise CliError(f"no conflict at {path}", Exit.NOT_FOUND)
@@ -110,11 +99,6 @@ async def show(ctx: click.Context, path: Path) -> None:
 
 @command(
     "resolve",
-    help="""Resolve the conflict at PATH by keeping one version, writing a new value, or deleting it.
-
-    DOT is a version as printed by kv conflicts show. A unique prefix, such as the node's name, is enough. If the
-    versions change in the meantime, nothing is written and the exit code is 4. If there is no conflict, the exit code
-    is 1.""",
     examples=(
         "kv conflicts resolve home.heating.set --take attic~0123456789abcdef:7",
         "kv conflicts resolve home.heating.set --value 20.5",
@@ -127,18 +111,22 @@ async def show(ctx: click.Context, path: Path) -> None:
 @click.option("--delete", "remove", is_flag=True, help="Delete all versions.")
 @string_option
 @ack_option
-@click.pass_context
 async def resolve(
-    ctx: click.Context, path: Path, take: str | None, value: str | None, remove: bool, as_text: bool, ack: str
+    console: Console, path: Path, take: str | None, value: str | None, remove: bool, as_text: bool, ack: str
 ) -> None:
-    """See the help text above."""
+    """Resolve the conflict at PATH by keeping one version, writing a new value, or deleting it.
+
+    DOT is a version as printed by kv conflicts show. A unique prefix, such as the node's name, is enough. If the
+    versions change in the meantime, nothing is written and the exit code is 4. If there is no conflict, the exit code
+    is 1.
+    """
     from kvnode.client.rows import written_row
 
     if (take is not None) + (value is not None) + remove != 1:
         raise usage("give exactly one of --take, --value and --delete")
     wanted = None if value is None else await value_of(value, as_text)
-    out = Output(settings_of(ctx).format)
-    async with session(ctx) as link:
+    out = console.output()
+    async with console.session() as link:
         reading = await _find(link, path)
         if not reading.conflict:
             raise CliError(f"no conflict at {path}", Exit.NOT_FOUND)

@@ -15,9 +15,9 @@ import anyio
 import asyncclick as click
 
 from kvnode.cli.command import command
+from kvnode.cli.console import Console
 from kvnode.cli.ending import in_order
 from kvnode.cli.errors import CliError
-from kvnode.cli.settings import settings_of
 from kvnode.data.entry_points import DEMOS, installed
 
 from .demo_cluster import NOTE, ROOMS, TARGET, Follower, Story
@@ -28,27 +28,22 @@ __all__ = ["LIMIT_S", "NOTE", "POLL_S", "ROOMS", "TARGET", "AgentOption", "Follo
 DEFAULT: Final = "house"
 
 
-@command(
-    "demo",
-    local=True,
-    help="""Run a simulated house on two hosts: its rooms, a rule, a storm that overrules you, and a power cut that the
-    house survives.
-
-    Everything runs on loopback, in a temporary folder that is removed at the end. The exit code is 0 only if every step
-    succeeds. Some agents have their own demo. Select it with the option of the same name.""",
-    examples=("kv demo", "kv demo --keep", "kv demo --web", "kv demo --cluster"),
-)
+@command("demo", local=True, examples=("kv demo", "kv demo --keep", "kv demo --web", "kv demo --cluster"))
 @click.option("--cluster", is_flag=True, help="Show replication instead: three nodes, a cut link and a conflict.")
 @click.option("--keep", is_flag=True, help="Leave everything running at the end, until Ctrl-C.")
 @click.option("--simulated", is_flag=True, help="With --cluster: simulate the bus even if owserver is installed.")
 @click.option(
     "--limit", type=float, default=LIMIT_S, show_default=True, metavar="SECONDS", help="Give up after this time."
 )
-@click.pass_context
 async def demo(
-    ctx: click.Context, keep: bool, simulated: bool, limit: float, agent: str | None = None, cluster: bool = False
+    console: Console, keep: bool, simulated: bool, limit: float, agent: str | None = None, cluster: bool = False
 ) -> None:
-    """See the help text above."""
+    """Run a simulated house on two hosts: its rooms, a rule, a storm that overrules you, and a power cut that the house
+    survives.
+
+    Everything runs on loopback, in a temporary folder that is removed at the end. The exit code is 0 only if every step
+    succeeds. Some agents have their own demo. Select it with the option of the same name.
+    """
     if sys.platform == "win32":
         raise CliError("the demo needs nodes, which do not run on Windows")
     if agent is None and find_spec("pyownet") is None:
@@ -70,7 +65,7 @@ async def demo(
                         await _demo_of(agent)(stage)
                     if keep or stage.keep:
                         scope.deadline = math.inf
-                        settings_of(ctx).endless = True
+                        console.endless = True
                         stage.say("", f"Everything is still running in {folder}. Ctrl-C ends it. Try:")
                         stage.say(*(f"  {hint}" for hint in stage.hints))
                         await anyio.sleep_forever()

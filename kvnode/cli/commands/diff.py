@@ -11,10 +11,10 @@ import asyncclick as click
 
 from kvnode.cli import session as sessions
 from kvnode.cli.command import command
+from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit, explain, unwrap
 from kvnode.cli.render import Output, short_value
 from kvnode.cli.rows import below_argument
-from kvnode.cli.settings import settings_of
 from kvnode.cli.table import Table
 from kvnode.core.path import Path
 from kvnode.data.times import age
@@ -31,13 +31,6 @@ PATIENCE: Final = 10
 
 @command(
     "diff",
-    help="""Compare the values of two nodes at and below PATH (default: all).
-
-    As with diff, the exit code is 0 if they are equal, 1 if they differ, and 2 on errors.
-
-    Only fingerprints are sent where nodes agree, so comparing large trees is cheap. For each path that differs, both
-    versions are shown. "not up to date yet" means ordinary replication lag. "diverged" means that both nodes know the
-    same changes but hold different values; please report that.""",
     examples=(
         "kv diff 127.0.0.1:27590 127.0.0.1:27591",
         "kv diff attic.lan:27590 cellar.lan:27590 home.heating",
@@ -50,26 +43,31 @@ PATIENCE: Final = 10
 @click.option(
     "--limit", type=click.IntRange(min=1), default=LIMIT, show_default=True, metavar="N", help="Show at most N paths."
 )
-@click.pass_context
-async def diff(ctx: click.Context, one: str, other: str, path: Path, limit: int) -> int:
-    """See the help text above."""
+async def diff(console: Console, one: str, other: str, path: Path, limit: int) -> int:
+    """Compare the values of two nodes at and below PATH (default: all).
+
+    As with diff, the exit code is 0 if they are equal, 1 if they differ, and 2 on errors.
+
+    Only fingerprints are sent where nodes agree, so comparing large trees is cheap. For each path that differs, both
+    versions are shown. "not up to date yet" means ordinary replication lag. "diverged" means that both nodes know the
+    same changes but hold different values; please report that.
+    """
     try:
-        return await _diff(ctx, (one, other), path, limit)
+        return await _diff(console, (one, other), path, limit)
     except Exception as exc:
         _, text = explain(unwrap(exc))
         raise CliError(text, Exit.USAGE) from exc
 
 
-async def _diff(ctx: click.Context, addresses: tuple[str, str], path: Path, limit: int) -> int:
+async def _diff(console: Console, addresses: tuple[str, str], path: Path, limit: int) -> int:
     from kvnode.client import diff
 
-    settings = settings_of(ctx)
-    out = Output(settings.format)
+    out = console.output()
     async with AsyncExitStack() as stack:
-        clients = [await stack.enter_async_context(sessions.open_client(a, settings.timeout_s)) for a in addresses]
+        clients = [await stack.enter_async_context(sessions.open_client(a, console.timeout_s)) for a in addresses]
         sides = _Sides(clients, addresses)
         one, other = (client.inspection for client in clients)
-        with anyio.fail_after(PATIENCE * settings.timeout_s):
+        with anyio.fail_after(PATIENCE * console.timeout_s):
             found = await diff.compare(one, other, path, limit)
             rows = [row async for row in diff.differences(one, other, path, found)]
     if out.human:

@@ -10,9 +10,9 @@ import asyncclick as click
 from kvnode.cli import session as sessions
 from kvnode.cli.address import node_address
 from kvnode.cli.command import command
+from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit, unwrap
 from kvnode.cli.render import Output
-from kvnode.cli.settings import settings_of
 from kvnode.cli.text import printable
 
 if TYPE_CHECKING:
@@ -24,15 +24,6 @@ _GONE: Final = ("unavailable", "timeout", "stopping")
 
 @command(
     "doctor",
-    help="""Examine a node, its machine and its links: configuration, clock, disk, ports, peers, versions, deletes,
-    conflicts, quarantine, clones. Also name the agents that have open errors, and configuration that nothing reads.
-    Each finding names the problem, the place, and the remedy.
-
-    If the node is not running, give its configuration with --config or KVNODE_CONFIG to check its folder, port and
-    peers. The exit code is 1 if a problem is found.
-
-    --bundle writes a support bundle: findings, versions, settings, status, metrics and the end of the log, without
-    secrets or values. Only you can read the file. Review it before you send it.""",
     examples=(
         "kv doctor",
         "kv doctor --config /etc/kvnode/cellar.yaml",
@@ -52,14 +43,22 @@ _GONE: Final = ("unavailable", "timeout", "stopping")
     metavar="FILE.tar.gz",
     help="Write a support bundle to this file.",
 )
-@click.pass_context
-async def doctor(ctx: click.Context, config: FilePath | None, bundle: FilePath | None) -> int:
-    """See the help text above."""
+async def doctor(console: Console, config: FilePath | None, bundle: FilePath | None) -> int:
+    """Examine a node, its machine and its links: configuration, clock, disk, ports, peers, versions, deletes,
+    conflicts, quarantine, clones. Also name the agents that have open errors, and configuration that nothing reads.
+    Each finding names the problem, the place, and the remedy.
+
+    If the node is not running, give its configuration with --config or KVNODE_CONFIG to check its folder, port and
+    peers. The exit code is 1 if a problem is found.
+
+    --bundle writes a support bundle: findings, versions, settings, status, metrics and the end of the log, without
+    secrets or values. Only you can read the file. Review it before you send it.
+    """
     if bundle is not None:
         _check_free(bundle)
-    out = Output(settings_of(ctx).format)
+    out = console.output()
     found, node_config = _configuration(config)
-    answer = await _ask(ctx, node_config, bundle=bundle is not None)
+    answer = await _ask(console, node_config, bundle=bundle is not None)
     found += answer["findings"]
     if bundle is not None:
         from kvnode.cli.bundle import write_bundle
@@ -98,14 +97,13 @@ def _finding(severity: str, area: str, what: str, way_out: str) -> dict[str, Any
     return {"severity": severity, "area": area, "what": what, "way_out": way_out}
 
 
-async def _ask(ctx: click.Context, config: NodeConfig | None, *, bundle: bool) -> dict[str, Any]:
+async def _ask(console: Console, config: NodeConfig | None, *, bundle: bool) -> dict[str, Any]:
     """Ask the node for its diagnosis, or fall back to local checks if it is not running."""
     from kvnode.cli.commands.doctor_agents import agent_findings
 
-    settings = settings_of(ctx)
-    address = settings.node or (_address_of(config) if config else node_address(None))
+    address = console.node or (_address_of(config) if config else node_address(None))
     try:
-        async with sessions.open_client(address, settings.timeout_s) as client:
+        async with sessions.open_client(address, console.timeout_s) as client:
             answer = await client.inspection.diagnose(bundle=bundle)
             more = [_finding(*found) for found in await agent_findings(client)]
             return answer | {"findings": [*answer["findings"], *more]}

@@ -24,12 +24,12 @@ from typing import IO, Any, Final
 import asyncclick as click
 
 from kvnode.cli.command import command
+from kvnode.cli.console import Console
 from kvnode.cli.errors import usage
 from kvnode.cli.progress import Progress
 from kvnode.cli.render import Output, canonical_json
 from kvnode.cli.rows import below_argument
-from kvnode.cli.session import CommandSession, session
-from kvnode.cli.settings import settings_of
+from kvnode.cli.session import CommandSession
 from kvnode.codec.values import ValueCodecError, unpack
 from kvnode.core.entry import Siblings, Version, decode_record
 from kvnode.core.path import Path
@@ -86,10 +86,6 @@ def _ranges(bounds: tuple[int, ...]) -> list[list[int]]:
 
 @command(
     "dump",
-    help="""Print the values at and below PATH (default: all) in canonical form: equal stores print equal bytes.
-
-    Each line is one path with its versions, in JSON. --known starts with a line of all changes that the node knows.
-    --records adds the stored records, including deletes, for kv load --versions.""",
     examples=(
         "kv dump > backup.jsonl",
         "kv dump home --format jsonl",
@@ -99,14 +95,16 @@ def _ranges(bounds: tuple[int, ...]) -> list[list[int]]:
 @below_argument
 @click.option("--known", "with_known", is_flag=True, help="Start with a line of all known changes.")
 @click.option("--records", is_flag=True, help="Add the stored records, for kv load --versions.")
-@click.pass_context
-async def dump(ctx: click.Context, path: Path, with_known: bool, records: bool) -> None:
-    """See the help text above."""
-    settings = settings_of(ctx)
-    if settings.format == "csv":
+async def dump(console: Console, path: Path, with_known: bool, records: bool) -> None:
+    """Print the values at and below PATH (default: all) in canonical form: equal stores print equal bytes.
+
+    Each line is one path with its versions, in JSON. --known starts with a line of all changes that the node knows.
+    --records adds the stored records, including deletes, for kv load --versions.
+    """
+    if console.format == "csv":
         raise usage("a dump cannot be written as CSV; use kv list --format csv")
-    out = Output("jsonl" if settings.format == "human" else settings.format)
-    async with session(ctx) as link:
+    out = Output("jsonl" if console.format == "human" else console.format)
+    async with console.session() as link:
         if not with_known:
             with _items(out) as write, _counted(out, write) as sink:
                 await _each(link, path, records, sink)

@@ -11,11 +11,11 @@ from typing import Any, Final
 import asyncclick as click
 
 from kvnode.cli.command import KvGroup, Lazy, command
+from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit
 from kvnode.cli.render import Output
 from kvnode.cli.rows import PATH
-from kvnode.cli.session import AUTHOR, WRITE_GRACE_S, CommandSession, session
-from kvnode.cli.settings import settings_of
+from kvnode.cli.session import AUTHOR, WRITE_GRACE_S, CommandSession
 from kvnode.cli.table import Table
 from kvnode.core.path import Path
 from kvnode.data.errors import ACKNOWLEDGED, ERRORS, Acknowledgement, ErrorRecord, Severity, acknowledgement_of
@@ -138,20 +138,19 @@ severity_option: Final = click.option(
 
 @command(
     "list",
-    help="""List current errors, all or those below SUBSYSTEM, worst and latest first.
-
-    --all includes resolved and acknowledged ones. The exit code is 0 even if there are errors.""",
     examples=("kv errors list", "kv errors list onewire.house --all", "kv errors list --severity error --format jsonl"),
 )
 @click.argument("subsystem", type=PATH, default=":")
 @click.option("--all", "everything", is_flag=True, help="Include resolved and acknowledged errors.")
 @severity_option
-@click.pass_context
-async def list_(ctx: click.Context, subsystem: Path, everything: bool, severity: str) -> None:
-    """See the help text above."""
-    out = Output(settings_of(ctx).format)
+async def list_(console: Console, subsystem: Path, everything: bool, severity: str) -> None:
+    """List current errors, all or those below SUBSYSTEM, worst and latest first.
+
+    --all includes resolved and acknowledged ones. The exit code is 0 even if there are errors.
+    """
+    out = console.output()
     least = Severity.parse(severity) or Severity.INFO
-    async with session(ctx) as link:
+    async with console.session() as link:
         with link.limit():
             found = [t async for t in _troubles(link, place_of(subsystem)) if t.record.severity >= least]
     shown = [t for t in found if everything or t.state == "open"]
@@ -195,17 +194,12 @@ async def _find(link: CommandSession, name: Path) -> Trouble:
     return trouble
 
 
-@command(
-    "show",
-    help="""Show the record of ERROR in full.""",
-    examples=("kv errors show onewire.house.attic", "kv errors show onewire.house.attic --format json"),
-)
+@command("show", examples=("kv errors show onewire.house.attic", "kv errors show onewire.house.attic --format json"))
 @_name_argument
-@click.pass_context
-async def show(ctx: click.Context, error: Path) -> None:
-    """See the help text above."""
-    out = Output(settings_of(ctx).format)
-    async with session(ctx) as link:
+async def show(console: Console, error: Path) -> None:
+    """Show the record of ERROR in full."""
+    out = console.output()
+    async with console.session() as link:
         trouble = await _find(link, error)
     if not out.human:
         out.one(trouble.row(), str)
@@ -220,9 +214,6 @@ async def show(ctx: click.Context, error: Path) -> None:
 
 @command(
     "ack",
-    help="""Acknowledge ERROR, with a COMMENT for others.
-
-    It is no longer listed, unless it is resolved and then comes back.""",
     examples=(
         "kv errors ack onewire.house.attic 'new cable is ordered'",
         "kv errors ack node.attic.store --author ann",
@@ -231,11 +222,13 @@ async def show(ctx: click.Context, error: Path) -> None:
 @_name_argument
 @click.argument("comment", default="")
 @click.option("--author", default=AUTHOR, metavar="NAME", help="Name to record with the acknowledgement.")
-@click.pass_context
-async def ack(ctx: click.Context, error: Path, comment: str, author: str) -> None:
-    """See the help text above."""
-    out = Output(settings_of(ctx).format)
-    async with session(ctx) as link:
+async def ack(console: Console, error: Path, comment: str, author: str) -> None:
+    """Acknowledge ERROR, with a COMMENT for others.
+
+    It is no longer listed, unless it is resolved and then comes back.
+    """
+    out = console.output()
+    async with console.session() as link:
         trouble = await _find(link, error)
         if not trouble.record.is_open:
             raise CliError(f"{trouble.name} is resolved: there is nothing to acknowledge", Exit.NOT_FOUND)

@@ -9,11 +9,11 @@ import anyio
 import asyncclick as click
 
 from kvnode.cli.command import command
+from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit
 from kvnode.cli.render import Output
 from kvnode.cli.rows import PATH
-from kvnode.cli.session import CommandSession, session
-from kvnode.cli.settings import settings_of
+from kvnode.cli.session import CommandSession
 from kvnode.cli.stdout import while_read
 from kvnode.core.path import Path
 from kvnode.data.errors import ACKNOWLEDGED, ERRORS, Severity
@@ -53,24 +53,19 @@ def _keep(values: dict[Path, Any], place: Path, value: Any) -> None:
         values[place] = value
 
 
-@command(
-    "watch",
-    help="""Print current errors, then every new, repeated, acknowledged and resolved one, until Ctrl-C.
-
-    With --format jsonl, each line is a record as in kv errors list.""",
-    examples=("kv errors watch", "kv errors watch onewire.house --severity error --format jsonl"),
-)
+@command("watch", examples=("kv errors watch", "kv errors watch onewire.house --severity error --format jsonl"))
 @click.argument("subsystem", type=PATH, default=":")
 @severity_option
-@click.pass_context
-async def watch(ctx: click.Context, subsystem: Path, severity: str) -> None:
-    """See the help text above."""
-    settings = settings_of(ctx)
-    settings.endless = True
-    out = Output(settings.format)
+async def watch(console: Console, subsystem: Path, severity: str) -> None:
+    """Print current errors, then every new, repeated, acknowledged and resolved one, until Ctrl-C.
+
+    With --format jsonl, each line is a record as in kv errors list.
+    """
+    console.endless = True
+    out = console.output()
     board = Board(Severity.parse(severity) or Severity.INFO)
     top = place_of(subsystem)
-    async with while_read(), session(ctx) as link, anyio.create_task_group() as tasks:
+    async with while_read(), console.session() as link, anyio.create_task_group() as tasks:
         # Read the acknowledgements first, so that acknowledged errors are not printed as open.
         read = anyio.Event()
         tasks.start_soon(_follow_acknowledgements, link, ACKNOWLEDGED / top[len(ERRORS) :], board, out, read)

@@ -7,12 +7,11 @@ from typing import TYPE_CHECKING, Any, Final
 import asyncclick as click
 
 from kvnode.cli.command import KvGroup, Lazy, command
+from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit, complain
 from kvnode.cli.hints import how_written
 from kvnode.cli.render import Output, short_value
 from kvnode.cli.rows import below_argument, path_argument, pattern_option, string_option, value_of
-from kvnode.cli.session import session
-from kvnode.cli.settings import settings_of
 from kvnode.cli.stdout import while_read
 from kvnode.core.path import Path, Pattern
 from kvnode.data.value_text import to_data
@@ -31,43 +30,33 @@ event: Final = KvGroup(
 )
 
 
-@command(
-    "send",
-    help="""Send VALUE as an event on PATH.
-
-    Events reach all currently connected nodes in order, and are not stored. VALUE is parsed as in kv set.""",
-    examples=("kv event send home.bell pressed", 'kv event send home.ir.:3 \'{"key": "mute"}\''),
-)
+@command("send", examples=("kv event send home.bell pressed", 'kv event send home.ir.:3 \'{"key": "mute"}\''))
 @path_argument
 @click.argument("value")
 @string_option
-@click.pass_context
-async def send(ctx: click.Context, path: Path, value: str, as_text: bool) -> None:
-    """See the help text above."""
+async def send(console: Console, path: Path, value: str, as_text: bool) -> None:
+    """Send VALUE as an event on PATH.
+
+    Events reach all currently connected nodes in order, and are not stored. VALUE is parsed as in kv set.
+    """
     parsed = await value_of(value, as_text)
-    async with session(ctx) as link:
-        with link.limit():
-            await link.client.send(path, parsed)
+    async with console.client() as client:
+        await client.send(path, parsed)
 
 
-@command(
-    "watch",
-    help="""Print events at and below PATH (default: all), until Ctrl-C.
-
-    With --format jsonl, each line has path, value, node, seq and author.""",
-    examples=("kv event watch home", "kv event watch --pattern home.+.bell --format jsonl"),
-)
+@command("watch", examples=("kv event watch home", "kv event watch --pattern home.+.bell --format jsonl"))
 @below_argument
 @pattern_option
 @click.option("--count", type=click.IntRange(min=1), metavar="N", help="Exit after N events.")
-@click.pass_context
-async def watch(ctx: click.Context, path: Path, pattern: Pattern | None, count: int | None) -> None:
-    """See the help text above."""
-    settings = settings_of(ctx)
-    settings.endless = True
-    out = Output(settings.format)
+async def watch(console: Console, path: Path, pattern: Pattern | None, count: int | None) -> None:
+    """Print events at and below PATH (default: all), until Ctrl-C.
+
+    With --format jsonl, each line has path, value, node, seq and author.
+    """
+    console.endless = True
+    out = console.output()
     seen = 0
-    async with while_read(), session(ctx) as link, link.client.events(path, pattern) as events:
+    async with while_read(), console.session() as link, link.client.events(path, pattern) as events:
         if out.human and (hint := how_written(path, pattern)):
             complain(f"{path} is taken literally: {hint}")
         async for item in events:

@@ -8,11 +8,12 @@ from typing import TYPE_CHECKING, Any
 import asyncclick as click
 
 from kvnode.cli.command import command
+from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit, complain
 from kvnode.cli.hints import existing
 from kvnode.cli.render import Output, full_value, short_value
 from kvnode.cli.rows import PATH, lease_text
-from kvnode.cli.session import CommandSession, session
+from kvnode.cli.session import CommandSession
 from kvnode.cli.template import FIELDS, template_option, values_output
 from kvnode.core.path import Path
 from kvnode.data.times import age, rfc3339
@@ -24,14 +25,6 @@ if TYPE_CHECKING:
 
 @command(
     "get",
-    help="""Print the value at PATH.
-
-    Text is printed unchanged, and other values as JSON. --format json always prints JSON. If there is no value, the
-    exit code is 1. A value that cannot be trusted, because its device is lost or its lease has expired, is still
-    printed, with a warning on standard error.
-
-    With several paths, each value takes one line, which is empty if the value is missing. Machine formats then print
-    the same rows as kv list.""",
     examples=(
         "kv get home.attic.temp",
         "kv get home.attic.temp --format json",
@@ -42,13 +35,20 @@ if TYPE_CHECKING:
 @click.argument("path", type=PATH, nargs=-1, required=True)
 @click.option("--details", is_flag=True, help="Also print dot, time, author, and all concurrent versions.")
 @template_option
-@click.pass_context
-async def get(ctx: click.Context, path: tuple[Path, ...], details: bool, template: str | None) -> None:
-    """See the help text above."""
+async def get(console: Console, path: tuple[Path, ...], details: bool, template: str | None) -> None:
+    """Print the value at PATH.
+
+    Text is printed unchanged, and other values as JSON. --format json always prints JSON. If there is no value, the
+    exit code is 1. A value that cannot be trusted, because its device is lost or its lease has expired, is still
+    printed, with a warning on standard error.
+
+    With several paths, each value takes one line, which is empty if the value is missing. Machine formats then print
+    the same rows as kv list.
+    """
     from kvnode.client.rows import details_row
 
-    out = values_output(ctx, template, () if details else FIELDS)
-    async with session(ctx) as link:
+    out = values_output(console, template, () if details else FIELDS)
+    async with console.session() as link:
         if len(path) > 1 or out.tabular:
             await _several(link, out, path, details)
             return

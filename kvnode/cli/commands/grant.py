@@ -9,11 +9,9 @@ import asyncclick as click
 
 from kvnode.cli.admin import administering, held_by
 from kvnode.cli.command import command
+from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit, complain, usage
-from kvnode.cli.render import Output
 from kvnode.cli.rows import PATH, check_names
-from kvnode.cli.session import session
-from kvnode.cli.settings import settings_of
 from kvnode.core.path import Path, PathError, Pattern, typed
 from kvnode.data.plural import counted
 
@@ -25,13 +23,6 @@ _MODE = click.Choice(["read", "write", "as"])
 
 @command(
     "grant",
-    help="""Let the user or group NAME read or write the paths that match PATTERN.
-
-    Rights are cumulative. Write access does not include read access. A wildcard does not match the system tree below @;
-    name it explicitly, as in @.errors.#.
-
-    The mode "as" takes users or groups instead of patterns. NAME, typically a gateway, can then log in as any of them
-    without their password, and has all their rights in that session.""",
     examples=(
         "kv grant eva read 'home.#' --except 'home.camera.#'",
         "kv grant eva write home.lamp",
@@ -42,28 +33,34 @@ _MODE = click.Choice(["read", "write", "as"])
 @click.argument("mode", type=_MODE)
 @click.argument("patterns", metavar="PATTERN...", nargs=-1, required=True)
 @click.option("--except", "left_out", multiple=True, metavar="PATTERN", help="Exclude these paths. Can be repeated.")
-@click.pass_context
-async def grant(ctx: click.Context, name: str, mode: str, patterns: tuple[str, ...], left_out: tuple[str, ...]) -> None:
-    """See the help text above."""
+async def grant(console: Console, name: str, mode: str, patterns: tuple[str, ...], left_out: tuple[str, ...]) -> None:
+    """Let the user or group NAME read or write the paths that match PATTERN.
+
+    Rights are cumulative. Write access does not include read access. A wildcard does not match the system tree below @;
+    name it explicitly, as in @.errors.#.
+
+    The mode "as" takes users or groups instead of patterns. NAME, typically a gateway, can then log in as any of them
+    without their password, and has all their rights in that session.
+    """
     if mode == "as":
         if left_out:
             raise usage("--except applies only to read and write")
-        await _grant_as(ctx, name, patterns)
+        await _grant_as(console, name, patterns)
         return
     patterns, left_out = tuple(map(typed, patterns)), tuple(map(typed, left_out))
     _check(*patterns, *left_out)
-    async with administering(ctx) as (_, admin):
+    async with administering(console) as (_, admin):
         _warn_if_unknown(admin.trust, name)
         rules = await admin.grant(name, [[list(patterns), list(left_out), mode]])
     text = f"{name} may {mode} {', '.join(patterns)}" + (f", but not {', '.join(left_out)}" if left_out else "")
-    Output(settings_of(ctx).format).one({"name": name, "rules": rules}, lambda: text)
+    console.output().one({"name": name, "rules": rules}, lambda: text)
 
 
-async def _grant_as(ctx: click.Context, name: str, others: tuple[str, ...]) -> None:
+async def _grant_as(console: Console, name: str, others: tuple[str, ...]) -> None:
     from kvnode.security.statements import GRANT, USER
 
     check_names(others)
-    async with administering(ctx) as (_, admin):
+    async with administering(console) as (_, admin):
         if admin.trust.value(USER, name) is None:  # nodes ignore "as" in the grant of a group
             raise CliError(f"no user {name!r}; only a user can act as others", Exit.NOT_FOUND)
         for other in others:
@@ -71,26 +68,22 @@ async def _grant_as(ctx: click.Context, name: str, others: tuple[str, ...]) -> N
         old = admin.trust.value(GRANT, name) or {"rules": []}
         new = {**old, "as": list(dict.fromkeys([*old.get("as", ()), *others]))}
         await admin.sign(GRANT, name, new)
-    Output(settings_of(ctx).format).one({"name": name, **new}, lambda: f"{name} may act as {', '.join(new['as'])}")
+    console.output().one({"name": name, **new}, lambda: f"{name} may act as {', '.join(new['as'])}")
 
 
-@command(
-    "revoke",
-    help="""Revoke rights of the user or group NAME.
-
-    Give each PATTERN exactly as it was granted. Without patterns, all rights of that mode are revoked. Without a mode,
-    all rights are revoked.""",
-    examples=("kv revoke eva write home.lamp", "kv revoke gateway as family", "kv revoke eva"),
-)
+@command("revoke", examples=("kv revoke eva write home.lamp", "kv revoke gateway as family", "kv revoke eva"))
 @click.argument("name")
 @click.argument("mode", type=_MODE, required=False)
 @click.argument("patterns", metavar="[PATTERN]...", nargs=-1)
-@click.pass_context
-async def revoke(ctx: click.Context, name: str, mode: str | None, patterns: tuple[str, ...]) -> None:
-    """See the help text above."""
+async def revoke(console: Console, name: str, mode: str | None, patterns: tuple[str, ...]) -> None:
+    """Revoke rights of the user or group NAME.
+
+    Give each PATTERN exactly as it was granted. Without patterns, all rights of that mode are revoked. Without a mode,
+    all rights are revoked.
+    """
     from kvnode.security.statements import GRANT
 
-    async with administering(ctx) as (_, admin):
+    async with administering(console) as (_, admin):
         old = admin.trust.value(GRANT, name)
         if old is None:
             raise CliError(f"{name} has no rights", Exit.NOT_FOUND)
@@ -103,7 +96,7 @@ async def revoke(ctx: click.Context, name: str, mode: str | None, patterns: tupl
     text = f"{name} has {counted(len(new['rules']), 'rule')} left"
     if new.get("as"):
         text += f", and may act as {', '.join(new['as'])}"
-    Output(settings_of(ctx).format).one({"name": name, **new}, lambda: text)
+    console.output().one({"name": name, **new}, lambda: text)
 
 
 def _without(old: Mapping[str, Any], mode: str | None, revoked: set[str]) -> dict[str, Any]:
@@ -116,23 +109,19 @@ def _without(old: Mapping[str, Any], mode: str | None, revoked: set[str]) -> dic
     return {**old, "rules": rules} | ({"as": kept(old["as"], "as")} if "as" in old else {})
 
 
-@command(
-    "may",
-    help="""Check whether the user NAME may read or write PATH, and show the rule that allows it.
-
-    The exit code is 1 if access is denied.""",
-    examples=("kv may eva write home.lamp",),
-)
+@command("may", examples=("kv may eva write home.lamp",))
 @click.argument("name")
 @click.argument("mode", type=click.Choice(["read", "write"]))
 @click.argument("path", type=PATH)
-@click.pass_context
-async def may(ctx: click.Context, name: str, mode: str, path: Path) -> int:
-    """See the help text above."""
+async def may(console: Console, name: str, mode: str, path: Path) -> int:
+    """Check whether the user NAME may read or write PATH, and show the rule that allows it.
+
+    The exit code is 1 if access is denied.
+    """
     from kvnode.security.rights import rights_of
     from kvnode.security.statements import USER
 
-    async with session(ctx) as link:
+    async with console.session() as link:
         trust = await held_by(link)
     if trust.value(USER, name) is None:
         raise CliError(f"no user {name!r}", Exit.NOT_FOUND)
@@ -146,7 +135,7 @@ async def may(ctx: click.Context, name: str, mode: str, path: Path) -> int:
         why = "no rule allows it"
     allowed = rights.operator or rule is not None
     row = {"user": name, "mode": mode, "path": str(path), "allowed": allowed, "why": why}
-    Output(settings_of(ctx).format).one(row, lambda: f"{'yes' if allowed else 'no'}: {why}")
+    console.output().one(row, lambda: f"{'yes' if allowed else 'no'}: {why}")
     return 0 if allowed else 1
 
 

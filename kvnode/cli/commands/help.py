@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 import asyncclick as click
 
 from kvnode.cli.command import command
+from kvnode.cli.console import Console
 
 if TYPE_CHECKING:
     from asyncclick.shell_completion import CompletionItem
@@ -28,17 +29,12 @@ class _CommandWord(click.ParamType[str]):
         return at.command.shell_complete(at, incomplete) if isinstance(at.command, click.Group) else []
 
 
-@command(
-    "help",
-    local=True,
-    help="Show help for COMMAND, or an overview. kv help node run is the same as kv node run --help.",
-    examples=("kv help", "kv help get", "kv help node run"),
-)
+@command("help", local=True, examples=("kv help", "kv help get", "kv help node run"))
 @click.argument("words", metavar="[COMMAND]...", nargs=-1, type=_CommandWord())
-@click.pass_context
-async def help_(ctx: click.Context, words: tuple[str, ...]) -> Any:
-    """See the help text above. A command that is a program of another package is run with ``--help``."""
-    at = ctx.find_root()
+async def help_(console: Console, words: tuple[str, ...]) -> Any:
+    """Show help for COMMAND, or an overview. kv help node run is the same as kv node run --help."""
+    # A command that is a program of another package is run with ``--help``.
+    at = click.get_current_context().find_root()
     if not words:
         click.echo(at.get_help())
         return None

@@ -8,10 +8,9 @@ from typing import TYPE_CHECKING, Any, Final
 import asyncclick as click
 
 from kvnode.cli.command import command
+from kvnode.cli.console import Console
 from kvnode.cli.render import Output, short_value
 from kvnode.cli.rows import path_argument
-from kvnode.cli.session import session
-from kvnode.cli.settings import settings_of
 from kvnode.cli.table import Table
 from kvnode.core.path import Path
 from kvnode.data.times import age
@@ -47,11 +46,6 @@ class SinceType(click.ParamType[datetime]):
 
 @command(
     "history",
-    help="""Show the current and earlier values of PATH, newest first.
-
-    History is enabled by entries below @.history, such as {"pattern": "home.#", "versions": 20}. Add "days" to limit
-    its age. Each node keeps its own history. For a period in which it was disconnected, it has only the final
-    values.""",
     examples=(
         "kv history home.heating.set",
         "kv history home.heating.set --since 7d --limit 100",
@@ -68,15 +62,17 @@ class SinceType(click.ParamType[datetime]):
     help="Show at most N versions.",
 )
 @click.option("--since", type=SinceType(), metavar="TIME", help="Only versions written since then: 2h, 7d, 2026-01-31.")
-@click.pass_context
-async def history(ctx: click.Context, path: Path, limit: int, since: datetime | None) -> None:
-    """See the help text above."""
+async def history(console: Console, path: Path, limit: int, since: datetime | None) -> None:
+    """Show the current and earlier values of PATH, newest first.
+
+    History is enabled by entries below @.history, such as {"pattern": "home.#", "versions": 20}. Add "days" to limit
+    its age. Each node keeps its own history. For a period in which it was disconnected, it has only the final values.
+    """
     from kvnode.client.rows import recorded_row
 
-    out = Output(settings_of(ctx).format)
-    async with session(ctx) as link:
-        with link.limit():
-            found = await link.client.history(path, limit=limit, since=since)
+    out = console.output()
+    async with console.client() as client:
+        found = await client.history(path, limit=limit, since=since)
     if not out.human:
         out.many(recorded_row(recorded) for recorded in (*found.current, *found.past))
         return

@@ -8,13 +8,12 @@ from typing import TYPE_CHECKING, Final
 import asyncclick as click
 
 from kvnode.cli.command import command
+from kvnode.cli.console import Console
 from kvnode.cli.durations import DURATION
 from kvnode.cli.errors import CliError, Exit
-from kvnode.cli.render import Output, short_value
+from kvnode.cli.render import short_value
 from kvnode.cli.rows import PATH, path_argument, string_option, value_of
-from kvnode.cli.session import session
-from kvnode.cli.settings import settings_of
-from kvnode.cli.table import Table
+from kvnode.cli.table import print_rows
 from kvnode.core.path import Path
 
 if TYPE_CHECKING:
@@ -24,67 +23,48 @@ _MINUTE_S: Final = 60
 _HOUR_MINUTES: Final = 60
 
 
-@command(
-    "hold",
-    help="""Set the device behind PATH to VALUE, and keep rules and controllers from changing it for a while.
-
-    The device's agent counts the time. Another person's command, a wall switch and kv release end the hold early, and a
-    safety rule overrules it. The exit code is 1 unless the command was carried out.""",
-    examples=("kv hold home.bath.heater true --for 2h", "kv hold home.living.blind 0 --for 30min"),
-)
+@command("hold", examples=("kv hold home.bath.heater true --for 2h", "kv hold home.living.blind 0 --for 30min"))
 @path_argument
 @click.argument("value")
 @string_option
 @click.option("--for", "length_s", type=DURATION, required=True, metavar="TIME", help="How long: 30min, 2h, 7d.")
-@click.pass_context
-async def hold(ctx: click.Context, path: Path, value: str, as_text: bool, length_s: float) -> None:
-    """See the help text above."""
+async def hold(console: Console, path: Path, value: str, as_text: bool, length_s: float) -> None:
+    """Set the device behind PATH to VALUE, and keep rules and controllers from changing it for a while.
+
+    The device's agent counts the time. Another person's command, a wall switch and kv release end the hold early, and a
+    safety rule overrules it. The exit code is 1 unless the command was carried out.
+    """
     parsed = await value_of(value, as_text)
-    async with session(ctx) as link:
+    async with console.session() as link:
         result = await link.client.hold(path, parsed, length_s, timeout=link.timeout_s)
-    _print(ctx, path, f"{path} = {short_value(parsed)} for {time_left(length_s)}", result)
+    _print(console, path, f"{path} = {short_value(parsed)} for {time_left(length_s)}", result)
 
 
-@command(
-    "release",
-    help="""Give PATH back to the rules, after kv hold, kv set or a wall switch.
-
-    It also ends the manual mode of a controller; name the path that kv holds shows. --safety deletes the safety holds
-    of a rule that is gone. One that still runs places its hold again.""",
-    examples=("kv release home.bath.heater", "kv release home.terrace.awning --safety"),
-)
+@command("release", examples=("kv release home.bath.heater", "kv release home.terrace.awning --safety"))
 @path_argument
 @click.option("--safety", is_flag=True, help="Delete the safety holds instead.")
-@click.pass_context
-async def release(ctx: click.Context, path: Path, safety: bool) -> None:
-    """See the help text above."""
-    async with session(ctx) as link:
+async def release(console: Console, path: Path, safety: bool) -> None:
+    """Give PATH back to the rules, after kv hold, kv set or a wall switch.
+
+    It also ends the manual mode of a controller; name the path that kv holds shows. --safety deletes the safety holds
+    of a rule that is gone. One that still runs places its hold again.
+    """
+    async with console.session() as link:
         result = await link.client.release(path, safety=safety, timeout=link.timeout_s)
-    _print(ctx, path, f"{path} released", result)
+    _print(console, path, f"{path} released", result)
 
 
-@command(
-    "holds",
-    help="List the safety holds, the hand holds and the manual modes of controllers, at and below PATH.",
-    examples=("kv holds", "kv holds home.garden --format json"),
-)
+@command("holds", examples=("kv holds", "kv holds home.garden --format json"))
 @click.argument("path", type=PATH, default=":")
-@click.pass_context
-async def holds(ctx: click.Context, path: Path) -> None:
-    """See the help text above."""
-    async with session(ctx) as link:
-        with link.limit():
-            found = await link.client.holds(path)
-    out, now = Output(settings_of(ctx).format), datetime.now(UTC)
-    if not out.human:
-        out.many(one.row() for one in found)
-        return
-    table = Table(out, ("PATH", "LEVEL", "VALUE", "WHO", "LEFT"))
+async def holds(console: Console, path: Path) -> None:
+    """List the safety holds, the hand holds and the manual modes of controllers, at and below PATH."""
+    async with console.client() as client:
+        found = await client.holds(path)
+    now, rows = datetime.now(UTC), []
     for one in found:
-        table.add(str(one.path), one.level, short_value(one.value), one.who or "-", _left(one.until, now))
-    table.end()
-    if not found:
-        out.line("nothing is held")
+        cells = (str(one.path), one.level, short_value(one.value), one.who or "-", _left(one.until, now))
+        rows.append((cells, one.row()))
+    print_rows(console.output(), ("PATH", "LEVEL", "VALUE", "WHO", "LEFT"), rows, empty="nothing is held")
 
 
 def _left(until: datetime | None, now: datetime) -> str:
@@ -99,8 +79,8 @@ def time_left(seconds: float) -> str:
     return " ".join(f"{count} {unit}" for count, unit in ((hours, "h"), (minutes, "min")) if count)
 
 
-def _print(ctx: click.Context, path: Path, asked: str, result: Result) -> None:
-    out = Output(settings_of(ctx).format)
+def _print(console: Console, path: Path, asked: str, result: Result) -> None:
+    out = console.output()
     if result.is_carried_out or not out.human:
         out.one({"path": str(path)} | result.row(), lambda: f"{asked}  ({result})")
     if not result.is_carried_out:

@@ -8,10 +8,9 @@ from typing import Any, Final
 import asyncclick as click
 
 from kvnode.cli.command import KvGroup, Lazy, command
+from kvnode.cli.console import Console
 from kvnode.cli.errors import usage
-from kvnode.cli.render import Output
 from kvnode.cli.rows import ack_option
-from kvnode.cli.settings import settings_of
 from kvnode.core.path import Path, PathError
 from kvnode.data.moat import MoatError, MoatState, Skipped, read_state
 from kvnode.data.plural import counted
@@ -38,14 +37,6 @@ group: Final = KvGroup(
 
 @command(
     "moat",
-    help="""Import FILE, a state or log of changes saved by moat-kv (moat kv server ... save).
-
-    Values that differ are written, and nothing is deleted, so it is safe to repeat. Entries that cannot be imported
-    are listed with the reason. The hidden tree of moat-kv (below null) goes to @.moat, where it has no effect.
-    Credentials of users are not imported.
-
-    The entries for 1-Wire, KNX, GPIO, WAGO, Akumuli and the inventory are also converted to entries below agent and
-    inv.""",
     examples=(
         "kv import moat state.save --dry-run",
         "kv import moat state.save",
@@ -58,17 +49,24 @@ group: Final = KvGroup(
 @dry_run_option
 @click.option("--no-convert", is_flag=True, help="Do not convert agents and the inventory.")
 @ack_option
-@click.pass_context
 async def moat(
-    ctx: click.Context, file: FilePath, below: Path, partial: bool, dry_run: bool, ack: str, no_convert: bool = False
+    console: Console, file: FilePath, below: Path, partial: bool, dry_run: bool, ack: str, no_convert: bool = False
 ) -> None:
-    """See the help text above."""
+    """Import FILE, a state or log of changes saved by moat-kv (moat kv server ... save).
+
+    Values that differ are written, and nothing is deleted, so it is safe to repeat. Entries that cannot be imported are
+    listed with the reason. The hidden tree of moat-kv (below null) goes to @.moat, where it has no effect. Credentials
+    of users are not imported.
+
+    The entries for 1-Wire, KNX, GPIO, WAGO, Akumuli and the inventory are also converted to entries below agent and
+    inv.
+    """
     from .import_moat_agents import add_agents, describe
 
-    out = Output(settings_of(ctx).format)
+    out = console.output()
     state = _read(file, partial=partial)
     agents = {} if no_convert else add_agents(state.values)
-    counts = await write_values(ctx, _moved_below(state, below), state.skipped, ack, dry_run=dry_run)
+    counts = await write_values(console, _moved_below(state, below), state.skipped, ack, dry_run=dry_run)
     out.one(
         _report(state, counts, dry_run) | agents,
         lambda: "\n".join([_summary(state, counts, dry_run), *describe(agents)]),

@@ -8,11 +8,11 @@ from typing import Any, Final
 import asyncclick as click
 
 from kvnode.cli.command import KvCommand, command
+from kvnode.cli.console import Console
 from kvnode.cli.errors import usage
 from kvnode.cli.lines import opened
-from kvnode.cli.render import Output, short_value
+from kvnode.cli.render import short_value
 from kvnode.cli.rows import ack_option
-from kvnode.cli.settings import settings_of
 from kvnode.cli.stdin import read_chunk
 from kvnode.data.importing import stores, table, trees
 from kvnode.data.importing.mosquitto import read_mosquitto
@@ -41,11 +41,10 @@ def _importer(name: str, reader: Reader, sample: str, about: str, *options: Call
     @click.option("--separator", metavar="TEXT", help="Split keys at this text.")
     @click.option("--encoding", metavar="NAME", help="The file's encoding, such as cp850. Default: detect it.")
     @ack_option
-    @click.pass_context
-    async def run(ctx: click.Context, /, file: str, dry_run: bool, ack: str, **given: Any) -> None:
+    async def run(console: Console, /, file: str, dry_run: bool, ack: str, **given: Any) -> None:
         found = await _read(file, reader, Options(**given), MAX_YAML_MIB if name == "yaml" else MAX_MIB)
-        counts = await write_values(ctx, found.values, found.skipped, ack, dry_run=dry_run)
-        Output(settings_of(ctx).format).one(_report(found, counts, dry_run), lambda: _summary(found, counts, dry_run))
+        counts = await write_values(console, found.values, found.skipped, ack, dry_run=dry_run)
+        console.output().one(_report(found, counts, dry_run), lambda: _summary(found, counts, dry_run))
 
     for option in options:
         option(run)

@@ -7,10 +7,10 @@ from typing import Any, Final
 
 import asyncclick as click
 
+from kvnode.cli.console import Console
 from kvnode.cli.lines import Item
 from kvnode.cli.progress import Progress
 from kvnode.cli.rows import PATH
-from kvnode.cli.session import session
 from kvnode.cli.text import printable
 from kvnode.codec.values import pack
 from kvnode.core.path import ROOT, Path
@@ -27,7 +27,7 @@ dry_run_option: Final = click.option("--dry-run", is_flag=True, help="Show what 
 
 
 async def write_values(
-    ctx: click.Context, values: Mapping[Path, Any], skipped: list[Skipped], ack: str, *, dry_run: bool
+    console: Console, values: Mapping[Path, Any], skipped: list[Skipped], ack: str, *, dry_run: bool
 ) -> Counts:
     """Write the values that differ. Those that the node refuses are added to `skipped`."""
     counts = Counts(paths=len(values))
@@ -44,7 +44,7 @@ async def write_values(
     def advance() -> None:
         progress.show(f"{counts.written} written", counts.written + counts.unchanged)
 
-    async with session(ctx) as link:
+    async with console.session() as link:
         with Progress(counts.paths) as progress:
             await write_items(link, items(), counts, ack, advance, refused)
     return counts

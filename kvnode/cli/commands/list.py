@@ -6,9 +6,8 @@ from collections.abc import AsyncIterator
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
-import asyncclick as click
-
 from kvnode.cli.command import command
+from kvnode.cli.console import Console
 from kvnode.cli.readings import advise, judged_readings, marked
 from kvnode.cli.render import Output
 from kvnode.cli.rows import below_argument, depth_option, keys_option, pattern_option
@@ -23,11 +22,6 @@ if TYPE_CHECKING:
 
 @command(
     "list",
-    help="""List the values at and below PATH (default: all), in path order.
-
-    (!) marks a value with concurrent versions, see kv conflicts. (stale), (lost), (fault), (missing) and (unknown)
-    mark a value that cannot be trusted; kv why gives the reason. --keys lists paths only, which is quick even if the
-    values are large.""",
     examples=(
         "kv list home",
         "kv list home --pattern home.+.temp",
@@ -41,18 +35,22 @@ if TYPE_CHECKING:
 @depth_option
 @keys_option
 @template_option
-@click.pass_context
 async def list_(
-    ctx: click.Context, path: Path, pattern: Pattern | None, depth: int | None, keys: bool, template: str | None
+    console: Console, path: Path, pattern: Pattern | None, depth: int | None, keys: bool, template: str | None
 ) -> None:
-    """See the help text above."""
+    """List the values at and below PATH (default: all), in path order.
+
+    (!) marks a value with concurrent versions, see kv conflicts. (stale), (lost), (fault), (missing) and (unknown) mark
+    a value that cannot be trusted; kv why gives the reason. --keys lists paths only, which is quick even if the values
+    are large.
+    """
     from kvnode.client.rows import reading_row
 
-    out = values_output(ctx, template, KEY_FIELDS if keys else FIELDS)
-    async with judged_readings(ctx, path, pattern, depth, keys=keys) as rows:
+    out = values_output(console, template, KEY_FIELDS if keys else FIELDS)
+    async with judged_readings(console, path, pattern, depth, keys=keys) as rows:
         if out.human:
             if not await _table(out, rows, keys):
-                await advise(ctx, out, path, pattern)
+                await advise(console, out, path, pattern)
             return
         with out.items() as write:
             async for reading, verdict in rows:

@@ -17,14 +17,13 @@ import anyio
 import asyncclick as click
 
 from kvnode.cli.command import command
+from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit, complain
 from kvnode.cli.hints import DOTS, has_slash
 from kvnode.cli.lines import Item, item_of, opened, record_of, rows_of
 from kvnode.cli.progress import Progress
-from kvnode.cli.render import Output
 from kvnode.cli.rows import ack_option
-from kvnode.cli.session import WRITE_GRACE_S, CommandSession, session
-from kvnode.cli.settings import settings_of
+from kvnode.cli.session import WRITE_GRACE_S, CommandSession
 from kvnode.codec.values import ValueCodecError, pack
 from kvnode.core.path import Path
 from kvnode.data.plural import counted
@@ -50,13 +49,6 @@ class Counts:
 
 @command(
     "load",
-    help="""Write the values of FILE (- for standard input): a dump, lines with a path and a value as printed by
-    kv list --format jsonl, or a YAML map such as "home.attic.temp: 21.5".
-
-    Values that differ are written as new changes. Nothing is deleted. --versions restores the versions themselves,
-    with their original dots; it needs a dump made with --records.
-
-    From a pipe, lines are written as they arrive, so one kv load - can serve a long-running script.""",
     examples=(
         "kv load backup.jsonl",
         "kv dump --node a:27590 | kv load - --node b:27590",
@@ -66,15 +58,21 @@ class Counts:
 @click.argument("file", metavar="FILE", type=click.Path(allow_dash=True))
 @click.option("--versions", is_flag=True, help="Restore the original versions instead of writing new ones.")
 @ack_option
-@click.pass_context
-async def load(ctx: click.Context, file: str, versions: bool, ack: str) -> None:
-    """See the help text above."""
-    out = Output(settings_of(ctx).format)
+async def load(console: Console, file: str, versions: bool, ack: str) -> None:
+    """Write the values of FILE (- for standard input): a dump, lines with a path and a value as printed by kv list
+    --format jsonl, or a YAML map such as "home.attic.temp: 21.5".
+
+    Values that differ are written as new changes. Nothing is deleted. --versions restores the versions themselves, with
+    their original dots; it needs a dump made with --records.
+
+    From a pipe, lines are written as they arrive, so one kv load - can serve a long-running script.
+    """
+    out = console.output()
     counts = Counts()
     slashes: dict[Path, None] = {}
     with opened(file) as (fd, name):
         size = os.fstat(fd).st_size if stat.S_ISREG(os.fstat(fd).st_mode) else None
-        async with session(ctx) as link:
+        async with console.session() as link:
             with Progress(size) as progress:
                 lines = rows_of(fd, name)
 

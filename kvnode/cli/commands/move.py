@@ -7,12 +7,11 @@ from typing import TYPE_CHECKING, Final
 import asyncclick as click
 
 from kvnode.cli.command import command
+from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit, usage
 from kvnode.cli.readings import readings
-from kvnode.cli.render import Output
 from kvnode.cli.rows import PATH, ack_option
-from kvnode.cli.session import WRITE_GRACE_S, session
-from kvnode.cli.settings import settings_of
+from kvnode.cli.session import WRITE_GRACE_S
 from kvnode.cli.writing import print_unacked, successor
 from kvnode.codec.values import ValueCodecError, pack
 from kvnode.core.path import Path, PathError
@@ -39,16 +38,15 @@ MAX_MIB: Final = 2
 @click.argument("dest", type=PATH)
 @click.option("--force", is_flag=True, help="Overwrite values at the destination.")
 @ack_option
-@click.pass_context
-async def move(ctx: click.Context, source: Path, dest: Path, force: bool, ack: str) -> None:
-    """See the help text above."""
+async def move(console: Console, source: Path, dest: Path, force: bool, ack: str) -> None:
+    """Move a subtree in one batch."""
     from kvnode.client import AckTimeout, CasFailed
 
     if not source or source == dest:
         raise usage("SOURCE and DEST are the same" if source else "the root cannot be moved")
-    out = Output(settings_of(ctx).format)
-    sources, writes = await _plan(ctx, source, dest, force)
-    async with session(ctx) as link:
+    out = console.output()
+    sources, writes = await _plan(console, source, dest, force)
+    async with console.session() as link:
         try:
             with link.limit(extra_s=WRITE_GRACE_S):
                 await link.client.batch(writes, ack=ack, timeout=link.timeout_s)
@@ -63,12 +61,12 @@ async def move(ctx: click.Context, source: Path, dest: Path, force: bool, ack: s
     out.one(row, lambda: f"{counted(len(sources), 'value')} moved from {source} to {dest}")
 
 
-async def _plan(ctx: click.Context, source: Path, dest: Path, force: bool) -> tuple[set[Path], list[Put | Del]]:
+async def _plan(console: Console, source: Path, dest: Path, force: bool) -> tuple[set[Path], list[Put | Del]]:
     """Return the paths to move and the batch that does it. A path can be both a source and a destination."""
     from kvnode.client import ABSENT, Del
 
     old, new, size = {}, {}, 0
-    async with readings(ctx, source, None, None) as rows:
+    async with readings(console, source, None, None) as rows:
         async for reading in rows:
             try:
                 old[reading.path] = new[Path((*dest, *reading.path[len(source) :]))] = reading

@@ -8,11 +8,10 @@ from typing import TYPE_CHECKING, Any, Final
 import asyncclick as click
 
 from kvnode.cli.command import AfterLoop, KvGroup, Lazy, command
+from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit
 from kvnode.cli.render import Output
 from kvnode.cli.rows import check_names
-from kvnode.cli.session import session
-from kvnode.cli.settings import settings_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
@@ -77,11 +76,6 @@ def _limit_options(callback: Callable[..., Any]) -> Callable[..., Any]:
 @command(
     "run",
     local=True,
-    help="""Run a node in the foreground, until SIGTERM or Ctrl-C.
-
-    When it is ready, it prints one line to standard output: kvnode NAME ready on HOST:PORT. Logs go to standard
-    error. Settings can also come from the file named by --config, and from the environment as KVNODE_NAME and so on.
-    Options override the environment, which overrides the file.""",
     examples=(
         "kv node run --name a --data /var/lib/kvnode/a",
         "kv node run --name b --data ./b --listen 127.0.0.1:27591 --peer 127.0.0.1:27590",
@@ -134,16 +128,20 @@ def _limit_options(callback: Callable[..., Any]) -> Callable[..., Any]:
 )
 @_limit_options
 @click.option("--show-config", is_flag=True, help="Print each setting and where it comes from, and exit.")
-@click.pass_context
 async def run(
-    ctx: click.Context, /, config: FilePath | None, show_config: bool, insecure: bool, **options: Any
+    console: Console, /, config: FilePath | None, show_config: bool, insecure: bool, **options: Any
 ) -> AfterLoop | None:
-    """See the help text above."""
+    """Run a node in the foreground, until SIGTERM or Ctrl-C.
+
+    When it is ready, it prints one line to standard output: kvnode NAME ready on HOST:PORT. Logs go to standard error.
+    Settings can also come from the file named by --config, and from the environment as KVNODE_NAME and so on. Options
+    override the environment, which overrides the file.
+    """
     settings = settings_from(options | {"config": config, "insecure": insecure})
     if show_config:
-        _show(Output(settings_of(ctx).format), settings)
+        _show(console.output(), settings)
         return None
-    settings_of(ctx).endless = True
+    console.endless = True
     return AfterLoop(lambda: _serve(settings))
 
 
@@ -177,21 +175,17 @@ def _serve(settings: Settings) -> int:
     return main(settings)
 
 
-@command(
-    "retire",
-    help="""Permanently remove the node NAME from the cluster.
+@command("retire", examples=("kv node retire attic", "kv node retire attic --node 127.0.0.1:27590"))
+@click.argument("name")
+async def retire(console: Console, name: str) -> None:
+    """Permanently remove the node NAME from the cluster.
 
     The other nodes stop waiting for it before they remove tombstones. If it does come back, its writes are not dropped,
-    but appear as conflicts or reports.""",
-    examples=("kv node retire attic", "kv node retire attic --node 127.0.0.1:27590"),
-)
-@click.argument("name")
-@click.pass_context
-async def retire(ctx: click.Context, name: str) -> None:
-    """See the help text above."""
+    but appear as conflicts or reports.
+    """
     check_names([name])
-    out = Output(settings_of(ctx).format)
-    async with session(ctx) as link:
+    out = console.output()
+    async with console.session() as link:
         with link.limit():
             await link.client.retire(name)
         itself = link.client.node == name

@@ -5,21 +5,12 @@ from __future__ import annotations
 import asyncclick as click
 
 from kvnode.cli.command import command
+from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError
-from kvnode.cli.render import Output
-from kvnode.cli.settings import settings_of
 from kvnode.cli.table import print_rows
 
 
-@command(
-    "find",
-    local=True,
-    help="""List the nodes that announce themselves on the local network by mDNS.
-
-    Nodes do so only if their links are encrypted. Anyone can announce anything, so treat this list as a hint, not as
-    proof.""",
-    examples=("kv node find", "kv node find --seconds 10 --cluster house --format jsonl"),
-)
+@command("find", local=True, examples=("kv node find", "kv node find --seconds 10 --cluster house --format jsonl"))
 @click.option(
     "--seconds",
     type=click.FloatRange(min=0.1, max=600),
@@ -30,12 +21,15 @@ from kvnode.cli.table import print_rows
 )
 @click.option("--cluster", metavar="NAME", help="Only nodes of this cluster.")
 @click.option("--interface", "interfaces", multiple=True, metavar="ADDRESS", help="Listen only on this local address.")
-@click.pass_context
-async def find(ctx: click.Context, seconds: float, cluster: str | None, interfaces: tuple[str, ...]) -> None:
-    """See the help text above."""
+async def find(console: Console, seconds: float, cluster: str | None, interfaces: tuple[str, ...]) -> None:
+    """List the nodes that announce themselves on the local network by mDNS.
+
+    Nodes do so only if their links are encrypted. Anyone can announce anything, so treat this list as a hint, not as
+    proof.
+    """
     from kvnode.node.peers import mdns
 
-    out = Output(settings_of(ctx).format)
+    out = console.output()
     try:
         found = await mdns.find(seconds, interfaces=interfaces or None)
     except mdns.MdnsUnavailable as err:

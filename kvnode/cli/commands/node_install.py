@@ -18,10 +18,9 @@ import asyncclick as click
 from kvnode.cli.address import SERVICE_DIR
 from kvnode.cli.command import command
 from kvnode.cli.commands.node_install_secure import Securing
+from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit, usage
-from kvnode.cli.render import Output
 from kvnode.cli.rows import check_names
-from kvnode.cli.settings import settings_of
 from kvnode.service import install as service
 from kvnode.service.errors import ServiceError
 from kvnode.service.install import InstallPlan, Places, is_below_home
@@ -92,13 +91,6 @@ _mode = click.option(
 @command(
     "install",
     local=True,
-    help="""Install a node as a systemd service that starts now and at boot.
-
-    Writes a configuration file (unless --config names one) and a unit that can access only its own folder and the
-    network. The service is restarted if it fails or hangs. Existing files are kept.
-
-    With --secure the node starts a secured cluster, and with --join it joins one. It then listens on all addresses,
-    and announces itself by mDNS, unless you give --listen. Its name defaults to the host name.""",
     examples=(
         "kv node install --name attic --secure --invite cellar",
         "kv node install --name cellar --join 7QW2KM-4HXT9B-3M8ZRC --peer attic.lan:27590",
@@ -126,11 +118,17 @@ _mode = click.option(
 @_mode
 @click.option("--start/--no-start", default=True, help="Start and enable it (default), or only write the files.")
 @click.option("--dry-run", is_flag=True, help="Print the files and commands without changing anything.")
-@click.pass_context
 async def install(
-    ctx: click.Context, /, config: FilePath | None, user: bool | None, start: bool, dry_run: bool, **options: Any
+    console: Console, /, config: FilePath | None, user: bool | None, start: bool, dry_run: bool, **options: Any
 ) -> None:
-    """See the help text above."""
+    """Install a node as a systemd service that starts now and at boot.
+
+    Writes a configuration file (unless --config names one) and a unit that can access only its own folder and the
+    network. The service is restarted if it fails or hangs. Existing files are kept.
+
+    With --secure the node starts a secured cluster, and with --join it joins one. It then listens on all addresses, and
+    announces itself by mDNS, unless you give --listen. Its name defaults to the host name.
+    """
     places = Places.chosen(user)
     given = {key: value for key, value in options.items() if value not in (None, (), False)}
     securing = Securing(*(options[key] for key in Securing._fields))
@@ -146,7 +144,7 @@ async def install(
         check_readable(config)
     devices = ["serial"] if any(peer.kind == "serial" for peer in settings.peer_addresses) else []
     plan = plan_install(places, given, config, name, start=start, program=sys.executable, code=code(), devices=devices)
-    out = Output(settings_of(ctx).format)
+    out = console.output()
     if not dry_run:
         if securing.is_wanted:
             service.check_writable(plan, places, ("node", "install"))  # before a code is used up
@@ -155,8 +153,8 @@ async def install(
     out.one(plan.as_data(dry_run), lambda: plan.for_people(dry_run))
     if securing.invite and not dry_run:
         is_system_socket = settings.socket == "auto" and not places.user
-        settings_of(ctx).node = f"unix:{f'{SERVICE_DIR}/{name}.sock' if is_system_socket else settings.socket_path}"
-        await securing.wait_for_hosts(ctx, settings)
+        console.node = f"unix:{f'{SERVICE_DIR}/{name}.sock' if is_system_socket else settings.socket_path}"
+        await securing.wait_for_hosts(console, settings)
 
 
 def _checked(places: Places, config: FilePath | None, options: Mapping[str, Any], *, secured: bool) -> NodeConfig:
@@ -177,22 +175,17 @@ def _checked(places: Places, config: FilePath | None, options: Mapping[str, Any]
     return found
 
 
-@command(
-    "uninstall",
-    local=True,
-    help="""Stop the service of the node NAME and remove its unit.
-
-    Its configuration and store are kept, and their paths printed. If the node will not come back, retire it from
-    another node, so that the others do not wait for it.""",
-    examples=("kv node uninstall cellar", "kv node uninstall --user desk"),
-)
+@command("uninstall", local=True, examples=("kv node uninstall cellar", "kv node uninstall --user desk"))
 @click.argument("name")
 @_mode
-@click.pass_context
-async def uninstall(ctx: click.Context, name: str, user: bool | None) -> None:
-    """See the help text above."""
+async def uninstall(console: Console, name: str, user: bool | None) -> None:
+    """Stop the service of the node NAME and remove its unit.
+
+    Its configuration and store are kept, and their paths printed. If the node will not come back, retire it from
+    another node, so that the others do not wait for it.
+    """
     check_names([name])
     places = Places.chosen(user)
     keep = (places.configs / f"{name}.yaml", places.state / name)
     data, text = service.remove(places, Unit(name, ()).file_name, repr(name), keep)
-    Output(settings_of(ctx).format).one(data, lambda: text)
+    console.output().one(data, lambda: text)

@@ -6,13 +6,12 @@ import platform
 from typing import TYPE_CHECKING, NamedTuple
 
 from kvnode.cli.admin import administering, create_admin
+from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit, complain, usage
 from kvnode.cli.key_files import admin_folder
 from kvnode.cli.rows import check_names
 
 if TYPE_CHECKING:
-    import asyncclick as click
-
     from kvnode.node.config.model import NodeConfig
 
 
@@ -60,7 +59,7 @@ class Securing(NamedTuple):
             key, trust = await knock(config.peers, secret, config.name)
         Identity.create(config.data_dir, key, trust)
 
-    async def wait_for_hosts(self, ctx: click.Context, config: NodeConfig) -> None:
+    async def wait_for_hosts(self, console: Console, config: NodeConfig) -> None:
         """Print the line to type on the invited hosts, and admit them."""
         from kvnode.cli.admission import wait_for
         from kvnode.node.peers.discovery import is_wildcard
@@ -68,5 +67,5 @@ class Securing(NamedTuple):
         address = config.listen_address
         peer = f"{platform.node()}:{address.port}" if is_wildcard(address) else config.listen
         name = self.invite[0] if len(self.invite) == 1 else "NAME"
-        async with administering(ctx) as (link, admin):
+        async with administering(console) as (link, admin):
             await wait_for(link, admin, self.invite, f"sudo kv node install --name {name} --join CODE --peer {peer}")

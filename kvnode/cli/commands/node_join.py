@@ -8,31 +8,26 @@ from pathlib import Path
 import asyncclick as click
 
 from kvnode.cli.command import command
+from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit, complain, usage
-from kvnode.cli.render import Output
-from kvnode.cli.session import CommandSession, session
-from kvnode.cli.settings import settings_of
+from kvnode.cli.session import CommandSession
 
 
-@command(
-    "join",
-    help="""Join the node on this machine to a secured cluster, using the code from kv cluster invite.
-
-    The command tries each --peer or, by default, the node's known peers. The node keeps running. Omit CODE to be
-    prompted for it, which keeps it out of the process list. If the node cannot start because its key is damaged, use
-    --name, --data and --peer.""",
-    examples=("kv node join 7QW2KM-4HXT9B-3M8ZRC", "sudo kv node join --peer attic.lan:27590"),
-)
+@command("join", examples=("kv node join 7QW2KM-4HXT9B-3M8ZRC", "sudo kv node join --peer attic.lan:27590"))
 @click.argument("code", required=False)
 @click.option("--peer", "peers", multiple=True, metavar="HOST:PORT", help="A node of that cluster. Can be repeated.")
 @click.option("--new", is_flag=True, help="Replace this node's existing key.")
 @click.option("--name", metavar="NAME", help="With --data: the name of the stopped node.")
 @click.option("--data", type=click.Path(file_okay=False, path_type=Path), metavar="DIR", help="Its data folder.")
-@click.pass_context
 async def join(
-    ctx: click.Context, code: str | None, peers: tuple[str, ...], new: bool, name: str | None, data: Path | None
+    console: Console, code: str | None, peers: tuple[str, ...], new: bool, name: str | None, data: Path | None
 ) -> None:
-    """See the help text above."""
+    """Join the node on this machine to a secured cluster, using the code from kv cluster invite.
+
+    The command tries each --peer or, by default, the node's known peers. The node keeps running. Omit CODE to be
+    prompted for it, which keeps it out of the process list. If the node cannot start because its key is damaged, use
+    --name, --data and --peer.
+    """
     from kvnode.cli.admission import knock, read_code
     from kvnode.security.identity import Identity
 
@@ -42,7 +37,7 @@ async def join(
     if name and data:
         Identity.create(data, *await knock(peers, secret, name))
     else:
-        async with session(ctx) as link:
+        async with console.session() as link:
             name = link.client.node
             if not link.address.startswith("unix:"):
                 raise usage("a node joins through its Unix socket: run this on its host, with --node unix:PATH")
@@ -55,7 +50,7 @@ async def join(
                 await link.client.trust.secure(key, trust, replace=new)
             if is_alone and peers:
                 complain(f"{name} has no peers to replicate with: add {peers[0]} to its peers, and restart it")
-    Output(settings_of(ctx).format).one({"joined": name}, lambda: f"{name} has joined the cluster")
+    console.output().one({"joined": name}, lambda: f"{name} has joined the cluster")
 
 
 async def _announced(link: CommandSession, name: str, seen: str) -> list[str]:

@@ -9,10 +9,9 @@ import asyncclick as click
 import msgspec
 
 from kvnode.cli.command import KvGroup, Lazy, command
+from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit
-from kvnode.cli.render import Output
-from kvnode.cli.session import CommandSession, session
-from kvnode.cli.settings import settings_of
+from kvnode.cli.session import CommandSession
 from kvnode.cli.table import Table
 from kvnode.core.path import Path
 from kvnode.data.times import age, rfc3339
@@ -94,16 +93,11 @@ def partition_row(name: str, report: Partition) -> dict[str, Any]:
     return {"id": name, "from": rfc3339(report.start)} | row
 
 
-@command(
-    "list",
-    help="List past partitions, oldest first. Each side has its own report.",
-    examples=("kv partitions list", "kv partitions list --format jsonl"),
-)
-@click.pass_context
-async def list_(ctx: click.Context) -> None:
-    """See the help text above."""
-    out = Output(settings_of(ctx).format)
-    async with session(ctx) as link:
+@command("list", examples=("kv partitions list", "kv partitions list --format jsonl"))
+async def list_(console: Console) -> None:
+    """List past partitions, oldest first. Each side has its own report."""
+    out = console.output()
+    async with console.session() as link:
         found = await _all(link)
     if not out.human:
         out.many(partition_row(name, report) for name, report in found)
@@ -119,17 +113,12 @@ async def list_(ctx: click.Context) -> None:
         out.line("no partitions")
 
 
-@command(
-    "show",
-    help="Show a report. ID is as printed by kv partitions list.",
-    examples=("kv partitions show attic.:1767225600000",),
-)
+@command("show", examples=("kv partitions show attic.:1767225600000",))
 @click.argument("id")
-@click.pass_context
-async def show(ctx: click.Context, id: str) -> None:
-    """See the help text above."""
-    out = Output(settings_of(ctx).format)
-    async with session(ctx) as link:
+async def show(console: Console, id: str) -> None:
+    """Show a report. ID is as printed by kv partitions list."""
+    out = console.output()
+    async with console.session() as link:
         report = dict(await _all(link)).get(id)
     if report is None:
         raise CliError(f"no partition report {id}; see kv partitions list", Exit.NOT_FOUND)

@@ -7,9 +7,8 @@ from typing import Any, Final, NamedTuple
 import asyncclick as click
 
 from kvnode.cli.command import KvGroup, Lazy
+from kvnode.cli.console import Console, console_of
 from kvnode.cli.errors import Exit, usage
-from kvnode.cli.render import Output
-from kvnode.cli.settings import settings_of
 from kvnode.data import entry_points
 from kvnode.data.entry_points import AGENTS, COMMANDS, DEMOS, PAGES
 
@@ -50,17 +49,18 @@ def _problem(entry: Any) -> str:
 
 @click.pass_context
 async def _list(ctx: click.Context, /, check: bool, cluster: bool) -> int | None:
+    console = console_of(ctx)
     if ctx.invoked_subcommand is not None:
         if check or cluster:
             raise usage(f"--check and --cluster cannot be combined with kv plugins {ctx.invoked_subcommand}")
         return None
     if not cluster:
-        return show(ctx, installed(check=check), check=check)
+        return show(console, installed(check=check), check=check)
     if check:
         raise usage("--check loads the plug-ins of this machine, so it cannot be combined with --cluster")
     from kvnode.cli.commands.plugins_cluster import show_cluster
 
-    return await show_cluster(ctx)
+    return await show_cluster(console)
 
 
 plugins: Final = KvGroup(
@@ -83,13 +83,13 @@ plugins: Final = KvGroup(
 )
 
 
-def show(ctx: click.Context, found: list[Plugin], *, check: bool) -> int:
+def show(console: Console, found: list[Plugin], *, check: bool) -> int:
     """Print the plug-ins, and return the exit code."""
     from kvnode.cli.table import print_rows
 
     headings = ("KIND", "NAME", "PACKAGE", "WHERE", *(["STATE"] if check else []))
     rows = ((_cells(plugin, check), plugin._asdict() | {"checked": check}) for plugin in found)
-    print_rows(Output(settings_of(ctx).format), headings, rows)
+    print_rows(console.output(), headings, rows)
     return Exit.NOT_FOUND if any(plugin.problem for plugin in found) else Exit.OK
 
 

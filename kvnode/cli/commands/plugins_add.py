@@ -11,24 +11,22 @@ import asyncclick as click
 
 from kvnode.cli.command import command
 from kvnode.cli.commands.plugins import Plugin, installed, show
+from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit, complain
-from kvnode.cli.render import Output
-from kvnode.cli.settings import settings_of
 
 
 @command(
     "add",
     local=True,
-    help="""Install or upgrade plug-ins on this machine, and check that they load.
-
-    PACKAGE is anything that pip installs: a name, a wheel, a folder such as ./boiler, or a git URL. Plug-ins stay
-    installed when kvnode is upgraded. They run with your rights, so add only packages that you trust.""",
     examples=("kv plugins add ./kvnode-agent-boiler", "kv plugins add git+https://git.example/boiler.git"),
 )
 @click.argument("packages", metavar="PACKAGE...", nargs=-1, required=True)
-@click.pass_context
-async def add(ctx: click.Context, packages: tuple[str, ...]) -> int:
-    """See the help text above."""
+async def add(console: Console, packages: tuple[str, ...]) -> int:
+    """Install or upgrade plug-ins on this machine, and check that they load.
+
+    PACKAGE is anything that pip installs: a name, a wheel, a folder such as ./boiler, or a git URL. Plug-ins stay
+    installed when kvnode is upgraded. They run with your rights, so add only packages that you trust.
+    """
     from kvnode.service import plugins
 
     complain("installing with pip")
@@ -40,23 +38,17 @@ async def add(ctx: click.Context, packages: tuple[str, ...]) -> int:
     found = [Plugin(*(row[field] for field in Plugin._fields)) for row in rows if row["package"] != "kvnode"]
     if not found:
         complain("installed, but it provides no agent, command, demo or page")
-    return show(ctx, found, check=True)
+    return show(console, found, check=True)
 
 
 async def _local_first(name: str) -> str:
     return f"./{name}" if "/" not in name and await anyio.Path(name, "pyproject.toml").exists() else name
 
 
-@command(
-    "remove",
-    local=True,
-    help="Uninstall plug-ins from this machine. Stop their services first, with kv agent uninstall.",
-    examples=("kv plugins remove kvnode-agent-boiler",),
-)
+@command("remove", local=True, examples=("kv plugins remove kvnode-agent-boiler",))
 @click.argument("packages", metavar="PACKAGE...", nargs=-1, required=True)
-@click.pass_context
-async def remove(ctx: click.Context, packages: tuple[str, ...]) -> None:
-    """See the help text above."""
+async def remove(console: Console, packages: tuple[str, ...]) -> None:
+    """Uninstall plug-ins from this machine. Stop their services first, with kv agent uninstall."""
     from kvnode.service import plugins
 
     known = {_normalized(plugin.package) for plugin in installed(check=False)} - {"kvnode"}
@@ -64,7 +56,7 @@ async def remove(ctx: click.Context, packages: tuple[str, ...]) -> None:
         if _normalized(name) not in known:
             raise CliError(f"{name} is not a plug-in; installed: {', '.join(sorted(known)) or 'none'}", Exit.NOT_FOUND)
     plugins.remove(packages)
-    Output(settings_of(ctx).format).one({"removed": list(packages)}, lambda: f"removed {', '.join(packages)}")
+    console.output().one({"removed": list(packages)}, lambda: f"removed {', '.join(packages)}")
 
 
 def _normalized(name: str) -> str:

@@ -5,12 +5,8 @@ from __future__ import annotations
 from datetime import UTC, datetime
 from typing import Any, Final
 
-import asyncclick as click
-
+from kvnode.cli.console import Console
 from kvnode.cli.errors import Exit, complain
-from kvnode.cli.render import Output
-from kvnode.cli.session import session
-from kvnode.cli.settings import settings_of
 from kvnode.cli.table import print_rows
 from kvnode.core.path import Path
 from kvnode.data.entry_points import AGENTS, installed
@@ -19,26 +15,25 @@ from kvnode.data.sources import STATUS, is_device_status, state_of
 _FACTS: Final = ("host", "package", "version")
 
 
-async def show_cluster(ctx: click.Context) -> int:
+async def show_cluster(console: Console) -> int:
     """Print a row for each instance of an agent, and for each configured agent without one."""
-    async with session(ctx) as link:
-        with link.limit():
-            kv = link.client
-            kinds = await kv.children(Path(("agent",)))
-            configured = [tuple(agent.path[1:]) for kind in kinds for agent in await kv.children(kind.path)]
-            async with kv.tree(STATUS) as entries:
-                reports = [
-                    (tuple(entry.path[len(STATUS) :])[:2], entry.value)
-                    async for entry in entries
-                    if not is_device_status(entry.path, entry.value)
-                ]
+    async with console.client() as client:
+        kv = client
+        kinds = await kv.children(Path(("agent",)))
+        configured = [tuple(agent.path[1:]) for kind in kinds for agent in await kv.children(kind.path)]
+        async with kv.tree(STATUS) as entries:
+            reports = [
+                (tuple(entry.path[len(STATUS) :])[:2], entry.value)
+                async for entry in entries
+                if not is_device_status(entry.path, entry.value)
+            ]
     now = datetime.now(UTC)
     reported = {agent for agent, _ in reports}
     missing = [agent for agent in configured if agent not in reported]
     rows = [_row(agent, state_of(status, now), status) for agent, status in reports]
     rows += [_row(agent, "missing", None) for agent in missing]
     headings = [name.upper() for name in ("agent", "state", *_FACTS)]
-    print_rows(Output(settings_of(ctx).format), headings, (([str(v or "-") for v in r.values()], r) for r in rows))
+    print_rows(console.output(), headings, (([str(v or "-") for v in r.values()], r) for r in rows))
     here = {entry.name for entry in installed(AGENTS)}
     for kind, name in missing:
         remedy = f"kv agent install {kind} {name}" if kind in here else "install its package with kv plugins add"

@@ -8,11 +8,11 @@ from typing import TYPE_CHECKING, Any, Final
 import asyncclick as click
 
 from kvnode.cli.command import KvGroup, Lazy, command
+from kvnode.cli.console import Console
 from kvnode.cli.errors import usage
-from kvnode.cli.render import Output, full_value, short_value
+from kvnode.cli.render import full_value, short_value
 from kvnode.cli.rows import ack_option
-from kvnode.cli.session import WRITE_GRACE_S, session
-from kvnode.cli.settings import settings_of
+from kvnode.cli.session import WRITE_GRACE_S
 from kvnode.cli.table import print_rows
 from kvnode.cli.text import printable
 from kvnode.data.times import age, rfc3339
@@ -48,20 +48,15 @@ def _row(held: SetAside) -> dict[str, Any]:
     }
 
 
-@command(
-    "list",
-    help="""List the dropped values of this node, oldest first.
+@command("list", examples=("kv quarantine list", "kv quarantine list --format jsonl"))
+async def list_(console: Console) -> None:
+    """List the dropped values of this node, oldest first.
 
-    Use NUMBER with the other commands. WHEN is the time at which the value was dropped, not written.""",
-    examples=("kv quarantine list", "kv quarantine list --format jsonl"),
-)
-@click.pass_context
-async def list_(ctx: click.Context) -> None:
-    """See the help text above."""
-    out = Output(settings_of(ctx).format)
-    async with session(ctx) as link:
-        with link.limit():
-            found = await link.client.inspection.quarantine()
+    Use NUMBER with the other commands. WHEN is the time at which the value was dropped, not written.
+    """
+    out = console.output()
+    async with console.client() as client:
+        found = await client.inspection.quarantine()
     now = datetime.now(UTC)
     rows = ((_cells(held, now), _row(held)) for held in found)
     print_rows(out, ("NUMBER", "PATH", "VALUE", "DOT", "WHEN", "WHY"), rows, empty="the quarantine is empty")
@@ -73,19 +68,13 @@ def _cells(held: SetAside, now: datetime) -> tuple[str, ...]:
     return str(held.number), str(version.path), value, str(version.dot), age(held.when, now), held.why
 
 
-@command(
-    "show",
-    help="Show version NUMBER in full.",
-    examples=("kv quarantine show 3", "kv quarantine show 3 --format json"),
-)
+@command("show", examples=("kv quarantine show 3", "kv quarantine show 3 --format json"))
 @click.argument("number", type=click.IntRange(min=1))
-@click.pass_context
-async def show(ctx: click.Context, number: int) -> None:
-    """See the help text above."""
-    out = Output(settings_of(ctx).format)
-    async with session(ctx) as link:
-        with link.limit():
-            held = await link.client.inspection.set_aside(number)
+async def show(console: Console, number: int) -> None:
+    """Show version NUMBER in full."""
+    out = console.output()
+    async with console.client() as client:
+        held = await client.inspection.set_aside(number)
     out.one(_row(held), lambda: _text(held))
 
 
@@ -103,45 +92,34 @@ def _text(held: SetAside) -> str:
     )
 
 
-@command(
-    "restore",
-    help="""Write the value of version NUMBER again, as a new change, and remove it from the quarantine.
-
-    If the path now has a different value, nothing is written and the exit code is 4, unless --force is given. If the
-    path already has this value, the version is just removed from the quarantine.""",
-    examples=("kv quarantine restore 3", "kv quarantine restore 3 --force"),
-)
+@command("restore", examples=("kv quarantine restore 3", "kv quarantine restore 3 --force"))
 @click.argument("number", type=click.IntRange(min=1))
 @click.option("--force", is_flag=True, help="Restore even if it has expired or the path has another value.")
 @ack_option
-@click.pass_context
-async def restore(ctx: click.Context, number: int, force: bool, ack: str) -> None:
-    """See the help text above."""
-    out = Output(settings_of(ctx).format)
-    async with session(ctx) as link:
-        with link.limit(extra_s=WRITE_GRACE_S):
-            inspection = link.client.inspection
-            held = await inspection.set_aside(number)
-            dot = await inspection.restore(number, force=force, ack=ack, timeout=link.timeout_s)
+async def restore(console: Console, number: int, force: bool, ack: str) -> None:
+    """Write the value of version NUMBER again, as a new change, and remove it from the quarantine.
+
+    If the path now has a different value, nothing is written and the exit code is 4, unless --force is given. If the
+    path already has this value, the version is just removed from the quarantine.
+    """
+    out = console.output()
+    async with console.client(extra_s=WRITE_GRACE_S) as client:
+        inspection = client.inspection
+        held = await inspection.set_aside(number)
+        dot = await inspection.restore(number, force=force, ack=ack, timeout=console.timeout_s)
     path, value, written = held.version.path, short_value(held.version.value), dot is not None
     said = f"{path} = {value}  ({dot})" if written else f"{path} is already {value}; removed from the quarantine"
     out.one({"number": number, "path": str(path), "dot": str(dot) if written else None}, lambda: said)
 
 
-@command(
-    "clear",
-    help="Permanently delete the quarantined versions with these NUMBERS, or --all.",
-    examples=("kv quarantine clear 3 4", "kv quarantine clear --all"),
-)
+@command("clear", examples=("kv quarantine clear 3 4", "kv quarantine clear --all"))
 @click.argument("numbers", type=click.IntRange(min=1), nargs=-1)
 @click.option("--all", "everything", is_flag=True, help="Delete everything in the quarantine.")
-@click.pass_context
-async def clear(ctx: click.Context, numbers: tuple[int, ...], everything: bool) -> None:
-    """See the help text above."""
+async def clear(console: Console, numbers: tuple[int, ...], everything: bool) -> None:
+    """Permanently delete the quarantined versions with these NUMBERS, or --all."""
     if bool(numbers) == everything:
         raise usage("give the numbers to drop, or --all")
-    out = Output(settings_of(ctx).format)
-    async with session(ctx) as link:
-        with link.limit():
-            count = await link.client.inspection.discard(None if everything else numbers)
+    out = console.output()
+    async with console.client() as client:
+        count = await client.inspection.discard(None if everything else numbers)
     out.one({"dropped": count}, lambda: f"{count} dropped")

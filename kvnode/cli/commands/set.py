@@ -8,13 +8,13 @@ import asyncclick as click
 
 from kvnode.cli.command import command
 from kvnode.cli.commanding import command_point
+from kvnode.cli.console import Console
 from kvnode.cli.durations import DURATION
 from kvnode.cli.errors import complain
 from kvnode.cli.hints import DOTS, has_slash
-from kvnode.cli.render import Output, short_value
+from kvnode.cli.render import short_value
 from kvnode.cli.rows import ack_option, path_argument, string_option, value_of
-from kvnode.cli.session import CommandSession, session
-from kvnode.cli.settings import settings_of
+from kvnode.cli.session import CommandSession
 from kvnode.cli.writing import absent_option, expect_option, expected, write_and_print
 from kvnode.core.path import Path
 from kvnode.core.ticks import Dot
@@ -25,18 +25,6 @@ if TYPE_CHECKING:
 
 @command(
     "set",
-    help="""Write VALUE at PATH, or command the device that PATH stands for.
-
-    VALUE is parsed as JSON, or else as a plain YAML 1.2 scalar: 21.5 is a number, true is a boolean, on and 12:30 are
-    text. An empty VALUE is null. --string always treats it as text. Use - to read it from standard input.
-
-    If an agent takes commands for PATH, kv set waits for the outcome, and fails unless the command was carried out.
-    --raw writes the value itself instead, and so do --expect and --if-absent. An entry below agent or @ that its reader
-    will reject or ignore is written with a warning.
-
-    --ttl makes the value a lease: the node deletes it after that time unless it is written again. Nodes that cannot
-    reach that node then show the value as stale. --if-changed skips the write if the value is unchanged, and prints the
-    existing version.""",
     examples=(
         "kv set home.attic.temp 21.5",
         'kv set home.hall.light \'{"on": true, "level": 40}\'',
@@ -55,9 +43,8 @@ if TYPE_CHECKING:
 @click.option("--raw", is_flag=True, help="Write the value at PATH itself, even if a device provides it.")
 @click.option("--if-changed", is_flag=True, help="Write only if the value differs from the current one.")
 @click.option("--ttl", type=DURATION, metavar="TIME", help="Delete the value after this time: 30s, 5min, 2h, 7d.")
-@click.pass_context
 async def set_(
-    ctx: click.Context,
+    console: Console,
     path: Path,
     value: str,
     as_text: bool,
@@ -68,7 +55,19 @@ async def set_(
     ttl: float | None,
     raw: bool = False,
 ) -> None:
-    """See the help text above."""
+    """Write VALUE at PATH, or command the device that PATH stands for.
+
+    VALUE is parsed as JSON, or else as a plain YAML 1.2 scalar: 21.5 is a number, true is a boolean, on and 12:30 are
+    text. An empty VALUE is null. --string always treats it as text. Use - to read it from standard input.
+
+    If an agent takes commands for PATH, kv set waits for the outcome, and fails unless the command was carried out.
+    --raw writes the value itself instead, and so do --expect and --if-absent. An entry below agent or @ that its reader
+    will reject or ignore is written with a warning.
+
+    --ttl makes the value a lease: the node deletes it after that time unless it is written again. Nodes that cannot
+    reach that node then show the value as stale. --if-changed skips the write if the value is unchanged, and prints the
+    existing version.
+    """
     from kvnode.client.points import load_commanded
     from kvnode.data.literals import Domain, word_of
     from kvnode.data.points import Points
@@ -81,8 +80,8 @@ async def set_(
             path, parsed, ack=ack, timeout=link.timeout_s, expect=wanted, ttl=ttl, if_changed=if_changed
         )
 
-    out = Output(settings_of(ctx).format)
-    async with session(ctx) as link:
+    out = console.output()
+    async with console.session() as link:
         with link.limit():
             is_plain = raw or wanted is not None
             points, point = (Points(), path) if is_plain else await load_commanded(link.client, path)

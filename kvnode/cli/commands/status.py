@@ -5,12 +5,9 @@ from __future__ import annotations
 from datetime import UTC, datetime
 from typing import Any, Final
 
-import asyncclick as click
-
 from kvnode.cli.command import command
+from kvnode.cli.console import Console
 from kvnode.cli.render import Output
-from kvnode.cli.session import session
-from kvnode.cli.settings import settings_of
 from kvnode.cli.table import Table
 from kvnode.cli.text import printable
 from kvnode.data.plural import counted
@@ -24,21 +21,16 @@ _COUNTS: Final = {
 }
 
 
-@command(
-    "status",
-    help="""Show a node, its peers and its counters.
+@command("status", examples=("kv status", "kv status --format json", "kv status --node unix:/run/kvnode/attic.sock"))
+async def status(console: Console) -> None:
+    """Show a node, its peers and its counters.
 
     LAG is the number of changes that a peer has not yet confirmed to have on disk. With --format json, the object has
-    node, peers (name, state, lag, address), entries, conflicts, tombstones and more.""",
-    examples=("kv status", "kv status --format json", "kv status --node unix:/run/kvnode/attic.sock"),
-)
-@click.pass_context
-async def status(ctx: click.Context) -> None:
-    """See the help text above."""
-    out = Output(settings_of(ctx).format)
-    async with session(ctx) as link:
-        with link.limit():
-            found = await link.client.status()
+    node, peers (name, state, lag, address), entries, conflicts, tombstones and more.
+    """
+    out = console.output()
+    async with console.client() as client:
+        found = await client.status()
     if out.human:
         _show(out, found)
     else:

@@ -15,11 +15,10 @@ from typing import TYPE_CHECKING, Any, Final
 import asyncclick as click
 
 from kvnode.cli.command import KvGroup, Lazy, command
+from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit, usage
 from kvnode.cli.progress import Progress
 from kvnode.cli.render import Output
-from kvnode.cli.session import session
-from kvnode.cli.settings import settings_of
 from kvnode.cli.table import Table
 from kvnode.cli.text import printable
 from kvnode.data.plural import counted
@@ -95,11 +94,6 @@ def size_text(count: int) -> str:
 @command(
     "check",
     local=True,
-    help="""Check the store in a node's data folder, or the backup FILE, without changing it.
-
-    Checks the SQLite file, every record's checksum and content, the number of records, and whether each value belongs
-    to a known change. Stop the node first, or check a backup of a running one. The exit code is 0 if nothing is lost,
-    and 1 otherwise.""",
     examples=(
         "kv store check --data /var/lib/kvnode/attic",
         "kv store check attic.backup",
@@ -108,13 +102,17 @@ def size_text(count: int) -> str:
 )
 @click.argument("file", required=False, type=click.Path())
 @_data_option("The node's data folder (default: KVNODE_DATA).", variable=True)
-@click.pass_context
-async def check(ctx: click.Context, file: str | None, data: str | None) -> Exit:
-    """See the help text above."""
+async def check(console: Console, file: str | None, data: str | None) -> Exit:
+    """Check the store in a node's data folder, or the backup FILE, without changing it.
+
+    Checks the SQLite file, every record's checksum and content, the number of records, and whether each value belongs
+    to a known change. Stop the node first, or check a backup of a running one. The exit code is 0 if nothing is lost,
+    and 1 otherwise.
+    """
     from kvnode.store.backup import locked
     from kvnode.store.fsck import check as check_file
 
-    out = Output(settings_of(ctx).format)
+    out = console.output()
     if file is not None and os.path.isdir(file):  # noqa: ASYNC240  # nothing else runs
         file, data = None, file
     with store_errors():
@@ -159,12 +157,6 @@ def _show(out: Output, report: CheckReport, *, backup: bool) -> None:
 
 @command(
     "backup",
-    help="""Write a backup of the node's store to the new file TARGET.
-
-    The backup contains every write that was confirmed as on disk before the command started. The node keeps running,
-    but disk writes take a little longer. TARGET appears once it is complete and checked, and only you can read it. Use
-    --data to back up a stopped node. In a secured cluster, the members and users are saved to TARGET.trust, without
-    their private keys.""",
     examples=(
         "kv store backup attic.backup",
         "kv store backup attic.backup --force --node unix:/run/kvnode/attic.sock",
@@ -174,14 +166,19 @@ def _show(out: Output, report: CheckReport, *, backup: bool) -> None:
 @click.argument("target", type=click.Path(dir_okay=False))
 @_data_option("Data folder of a stopped node.")
 @_force_option
-@click.pass_context
-async def backup(ctx: click.Context, target: str, data: str | None, force: bool) -> None:
-    """See the help text above."""
+async def backup(console: Console, target: str, data: str | None, force: bool) -> None:
+    """Write a backup of the node's store to the new file TARGET.
+
+    The backup contains every write that was confirmed as on disk before the command started. The node keeps running,
+    but disk writes take a little longer. TARGET appears once it is complete and checked, and only you can read it. Use
+    --data to back up a stopped node. In a secured cluster, the members and users are saved to TARGET.trust, without
+    their private keys.
+    """
     from kvnode.store.backup import copy_of_store
 
-    out = Output(settings_of(ctx).format)
+    out = console.output()
     if data is None:
-        of = await fetch_backup(ctx, target, force=force)
+        of = await fetch_backup(console, target, force=force)
     else:
         of = _file_in(data)
         with store_errors():
@@ -210,13 +207,13 @@ def _written(target: str, of: str) -> dict[str, Any]:
     return {"backup": os.path.abspath(target), "of": of, "bytes": os.path.getsize(target)}
 
 
-async def fetch_backup(ctx: click.Context, target: str, *, force: bool) -> str:
+async def fetch_backup(console: Console, target: str, *, force: bool) -> str:
     """Fetch a backup from a running node, and return the node's name."""
     from kvnode.client import KvError
     from kvnode.security.statements import encode_all
     from kvnode.store.backup import receive
 
-    async with session(ctx) as link:
+    async with console.session() as link:
         with store_errors(), receive(target, overwrite=force) as file:
             async with link.client.backup() as chunks:
                 with Progress() as progress:
@@ -232,11 +229,6 @@ async def fetch_backup(ctx: click.Context, target: str, *, force: bool) -> str:
 @command(
     "restore",
     local=True,
-    help="""Restore the store in a node's data folder from the file BACKUP.
-
-    Stop the node first. The backup is checked before anything is changed. An existing store is replaced only with
-    --force, and kept beside the new one. The node then rejoins under a new incarnation, and its peers send what it
-    lacks, including its own later writes.""",
     examples=(
         "kv store restore attic.backup --data /var/lib/kvnode/attic",
         "kv store restore attic.backup --data /var/lib/kvnode/attic --force",
@@ -245,14 +237,18 @@ async def fetch_backup(ctx: click.Context, target: str, *, force: bool) -> str:
 @click.argument("source", metavar="BACKUP", type=click.Path(dir_okay=False))
 @_data_option("The node's data folder (default: KVNODE_DATA).", variable=True)
 @_force_option
-@click.pass_context
-async def restore(ctx: click.Context, source: str, data: str | None, force: bool) -> None:
-    """See the help text above."""
+async def restore(console: Console, source: str, data: str | None, force: bool) -> None:
+    """Restore the store in a node's data folder from the file BACKUP.
+
+    Stop the node first. The backup is checked before anything is changed. An existing store is replaced only with
+    --force, and kept beside the new one. The node then rejoins under a new incarnation, and its peers send what it
+    lacks, including its own later writes.
+    """
     from kvnode.store.backup import restore as put_back
 
     if data is None:
         raise usage("give the folder to restore to with --data DIR")
-    out = Output(settings_of(ctx).format)
+    out = console.output()
     with store_errors():
         kept = put_back(source, data, force=force)
     where = _file_in(data)
@@ -268,24 +264,20 @@ async def restore(ctx: click.Context, source: str, data: str | None, force: bool
 # -- compact -------------------------------------------------------------------------------------------------
 
 
-@command(
-    "compact",
-    help="""Reclaim unused space in the node's store.
-
-    The store is rewritten, which temporarily needs as much space again. The node keeps running, but writes to disk
-    wait until it is done. --data compacts the store of a stopped node.""",
-    examples=("kv store compact", "kv store compact --data /var/lib/kvnode/attic --format json"),
-)
+@command("compact", examples=("kv store compact", "kv store compact --data /var/lib/kvnode/attic --format json"))
 @_data_option("Data folder of a stopped node.")
-@click.pass_context
-async def compact(ctx: click.Context, data: str | None) -> None:
-    """See the help text above."""
+async def compact(console: Console, data: str | None) -> None:
+    """Reclaim unused space in the node's store.
+
+    The store is rewritten, which temporarily needs as much space again. The node keeps running, but writes to disk wait
+    until it is done. --data compacts the store of a stopped node.
+    """
     from kvnode.store.fsck import present
     from kvnode.store.wal_store import WalStore
 
-    out = Output(settings_of(ctx).format)
+    out = console.output()
     if data is None:
-        async with session(ctx) as link:
+        async with console.session() as link:
             before, after = await link.client.compact()
     else:
         offline = WalStore(data)

@@ -6,13 +6,11 @@ from collections.abc import AsyncIterator
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any
 
-import asyncclick as click
-
 from kvnode.cli.command import command
+from kvnode.cli.console import Console
 from kvnode.cli.readings import advise, marked, readings
 from kvnode.cli.render import Output
 from kvnode.cli.rows import below_argument, depth_option, pattern_option
-from kvnode.cli.settings import settings_of
 from kvnode.cli.table import Outline
 from kvnode.core.path import Path, Pattern
 from kvnode.data.times import age
@@ -22,24 +20,20 @@ if TYPE_CHECKING:
     from kvnode.client import Reading
 
 
-@command(
-    "tree",
-    help="""Show the values at and below PATH (default: all) as a tree.
-
-    In machine formats, each level is an object with "element", "value" (if it has one) and "below".""",
-    examples=("kv tree home", "kv tree --depth 2", "kv tree home --format json"),
-)
+@command("tree", examples=("kv tree home", "kv tree --depth 2", "kv tree home --format json"))
 @below_argument
 @pattern_option
 @depth_option
-@click.pass_context
-async def tree(ctx: click.Context, path: Path, pattern: Pattern | None, depth: int | None) -> None:
-    """See the help text above."""
-    out = Output(settings_of(ctx).format)
-    async with readings(ctx, path, pattern, depth) as rows:
+async def tree(console: Console, path: Path, pattern: Pattern | None, depth: int | None) -> None:
+    """Show the values at and below PATH (default: all) as a tree.
+
+    In machine formats, each level is an object with "element", "value" (if it has one) and "below".
+    """
+    out = console.output()
+    async with readings(console, path, pattern, depth) as rows:
         if out.human:
             if not await _outline(out, path, rows):
-                await advise(ctx, out, path, pattern)
+                await advise(console, out, path, pattern)
             return
         top: dict[str, Any] = {"path": str(path)}
         async for reading in rows:

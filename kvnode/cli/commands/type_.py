@@ -8,15 +8,15 @@ from typing import TYPE_CHECKING, Any, Final
 import asyncclick as click
 
 from kvnode.cli.command import KvGroup, Lazy, command
+from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit, complain, usage
 from kvnode.cli.hints import DOTS
 from kvnode.cli.lines import opened
 from kvnode.cli.progress import Progress
 from kvnode.cli.readings import readings
-from kvnode.cli.render import Output, short_value
+from kvnode.cli.render import short_value
 from kvnode.cli.rows import NUMBER, PATH, PATTERN, ack_option, below_argument, value_of
 from kvnode.cli.session import CommandSession
-from kvnode.cli.settings import settings_of
 from kvnode.cli.stdin import read_text
 from kvnode.cli.table import Table
 from kvnode.cli.text import printable
@@ -48,10 +48,6 @@ group: Final = KvGroup(
 
 @command(
     "set",
-    help="""Define the type NAME for all paths that match PATTERN, or replace it.
-
-    Nodes then refuse writes that do not fit. Stored values are kept; kv type check lists those that do not fit. The
-    type is saved only if it accepts every --good sample and refuses every --bad one.""",
     examples=(
         "kv type set target home.+.target --kind setpoint --min 5 --max 30 --good 21 --bad 210",
         'kv type set mode home.mode --schema \'{"enum": ["home", "away"]}\'',
@@ -67,9 +63,12 @@ group: Final = KvGroup(
 @click.option("--good", metavar="VALUE", multiple=True, help="A value that must fit. Can be repeated.")
 @click.option("--bad", metavar="VALUE", multiple=True, help="A value that must not fit. Can be repeated.")
 @ack_option
-@click.pass_context
-async def set_(ctx: click.Context, /, name: Path, pattern: Pattern, ack: str, **given: Any) -> None:
-    """See the help text above."""
+async def set_(console: Console, /, name: Path, pattern: Pattern, ack: str, **given: Any) -> None:
+    """Define the type NAME for all paths that match PATTERN, or replace it.
+
+    Nodes then refuse writes that do not fit. Stored values are kept; kv type check lists those that do not fit. The
+    type is saved only if it accepts every --good sample and refuses every --bad one.
+    """
     definition = {"pattern": pattern.text} | {k: given[k] for k in ("kind", "min", "max") if given[k] is not None}
     for samples in ("good", "bad"):
         if given[samples]:
@@ -85,7 +84,7 @@ async def set_(ctx: click.Context, /, name: Path, pattern: Pattern, ack: str, **
     async def write(link: CommandSession) -> Written:
         return await link.client.set(path, definition, ack=ack, timeout=link.timeout_s)
 
-    await write_one(ctx, path, write, f"type {name} applies to {pattern.text}")
+    await write_one(console, path, write, f"type {name} applies to {pattern.text}")
     if "*" in pattern.text or "/" in pattern.text:
         complain(f"* and / match only themselves: the wildcards are + and #, and {DOTS}")
 
@@ -103,28 +102,26 @@ async def _schema(text: str) -> Any:
     return found[0]
 
 
-@command("delete", help="Delete the type NAME. Stored values are kept.", examples=("kv type delete target",))
+@command("delete", examples=("kv type delete target",))
 @click.argument("name", type=PATH)
 @ack_option
-@click.pass_context
-async def delete(ctx: click.Context, name: Path, ack: str) -> None:
-    """See the help text above."""
+async def delete(console: Console, name: Path, ack: str) -> None:
+    """Delete the type NAME. Stored values are kept."""
     path = Path((*TYPES, *name))
 
     async def write(link: CommandSession) -> Written:
         return await link.client.delete(path, ack=ack, timeout=link.timeout_s, expect=await link.client.get(path))
 
-    await write_one(ctx, path, write, f"type {name} deleted")
+    await write_one(console, path, write, f"type {name} deleted")
 
 
-@command("list", help="List the types.", examples=("kv type list", "kv type list --format yaml"))
-@click.pass_context
-async def list_(ctx: click.Context) -> None:
-    """See the help text above."""
-    out = Output(settings_of(ctx).format)
+@command("list", examples=("kv type list", "kv type list --format yaml"))
+async def list_(console: Console) -> None:
+    """List the types."""
+    out = console.output()
     rows = [
         {"name": name_of(path)} | ({"problem": problem} if (problem := _invalid(found)) else to_data(found))
-        for path, definitions in (await _definitions(ctx)).items()
+        for path, definitions in (await _definitions(console)).items()
         for found in definitions
     ]
     if not out.human:
@@ -137,23 +134,19 @@ async def list_(ctx: click.Context) -> None:
     table.end()
 
 
-@command(
-    "check",
-    help="""List the values at and below PATH (default: all) that do not fit their types.
+@command("check", examples=("kv type check", "kv type check home.attic --format jsonl"))
+@below_argument
+async def check(console: Console, path: Path) -> None:
+    """List the values at and below PATH (default: all) that do not fit their types.
 
     Such values were written before the type, or on a node that did not know it yet. Concurrent versions are checked
-    too, and invalid types are listed. The exit code is 1 if anything is found.""",
-    examples=("kv type check", "kv type check home.attic --format jsonl"),
-)
-@below_argument
-@click.pass_context
-async def check(ctx: click.Context, path: Path) -> None:
-    """See the help text above."""
-    out = Output(settings_of(ctx).format)
+    too, and invalid types are listed. The exit code is 1 if anything is found.
+    """
+    out = console.output()
     checked = 0
     rows: list[dict[str, Any]] = []
     with Progress(None) as progress:
-        async for is_value, found in _findings(ctx, path):
+        async for is_value, found in _findings(console, path):
             checked += is_value
             rows += found
             progress.show(f"{checked} values checked", checked)
@@ -169,15 +162,15 @@ async def check(ctx: click.Context, path: Path) -> None:
         out.line(summary)
 
 
-async def _findings(ctx: click.Context, path: Path) -> AsyncIterator[tuple[bool, list[dict[str, Any]]]]:
+async def _findings(console: Console, path: Path) -> AsyncIterator[tuple[bool, list[dict[str, Any]]]]:
     """Yield (is a value, problems) for each definition, then for each value that has a type."""
     index = TypeIndex()
-    for where, definitions in (await _definitions(ctx)).items():
+    for where, definitions in (await _definitions(console)).items():
         index.put(where, definitions)
         yield False, [_row(where, where, f"ignored: {why}") for why in map(_invalid, definitions) if why]
     if not index.entries:
         return
-    async with readings(ctx, path, None, None) as rows:
+    async with readings(console, path, None, None) as rows:
         async for reading in rows:
             if index.of(reading.path, reading.path.key):
                 yield True, list(_problems(index, reading))
@@ -202,8 +195,8 @@ def _values(reading: Reading) -> list[Any]:
     return [version.value for version in reading.siblings[: 1 if reading.cut else None] if not version.deleted]
 
 
-async def _definitions(ctx: click.Context) -> dict[Path, list[Any]]:
-    async with readings(ctx, TYPES, None, None) as rows:
+async def _definitions(console: Console) -> dict[Path, list[Any]]:
+    async with readings(console, TYPES, None, None) as rows:
         found = {reading.path: _values(reading) async for reading in rows}
     if not found:
         complain(f"no types are defined, or you may not read {TYPES}")

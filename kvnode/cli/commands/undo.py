@@ -5,34 +5,29 @@ from __future__ import annotations
 import asyncclick as click
 
 from kvnode.cli.command import command
-from kvnode.cli.render import Output, short_value
+from kvnode.cli.console import Console
+from kvnode.cli.render import short_value
 from kvnode.cli.rows import DOT, ack_option, path_argument
-from kvnode.cli.session import session
-from kvnode.cli.settings import settings_of
 from kvnode.cli.writing import write_limit
 from kvnode.core.path import Path
 from kvnode.core.ticks import Dot
 
 
-@command(
-    "undo",
-    help="""Write the previous value of PATH again, as a new change.
-
-    This requires history (see kv history). The undo is recorded too, so a second undo reverts the first. If there was
-    no previous value, the path is deleted. --to goes back to the change DOT, as printed by kv history. If PATH changes
-    in the meantime, nothing is written and the exit code is 4.""",
-    examples=("kv undo home.heating.set", "kv undo home.heating.set --to attic~0123456789abcdef:7"),
-)
+@command("undo", examples=("kv undo home.heating.set", "kv undo home.heating.set --to attic~0123456789abcdef:7"))
 @path_argument
 @click.option("--to", type=DOT, metavar="DOT", help="Go back to this change.")
 @ack_option
-@click.pass_context
-async def undo(ctx: click.Context, path: Path, to: Dot | None, ack: str) -> None:
-    """See the help text above."""
+async def undo(console: Console, path: Path, to: Dot | None, ack: str) -> None:
+    """Write the previous value of PATH again, as a new change.
+
+    This requires history (see kv history). The undo is recorded too, so a second undo reverts the first. If there was
+    no previous value, the path is deleted. --to goes back to the change DOT, as printed by kv history. If PATH changes
+    in the meantime, nothing is written and the exit code is 4.
+    """
     from kvnode.client.rows import written_row
 
-    out = Output(settings_of(ctx).format)
-    async with session(ctx) as link:
+    out = console.output()
+    async with console.session() as link:
         with write_limit(link, out, path):
             former, written = await link.client.undo(path, to, ack=ack, timeout=link.timeout_s)
     said = "deleted" if former.deleted else f"= {short_value(former.value)}"

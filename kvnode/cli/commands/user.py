@@ -10,11 +10,9 @@ import asyncclick as click
 
 from kvnode.cli.admin import administering, held_by, read_secret
 from kvnode.cli.command import KvGroup, Lazy, command
+from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit, complain, usage
-from kvnode.cli.render import Output
 from kvnode.cli.rows import check_names
-from kvnode.cli.session import session
-from kvnode.cli.settings import settings_of
 from kvnode.cli.table import print_rows
 
 if TYPE_CHECKING:
@@ -39,13 +37,12 @@ user = KvGroup(
 )
 
 
-@command("list", help="List users with their groups and logins.", examples=("kv user list",))
-@click.pass_context
-async def list_(ctx: click.Context) -> None:
-    """See the help text above."""
+@command("list", examples=("kv user list",))
+async def list_(console: Console) -> None:
+    """List users with their groups and logins."""
     from kvnode.security.statements import LOGIN, USER
 
-    async with session(ctx) as link:
+    async with console.session() as link:
         trust = await held_by(link)
     rows: list[tuple[Sequence[str], dict[str, Any]]] = []
     for name in trust.names(USER):
@@ -56,17 +53,11 @@ async def list_(ctx: click.Context) -> None:
         cells = (name, kind, ", ".join(groups) or "-", "yes" if "key" in value else "no", ", ".join(logins) or "-")
         row = {"user": name, "operator": bool(kind), "groups": groups, "key": "key" in value, "logins": logins}
         rows.append(((*cells, str(value.get("host", "-"))), row | {"host": value.get("host")}))
-    print_rows(Output(settings_of(ctx).format), ("USER", "", "GROUPS", "KEY", "LOGINS", "HOST"), rows)
+    print_rows(console.output(), ("USER", "", "GROUPS", "KEY", "LOGINS", "HOST"), rows)
 
 
 @command(
     "add",
-    help="""Add the user NAME, or replace their groups and operator status.
-
-    An operator has full access, but cannot admit others. --agent grants the rights that an agent needs to read its
-    configuration and report its status. Use kv grant for the other paths that it reads and writes.
-
-    --host names the node on whose machine the user's key is kept. kv cluster remove then removes the user too.""",
     examples=(
         "kv user add eva",
         "kv user add eva --group family",
@@ -78,11 +69,16 @@ async def list_(ctx: click.Context) -> None:
 @click.option("--group", "groups", multiple=True, metavar="GROUP", help="Add the user to this group. Can be repeated.")
 @click.option("--agent", metavar="KIND/NAME", help="Grant the basic rights of this agent.")
 @click.option("--host", metavar="NODE", help="Remove the user when this host is removed.")
-@click.pass_context
 async def add(
-    ctx: click.Context, name: str, operator: bool, groups: tuple[str, ...], agent: str | None, host: str | None
+    console: Console, name: str, operator: bool, groups: tuple[str, ...], agent: str | None, host: str | None
 ) -> None:
-    """See the help text above."""
+    """Add the user NAME, or replace their groups and operator status.
+
+    An operator has full access, but cannot admit others. --agent grants the rights that an agent needs to read its
+    configuration and report its status. Use kv grant for the other paths that it reads and writes.
+
+    --host names the node on whose machine the user's key is kept. kv cluster remove then removes the user too.
+    """
     from kvnode.security.agent_rights import agent_rules
     from kvnode.security.statements import NODE, USER
 
@@ -91,7 +87,7 @@ async def add(
     kind, _, own = (agent or "").partition("/")
     if agent is not None and not (kind and own):
         raise usage("--agent: expected KIND/NAME, such as modbus/meters")
-    async with administering(ctx) as (_, admin):
+    async with administering(console) as (_, admin):
         old = admin.trust.value(USER, name) or {}
         value: dict[str, Any] = {key: old[key] for key in ("key", "host") if key in old}
         if host is not None:
@@ -105,103 +101,83 @@ async def add(
         await admin.change(USER, name, value)
         if agent is not None:
             await admin.grant(name, agent_rules(kind, own))
-    Output(settings_of(ctx).format).one({"user": name}, lambda: f"{name} is a user; add rights with kv grant")
+    console.output().one({"user": name}, lambda: f"{name} is a user; add rights with kv grant")
 
 
-@command(
-    "password",
-    help="""Set a password of at least 12 characters for the user NAME. It is read from the terminal or a pipe.""",
-    examples=("kv user password eva", "kv user password eva --label phone"),
-)
+@command("password", examples=("kv user password eva", "kv user password eva --label phone"))
 @click.argument("name")
 @click.option("--label", default="password", metavar="LABEL", help="Name of this login (default: password).")
-@click.pass_context
-async def password(ctx: click.Context, name: str, label: str) -> None:
-    """See the help text above."""
+async def password(console: Console, name: str, label: str) -> None:
+    """Set a password of at least 12 characters for the user NAME. It is read from the terminal or a pipe."""
     from kvnode.security.logins import WeakPassword, new_password
 
     try:
         login = new_password(read_secret("password", confirm=True))
     except WeakPassword as error:
         raise usage(str(error)) from None
-    await _add_login(ctx, name, label, login)
-    Output(settings_of(ctx).format).one({"user": name, "login": label}, lambda: f"the password of {name} is set")
+    await _add_login(console, name, label, login)
+    console.output().one({"user": name, "login": label}, lambda: f"the password of {name} is set")
 
 
-@command(
-    "token",
-    help="""Create a token for a device of the user NAME. It is shown only once.
-
-    The device logs in with the user's name and the token, for example as its MQTT user name and password. From another
-    machine, a broker accepts the token only over TLS, unless it was created with --clear.""",
-    examples=("kv user token eva phone", "kv user token plug device --clear"),
-)
+@command("token", examples=("kv user token eva phone", "kv user token plug device --clear"))
 @click.argument("name")
 @click.argument("device")
 @click.option("--clear", is_flag=True, help="For devices without TLS: the token may cross the network unencrypted.")
-@click.pass_context
-async def token(ctx: click.Context, name: str, device: str, clear: bool) -> None:
-    """See the help text above."""
+async def token(console: Console, name: str, device: str, clear: bool) -> None:
+    """Create a token for a device of the user NAME. It is shown only once.
+
+    The device logs in with the user's name and the token, for example as its MQTT user name and password. From another
+    machine, a broker accepts the token only over TLS, unless it was created with --clear.
+    """
     from kvnode.security.logins import new_token
 
     text, login = new_token()
-    await _add_login(ctx, name, device, login | ({"clear": True} if clear else {}))
-    Output(settings_of(ctx).format).one({"user": name, "login": device, "token": text}, lambda: text)
+    await _add_login(console, name, device, login | ({"clear": True} if clear else {}))
+    console.output().one({"user": name, "login": device, "token": text}, lambda: text)
 
 
-async def _add_login(ctx: click.Context, name: str, label: str, login: Mapping[str, Any]) -> None:
+async def _add_login(console: Console, name: str, label: str, login: Mapping[str, Any]) -> None:
     from kvnode.security.statements import LOGIN, USER
 
     _check_name(label)
-    async with administering(ctx) as (_, admin):
+    async with administering(console) as (_, admin):
         if admin.trust.value(USER, name) is None:
             raise CliError(f"no user {name!r}; run kv user add {name}", Exit.NOT_FOUND)
         await admin.change(LOGIN, f"{name}.{label}", login)
 
 
-@command(
-    "invite",
-    help="""Invite the user NAME to get their own key. Prints a join code and waits until they run kv user join.
-
-    --file writes the key to an invitation file instead. For an agent, put it in the data folder under the name
-    invitation. In both cases, the new key replaces the user's old one.""",
-    examples=("kv user invite eva", "kv user invite meters --file ./meters/invitation"),
-)
+@command("invite", examples=("kv user invite eva", "kv user invite meters --file ./meters/invitation"))
 @click.argument("name")
 @click.option(
     "--file", type=click.Path(dir_okay=False, path_type=Path), metavar="FILE", help="Write an invitation file."
 )
-@click.pass_context
-async def invite(ctx: click.Context, name: str, file: Path | None) -> None:
-    """See the help text above."""
+async def invite(console: Console, name: str, file: Path | None) -> None:
+    """Invite the user NAME to get their own key. Prints a join code and waits until they run kv user join.
+
+    --file writes the key to an invitation file instead. For an agent, put it in the data folder under the name
+    invitation. In both cases, the new key replaces the user's old one.
+    """
     from kvnode.cli.admission import wait_for, write_invitation
     from kvnode.security.statements import USER
 
-    async with administering(ctx) as (link, admin):
+    async with administering(console) as (link, admin):
         if admin.trust.value(USER, name) is None:
             raise CliError(f"no user {name!r}; run kv user add {name}", Exit.NOT_FOUND)
         if file is None:
             await wait_for(link, admin, [name], f"kv user join CODE --name {name} --node HOST:PORT", USER)
         else:
             await write_invitation(admin, USER, name, file)
-            Output(settings_of(ctx).format).one(
-                {"file": str(file)}, lambda: f"wrote the invitation for {name} to {file}"
-            )
+            console.output().one({"file": str(file)}, lambda: f"wrote the invitation for {name} to {file}")
 
 
-@command(
-    "remove",
-    help="""Remove the user NAME, or only their password or token LOGIN. Affected connections are closed at once.""",
-    examples=("kv user remove eva", "kv user remove eva phone"),
-)
+@command("remove", examples=("kv user remove eva", "kv user remove eva phone"))
 @click.argument("name")
 @click.argument("login", required=False)
-@click.pass_context
-async def remove(ctx: click.Context, name: str, login: str | None) -> None:
-    """See the help text above."""
+async def remove(console: Console, name: str, login: str | None) -> None:
+    """Remove the user NAME, or only their password or token LOGIN. Affected connections are closed at once."""
     from kvnode.security.statements import GRANT, LOGIN, USER
 
-    async with administering(ctx) as (_, admin):
+    async with administering(console) as (_, admin):
         logins = [label for label in admin.trust.names(LOGIN) if label.partition(".")[0] == name]
         if login is not None:
             if f"{name}.{login}" not in logins:
@@ -216,7 +192,7 @@ async def remove(ctx: click.Context, name: str, login: str | None) -> None:
             if admin.trust.value(GRANT, name) is not None:
                 await admin.sign(GRANT, name, None)
     gone = name if login is None else f"{name}'s login {login}"
-    Output(settings_of(ctx).format).one({"removed": name, "login": login}, lambda: f"{gone} is removed")
+    console.output().one({"removed": name, "login": login}, lambda: f"{gone} is removed")
 
 
 def _check_name(name: str) -> None:

@@ -9,26 +9,20 @@ import asyncclick as click
 
 from kvnode.cli.address import DEFAULT_ADDRESS
 from kvnode.cli.command import command
+from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit
 from kvnode.cli.key_files import own_folder
-from kvnode.cli.render import Output
-from kvnode.cli.settings import settings_of
 
 
-@command(
-    "join",
-    help="""Accept an invitation and get your key. kv then uses the key for all network connections to nodes.
-
-    The key is saved in your configuration folder. Use --folder to save it elsewhere, such as in an agent's data
-    folder.""",
-    examples=("kv user join 7QW2KM-4HXT9B-3M8ZRC --node attic.lan:27590 --name eva",),
-)
+@command("join", examples=("kv user join 7QW2KM-4HXT9B-3M8ZRC --node attic.lan:27590 --name eva",))
 @click.argument("code", required=False)
 @click.option("--name", default=None, metavar="NAME", help="User name (default: your login name on this machine).")
 @click.option("--folder", type=click.Path(file_okay=False), metavar="DIR", help="Save the key in this folder.")
-@click.pass_context
-async def join(ctx: click.Context, code: str | None, name: str | None, folder: str | None) -> None:
-    """See the help text above."""
+async def join(console: Console, code: str | None, name: str | None, folder: str | None) -> None:
+    """Accept an invitation and get your key. kv then uses the key for all network connections to nodes.
+
+    The key is saved in your configuration folder. Use --folder to save it elsewhere, such as in an agent's data folder.
+    """
     from pathlib import Path
 
     from kvnode.cli.admission import knock, read_code
@@ -39,8 +33,6 @@ async def join(ctx: click.Context, code: str | None, name: str | None, folder: s
     if (place / "key.pem").exists():
         raise CliError(f"a key already exists in {place}", Exit.REFUSED)
     who = name or getpass.getuser()
-    node = settings_of(ctx).node or os.environ.get("KV_NODE") or DEFAULT_ADDRESS
+    node = console.node or os.environ.get("KV_NODE") or DEFAULT_ADDRESS
     Identity.create(place, *await knock([node], secret, who))
-    Output(settings_of(ctx).format).one(
-        {"user": who, "folder": str(place)}, lambda: f"you are {who}; the key is in {place}"
-    )
+    console.output().one({"user": who, "folder": str(place)}, lambda: f"you are {who}; the key is in {place}")

@@ -10,10 +10,10 @@ import anyio
 import asyncclick as click
 
 from kvnode.cli.command import KvGroup, Lazy, command
+from kvnode.cli.console import Console
 from kvnode.cli.errors import usage
 from kvnode.cli.lines import opened
-from kvnode.cli.render import Output, is_terminal
-from kvnode.cli.settings import settings_of
+from kvnode.cli.render import is_terminal
 from kvnode.cli.stdin import read_bytes
 
 if TYPE_CHECKING:
@@ -45,11 +45,6 @@ _ENDINGS: Final = {"yml": "yaml", "py": "python", "mp": "msgpack"}
 @command(
     "until",
     local=True,
-    help="""Print the next time that matches all of WHEN, in local time.
-
-    WHEN is any of: a time (9:30), a date (2026-12-24, tomorrow), a weekday (fri), and numbers with a unit: s min h d
-    wk mo yr. 2 fri is the second Friday of a month, -1 d its last day. If the present time matches, that is
-    printed.""",
     examples=(
         "kv util until 9:30",
         "kv util until -- -1 fri 18 h",
@@ -62,11 +57,14 @@ _ENDINGS: Final = {"yml": "yaml", "py": "python", "mp": "msgpack"}
 @click.option("--backwards", "-b", is_flag=True, help="Print the previous matching time instead of the next.")
 @click.option("--human", "people", is_flag=True, help="Print the time remaining instead.")
 @click.option("--sleep", is_flag=True, help="Wait until then instead of printing it.")
-@click.pass_context
 async def until(
-    ctx: click.Context, when: Sequence[str], inverted: bool, backwards: bool, people: bool, sleep: bool
+    console: Console, when: Sequence[str], inverted: bool, backwards: bool, people: bool, sleep: bool
 ) -> None:
-    """See the help text above."""
+    """Print the next time that matches all of WHEN, in local time.
+
+    WHEN is any of: a time (9:30), a date (2026-12-24, tomorrow), a weekday (fri), and numbers with a unit: s min h d wk
+    mo yr. 2 fri is the second Friday of a month, -1 d its last day. If the present time matches, that is printed.
+    """
     from kvnode.data.until import UntilError, parse
 
     if sleep and backwards:
@@ -81,7 +79,7 @@ async def until(
         await sleep_until(found)
         return
     left = time_left(found, now)
-    out = Output(settings_of(ctx).format)
+    out = console.output()
     data = {"time": found.isoformat(), "seconds": round(left.total_seconds(), 3)}
     out.one(data, lambda: span_text(left) if people else found.isoformat())
 
@@ -165,10 +163,6 @@ def span_text(span: timedelta) -> str:
 @command(
     "convert",
     local=True,
-    help="""Convert the values in FILE (default or -: standard input) to another format, on standard output.
-
-    Input and output are streams of values. Formats are json, jsonl, yaml, msgpack (as kvnode stores values), cbor and
-    python (literals only; no code is run). Without --from, the file extension decides.""",
     examples=(
         "kv util convert --from yaml --to json config.yaml",
         "kv util convert state.msgpack --to jsonl --lengthen",
@@ -180,11 +174,12 @@ def span_text(span: timedelta) -> str:
 @click.option("--to", "target", type=click.Choice(FORMS), default="json", help="Output format (default json).")
 @click.option("--shorten", is_flag=True, help="Replace the prefix shared with the previous path by its depth.")
 @click.option("--lengthen", is_flag=True, help="Reverse --shorten.")
-@click.pass_context
-async def convert(
-    ctx: click.Context, file: str, source: str | None, target: str, shorten: bool, lengthen: bool
-) -> None:
-    """See the help text above."""
+async def convert(console: Console, file: str, source: str | None, target: str, shorten: bool, lengthen: bool) -> None:
+    """Convert the values in FILE (default or -: standard input) to another format, on standard output.
+
+    Input and output are streams of values. Formats are json, jsonl, yaml, msgpack (as kvnode stores values), cbor and
+    python (literals only; no code is run). Without --from, the file extension decides.
+    """
     from kvnode.data.convert import FORMS as forms
     from kvnode.data.convert import ConvertError, Lengthen, Shorten
     from kvnode.data.convert import convert as convert_values

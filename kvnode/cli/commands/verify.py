@@ -7,11 +7,10 @@ from typing import TYPE_CHECKING, Any, Final
 import asyncclick as click
 
 from kvnode.cli.command import command
+from kvnode.cli.console import Console
 from kvnode.cli.errors import Exit
 from kvnode.cli.render import Output
 from kvnode.cli.rows import below_argument
-from kvnode.cli.session import session
-from kvnode.cli.settings import settings_of
 from kvnode.cli.table import Table
 from kvnode.core.path import Path
 
@@ -36,16 +35,7 @@ _CODES: Final = {
 }
 
 
-@command(
-    "verify",
-    help="""Compare the values at and below PATH (default: all) with each peer of the node.
-
-    Only fingerprints are sent where nodes agree. Changes in transit have --wait seconds to arrive.
-
-    The exit code is 0 if all nodes agree, 1 if changes are still in transit, 3 if a peer did not answer, and 6 if two
-    nodes know the same changes but hold different values. Please report the last case; kv diff shows the details.""",
-    examples=("kv verify", "kv verify home.heating --with cellar", "kv verify --format jsonl"),
-)
+@command("verify", examples=("kv verify", "kv verify home.heating --with cellar", "kv verify --format jsonl"))
 @below_argument
 @click.option("--with", "peer", metavar="NODE", help="Compare with this peer only.")
 @click.option(
@@ -57,11 +47,16 @@ _CODES: Final = {
     metavar="SECONDS",
     help="How long to wait for changes in transit.",
 )
-@click.pass_context
-async def verify(ctx: click.Context, path: Path, peer: str | None, wait_s: float) -> int:
-    """See the help text above."""
-    out = Output(settings_of(ctx).format)
-    async with session(ctx) as link:
+async def verify(console: Console, path: Path, peer: str | None, wait_s: float) -> int:
+    """Compare the values at and below PATH (default: all) with each peer of the node.
+
+    Only fingerprints are sent where nodes agree. Changes in transit have --wait seconds to arrive.
+
+    The exit code is 0 if all nodes agree, 1 if changes are still in transit, 3 if a peer did not answer, and 6 if two
+    nodes know the same changes but hold different values. Please report the last case; kv diff shows the details.
+    """
+    out = console.output()
+    async with console.session() as link:
         found = await link.client.inspection.verify(path, peer, wait_s)
         name = link.client.node
     if out.human:

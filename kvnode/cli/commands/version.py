@@ -2,22 +2,13 @@
 
 from __future__ import annotations
 
-import asyncclick as click
-
 from kvnode.cli.command import command
-from kvnode.cli.render import Output
-from kvnode.cli.settings import settings_of
+from kvnode.cli.console import Console
 from kvnode.data.versions import installed_version, is_compiled, software
 
 
-@command(
-    "version",
-    local=True,
-    help="""Print the version, as kv --version does.""",
-    examples=("kv version", "kv version --format json"),
-)
-@click.pass_context
-async def version(ctx: click.Context) -> None:
-    """See the help text above."""
+@command("version", local=True, examples=("kv version", "kv version --format json"))
+async def version(console: Console) -> None:
+    """Print the version, as kv --version does."""
     row = {"version": installed_version(), "compiled": is_compiled()}
-    Output(settings_of(ctx).format).one(row, lambda: f"kvnode {software()}")
+    console.output().one(row, lambda: f"kvnode {software()}")

@@ -9,11 +9,10 @@ import anyio
 import asyncclick as click
 
 from kvnode.cli.command import command
+from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit, complain, usage
-from kvnode.cli.render import Output, full_value, short_value
+from kvnode.cli.render import full_value, short_value
 from kvnode.cli.rows import path_argument, string_option, value_of
-from kvnode.cli.session import session
-from kvnode.cli.settings import settings_of
 from kvnode.core.path import Path
 from kvnode.data.value_text import to_data
 
@@ -25,10 +24,6 @@ RETRY_S: Final = 0.5
 
 @command(
     "wait",
-    help="""Wait until PATH has a value, and print it. Returns at once if it has one already.
-
-    Without --timeout the command waits forever, even for a node that has not started yet. When the time is up, the
-    exit code is 1, or 3 if the node is unreachable. A stale value does not count.""",
     examples=(
         "kv wait home.attic.temp",
         "kv wait home.door --equals closed --timeout 30s",
@@ -39,33 +34,35 @@ RETRY_S: Final = 0.5
 @click.option("--equals", metavar="VALUE", help="Wait for this value, written as for kv set.")
 @string_option
 @click.option("--absent", is_flag=True, help="Wait until there is no value.")
-@click.pass_context
-async def wait(ctx: click.Context, path: Path, equals: str | None, as_text: bool, absent: bool) -> None:
-    """See the help text above."""
+async def wait(console: Console, path: Path, equals: str | None, as_text: bool, absent: bool) -> None:
+    """Wait until PATH has a value, and print it. Returns at once if it has one already.
+
+    Without --timeout the command waits forever, even for a node that has not started yet. When the time is up, the exit
+    code is 1, or 3 if the node is unreachable. A stale value does not count.
+    """
     from kvnode.client import ABSENT
 
     if absent and equals is not None:
         raise usage("--equals and --absent cannot be combined")
     if equals is None:
         goal = "be deleted" if absent else "have a value"
-        value = await _wait(ctx, path, lambda found: (found is ABSENT) == absent, goal)
+        value = await _wait(console, path, lambda found: (found is ABSENT) == absent, goal)
     else:
         wanted = await value_of(equals, as_text)
-        value = await _wait(ctx, path, lambda found: _equal(found, wanted), f"be {short_value(wanted)}")
-    out = Output(settings_of(ctx).format)
+        value = await _wait(console, path, lambda found: _equal(found, wanted), f"be {short_value(wanted)}")
+    out = console.output()
     if not absent:
         out.one(to_data(value), lambda: full_value(value, terminal=out.terminal))
 
 
-async def _wait(ctx: click.Context, path: Path, accepts: Callable[[Any], bool], goal: str) -> Any:
+async def _wait(console: Console, path: Path, accepts: Callable[[Any], bool], goal: str) -> Any:
     from kvnode.client import Unavailable
 
-    settings = settings_of(ctx)
     connected = warned = False
-    with anyio.move_on_after(settings.timeout_s if settings.timeout_given else None):
+    with anyio.move_on_after(console.timeout_s if console.timeout_given else None):
         while True:
             try:
-                async with session(ctx) as link:
+                async with console.session() as link:
                     try:
                         return await first_accepted(link.client, path, accepts)
                     finally:
@@ -76,7 +73,7 @@ async def _wait(ctx: click.Context, path: Path, accepts: Callable[[Any], bool], 
                 connected, warned = False, True
             await anyio.sleep(RETRY_S)
     what, code = (f"{path} to {goal}", Exit.NOT_FOUND) if connected else ("the node", Exit.UNREACHABLE)
-    raise CliError(f"timed out after {settings.timeout_s:g} s waiting for {what}", code)
+    raise CliError(f"timed out after {console.timeout_s:g} s waiting for {what}", code)
 
 
 async def first_accepted(client: Client, path: Path, accepts: Callable[[Any], bool]) -> Any:

@@ -9,14 +9,13 @@ from typing import TYPE_CHECKING, Final
 import asyncclick as click
 
 from kvnode.cli.command import AFTER_DASHES, command
+from kvnode.cli.console import Console
 from kvnode.cli.ending import in_order
 from kvnode.cli.errors import CliError, Exit, complain, usage
 from kvnode.cli.handler import Handler
 from kvnode.cli.hints import nothing_below
 from kvnode.cli.render import short_value
 from kvnode.cli.rows import below_argument, depth_option, keys_option, lease_text, pattern_option
-from kvnode.cli.session import session
-from kvnode.cli.settings import settings_of
 from kvnode.cli.stdout import while_read
 from kvnode.cli.template import template_option, values_output
 from kvnode.core.path import Path, Pattern
@@ -35,16 +34,6 @@ _COLUMNS: Final = ("path", "value", "node", "tick", "time", "author", "deleted",
 
 @command(
     "watch",
-    help="""Print the values at and below PATH (default: all), a marker, then every change.
-
-    With --format jsonl, each line has path, value (missing for a delete), node, tick, time and author. The line
-    {"uptodate": true} ends the snapshot. If changes may have been missed, a line {"gap": REASON} says so. The command
-    runs until Ctrl-C, and reconnects when the node goes away. With --keys no values are sent, and a delete has
-    "deleted": true.
-
-    With PATH -- COMMAND, run COMMAND for each change instead, one at a time. It gets the JSON line on standard input,
-    and KV_PATH, KV_VALUE and KV_EVENT (set, delete or stale) in its environment. If it fails, the watch reports that
-    and continues.""",
     examples=(
         "kv watch home",
         "kv watch home --pattern home.+.temp --format jsonl",
@@ -64,9 +53,8 @@ _COLUMNS: Final = ("path", "value", "node", "tick", "time", "author", "deleted",
 @click.option("--count", type=click.IntRange(min=1), metavar="N", help="Exit after N changes following the snapshot.")
 @click.option("--initial", is_flag=True, help="Also run COMMAND for the values that exist at the start.")
 @template_option
-@click.pass_context
 async def watch(
-    ctx: click.Context,
+    console: Console,
     path: Path,
     pattern: Pattern | None,
     depth: int | None,
@@ -78,17 +66,27 @@ async def watch(
     initial: bool,
     template: str | None,
 ) -> None:
-    """See the help text above."""
+    """Print the values at and below PATH (default: all), a marker, then every change.
+
+    With --format jsonl, each line has path, value (missing for a delete), node, tick, time and author. The line
+    {"uptodate": true} ends the snapshot. If changes may have been missed, a line {"gap": REASON} says so. The command
+    runs until Ctrl-C, and reconnects when the node goes away. With --keys no values are sent, and a delete has
+    "deleted": true.
+
+    With PATH -- COMMAND, run COMMAND for each change instead, one at a time. It gets the JSON line on standard input,
+    and KV_PATH, KV_VALUE and KV_EVENT (set, delete or stale) in its environment. If it fails, the watch reports that
+    and continues.
+    """
     from kvnode.client import Change, Gap
     from kvnode.client.rows import change_row
 
-    if program and program != ctx.meta[AFTER_DASHES]:
+    if program and program != click.get_current_context().meta[AFTER_DASHES]:
         raise usage(f"unexpected argument {program[0]!r}; to run a command, write kv watch PATH -- COMMAND")
     if program and template is not None:
         raise usage("--template and COMMAND cannot be combined")
     handler = Handler(program, keys=keys) if program else None
-    settings_of(ctx).endless = True
-    out = values_output(ctx, template, _COLUMNS)
+    console.endless = True
+    out = values_output(console, template, _COLUMNS)
     end = _End(snapshot, count)
 
     async def handle(item: Change | Uptodate | Gap, address: str) -> None:
@@ -106,7 +104,7 @@ async def watch(
         hint = nothing_below(path, pattern) if out.human else ""  # shown if the first item is the marker
         async with (
             while_read(),
-            session(ctx) as link,
+            console.session() as link,
             link.client.watch(path, pattern=pattern, depth=depth, latest=latest, keys=keys) as changes,
         ):
             async for change in changes:

@@ -8,11 +8,10 @@ from typing import TYPE_CHECKING, Any, Final
 import asyncclick as click
 
 from kvnode.cli.command import command
+from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit
-from kvnode.cli.render import Output, short_value
+from kvnode.cli.render import short_value
 from kvnode.cli.rows import lease_text, path_argument
-from kvnode.cli.session import session
-from kvnode.cli.settings import settings_of
 from kvnode.core.path import Path
 from kvnode.data.holds import DEVICE
 from kvnode.data.times import age, rfc3339
@@ -40,32 +39,30 @@ REASONS: Final = {
 
 @command(
     "why",
-    help="""Show why PATH has its value: who wrote it, on which node, when, and what the writer had seen.
+    examples=("kv why home.heating.set", "kv why home.hall.lamp --at 03:00", "kv why home.heating.set --format json"),
+)
+@path_argument
+@click.option("--at", type=SinceType(), metavar="TIME", help="Explain an earlier time: 03:00, yesterday 23:15, 2h.")
+async def why(console: Console, path: Path, at: datetime | None) -> None:
+    """Show why PATH has its value: who wrote it, on which node, when, and what the writer had seen.
 
     "after" lists the changes to this path that the writer had seen, by node and number, until all members have them.
     Replaced versions are shown if the node kept them (see kv history). If there are concurrent versions, the policy
     says which one is read. Deletes are explained too, as long as they are remembered.
 
-    For a device's value, its quality is shown too, and the last command with its outcome. If a rule, a controller or
-    a calendar issued the command, so is its reason.
+    For a device's value, its quality is shown too, and the last command with its outcome. If a rule, a controller or a
+    calendar issued the command, so is its reason.
 
-    With --at, the answer comes from the logbook of the series agent: the value at that time, and its cause.""",
-    examples=("kv why home.heating.set", "kv why home.hall.lamp --at 03:00", "kv why home.heating.set --format json"),
-)
-@path_argument
-@click.option("--at", type=SinceType(), metavar="TIME", help="Explain an earlier time: 03:00, yesterday 23:15, 2h.")
-@click.pass_context
-async def why(ctx: click.Context, path: Path, at: datetime | None) -> None:
-    """See the help text above."""
-    out = Output(settings_of(ctx).format)
+    With --at, the answer comes from the logbook of the series agent: the value at that time, and its cause.
+    """
+    out = console.output()
     if at is not None:
-        line = await _logged(ctx, path, at)
+        line = await _logged(console, path, at)
         out.one(line, lambda: "\n".join(_past_lines(line)))
         return
-    async with session(ctx) as link:
-        with link.limit():
-            found = await link.client.history(path, limit=LIMIT)
-            cause = await cause_of(link.client, path, found.current[0].version.author if found.current else "")
+    async with console.client() as client:
+        found = await client.history(path, limit=LIMIT)
+        cause = await cause_of(client, path, found.current[0].version.author if found.current else "")
     if not found.current and cause.verdict is None:
         raise CliError(f"no value at {path}, and no record of a delete on this node", Exit.NOT_FOUND)
     cause_row = cause.row()
@@ -76,12 +73,12 @@ async def why(ctx: click.Context, path: Path, at: datetime | None) -> None:
     out.one(row, lambda: "\n".join([*lines, *cause.lines(datetime.now(UTC))]))
 
 
-async def _logged(ctx: click.Context, path: Path, at: datetime) -> dict[str, Any]:
+async def _logged(console: Console, path: Path, at: datetime) -> dict[str, Any]:
     from .why_agents import logbook_of
 
     if at > datetime.now(UTC):
         raise CliError("--at: that time has not come yet; for last night, write: yesterday 23:15", Exit.USAGE)
-    async with session(ctx) as link:
+    async with console.session() as link:
         lines = await logbook_of(link.client, path, at + timedelta(milliseconds=1), 1, below=False)
     if not lines:
         raise CliError(

@@ -12,13 +12,6 @@ from kvnode.cli.console import Console
 from kvnode.core.path import Path
 
 
-def test_it_has_all_that_commands_expect() -> None:
-    names = {name for name in (*vars(expected.Console), *expected.Console.__annotations__) if not name.startswith("_")}
-    assert {"session", "entries", "show", "answer", "record", "progress", "format"} <= names
-    made = Console()
-    assert [name for name in names if not hasattr(made, name)] == []
-
-
 @pytest.mark.parametrize("call", ["answer", "record"])
 def test_results_for_people_and_machines(capsys: pytest.CaptureFixture[str], call: str) -> None:
     console = Console()

@@ -5,22 +5,12 @@ The implementations in ``live`` and ``offline`` are imported on demand.
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
-from importlib import import_module
-from typing import Any, Final
+from typing import Final
 
 import asyncclick as click
 
 from kvagents.energy.words import CAR_MODES, MODES, REPORTS, TARIFFS
-from kvagents.framework.cli.console import AgentGroup, DurationParam, command, console_of
-
-
-def _run(module: str, name: str) -> Callable[..., Awaitable[Any]]:
-    async def call(ctx: click.Context, **given: Any) -> Any:
-        return await getattr(import_module(f"kvagents.energy.ems.{module}"), name)(console_of(ctx), **given)
-
-    return call
-
+from kvagents.framework.cli.console import AgentGroup, DurationParam, command, lazily
 
 NAME: Final = click.Argument(["name"])
 TARIFF: Final = click.Option(
@@ -29,21 +19,21 @@ TARIFF: Final = click.Option(
 COMMANDS: Final = (
     command(
         "why",
-        _run("live", "why"),
+        lazily("kvagents.energy.ems.live:why"),
         help="Show the last decision of the ems NAME, rule by rule.",
         examples=("kv ems why home",),
         params=(NAME,),
     ),
     command(
         "plan",
-        _run("live", "plan"),
+        lazily("kvagents.energy.ems.live:plan"),
         help="Show the plan for the next two days. Exits with 1 if it has expired.",
         examples=("kv ems plan home",),
         params=(NAME,),
     ),
     command(
         "mode",
-        _run("live", "mode"),
+        lazily("kvagents.energy.ems.live:mode"),
         help="Show the mode, or override the plan for a while: self (self-consumption), charge, hold, sell, or off "
         "(release all devices). auto ends the override. All limits still apply.",
         examples=("kv ems mode home charge --for 2h", "kv ems mode home auto"),
@@ -61,7 +51,7 @@ COMMANDS: Final = (
     ),
     command(
         "report",
-        _run("live", "report"),
+        lazily("kvagents.energy.ems.live:report"),
         help="Show energy, cost and solar share by month or day, the charging sessions, or the episodes of dimming.",
         examples=("kv ems report home", "kv ems report home sessions --period 2026-04 --csv"),
         params=(
@@ -75,7 +65,7 @@ COMMANDS: Final = (
     ),
     command(
         "simulate",
-        _run("offline", "simulate"),
+        lazily("kvagents.energy.ems.offline:simulate"),
         help="Run the controller and planner on a simulated home. Needs no node. Exits with 1 if a limit is exceeded.",
         examples=(
             "kv ems simulate --days 30 --fault home.grid.power=frozen@2d+10min",
@@ -108,7 +98,7 @@ COMMANDS: Final = (
     ),
     command(
         "backtest",
-        _run("offline", "backtest"),
+        lazily("kvagents.energy.ems.offline:backtest"),
         help="Compare what strategies would have cost on the recorded days of the ems NAME, or on a simulated month.",
         examples=("kv ems backtest home --since 30d", "kv ems backtest --seed 4 --tariff spot"),
         params=(

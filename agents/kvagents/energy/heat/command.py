@@ -5,19 +5,12 @@ The implementation in ``live`` is imported on demand.
 
 from __future__ import annotations
 
-from typing import Any, Final
+from typing import Final
 
 import asyncclick as click
 
 from kvagents.energy.heat import MODES
-from kvagents.framework.cli.console import AgentGroup, DurationParam, command, console_of
-
-
-async def _run(ctx: click.Context, **given: Any) -> int:
-    from kvagents.energy.heat.live import COMMANDS
-
-    return await COMMANDS[str(ctx.command.name)](console_of(ctx), **given)
-
+from kvagents.framework.cli.console import AgentGroup, DurationParam, command, lazily
 
 NAME: Final = click.Argument(["name"])
 heat: Final = AgentGroup(
@@ -27,21 +20,21 @@ heat: Final = AgentGroup(
     commands=(
         command(
             "status",
-            _run,
+            lazily("kvagents.energy.heat.live:status"),
             help="Show the state and temperatures of each part of the plant NAME. Exits with 1 if there is a problem.",
             examples=("kv heat status home",),
             params=(NAME,),
         ),
         command(
             "why",
-            _run,
+            lazily("kvagents.energy.heat.live:why"),
             help="Show what the plant NAME is doing, and why each part is on or off.",
             examples=("kv heat why home",),
             params=(NAME,),
         ),
         command(
             "set",
-            _run,
+            lazily("kvagents.energy.heat.live:set_"),
             help="Set the MODE: auto (the weekly times), day, night, away or off. Frost protection is always on.",
             examples=("kv heat set home away --for 3d", "kv heat set home auto"),
             params=(
@@ -54,7 +47,7 @@ heat: Final = AgentGroup(
         ),
         command(
             "test",
-            _run,
+            lazily("kvagents.energy.heat.live:test"),
             help="Start SOURCE and report each stage. Its minimum rest and run times and the safety guard still "
             "apply. Exits with 1 if it does not start.",
             examples=("kv heat test home pellet",),

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
 from typing import Any, Final
 
@@ -47,7 +46,8 @@ async def _decision(session: ConsoleSession, plant: Plant, name: str) -> Row:
     return value
 
 
-async def _status(console: Console, name: str) -> int:
+async def status(console: Console, name: str) -> int:
+    """Print the state of each part."""
     async with console.session() as session:
         plant = await _plant(session, name)
         why = await _decision(session, plant, name)
@@ -56,7 +56,8 @@ async def _status(console: Console, name: str) -> int:
     return int(any(row["problem"] for row in rows))
 
 
-async def _why(console: Console, name: str) -> int:
+async def why(console: Console, name: str) -> int:
+    """Print the last decision."""
     async with console.session() as session:
         plant = await _plant(session, name)
         why = await _decision(session, plant, name)
@@ -64,7 +65,8 @@ async def _why(console: Console, name: str) -> int:
     return 0
 
 
-async def _set(console: Console, name: str, mode: str, length_s: float | None) -> int:
+async def set_(console: Console, name: str, mode: str, length_s: float | None) -> int:
+    """Write the mode."""
     if length_s is not None and not 1 <= length_s <= 366 * DAY_S:
         raise click.UsageError("--for must be between 1s and 366d")
     ttl_ms = None if length_s is None or mode == "auto" else int(length_s * 1000)
@@ -77,7 +79,8 @@ async def _set(console: Console, name: str, mode: str, length_s: float | None) -
     return 0
 
 
-async def _test(console: Console, name: str, source: str) -> int:
+async def test(console: Console, name: str, source: str) -> int:
+    """Start a source, and print each stage."""
     async with console.session() as session:
         plant = await _plant(session, name)
         names, path = [one.name for one in plant.all(Source)], plant.dest / "test"
@@ -111,11 +114,3 @@ async def _test(console: Console, name: str, source: str) -> int:
     value = {"source": source, "result": result, "passed": row["passed"]}
     console.answer(value, ": ".join(filter(None, (note, stages(row), result))))
     return int(result != "good")
-
-
-COMMANDS: Final[Mapping[str, Callable[..., Awaitable[int]]]] = {
-    "status": _status,
-    "why": _why,
-    "set": _set,
-    "test": _test,
-}

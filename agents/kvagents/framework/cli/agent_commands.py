@@ -10,7 +10,7 @@ from typing import Any, Final
 
 import asyncclick as click
 
-from kvagents.framework.cli.console import AgentGroup, Console, PathParam, command, console_of, nodes_of, usage_errors
+from kvagents.framework.cli.console import AgentGroup, Console, PathParam, command, nodes_of, usage_errors
 from kvagents.framework.cli.install import install, uninstall
 from kvagents.framework.cli.new import new
 from kvagents.framework.cli.overview import read_status
@@ -46,8 +46,26 @@ def _run_command(kind: AgentKind[Any]) -> click.Command:
     return command(kind.kind, run, help=text, examples=examples, params=params_of(kind))
 
 
-async def _list(ctx: click.Context) -> None:
-    console_of(ctx).show(
+_PATH: Final = PathParam()
+
+agent: Final = AgentGroup(
+    "agent",
+    help="Agents connect field buses and services to the tree.",
+    examples=("kv agent run onewire house", "kv agent status"),
+    commands=[
+        Kinds("run", _run_command, help="Run an agent in the foreground.", examples=("kv agent run onewire house",)),
+        install,
+        uninstall,
+        new,
+        take,
+    ],
+)
+
+
+@agent.subcommand("list", examples=("kv agent list", "kv agent list --format jsonl"))
+async def _list(console: Console) -> None:
+    """List the installed kinds of agents and their packages."""
+    console.show(
         ("KIND", "PACKAGE", "VERSION"),
         [_listed(name, entry) for name, entry in registry.known().items()],
         empty="no agents are installed",
@@ -59,11 +77,17 @@ def _listed(name: str, entry: EntryPoint) -> tuple[tuple[str, ...], dict[str, st
     return (name, package, version), {"kind": name, "package": package, "version": version}
 
 
-async def _status(ctx: click.Context, agent: Path, values: bool) -> None:
-    console = console_of(ctx)
-    async with console.session() as session:
-        with session.limit():
-            found = await read_status(session.client, agent)
+@agent.subcommand("status", examples=("kv agent status", "kv agent status onewire.house --values"))
+@click.argument("agent", type=_PATH, default=":")
+@click.option("--values", is_flag=True, help="List the values that the agents write.")
+async def _status(console: Console, agent: Path, values: bool) -> None:
+    """Show the status of all agents, or of those below AGENT, such as onewire.house.
+
+    The state is running or stopped, as last reported by the agent, or lost if its report is overdue. --values lists the
+    values that the agents write, with their quality.
+    """
+    async with console.client() as client:
+        found = await read_status(client, agent)
     now = datetime.now(UTC)
     if values:
         rows = [value.shown(now) for value in found.values]
@@ -77,10 +101,31 @@ async def _status(ctx: click.Context, agent: Path, values: bool) -> None:
         console.show(headings, shown, empty="no agents have run")
 
 
+@agent.subcommand(
+    "check",
+    examples=(
+        "kv agent check onewire house",
+        "kv agent check onewire house --file bindings.jsonl",
+        """kv agent check onewire house --entry 28:.67452301EF00 '{"dest": "home.attic.temp"}'""",
+    ),
+)
+@click.argument("kind")
+@click.argument("name")
+@click.option(
+    "--entry",
+    type=(_PATH, str),
+    multiple=True,
+    metavar="PATH JSON",
+    help="Check as if this entry existed below the agent's own. PATH : is the agent's own entry.",
+)
+@click.option("--file", metavar="FILE", help="Check as if FILE had been loaded with kv load; - is standard input.")
+@click.option("--alone", is_flag=True, help="Check only the given entries, offline.")
 async def _check(
-    ctx: click.Context, kind: str, name: str, entry: tuple[tuple[Path, str], ...], file: str | None, alone: bool
+    console: Console, kind: str, name: str, entry: tuple[tuple[Path, str], ...], file: str | None, alone: bool
 ) -> int:
-    console = console_of(ctx)
+    """Check the configuration of agent NAME without running it. Prints the path and key of each problem, and exits with
+    1 if there are any. Also warns of paths that it needs and that nothing provides.
+    """
     try:
         loaded = registry.load(kind)
     except registry.RegistryError as error:
@@ -111,13 +156,12 @@ async def _warn_of_unknown_paths(console: Console, root: Path, entries: dict[Pat
     if not tops:
         return
     existing: list[Path] = []
-    async with console.session() as session:
-        with session.limit():
-            others = await values_below(session.client, ROOT)
-            for top in tops:
-                for below, skipped in ((top, 0), (SOURCES / top, len(SOURCES)), (ABOUT / top, len(ABOUT))):
-                    async with session.client.tree(below, keys=True) as rows:
-                        existing += [Path(row.path[skipped:]) async for row in rows]
+    async with console.client() as client:
+        others = await values_below(client, ROOT)
+        for top in tops:
+            for below, skipped in ((top, 0), (SOURCES / top, len(SOURCES)), (ABOUT / top, len(ABOUT))):
+                async with client.tree(below, keys=True) as rows:
+                    existing += [Path(row.path[skipped:]) async for row in rows]
     for use, hint in survey(others | entries).unprovided(existing):
         if use.entry.is_below(root):
             click.echo(f"kv: warning: {use.entry}: nothing provides {use.target}{hint}", err=True)
@@ -126,12 +170,11 @@ async def _warn_of_unknown_paths(console: Console, root: Path, entries: dict[Pat
 async def _in_tree(console: Console, root: Path, reads: Sequence[str]) -> tuple[dict[Path, Any], dict[Path, Any]]:
     """Read the stored configuration, and the other entries that its plan depends on."""
     others: dict[Path, Any] = {}
-    async with console.session() as session:
-        with session.limit():
-            for pattern in reads:
-                async with session.client.tree(TREE, Pattern(pattern)) as rows:
-                    others |= {row.path: row.value async for row in rows}
-            return await values_below(session.client, root), others
+    async with console.client() as client:
+        for pattern in reads:
+            async with client.tree(TREE, Pattern(pattern)) as rows:
+                others |= {row.path: row.value async for row in rows}
+        return await values_below(client, root), others
 
 
 async def _in_file(console: Console, file: str, root: Path) -> dict[Path, Any]:
@@ -147,68 +190,3 @@ async def _in_file(console: Console, file: str, root: Path) -> dict[Path, Any]:
 
 def _problem(problem: Problem) -> dict[str, Any]:
     return {"path": str(problem.path), "key": problem.key, "code": problem.code, "message": problem.message}
-
-
-_PATH: Final = PathParam()
-
-agent: Final = AgentGroup(
-    "agent",
-    help="Agents connect field buses and services to the tree.",
-    examples=("kv agent run onewire house", "kv agent status"),
-    commands={
-        "run": Kinds(
-            "run", _run_command, help="Run an agent in the foreground.", examples=("kv agent run onewire house",)
-        ),
-        "install": install,
-        "uninstall": uninstall,
-        "new": new,
-        "take": take,
-        "list": command(
-            "list",
-            _list,
-            help="List the installed kinds of agents and their packages.",
-            examples=("kv agent list", "kv agent list --format jsonl"),
-        ),
-        "status": command(
-            "status",
-            _status,
-            help="Show the status of all agents, or of those below AGENT, such as onewire.house.\n\nThe state is "
-            "running or stopped, as last reported by the agent, or lost if its report is overdue. --values lists "
-            "the values that the agents write, with their quality.",
-            examples=("kv agent status", "kv agent status onewire.house --values"),
-            params=(
-                click.Argument(["agent"], type=_PATH, default=":"),
-                click.Option(["--values"], is_flag=True, help="List the values that the agents write."),
-            ),
-        ),
-        "check": command(
-            "check",
-            _check,
-            help="Check the configuration of agent NAME without running it. Prints the path and key of each problem, "
-            "and exits with 1 if there are any. Also warns of paths that it needs and that nothing provides.",
-            examples=(
-                "kv agent check onewire house",
-                "kv agent check onewire house --file bindings.jsonl",
-                """kv agent check onewire house --entry 28:.67452301EF00 '{"dest": "home.attic.temp"}'""",
-            ),
-            params=(
-                click.Argument(["kind"]),
-                click.Argument(["name"]),
-                click.Option(
-                    ["--entry"],
-                    type=(_PATH, str),
-                    multiple=True,
-                    metavar="PATH JSON",
-                    help="Check as if this entry existed below the agent's own. PATH : is the agent's own entry.",
-                ),
-                click.Option(
-                    ["--file"],
-                    metavar="FILE",
-                    help="Check as if FILE had been loaded with kv load; - is standard input.",
-                ),
-                click.Option(["--alone"], is_flag=True, help="Check only the given entries, offline."),
-            ),
-        ),
-    },
-)
-"""The command group."""

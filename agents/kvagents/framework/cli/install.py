@@ -9,7 +9,7 @@ from typing import Any, Final
 
 import asyncclick as click
 
-from kvagents.framework.cli.console import Console, command, console_of, usage_errors
+from kvagents.framework.cli.console import Console, command, console_of, parameters, usage_errors
 from kvagents.framework.cli.run_options import Kinds, params_of
 from kvagents.framework.cli.systemd import (
     DRY_RUN,
@@ -81,9 +81,8 @@ async def _install(
     if not dry_run:
         check_readable(places)
     if attributes and not dry_run:
-        async with console.session() as session:
-            with session.limit():
-                await override(session.client, ROOT / (kind.kind, name), attributes)
+        async with console.client() as client:
+            await override(client, ROOT / (kind.kind, name), attributes)
     hints = [] if dry_run else await give_key(console, places, kind.kind, name)
     plan = plan_service(places, what, start=start, hints=hints)
     if not dry_run:
@@ -108,8 +107,16 @@ def _run_words(console: Console, kind: AgentKind[Any], name: str, given: Mapping
     return words
 
 
-async def _uninstall(ctx: click.Context, kind: str, name: str, user: bool | None) -> None:
-    console_of(ctx).answer(*remove_service(Places.chosen(user), kind, name))
+@command("uninstall", examples=("kv agent uninstall onewire house", "kv agent uninstall --user modbus meters"))
+@click.argument("kind")
+@click.argument("name")
+@parameters(MODE)
+async def uninstall(console: Console, kind: str, name: str, user: bool | None) -> None:
+    """Stop the service of agent NAME and remove its unit.
+
+    Its folder, and its configuration in the tree, are kept.
+    """
+    console.answer(*remove_service(Places.chosen(user), kind, name))
 
 
 install: Final = Kinds(
@@ -118,13 +125,4 @@ install: Final = Kinds(
     help="Install an agent as a systemd service.\n\nEach agent has a service of its own, with only the rights that its "
     "kind needs.",
     examples=("kv agent install onewire house", "kv agent install modbus meters --user --host meter.lan"),
-)
-
-uninstall: Final = command(
-    "uninstall",
-    _uninstall,
-    help="Stop the service of agent NAME and remove its unit.\n\nIts folder, and its configuration in the tree, are "
-    "kept.",
-    examples=("kv agent uninstall onewire house", "kv agent uninstall --user modbus meters"),
-    params=(click.Argument(["kind"]), click.Argument(["name"]), MODE),
 )

@@ -10,7 +10,7 @@ from typing import Final
 
 import asyncclick as click
 
-from kvagents.framework.cli.console import command, console_of
+from kvagents.framework.cli.console import Console, command
 from kvagents.framework.running import registry
 from kvnode.service.plugins import is_packaged
 
@@ -44,7 +44,14 @@ def _renamed(text: str, name: str) -> str:
     return text.replace("dimmer", name).replace("Dimmer", name.capitalize())
 
 
-async def _new(ctx: click.Context, name: str, folder: str | None) -> None:
+@command("new", examples=("kv agent new boiler", "kv agent new boiler --folder ./boiler"))
+@click.argument("name")
+@click.option("--folder", metavar="DIR", help="The folder to create (default kvnode-agent-NAME).")
+async def new(console: Console, name: str, folder: str | None) -> None:
+    """Create a package for a new kind of agent, NAME.
+
+    It is ready to run, and includes a simulated device, a command kv NAME, a configuration schema, and tests.
+    """
     if not _NAME.fullmatch(name) or keyword.iskeyword(name):
         raise click.UsageError(
             f"{name!r} cannot be a kind of agent: use up to 30 lowercase letters and digits, starting with a letter"
@@ -62,7 +69,7 @@ async def _new(ctx: click.Context, name: str, folder: str | None) -> None:
         f"next: {install}\n"
         f"next: kv agent run {name} house"
     )
-    console_of(ctx).answer({"folder": str(place), "files": list(files)}, text)
+    console.answer({"folder": str(place), "files": list(files)}, text)
 
 
 def _write(place: FilePath, files: Mapping[str, str]) -> None:
@@ -75,16 +82,3 @@ def _write(place: FilePath, files: Mapping[str, str]) -> None:
             file.write_text(text, encoding="utf-8")
     except OSError as error:
         raise click.ClickException(f"{error.filename}: {error.strerror}") from None
-
-
-new: Final = command(
-    "new",
-    _new,
-    help="Create a package for a new kind of agent, NAME.\n\nIt is ready to run, and includes a simulated device, a "
-    "command kv NAME, a configuration schema, and tests.",
-    examples=("kv agent new boiler", "kv agent new boiler --folder ./boiler"),
-    params=(
-        click.Argument(["name"]),
-        click.Option(["--folder"], metavar="DIR", help="The folder to create (default kvnode-agent-NAME)."),
-    ),
-)

@@ -33,12 +33,12 @@ class Kinds(AgentGroup):
         except registry.RegistryError as error:
             raise click.ClickException(str(error)) from None
 
-    def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        """The kinds with the packages they come from."""
-        rows = [(name, f"(from {entry.dist.name})" if entry.dist else "") for name, entry in registry.known().items()]
-        if rows:
-            with formatter.section("Kinds"):
-                formatter.write_dl(rows)
+    def _sections(self, ctx: click.Context) -> dict[str, list[str]]:
+        return {"Kinds": self.list_commands(ctx)}
+
+    def _short_help(self, ctx: click.Context, name: str) -> str:
+        package = registry.known()[name].dist
+        return f"(from {package.name})" if package else ""
 
 
 def params_of(kind: AgentKind[Any]) -> Sequence[click.Parameter]:

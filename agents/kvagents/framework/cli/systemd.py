@@ -174,9 +174,8 @@ def remove_service(places: Places, kind: str, name: str) -> tuple[object, str]:
 async def is_secured(console: Console) -> bool:
     """True if a node answers and belongs to a secured cluster."""
     try:
-        async with console.session() as session:
-            with session.limit():
-                return await session.client.trust.get() is not None
+        async with console.client() as client:
+            return await client.trust.get() is not None
     except KvError as error:
         return "login_required" in error.fields.get("codes", ())
     except (OSError, click.ClickException):

@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import sys
-from typing import Final
 
 import asyncclick as click
 
 from kvagents.framework.claims.home import place_of
-from kvagents.framework.cli.console import command, console_of
+from kvagents.framework.cli.console import Console, command
 from kvagents.framework.running.agent import ROOT
 from kvagents.framework.running.config_watch import override
 from kvagents.framework.tree.reads import reading_at
@@ -16,8 +15,18 @@ from kvnode.client import ABSENT
 from kvnode.data.prompts import confirm
 
 
-async def _take(ctx: click.Context, kind: str, name: str, sure: bool) -> None:
-    console = console_of(ctx)
+@command(
+    "take", examples=("kv agent take modbus battery", "kv agent take modbus battery --node cellar.lan:27590 --yes")
+)
+@click.argument("kind")
+@click.argument("name")
+@click.option("--yes", "sure", is_flag=True, help="Do not ask whether it is stopped on the other node.")
+async def take(console: Console, kind: str, name: str, sure: bool) -> None:
+    """Move agent NAME to this node after its previous node has been permanently lost.
+
+    To move an agent while both nodes are up, set home in its configuration instead, so that it makes its outputs safe
+    first.
+    """
     place = place_of(kind, name)
     async with console.session() as session:
         with session.limit():
@@ -41,17 +50,3 @@ async def _confirm(agent: str, owner: str) -> None:
         raise click.UsageError(f"{agent} runs at {owner}: make sure that it is off there, and add --yes")
     if not confirm(f"{agent} runs at {owner}. Is it off there, and will it stay off?"):
         raise click.Abort
-
-
-take: Final = command(
-    "take",
-    _take,
-    help="Move agent NAME to this node after its previous node has been permanently lost.\n\nTo move an agent "
-    "while both nodes are up, set home in its configuration instead, so that it makes its outputs safe first.",
-    examples=("kv agent take modbus battery", "kv agent take modbus battery --node cellar.lan:27590 --yes"),
-    params=(
-        click.Argument(["kind"]),
-        click.Argument(["name"]),
-        click.Option(["--yes", "sure"], is_flag=True, help="Do not ask whether it is stopped on the other node."),
-    ),
-)

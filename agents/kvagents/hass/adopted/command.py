@@ -9,7 +9,7 @@ from typing import Any, Final, NamedTuple
 import asyncclick as click
 
 from kvagents.framework import ROOT, Config, Failed, Machine, default_data, values_below
-from kvagents.framework.cli.console import PathParam, command, console_of
+from kvagents.framework.cli.console import Console, PathParam, command, parameters
 from kvagents.framework.cli.into import INTO, write_into
 from kvagents.hass.adopted.api import Login, connected, login_for
 from kvagents.hass.adopted.config import ADOPTED, TRIGGERS, read_plan
@@ -67,10 +67,28 @@ def _server(root: Path, old: Any, url: str | None, events: tuple[str, ...]) -> d
     return entry
 
 
-async def _adopt(
-    ctx: click.Context, agent: str, below: Path, into: FilePath | None, dry_run: bool, **given: Any
-) -> None:
-    console, root = console_of(ctx), ROOT / ("hass", agent, ADOPTED)
+@command(
+    "adopt",
+    examples=(
+        "kv hass adopt --url http://homeassistant.local:8123 --secrets secrets.yaml --area Kitchen",
+        "kv hass adopt 'light.*' lock.front_door --dry-run",
+    ),
+)
+@click.argument("entity", nargs=-1)
+@click.option("--area", metavar="NAME", multiple=True, help="Take the entities of this area. Repeatable.")
+@click.option("--device", metavar="NAME", multiple=True, help="Take its entities and triggers. Repeatable.")
+@click.option("--event", metavar="TYPE", multiple=True, help="Forward events of this type. Repeatable.")
+@click.option("--url", metavar="URL", help="The address of Home Assistant; needed the first time.")
+@click.option("--secrets", metavar="FILE", help="The file with the token (default: that of the agent).")
+@click.option("--below", type=PathParam(), default="home", show_default=True, help="The parent of new paths.")
+@click.option("--agent", metavar="NAME", default="house", show_default=True, help="Name of the agent.")
+@parameters(INTO)
+@click.option("--dry-run", is_flag=True, help="Only show what would be adopted.")
+async def adopt(console: Console, agent: str, below: Path, into: FilePath | None, dry_run: bool, **given: Any) -> None:
+    """Bring entities of Home Assistant into the tree. ENTITY is an entity id, or a pattern such as 'light.*'. Entities
+    that were adopted before keep their paths.
+    """
+    root = ROOT / ("hass", agent, ADOPTED)
     if not (given["entity"] or given["area"] or given["device"] or given["event"]):
         raise click.UsageError("name entities, or use --area or --device; '*' takes all entities")
     async with console.session() as session:
@@ -111,32 +129,3 @@ async def _adopt(
     console.show(("ENTITY", "PATH", "SKIPPED"), cells, empty="no entities")
     points = counted(len(adoption.paths), "entity", "entities")
     click.echo(f"{'would adopt' if dry_run else 'adopted'} {points}; {len(adoption.skipped)} skipped", err=True)
-
-
-adopt: Final = command(
-    "adopt",
-    _adopt,
-    help="Bring entities of Home Assistant into the tree. ENTITY is an entity id, or a pattern such as 'light.*'. "
-    "Entities that were adopted before keep their paths.",
-    examples=(
-        "kv hass adopt --url http://homeassistant.local:8123 --secrets secrets.yaml --area Kitchen",
-        "kv hass adopt 'light.*' lock.front_door --dry-run",
-    ),
-    params=(
-        click.Argument(["entity"], nargs=-1),
-        click.Option(["--area"], metavar="NAME", multiple=True, help="Take the entities of this area. Repeatable."),
-        click.Option(
-            ["--device"],
-            metavar="NAME",
-            multiple=True,
-            help="Take its entities and triggers. Repeatable.",
-        ),
-        click.Option(["--event"], metavar="TYPE", multiple=True, help="Forward events of this type. Repeatable."),
-        click.Option(["--url"], metavar="URL", help="The address of Home Assistant; needed the first time."),
-        click.Option(["--secrets"], metavar="FILE", help="The file with the token (default: that of the agent)."),
-        click.Option(["--below"], type=PathParam(), default="home", show_default=True, help="The parent of new paths."),
-        click.Option(["--agent"], metavar="NAME", default="house", show_default=True, help="Name of the agent."),
-        INTO,
-        click.Option(["--dry-run"], is_flag=True, help="Only show what would be adopted."),
-    ),
-)

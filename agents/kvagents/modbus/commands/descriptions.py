@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from pathlib import Path as FilePath
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any
 
 import asyncclick as click
 
-from kvagents.framework.cli.console import PathParam, command, console_of
+from kvagents.framework.cli.console import Console, PathParam, command, parameters
 from kvagents.framework.cli.into import INTO, write_into
 from kvagents.modbus.commands.lines import ADDRESS, LINE, address_of, attributes_of, device_of, points_of
 from kvnode.core.path import Path
@@ -17,10 +17,16 @@ if TYPE_CHECKING:
     from kvagents.modbus.descriptions import Description
 
 
-async def _devices(ctx: click.Context, device: str | None) -> None:
+@command(
+    "devices", examples=("kv modbus devices", "kv modbus devices solaredge", "kv modbus devices my-heat-pump.yaml")
+)
+@click.argument("device", required=False)
+async def devices(console: Console, device: str | None) -> None:
+    """List the bundled device descriptions, or the points of DEVICE. DEVICE is a name or your own YAML file, which is
+    validated.
+    """
     from kvagents.modbus.descriptions import DescriptionError, describe, known, named
 
-    console = console_of(ctx)
     if device is None:
         rows = [_row(name, named(name)) for name in known()]
         console.show(("DEVICE", "KIND", "POINTS", "STATE", "TITLE"), rows)
@@ -71,8 +77,22 @@ def _point(device: Description, path: Path) -> tuple[tuple[str, ...], dict[str, 
     return cells, {"point": str(path), **point, "write": sets}
 
 
-async def _bind(
-    ctx: click.Context,
+@command(
+    "bind",
+    examples=(
+        "kv modbus bind house meter meter.lan --device eastron-sdm630 --framing rtu --dest home.meter",
+        "kv modbus bind house pump pump.lan --device my-heat-pump.yaml --dest home.pump --src home.pump.set",
+    ),
+)
+@click.argument("agent")
+@click.argument("name", type=PathParam())
+@parameters(ADDRESS)
+@click.option("--device", metavar="NAME|FILE", required=True, help="The device model.")
+@click.option("--dest", type=PathParam(), required=True, help="Write values below this path.")
+@click.option("--src", type=PathParam(), help="Read commands below this path.")
+@parameters(INTO, *LINE)
+async def bind(
+    console: Console,
     agent: str,
     name: Path,
     address: str,
@@ -82,47 +102,18 @@ async def _bind(
     into: FilePath | None,
     **given: Any,
 ) -> None:
+    """Add the device at ADDRESS to agent AGENT as entry NAME. The points of its description are written below --dest. A
+    running agent applies the change immediately.
+    """
     points_of(address, (), {**given, "device": device})  # validates the options
     entry: dict[str, Any] = {**address_of(address), "device": device_of(device), "dest": str(dest)}
     entry |= attributes_of(given)
     if src is not None:
         entry["src"] = str(src)
     path = Path(("agent", "modbus", agent)) / name
-    console = console_of(ctx)
     if into is not None:
         write_into(console, into, f"modbus-{agent}-{name}", {path: entry})
         return
-    async with console.session() as session:
-        with session.limit():
-            await session.client.set(path, entry, timeout=console.timeout_s)
+    async with console.client() as client:
+        await client.set(path, entry, timeout=console.timeout_s)
     console.answer({"path": str(path), "value": entry}, f"{path} is written; kv agent run modbus {agent} reads it")
-
-
-devices: Final = command(
-    "devices",
-    _devices,
-    help="List the bundled device descriptions, or the points of DEVICE. DEVICE is a name or your own YAML file, "
-    "which is validated.",
-    examples=("kv modbus devices", "kv modbus devices solaredge", "kv modbus devices my-heat-pump.yaml"),
-    params=(click.Argument(["device"], required=False),),
-)
-bind: Final = command(
-    "bind",
-    _bind,
-    help="Add the device at ADDRESS to agent AGENT as entry NAME. The points of its description are written below "
-    "--dest. A running agent applies the change immediately.",
-    examples=(
-        "kv modbus bind house meter meter.lan --device eastron-sdm630 --framing rtu --dest home.meter",
-        "kv modbus bind house pump pump.lan --device my-heat-pump.yaml --dest home.pump --src home.pump.set",
-    ),
-    params=(
-        click.Argument(["agent"]),
-        click.Argument(["name"], type=PathParam()),
-        ADDRESS,
-        click.Option(["--device"], metavar="NAME|FILE", required=True, help="The device model."),
-        click.Option(["--dest"], type=PathParam(), required=True, help="Write values below this path."),
-        click.Option(["--src"], type=PathParam(), help="Read commands below this path."),
-        INTO,
-        *LINE,
-    ),
-)

@@ -9,7 +9,7 @@ from typing import Final
 import anyio
 import asyncclick as click
 
-from kvagents.framework.cli.console import command, console_of
+from kvagents.framework.cli.console import Console, command
 from kvnode.data.encodings import decode_export
 
 MAX_BYTES: Final = 1024 * 1024
@@ -38,7 +38,26 @@ def _create(file: FilePath, text: str) -> None:
         stream.write(text)
 
 
-async def _import(ctx: click.Context, file: str, output: str | None, choices: tuple[str, ...]) -> None:
+@command(
+    "import",
+    examples=(
+        "kv modbus import deye-hybrid-3p.yaml --output deye.yaml",
+        "kv modbus import configuration.yaml --set hub=pump --output pump.yaml",
+    ),
+)
+@click.argument("file", type=click.Path(dir_okay=False))
+@click.option("--output", "-o", metavar="FILE", help="Create this file, instead of printing the description.")
+@click.option(
+    "--set",
+    "choices",
+    metavar="NAME=VALUE",
+    multiple=True,
+    help="A parameter of the template, such as usage=grid, or the hub or unit to convert.",
+)
+async def import_(console: Console, file: str, output: str | None, choices: tuple[str, ...]) -> None:
+    """Convert an evcc meter template, Home Assistant's modbus: section, or a description of MoaT into a device
+    description. Everything that cannot be converted is listed.
+    """
     from kvagents.modbus.descriptions import DescriptionError
     from kvagents.modbus.importing.convert import convert
 
@@ -54,31 +73,8 @@ async def _import(ctx: click.Context, file: str, output: str | None, choices: tu
         raise click.UsageError(f"{error.filename}: {error.strerror}") from None
     except DescriptionError as error:
         raise click.UsageError(str(error)) from None
-    console = console_of(ctx)
     shown = draft.text().rstrip() if output is None else f"{output} is written; try it with kv modbus read --device"
     console.answer({"description": draft.description(), "left_out": draft.left_out}, shown)
     if console.format == "human":
         for line in draft.left_out:
             click.echo(f"left out: {line}", err=True)
-
-
-import_: Final = command(
-    "import",
-    _import,
-    help="Convert an evcc meter template, Home Assistant's modbus: section, or a description of MoaT into a device "
-    "description. Everything that cannot be converted is listed.",
-    examples=(
-        "kv modbus import deye-hybrid-3p.yaml --output deye.yaml",
-        "kv modbus import configuration.yaml --set hub=pump --output pump.yaml",
-    ),
-    params=(
-        click.Argument(["file"], type=click.Path(dir_okay=False)),
-        click.Option(["--output", "-o"], metavar="FILE", help="Create this file, instead of printing the description."),
-        click.Option(
-            ["--set", "choices"],
-            metavar="NAME=VALUE",
-            multiple=True,
-            help="A parameter of the template, such as usage=grid, or the hub or unit to convert.",
-        ),
-    ),
-)

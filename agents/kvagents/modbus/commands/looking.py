@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import asyncclick as click
 
-from kvagents.framework.cli.console import command, console_of
+from kvagents.framework.cli.console import Console, command, parameters
 from kvagents.modbus import sunspec
 from kvagents.modbus.commands.lines import ADDRESS, LINE, connected, line_of
 
@@ -22,13 +22,20 @@ COMMON: Final = (("vendor", 2, 16), ("model", 18, 16), ("options", 34, 8), ("rev
 """The strings in SunSpec model 1: name, offset and length in registers."""
 
 
-async def _scan(ctx: click.Context, address: str, units: str, **given: Any) -> None:
+@command("scan", examples=("kv modbus scan /dev/ttyUSB0 --baud 9600", "kv modbus scan gateway.lan --units 1-32"))
+@parameters(ADDRESS)
+@click.option("--units", metavar="A-B", default="1-247", show_default=True, help="The unit IDs to try.")
+@parameters(*LINE[1:-1])
+@click.option("--wait", type=float, metavar="SECONDS", help=f"The reply timeout (default: {SCAN_WAIT_S}).")
+async def scan(console: Console, address: str, units: str, **given: Any) -> None:
+    """Find the units that answer at ADDRESS, a gateway or a serial line. Each is asked for holding register 0. Ctrl-C
+    shows those found so far.
+    """
     from kvagents.modbus.bus import NoAnswer, Refused
 
     first, _, last = units.partition("-")
     if not first.isdecimal() or not (last or first).isdecimal() or not int(first) <= int(last or first) <= 255:
         raise click.UsageError(f"--units: expected numbers such as 1-32, not {units!r}")
-    console = console_of(ctx)
     rows: list[tuple[tuple[str, str], dict[str, Any]]] = []
     numbers = range(int(first), int(last or first) + 1)
     line = line_of(address, {**given, "wait": given["wait"] or SCAN_WAIT_S})
@@ -68,7 +75,10 @@ async def _knock(master: Master, unit: int) -> None:
             raise
 
 
-async def _identify(ctx: click.Context, address: str, **given: Any) -> None:
+@command("identify", examples=("kv modbus identify inverter.lan", "kv modbus identify /dev/ttyUSB0 -u 3"))
+@parameters(ADDRESS, *LINE)
+async def identify(console: Console, address: str, **given: Any) -> None:
+    """Show the manufacturer, model and SunSpec models of the device at ADDRESS."""
     unit = given["unit_id"] if given["unit_id"] is not None else 1
     async with connected(line_of(address, given)) as master:
         about: dict[str, Any] = await _about(master, unit)
@@ -81,7 +91,7 @@ async def _identify(ctx: click.Context, address: str, **given: Any) -> None:
         about["sunspec"] = models
     lines = [f"{key}: {value}" for key, value in about.items() if key != "sunspec"]
     lines += [f"SunSpec model {m['model']}: {m['length']} registers from {m['register']} on" for m in models]
-    console_of(ctx).answer(about, "\n".join(lines) or "the device answers but does not identify itself")
+    console.answer(about, "\n".join(lines) or "the device answers but does not identify itself")
 
 
 async def _about(master: Master, unit: int) -> dict[str, str]:
@@ -121,25 +131,3 @@ async def _sunspec(master: Master, unit: int) -> list[dict[str, Any]]:
                 }
                 model["about"] = {key: text for key, text in texts.items() if text}
     return found
-
-
-scan: Final = command(
-    "scan",
-    _scan,
-    help="Find the units that answer at ADDRESS, a gateway or a serial line. Each is asked for holding register 0. "
-    "Ctrl-C shows those found so far.",
-    examples=("kv modbus scan /dev/ttyUSB0 --baud 9600", "kv modbus scan gateway.lan --units 1-32"),
-    params=(
-        ADDRESS,
-        click.Option(["--units"], metavar="A-B", default="1-247", show_default=True, help="The unit IDs to try."),
-        *LINE[1:-1],
-        click.Option(["--wait"], type=float, metavar="SECONDS", help=f"The reply timeout (default: {SCAN_WAIT_S})."),
-    ),
-)
-identify: Final = command(
-    "identify",
-    _identify,
-    help="Show the manufacturer, model and SunSpec models of the device at ADDRESS.",
-    examples=("kv modbus identify inverter.lan", "kv modbus identify /dev/ttyUSB0 -u 3"),
-    params=(ADDRESS, *LINE),
-)

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import asyncclick as click
 
-from kvagents.framework.cli.console import ValueParam, command, console_of
+from kvagents.framework.cli.console import Console, ValueParam, command, parameters
 from kvagents.modbus.commands.lines import ADDRESS, LINE, VALUE, connected, line_of, points_of, specs_of
 from kvnode.core.path import Path, Pattern
 
@@ -25,7 +25,21 @@ CHUNK: Final = 100
 """Registers that a dump reads at a time."""
 
 
-async def _read(ctx: click.Context, address: str, register: tuple[str, ...], **given: Any) -> int:
+@command(
+    "read",
+    examples=(
+        "kv modbus read meter.lan 0-5 -t input",
+        "kv modbus read meter.lan 0 2 4 -t input --type f32",
+        "kv modbus read /dev/ttyUSB0 --baud 9600 --device eastron-sdm630 'power.#'",
+    ),
+)
+@parameters(ADDRESS)
+@click.argument("register", nargs=-1)
+@parameters(*LINE, *VALUE)
+async def read(console: Console, address: str, register: tuple[str, ...], **given: Any) -> int:
+    """Read registers of the device at ADDRESS: HOST, HOST:PORT or a serial line. REGISTER counts from 0. With --device,
+    read all points of that description, or those named.
+    """
     from kvagents.modbus.config import ModbusPoint
     from kvagents.modbus.group_config import Group
     from kvagents.modbus.layout import Layouts
@@ -41,7 +55,7 @@ async def _read(ctx: click.Context, address: str, register: tuple[str, ...], **g
         rows = await _point_rows(points, master, layouts)
         for group in groups:
             rows += await _group_rows(group, register, master, layouts)
-    console_of(ctx).show(("POINT" if given["device"] else "REGISTER", "VALUE", "UNIT"), rows)
+    console.show(("POINT" if given["device"] else "REGISTER", "VALUE", "UNIT"), rows)
     return 1 if all("error" in value for _, value in rows) else 0
 
 
@@ -123,7 +137,19 @@ def _failed_row(about: dict[str, Any], error: Failed) -> Row:
     return (about["point"], f"({reason})", ""), {**about, "error": error.code}
 
 
-async def _write(ctx: click.Context, address: str, register: str, value: Any, **given: Any) -> None:
+@command(
+    "write",
+    examples=(
+        "kv modbus write relay.lan 0 true -t coil",
+        "kv modbus write box.lan limit 10 --framing rtu --device heidelberg-energy-control",
+    ),
+)
+@parameters(ADDRESS)
+@click.argument("register")
+@click.argument("value", type=ValueParam())
+@parameters(*LINE, *VALUE)
+async def write(console: Console, address: str, register: str, value: Any, **given: Any) -> None:
+    """Set a register, a coil or a point of the device at ADDRESS, and read it back."""
     from kvagents.modbus.layout import Layouts
     from kvagents.modbus.writes import write_point
 
@@ -138,10 +164,25 @@ async def _write(ctx: click.Context, address: str, register: str, value: Any, **
         answer = await write_point(master, await Layouts(master).locate(point), converter.to_device(value))
     found = None if answer is None else converter.to_tree(answer)
     text = "written; it cannot be read back" if found is None else f"{register} is {json.dumps(found)} now"
-    console_of(ctx).answer({"point": register, "value": found}, text)
+    console.answer({"point": register, "value": found}, text)
 
 
-async def _dump(ctx: click.Context, address: str, registers: str, register_type: str, **given: Any) -> None:
+@command("dump", examples=("kv modbus dump pump.lan 0-199", "kv modbus dump pump.lan 0-999 -t input --format jsonl"))
+@parameters(ADDRESS)
+@click.argument("registers")
+@parameters(*LINE)
+@click.option(
+    "--register-type",
+    "-t",
+    type=click.Choice(["holding", "input", "coil", "discrete"], case_sensitive=False),
+    default="holding",
+    show_default=True,
+    help="The register table.",
+)
+async def dump(console: Console, address: str, registers: str, register_type: str, **given: Any) -> None:
+    """Show a range of registers of the device at ADDRESS, decoded as the common data types. Registers that it does not
+    have are left out. Dump twice to see what changes.
+    """
     from kvagents.modbus.once import Answers, read_once
     from kvagents.modbus.reads import Limits
     from kvagents.modbus.registers import LAST_ADDRESS, Register, Table
@@ -150,7 +191,7 @@ async def _dump(ctx: click.Context, address: str, registers: str, register_type:
     if not first.isdecimal() or not last.isdecimal() or not int(first) <= int(last) <= LAST_ADDRESS:
         raise click.UsageError(f"expected the first and the last register, such as 0-199, not {registers!r}")
     table, unit = Table(register_type.lower()), given["unit_id"] if given["unit_id"] is not None else 1
-    console, found = console_of(ctx), Answers()
+    found = Answers()
     places = range(int(first), int(last) + 1)
     async with connected(line_of(address, given)) as master:
         with console.progress(len(places)) as progress:
@@ -181,47 +222,3 @@ def _dumped(place: int, words: dict[int, int], table: Any) -> tuple[tuple[str, .
             cells.append(f"{found:.6g}" if isinstance(found, float) else str(found))
     cells.append("".join(chr(byte) if 32 <= byte < 127 else "." for byte in (word >> 8, word & 0xFF)))
     return tuple(cells), {"register": place, "value": word}
-
-
-read: Final = command(
-    "read",
-    _read,
-    help="Read registers of the device at ADDRESS: HOST, HOST:PORT or a serial line. REGISTER counts from 0. With "
-    "--device, read all points of that description, or those named.",
-    examples=(
-        "kv modbus read meter.lan 0-5 -t input",
-        "kv modbus read meter.lan 0 2 4 -t input --type f32",
-        "kv modbus read /dev/ttyUSB0 --baud 9600 --device eastron-sdm630 'power.#'",
-    ),
-    params=(ADDRESS, click.Argument(["register"], nargs=-1), *LINE, *VALUE),
-)
-write: Final = command(
-    "write",
-    _write,
-    help="Set a register, a coil or a point of the device at ADDRESS, and read it back.",
-    examples=(
-        "kv modbus write relay.lan 0 true -t coil",
-        "kv modbus write box.lan limit 10 --framing rtu --device heidelberg-energy-control",
-    ),
-    params=(ADDRESS, click.Argument(["register"]), click.Argument(["value"], type=ValueParam()), *LINE, *VALUE),
-)
-write.context_settings = {"ignore_unknown_options": True}  # -5 is a value
-dump: Final = command(
-    "dump",
-    _dump,
-    help="Show a range of registers of the device at ADDRESS, decoded as the common data types. Registers that "
-    "it does not have are left out. Dump twice to see what changes.",
-    examples=("kv modbus dump pump.lan 0-199", "kv modbus dump pump.lan 0-999 -t input --format jsonl"),
-    params=(
-        ADDRESS,
-        click.Argument(["registers"]),
-        *LINE,
-        click.Option(
-            ["--register-type", "-t"],
-            type=click.Choice(["holding", "input", "coil", "discrete"], case_sensitive=False),
-            default="holding",
-            show_default=True,
-            help="The register table.",
-        ),
-    ),
-)

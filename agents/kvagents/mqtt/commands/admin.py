@@ -8,7 +8,7 @@ from typing import Any, Final
 import anyio
 import asyncclick as click
 
-from kvagents.framework.cli.console import command, console_of
+from kvagents.framework.cli.console import Console, command
 from kvnode.client import Client
 from kvnode.core.path import Path
 
@@ -35,38 +35,42 @@ async def _ask_all(kv: Client, call: str, arguments: Mapping[str, Any]) -> dict[
     return dict(sorted(answers.items()))
 
 
-async def _asked(ctx: click.Context, call: str, **arguments: Any) -> dict[str, list[Any]]:
-    async with console_of(ctx).session() as session:
-        with session.limit(WAIT_S):
-            return await _ask_all(session.client, call, arguments)
+async def _asked(console: Console, call: str, **arguments: Any) -> dict[str, list[Any]]:
+    async with console.client(WAIT_S) as client:
+        return await _ask_all(client, call, arguments)
 
 
-async def _clients(ctx: click.Context) -> None:
-    found = await _asked(ctx, "clients")
+@command("clients", examples=("kv mqtt clients", "kv mqtt clients --format jsonl"))
+async def clients(console: Console) -> None:
+    """List the connected clients on all hosts."""
+    found = await _asked(console, "clients")
     rows = [{"host": host, **row} for host, parts in found.items() for part in parts for row in part]
     keys = ("client", "host", "user", "address", "protocol", "since_s", "subscriptions", "waiting", "dropped")
     headings = ("CLIENT", "HOST", "USER", "ADDRESS", "MQTT", "FOR", "FILTERS", "WAITING", "DROPPED")
     shown = [({**row, "user": row["user"] or "-", "since_s": _duration(row["since_s"])}, row) for row in rows]
-    console_of(ctx).show(
-        headings, [([str(cells[key]) for key in keys], row) for cells, row in shown], empty="no clients"
-    )
+    console.show(headings, [([str(cells[key]) for key in keys], row) for cells, row in shown], empty="no clients")
 
 
-async def _sessions(ctx: click.Context) -> None:
-    found = await _asked(ctx, "sessions")
+@command("sessions", examples=("kv mqtt sessions",))
+async def sessions(console: Console) -> None:
+    """List the sessions on all hosts, including those of offline clients, with the number of queued messages."""
+    found = await _asked(console, "sessions")
     rows = [{"host": host, **row} for host, parts in found.items() for part in parts for row in part]
     shown = []
     for row in rows:
         left = "connected" if row["connected"] else _duration(row["ends_s"] or 0)
         filters = ", ".join(row["filters"][:3]) + (" ..." if len(row["filters"]) > 3 else "")
         shown.append(((row["client"], row["host"], left, str(row["waiting"]), filters or "-"), row))
-    console_of(ctx).show(("CLIENT", "HOST", "ENDS IN", "WAITING", "FILTERS"), shown, empty="no sessions")
+    console.show(("CLIENT", "HOST", "ENDS IN", "WAITING", "FILTERS"), shown, empty="no sessions")
 
 
-async def _kick(ctx: click.Context, client: str) -> int:
-    found = await _asked(ctx, "kick", client=client)
+@command("kick", examples=("kv mqtt kick mqttjs_1234",))
+@click.argument("client")
+async def kick(console: Console, client: str) -> int:
+    """Disconnect a client and discard its session. It may reconnect immediately."""
+    found = await _asked(console, "kick", client=client)
     hosts = [host for host, parts in found.items() if any(parts)]
-    console_of(ctx).show(
+    console.show(
         ("CLIENT", "HOST"),
         [((client, host), {"client": client, "host": host}) for host in hosts],
         empty=f"no host has a client {client}",
@@ -79,26 +83,3 @@ def _duration(seconds: int) -> str:
         if seconds >= 2 * size:
             return f"{seconds // size} {unit}"
     return f"{seconds} s"
-
-
-clients: Final = command(
-    "clients",
-    _clients,
-    help="List the connected clients on all hosts.",
-    examples=("kv mqtt clients", "kv mqtt clients --format jsonl"),
-)
-
-sessions: Final = command(
-    "sessions",
-    _sessions,
-    help="List the sessions on all hosts, including those of offline clients, with the number of queued messages.",
-    examples=("kv mqtt sessions",),
-)
-
-kick: Final = command(
-    "kick",
-    _kick,
-    help="Disconnect a client and discard its session. It may reconnect immediately.",
-    examples=("kv mqtt kick mqttjs_1234",),
-    params=(click.Argument(["client"]),),
-)

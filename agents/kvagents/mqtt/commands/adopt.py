@@ -10,7 +10,7 @@ import anyio
 import asyncclick as click
 
 from kvagents.framework import values_below
-from kvagents.framework.cli.console import Console, PathParam, command, console_of
+from kvagents.framework.cli.console import Console, PathParam, command, parameters
 from kvagents.framework.cli.into import INTO, section_text, write_new
 from kvnode.core.path import Path
 from kvnode.data.about import ABOUT
@@ -26,6 +26,10 @@ ANSWER_S: Final = 2.0
 """The time that Shelly devices get to describe themselves."""
 AT_ONCE: Final = 100
 _AGENTS: Final = Path(("agent", "mqtt"))
+
+_PREFIX: Final = click.Option(
+    ["--prefix"], metavar="TOPIC", default=DISCOVERY, show_default=True, help="The discovery prefix."
+)
 
 
 async def _announced(kv: Client, prefix: str, *, dry_run: bool) -> tuple[list[tuple[Path, Any]], list[str]]:
@@ -102,8 +106,23 @@ def _planned(
     return rows
 
 
-async def _adopt(
-    ctx: click.Context,
+@command(
+    "adopt",
+    examples=(
+        "kv mqtt adopt house 'zigbee2mqtt/#' home --auto",
+        "kv mqtt adopt house '#' home --device 'Hall lamp'",
+        "kv mqtt adopt house 'shellies/#' home --dry-run",
+    ),
+)
+@click.argument("agent")
+@click.argument("filter")
+@click.argument("dest", type=PathParam())
+@click.option("--device", metavar="NAME", multiple=True, help="Adopt only this device, by name or id.")
+@click.option("--auto", is_flag=True, help="Also have the agent adopt matching devices that come later.")
+@parameters(_PREFIX, INTO)
+@click.option("--dry-run", is_flag=True, help="Only show what would be written.")
+async def adopt(
+    console: Console,
     agent: str,
     filter: str,
     dest: Path,
@@ -113,6 +132,11 @@ async def _adopt(
     auto: bool = False,
     into: FilePath | None = None,
 ) -> None:
+    """Create bindings in AGENT for the devices whose topics match FILTER. Their values and commands go below DEST.
+
+    Devices are found through the discovery messages of Home Assistant and Tasmota, and by asking Shelly devices. Your
+    names and edits are kept. Unsupported values are listed, so that you can configure them by hand.
+    """
     from kvagents.mqtt.adoption.entries import ProposedEntry
     from kvagents.mqtt.session.topics import FilterError, fits, parse_filter
 
@@ -122,7 +146,7 @@ async def _adopt(
         raise click.UsageError(f"{filter}: {error}") from None
     if auto and device:
         raise click.UsageError("--auto adopts all devices that match FILTER, so it cannot be combined with --device")
-    console, root = console_of(ctx), _AGENTS / agent
+    root = _AGENTS / agent
     async with console.session() as session:
         kv = session.client
         with session.limit():
@@ -194,11 +218,14 @@ def _shown(row: ProposedEntry) -> tuple[tuple[str, ...], dict[str, Any]]:
     return (str(row.path), text), {"path": str(row.path), "entry": row.entry, "problem": row.note or None}
 
 
-async def _discovered(ctx: click.Context, prefix: str, all: bool) -> None:
+@command("discovered", examples=("kv mqtt discovered",))
+@click.option("--all", is_flag=True, help="Include adopted devices.")
+@parameters(_PREFIX)
+async def discovered(console: Console, prefix: str, all: bool) -> None:
+    """List the devices that have announced themselves and are not adopted yet."""
     from kvagents.mqtt.adoption.devices import devices_in
     from kvagents.mqtt.adoption.entries import Adoption
 
-    console = console_of(ctx)
     async with console.session() as session:
         with session.limit():
             adopted = Adoption(_AGENTS, await values_below(session.client, _AGENTS)).adopted
@@ -214,12 +241,19 @@ async def _discovered(ctx: click.Context, prefix: str, all: bool) -> None:
     )
 
 
-async def _replace(ctx: click.Context, path: Path, device: str, prefix: str) -> None:
+@command("replace", examples=("kv mqtt replace home.hall_lamp 'New lamp'",))
+@click.argument("path", type=PathParam())
+@click.argument("device")
+@parameters(_PREFIX)
+async def replace(console: Console, path: Path, device: str, prefix: str) -> None:
+    """Put DEVICE in the place of the adopted device at PATH. It takes over the paths, and so the rules and the history.
+
+    DEVICE is a name or id from kv mqtt discovered --all. The running agent makes the change.
+    """
     from kvagents.mqtt.adoption.devices import devices_in
     from kvagents.mqtt.adoption.lifecycle import adopted_devices
     from kvnode.client import Del, Put
 
-    console = console_of(ctx)
     async with console.session() as session:
         with session.limit():
             known = await values_below(session.client, _AGENTS)
@@ -236,48 +270,3 @@ async def _replace(ctx: click.Context, path: Path, device: str, prefix: str) -> 
         writes += [Del(requests[id]) for id in ids if id in requests]
         await session.client.batch(writes, timeout=console.timeout_s)
     console.answer({"path": str(path), "old": old.id, "new": ids[0]}, f"{ids[0]} replaces {old.id} at {path}")
-
-
-_PREFIX: Final = click.Option(
-    ["--prefix"], metavar="TOPIC", default=DISCOVERY, show_default=True, help="The discovery prefix."
-)
-
-adopt: Final = command(
-    "adopt",
-    _adopt,
-    help="Create bindings in AGENT for the devices whose topics match FILTER. Their values and commands go below "
-    "DEST.\n\nDevices are found through the discovery messages of Home Assistant and Tasmota, and by asking Shelly "
-    "devices. Your names and edits are kept. Unsupported values are listed, so that you can configure them by hand.",
-    examples=(
-        "kv mqtt adopt house 'zigbee2mqtt/#' home --auto",
-        "kv mqtt adopt house '#' home --device 'Hall lamp'",
-        "kv mqtt adopt house 'shellies/#' home --dry-run",
-    ),
-    params=(
-        click.Argument(["agent"]),
-        click.Argument(["filter"]),
-        click.Argument(["dest"], type=PathParam()),
-        click.Option(["--device"], metavar="NAME", multiple=True, help="Adopt only this device, by name or id."),
-        click.Option(["--auto"], is_flag=True, help="Also have the agent adopt matching devices that come later."),
-        _PREFIX,
-        INTO,
-        click.Option(["--dry-run"], is_flag=True, help="Only show what would be written."),
-    ),
-)
-
-discovered: Final = command(
-    "discovered",
-    _discovered,
-    help="List the devices that have announced themselves and are not adopted yet.",
-    examples=("kv mqtt discovered",),
-    params=(click.Option(["--all"], is_flag=True, help="Include adopted devices."), _PREFIX),
-)
-
-replace: Final = command(
-    "replace",
-    _replace,
-    help="Put DEVICE in the place of the adopted device at PATH. It takes over the paths, and so the rules and the "
-    "history.\n\nDEVICE is a name or id from kv mqtt discovered --all. The running agent makes the change.",
-    examples=("kv mqtt replace home.hall_lamp 'New lamp'",),
-    params=(click.Argument(["path"], type=PathParam()), click.Argument(["device"]), _PREFIX),
-)

@@ -15,7 +15,7 @@ import anyio
 import asyncclick as click
 from anyio import to_thread
 
-from kvagents.framework.cli.console import Unreachable, address_option, command
+from kvagents.framework.cli.console import Console, Unreachable, address_option, command, parameters
 from kvagents.framework.toolbox.tls import client_context
 from kvagents.mqtt.codec import Connect, Publish, Subscription
 from kvagents.mqtt.formats import LETTERS, FormatError, check_format, formatted
@@ -89,65 +89,6 @@ async def _connect_packet(given: dict[str, Any]) -> Connect:
     return Connect(_VERSIONS[given["version"]], given["id"] or "", True, KEEP_ALIVE_S, user or None, secret)
 
 
-async def _pub(ctx: click.Context, topic: str, message: str | None, file: str | None, **given: Any) -> None:
-    given_ways = [message is not None, file is not None, given["lines"], given["null"]]
-    if sum(given_ways) != 1:
-        raise click.UsageError("give exactly one of -m TEXT, -f FILE, -l and -n")
-    if "+" in topic or "#" in topic:
-        raise click.UsageError("cannot publish to a topic with wildcards")
-    async with _client(given) as client:
-        async for payload in _payloads(message, file, lines=given["lines"]):
-            await client.publish(Publish(topic, payload, given["qos"], given["retain"]))
-
-
-async def _payloads(message: str | None, file: str | None, *, lines: bool) -> AsyncIterator[bytes]:
-    if lines:
-        while line := await to_thread.run_sync(sys.stdin.buffer.readline, abandon_on_cancel=True):
-            yield line.rstrip(b"\r\n")
-    elif file is not None:
-        try:
-            yield sys.stdin.buffer.read() if file == "-" else await to_thread.run_sync(FilePath(file).read_bytes)
-        except OSError as error:
-            raise click.UsageError(f"{file}: {error.strerror}") from None
-    else:
-        yield (message or "").encode()
-
-
-async def _sub(ctx: click.Context, topic: tuple[str, ...], **given: Any) -> int:
-    try:
-        for text in topic:
-            parse_filter(text)
-        left_out = [parse_filter(text).levels for text in given["filter_out"]]
-        check_format(given["form"] or "")
-    except (FilterError, FormatError) as error:
-        raise click.UsageError(str(error)) from None
-    async with _client(given) as client:
-        with anyio.move_on_after(given["wait"]) as scope:
-            await client.subscribe([Subscription(text, given["qos"]) for text in topic])
-            await _show(client, left_out, given)
-        if not scope.cancelled_caught and client.gone:
-            raise Unreachable(client.gone)
-    return int(scope.cancelled_caught and bool(given["count"]))
-
-
-async def _show(client: MqttClient, left_out: list[tuple[str, ...]], given: dict[str, Any]) -> None:
-    count = 0
-    async for message in client.messages:
-        if (message.retain and given["no_retained"]) or any(fits(levels, message.topic) for levels in left_out):
-            continue
-        if given["form"] is not None:
-            text = formatted(given["form"], message, datetime.now().astimezone()) + b"\n"
-        else:
-            text = message.payload if given["no_newline"] else message.payload + b"\n"
-            if given["verbose"]:
-                text = message.topic.encode() + b" " + text
-        sys.stdout.buffer.write(text)
-        sys.stdout.buffer.flush()
-        count += 1
-        if count == given["count"]:
-            return
-
-
 _SHARED: Final = (
     click.Option(["--broker"], metavar="HOST:PORT", help=f"The broker (default 127.0.0.1:{PORT})."),
     click.Option(
@@ -185,30 +126,48 @@ _SHARED: Final = (
     click.Option(["-q", "--qos"], type=click.IntRange(0, 2), default=0, show_default=True, help="The QoS."),
 )
 
-pub: Final = command(
+
+@command(
     "pub",
-    _pub,
-    help="Publish a message, or one for each line of standard input.",
     examples=(
         "kv mqtt pub -t home/lamp/set -m on",
         "kv mqtt pub -t home/lamp -n -r",
     ),
-    params=(
-        click.Option(["-t", "--topic"], metavar="TOPIC", required=True, help="The topic to publish to."),
-        click.Option(["-m", "--message"], metavar="TEXT", help="The payload."),
-        click.Option(["-f", "--file"], metavar="FILE", help="Read the payload from FILE; - is standard input."),
-        click.Option(["-l", "--lines"], is_flag=True, help="Publish each line of standard input."),
-        click.Option(
-            ["-n", "--null"], is_flag=True, help="Send an empty payload. With -r, delete the retained message."
-        ),
-        click.Option(["-r", "--retain"], is_flag=True, help="Retain the message for new subscribers."),
-        *_SHARED,
-    ),
 )
+@click.option("-t", "--topic", metavar="TOPIC", required=True, help="The topic to publish to.")
+@click.option("-m", "--message", metavar="TEXT", help="The payload.")
+@click.option("-f", "--file", metavar="FILE", help="Read the payload from FILE; - is standard input.")
+@click.option("-l", "--lines", is_flag=True, help="Publish each line of standard input.")
+@click.option("-n", "--null", is_flag=True, help="Send an empty payload. With -r, delete the retained message.")
+@click.option("-r", "--retain", is_flag=True, help="Retain the message for new subscribers.")
+@parameters(*_SHARED)
+async def pub(console: Console, topic: str, message: str | None, file: str | None, **given: Any) -> None:
+    """Publish a message, or one for each line of standard input."""
+    given_ways = [message is not None, file is not None, given["lines"], given["null"]]
+    if sum(given_ways) != 1:
+        raise click.UsageError("give exactly one of -m TEXT, -f FILE, -l and -n")
+    if "+" in topic or "#" in topic:
+        raise click.UsageError("cannot publish to a topic with wildcards")
+    async with _client(given) as client:
+        async for payload in _payloads(message, file, lines=given["lines"]):
+            await client.publish(Publish(topic, payload, given["qos"], given["retain"]))
 
-sub: Final = command(
+
+async def _payloads(message: str | None, file: str | None, *, lines: bool) -> AsyncIterator[bytes]:
+    if lines:
+        while line := await to_thread.run_sync(sys.stdin.buffer.readline, abandon_on_cancel=True):
+            yield line.rstrip(b"\r\n")
+    elif file is not None:
+        try:
+            yield sys.stdin.buffer.read() if file == "-" else await to_thread.run_sync(FilePath(file).read_bytes)
+        except OSError as error:
+            raise click.UsageError(f"{file}: {error.strerror}") from None
+    else:
+        yield (message or "").encode()
+
+
+@command(
     "sub",
-    _sub,
     help="Subscribe to topics and print messages until interrupted. In a filter, + matches one level and # all "
     f"remaining levels.\n\nIn a format, {', '.join(f'%{letter} is {text}' for letter, text in LETTERS.items())}.",
     examples=(
@@ -216,22 +175,53 @@ sub: Final = command(
         "kv mqtt sub -t '#' -T 'homeassistant/#' -F '%I %t %p'",
         "kv mqtt sub -t home/attic/temp -C 1 -W 5",
     ),
-    params=(
-        click.Option(
-            ["-t", "--topic"], metavar="FILTER", multiple=True, required=True, help="A filter to subscribe to."
-        ),
-        click.Option(["-T", "--filter-out"], metavar="FILTER", multiple=True, help="Skip matching topics."),
-        click.Option(["-v", "--verbose"], is_flag=True, help="Print the topic before each payload."),
-        click.Option(["-F", "--form", "form"], metavar="FORMAT", help="Print each message in this format."),
-        click.Option(["-N", "--no-newline"], is_flag=True, help="Do not print a newline after each message."),
-        click.Option(["-R", "--no-retained"], is_flag=True, help="Skip previously retained messages."),
-        click.Option(["-C", "--count"], type=click.IntRange(1), metavar="N", help="Exit after N messages."),
-        click.Option(
-            ["-W", "--wait"],
-            type=click.FloatRange(0, min_open=True),
-            metavar="SECONDS",
-            help="Exit after this time. The exit code is 1 if fewer messages arrived than -C asked for.",
-        ),
-        *_SHARED,
-    ),
 )
+@click.option("-t", "--topic", metavar="FILTER", multiple=True, required=True, help="A filter to subscribe to.")
+@click.option("-T", "--filter-out", metavar="FILTER", multiple=True, help="Skip matching topics.")
+@click.option("-v", "--verbose", is_flag=True, help="Print the topic before each payload.")
+@click.option("-F", "--form", "form", metavar="FORMAT", help="Print each message in this format.")
+@click.option("-N", "--no-newline", is_flag=True, help="Do not print a newline after each message.")
+@click.option("-R", "--no-retained", is_flag=True, help="Skip previously retained messages.")
+@click.option("-C", "--count", type=click.IntRange(1), metavar="N", help="Exit after N messages.")
+@click.option(
+    "-W",
+    "--wait",
+    type=click.FloatRange(0, min_open=True),
+    metavar="SECONDS",
+    help="Exit after this time. The exit code is 1 if fewer messages arrived than -C asked for.",
+)
+@parameters(*_SHARED)
+async def sub(console: Console, topic: tuple[str, ...], **given: Any) -> int:
+    """Print the messages that match."""
+    try:
+        for text in topic:
+            parse_filter(text)
+        left_out = [parse_filter(text).levels for text in given["filter_out"]]
+        check_format(given["form"] or "")
+    except (FilterError, FormatError) as error:
+        raise click.UsageError(str(error)) from None
+    async with _client(given) as client:
+        with anyio.move_on_after(given["wait"]) as scope:
+            await client.subscribe([Subscription(text, given["qos"]) for text in topic])
+            await _show(client, left_out, given)
+        if not scope.cancelled_caught and client.gone:
+            raise Unreachable(client.gone)
+    return int(scope.cancelled_caught and bool(given["count"]))
+
+
+async def _show(client: MqttClient, left_out: list[tuple[str, ...]], given: dict[str, Any]) -> None:
+    count = 0
+    async for message in client.messages:
+        if (message.retain and given["no_retained"]) or any(fits(levels, message.topic) for levels in left_out):
+            continue
+        if given["form"] is not None:
+            text = formatted(given["form"], message, datetime.now().astimezone()) + b"\n"
+        else:
+            text = message.payload if given["no_newline"] else message.payload + b"\n"
+            if given["verbose"]:
+                text = message.topic.encode() + b" " + text
+        sys.stdout.buffer.write(text)
+        sys.stdout.buffer.flush()
+        count += 1
+        if count == given["count"]:
+            return

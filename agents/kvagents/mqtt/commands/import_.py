@@ -3,19 +3,28 @@
 from __future__ import annotations
 
 from pathlib import Path as FilePath
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any
 
 import asyncclick as click
 from anyio import to_thread
 
-from kvagents.framework.cli.console import command, console_of
+from kvagents.framework.cli.console import Console, command
 from kvnode.core.path import Path
 
 if TYPE_CHECKING:
     from kvagents.mqtt.mosquitto_conf import Imported
 
 
-async def _import(ctx: click.Context, file: str, agent: str, dry_run: bool) -> None:
+@command("import", examples=("kv mqtt import /etc/mosquitto/mosquitto.conf --dry-run",))
+@click.argument("file")
+@click.option("--agent", metavar="NAME", default="house", show_default=True, help="The agent for bridges.")
+@click.option("--dry-run", is_flag=True, help="Write nothing.")
+async def import_(console: Console, file: str, agent: str, dry_run: bool) -> None:
+    """Import a mosquitto.conf: print the equivalent kv mqtt serve command, configure its bridges, and list unsupported
+    settings.
+
+    To copy retained messages, bridge to the running broker. See the how-to 'Replace mosquitto'.
+    """
     from kvagents.mqtt.mosquitto_conf import command_line, read_conf
 
     try:
@@ -24,7 +33,7 @@ async def _import(ctx: click.Context, file: str, agent: str, dry_run: bool) -> N
         raise click.UsageError(f"{file}: {error.strerror if isinstance(error, OSError) else error}") from None
     for name, entry in list(found.bridges.items()):
         _drop_bad_topics(name, entry, found)
-    console, root = console_of(ctx), Path(("agent", "mqtt", agent))
+    root = Path(("agent", "mqtt", agent))
     rows: list[tuple[tuple[str, ...], Any]] = []
 
     def say(what: str, text: str) -> None:
@@ -32,10 +41,9 @@ async def _import(ctx: click.Context, file: str, agent: str, dry_run: bool) -> N
 
     say("broker", command_line(found))
     if found.bridges and not dry_run:
-        async with console.session() as session:
-            with session.limit():
-                for name, entry in found.bridges.items():
-                    await session.client.set(root / name, entry, timeout=console.timeout_s)
+        async with console.client() as client:
+            for name, entry in found.bridges.items():
+                await client.set(root / name, entry, timeout=console.timeout_s)
     for name, entry in found.bridges.items():
         say("bridge", f"{root / name}: {entry['bridge']}, {', '.join(entry['topics'])}")
     for name, secret in found.secrets.items():
@@ -80,18 +88,3 @@ def _rights(file: str) -> list[tuple[str, str]]:
         return [("not taken", f"{file}: {error.strerror if isinstance(error, OSError) else error}")]
     note = ("acl", f"the broker applies {file}. The rights below are only for moving on to --cluster-users")
     return [note, *(("rights", one) for one in commands), *(("no grant", f"{line}: {why}") for line, why in left)]
-
-
-import_: Final = command(
-    "import",
-    _import,
-    help="Import a mosquitto.conf: print the equivalent kv mqtt serve command, configure its bridges, and list "
-    "unsupported settings.\n\nTo copy retained messages, bridge to the running broker. See the how-to "
-    "'Replace mosquitto'.",
-    examples=("kv mqtt import /etc/mosquitto/mosquitto.conf --dry-run",),
-    params=(
-        click.Argument(["file"]),
-        click.Option(["--agent"], metavar="NAME", default="house", show_default=True, help="The agent for bridges."),
-        click.Option(["--dry-run"], is_flag=True, help="Write nothing."),
-    ),
-)

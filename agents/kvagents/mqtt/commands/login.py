@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 import asyncclick as click
 
 from kvagents.framework import values_below
-from kvagents.framework.cli.console import command, console_of
+from kvagents.framework.cli.console import Console, command
 from kvagents.mqtt.ports import PORT
 from kvnode.client import Address, parse_address
 from kvnode.core.path import Pattern
@@ -48,7 +48,17 @@ PROGRAMS: Final = {
 }
 
 
-async def _login(ctx: click.Context, program: str, user: str | None, topic: tuple[str, ...], tls: bool) -> None:
+@command("login", examples=("kv mqtt login zigbee2mqtt", "kv mqtt login zigbee2mqtt --user garage --topic garage"))
+@click.argument("program", type=click.Choice(list(PROGRAMS)), metavar="PROGRAM")
+@click.option("--user", metavar="NAME", help="The user's name (default: PROGRAM).")
+@click.option("--topic", metavar="TOPIC", multiple=True, help="Also allow this topic and all below it.")
+@click.option("--tls", is_flag=True, help="From other machines, accept the password only over TLS.")
+async def login(console: Console, program: str, user: str | None, topic: tuple[str, ...], tls: bool) -> None:
+    """Make a login for PROGRAM, with the rights on its topics, and print its settings.
+
+    PROGRAM is zigbee2mqtt, zwave, tasmota, shelly or homeassistant. Each call makes another password, and the earlier
+    ones stay valid.
+    """
     from kvagents.mqtt.tree.paths import path_of
     from kvnode.cli.admin import administering
     from kvnode.cli.rows import check_names
@@ -64,7 +74,7 @@ async def _login(ctx: click.Context, program: str, user: str | None, topic: tupl
     except ValueError as error:
         raise click.UsageError(f"--topic: {error}") from None
     rule = (["#"], ["agent.#"]) if topics is None else (patterns, [])
-    async with administering(ctx) as (link, admin):
+    async with administering(console) as (link, admin):
         statuses = await values_below(link.client, STATUS / "broker")
         if admin.trust.value(USER, user) is None:
             await admin.change(USER, user, {})
@@ -78,22 +88,7 @@ async def _login(ctx: click.Context, program: str, user: str | None, topic: tupl
     host = platform.node() if address.host in ("::", "0.0.0.0") else address.host  # noqa: S104  # nothing is bound
     fields = {"host": host, "port": address.port, "user": user, "password": password}
     text = PROGRAMS[program].settings.format(**fields).replace("mqtt://", "mqtts://" if tls else "mqtt://")
-    console_of(ctx).answer(fields | {"login": label}, text)
+    console.answer(fields | {"login": label}, text)
     if address.is_loopback:
         click.echo('only this machine reaches the broker; for others, set broker: {listen: "[::]:1883"}', err=True)
     click.echo(f"to revoke this password: kv user remove {user} {label}", err=True)
-
-
-login: Final = command(
-    "login",
-    _login,
-    help="Make a login for PROGRAM, with the rights on its topics, and print its settings.\n\nPROGRAM is zigbee2mqtt, "
-    "zwave, tasmota, shelly or homeassistant. Each call makes another password, and the earlier ones stay valid.",
-    examples=("kv mqtt login zigbee2mqtt", "kv mqtt login zigbee2mqtt --user garage --topic garage"),
-    params=(
-        click.Argument(["program"], type=click.Choice(list(PROGRAMS)), metavar="PROGRAM"),
-        click.Option(["--user"], metavar="NAME", help="The user's name (default: PROGRAM)."),
-        click.Option(["--topic"], metavar="TOPIC", multiple=True, help="Also allow this topic and all below it."),
-        click.Option(["--tls"], is_flag=True, help="From other machines, accept the password only over TLS."),
-    ),
-)

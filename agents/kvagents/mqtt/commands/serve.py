@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any
 
 import asyncclick as click
 
-from kvagents.framework.cli.console import LOG_LEVEL, address_option, command, nodes_of
+from kvagents.framework.cli.console import LOG_LEVEL, Console, address_option, command, nodes_of, parameters
 from kvagents.mqtt.ports import PORT, TLS_PORT, WEBSOCKET_PORT
 from kvnode.client import Address
 from kvnode.data.after_loop import AfterLoop
@@ -16,8 +16,52 @@ if TYPE_CHECKING:
     from kvagents.framework.running.server import Launch
 
 
-async def _serve(ctx: click.Context, node: tuple[str, ...], **given: Any) -> AfterLoop:
-    return AfterLoop(launch(nodes_of(ctx, node), **given).run)
+def _listen(option: str, text: str) -> click.Option:
+    return click.Option([option], metavar="HOST:PORT", multiple=True, help=text)
+
+
+@command(
+    "serve",
+    examples=(
+        "kv mqtt serve",
+        "kv mqtt serve --listen 0.0.0.0:1883 --users /etc/kvnode/mqtt-users --data /var/lib/kvagents/mqtt",
+        "kv mqtt serve --tls-listen 0.0.0.0:8883 --certfile attic.pem --users mqtt-users",
+    ),
+)
+@parameters(
+    _listen("--listen", f"Listen on this address (default 127.0.0.1:{PORT}). Repeatable."),
+    _listen("--tls-listen", f"Listen for TLS connections (port {TLS_PORT})."),
+    _listen("--websocket", f"Listen for WebSocket connections (port {WEBSOCKET_PORT})."),
+    _listen("--tls-websocket", "Listen for WebSocket connections over TLS."),
+)
+@click.option("--certfile", metavar="FILE", help="The broker's certificate chain, in PEM.")
+@click.option("--keyfile", metavar="FILE", help="The private key, if it is in a separate file.")
+@click.option("--cafile", metavar="FILE", help="Require TLS client certificates signed by this CA.")
+@click.option(
+    "--node", metavar="HOST:PORT|unix:PATH", multiple=True, help="The node to talk to; repeat to add fallbacks."
+)
+@click.option("--data", metavar="DIR", help="Store sessions in DIR, so that they survive a restart.")
+@click.option("--cluster-users", is_flag=True, help="Admit the cluster's users, with their kv grant rights.")
+@click.option("--users", metavar="FILE", help="Admit the users in this mosquitto password file.")
+@click.option("--allow-anonymous", is_flag=True, help="With --users, also admit clients without a user name.")
+@click.option("--acl", metavar="FILE", help="Restrict topics by this mosquitto ACL file.")
+@click.option("--insecure", is_flag=True, help="Admit anyone, even from other machines.")
+@click.option("--name", metavar="NAME", help="The broker's name on all hosts (default: that of its node).")
+@click.option(
+    "--will-grace",
+    metavar="SECONDS",
+    type=click.FloatRange(0, 3600),
+    help="Give a lost client this long to reconnect, to any host, before its will is published (default 0).",
+)
+@parameters(LOG_LEVEL)
+async def serve(console: Console, node: tuple[str, ...], **given: Any) -> AfterLoop:
+    """Run an MQTT broker (3.1, 3.1.1 and 5) on this host until interrupted.
+
+    Retained messages are entries of the tree: a message retained on one host is available on every other host. The
+    topic zigbee2mqtt/lamp is the entry mqtt.zigbee2mqtt.lamp; the topic kv/home/attic/temp is the value
+    home.attic.temp.
+    """
+    return AfterLoop(launch(nodes_of(click.get_current_context(), node), **given).run)
 
 
 def launch(node: Sequence[str], **given: Any) -> Launch:
@@ -54,50 +98,3 @@ def launch(node: Sequence[str], **given: Any) -> Launch:
             "--insecure to let anyone read and write everything"
         )
     return prepared(listen, node, **given)
-
-
-def _listen(option: str, text: str) -> click.Option:
-    return click.Option([option], metavar="HOST:PORT", multiple=True, help=text)
-
-
-serve: Final = command(
-    "serve",
-    _serve,
-    help="Run an MQTT broker (3.1, 3.1.1 and 5) on this host until interrupted.\n\nRetained messages are entries of "
-    "the tree: a message retained on one host is available on every other host. The topic zigbee2mqtt/lamp is "
-    "the entry mqtt.zigbee2mqtt.lamp; the topic kv/home/attic/temp is the value home.attic.temp.",
-    examples=(
-        "kv mqtt serve",
-        "kv mqtt serve --listen 0.0.0.0:1883 --users /etc/kvnode/mqtt-users --data /var/lib/kvagents/mqtt",
-        "kv mqtt serve --tls-listen 0.0.0.0:8883 --certfile attic.pem --users mqtt-users",
-    ),
-    params=(
-        _listen("--listen", f"Listen on this address (default 127.0.0.1:{PORT}). Repeatable."),
-        _listen("--tls-listen", f"Listen for TLS connections (port {TLS_PORT})."),
-        _listen("--websocket", f"Listen for WebSocket connections (port {WEBSOCKET_PORT})."),
-        _listen("--tls-websocket", "Listen for WebSocket connections over TLS."),
-        click.Option(["--certfile"], metavar="FILE", help="The broker's certificate chain, in PEM."),
-        click.Option(["--keyfile"], metavar="FILE", help="The private key, if it is in a separate file."),
-        click.Option(["--cafile"], metavar="FILE", help="Require TLS client certificates signed by this CA."),
-        click.Option(
-            ["--node"],
-            metavar="HOST:PORT|unix:PATH",
-            multiple=True,
-            help="The node to talk to; repeat to add fallbacks.",
-        ),
-        click.Option(["--data"], metavar="DIR", help="Store sessions in DIR, so that they survive a restart."),
-        click.Option(["--cluster-users"], is_flag=True, help="Admit the cluster's users, with their kv grant rights."),
-        click.Option(["--users"], metavar="FILE", help="Admit the users in this mosquitto password file."),
-        click.Option(["--allow-anonymous"], is_flag=True, help="With --users, also admit clients without a user name."),
-        click.Option(["--acl"], metavar="FILE", help="Restrict topics by this mosquitto ACL file."),
-        click.Option(["--insecure"], is_flag=True, help="Admit anyone, even from other machines."),
-        click.Option(["--name"], metavar="NAME", help="The broker's name on all hosts (default: that of its node)."),
-        click.Option(
-            ["--will-grace"],
-            metavar="SECONDS",
-            type=click.FloatRange(0, 3600),
-            help="Give a lost client this long to reconnect, to any host, before its will is published (default 0).",
-        ),
-        LOG_LEVEL,
-    ),
-)

@@ -10,7 +10,7 @@ from typing import Final
 
 import asyncclick as click
 
-from kvagents.framework.cli.console import AgentGroup, command, console_of
+from kvagents.framework.cli.console import AgentGroup, Console, parameters
 from kvagents.mqtt.passwords import (
     SALT_BYTES,
     Hash,
@@ -24,6 +24,12 @@ from kvnode.data.private_files import rewrite
 from kvnode.data.prompts import ask
 
 USERS: Final = click.Option(["--users"], metavar="FILE", required=True, help="The password file.")
+
+user: Final = AgentGroup(
+    "user",
+    help="Manage a password file. A running broker reloads it automatically.",
+    examples=("kv mqtt user add anna --users mqtt-users",),
+)
 
 
 def _read(path: FilePath, *, missing_ok: bool = False) -> dict[str, Hash]:
@@ -52,7 +58,11 @@ def _turn(path: FilePath) -> FolderLock:
     return FolderLock(path.parent)
 
 
-async def _add(ctx: click.Context, name: str, users: str) -> None:
+@user.subcommand("add", examples=("kv mqtt user add anna --users mqtt-users",))
+@click.argument("name")
+@parameters(USERS)
+async def _add(console: Console, name: str, users: str) -> None:
+    """Add a user or change a password. The password is prompted for, or read from standard input."""
     if problem := name_problem(name):
         raise click.UsageError(problem)
     path = FilePath(users)
@@ -68,7 +78,11 @@ async def _add(ctx: click.Context, name: str, users: str) -> None:
         _write(path, _read(path, missing_ok=True) | {name: hashed})
 
 
-async def _remove(ctx: click.Context, name: str, users: str) -> None:
+@user.subcommand("remove", examples=("kv mqtt user remove anna --users mqtt-users",))
+@click.argument("name")
+@parameters(USERS)
+async def _remove(console: Console, name: str, users: str) -> None:
+    """Remove a user."""
     path = FilePath(users)
     async with _turn(path):
         known = _read(path)
@@ -77,40 +91,14 @@ async def _remove(ctx: click.Context, name: str, users: str) -> None:
         _write(path, known)
 
 
-async def _list(ctx: click.Context, users: str) -> None:
+@user.subcommand("list", examples=("kv mqtt user list --users mqtt-users",))
+@parameters(USERS)
+async def _list(console: Console, users: str) -> None:
+    """List the users and the strength of their password hashes. Anyone who obtains the file can crack a weak hash
+    quickly; set that password again to replace it.
+    """
     rows = []
     for name, hashed in _read(FilePath(users)).items():
         strength = "weak" if hashed.is_weak else "good"
         rows.append(((name, strength), {"user": name, "hash": strength}))
-    console_of(ctx).show(("USER", "HASH"), rows, empty="no users")
-
-
-user: Final = AgentGroup(
-    "user",
-    help="Manage a password file. A running broker reloads it automatically.",
-    examples=("kv mqtt user add anna --users mqtt-users",),
-    commands={
-        "add": command(
-            "add",
-            _add,
-            help="Add a user or change a password. The password is prompted for, or read from standard input.",
-            examples=("kv mqtt user add anna --users mqtt-users",),
-            params=(click.Argument(["name"]), USERS),
-        ),
-        "remove": command(
-            "remove",
-            _remove,
-            help="Remove a user.",
-            examples=("kv mqtt user remove anna --users mqtt-users",),
-            params=(click.Argument(["name"]), USERS),
-        ),
-        "list": command(
-            "list",
-            _list,
-            help="List the users and the strength of their password hashes. Anyone who obtains the file can crack "
-            "a weak hash quickly; set that password again to replace it.",
-            examples=("kv mqtt user list --users mqtt-users",),
-            params=(USERS,),
-        ),
-    },
-)
+    console.show(("USER", "HASH"), rows, empty="no users")

@@ -14,7 +14,7 @@ from typing import Final
 import anyio
 import asyncclick as click
 
-from kvagents.framework.cli.console import console_of
+from kvagents.framework.cli.console import Console
 from kvagents.framework.past import Past
 from kvagents.series import svg
 from kvagents.series.commands.common import check_period, opened
@@ -27,7 +27,7 @@ MOST_LINES: Final = 100
 
 
 async def draw(
-    ctx: click.Context,
+    console: Console,
     *,
     path: Sequence[str],
     since: datetime,
@@ -42,10 +42,10 @@ async def draw(
     check_period(since, until)
     if file is not None and file.suffix.lower() not in (".svg", ".png"):
         raise click.UsageError("--file must end in .svg or .png")
-    console, until = console_of(ctx), min(until, datetime.now().astimezone())
+    until = min(until, datetime.now().astimezone())
     console.endless, period = follow, until - since
     ascii = ascii or not (sys.stdout.encoding or "").lower().startswith("utf")
-    async with opened(ctx, path) as (past, paths):
+    async with opened(console, path) as (past, paths):
         if len(paths) > MOST_LINES:
             raise click.UsageError(f"{len(paths)} paths match, and a plot holds {MOST_LINES}; narrow the pattern")
         while True:

@@ -21,7 +21,7 @@ from typing import Any, Final
 import asyncclick as click
 
 from kvagents.framework import shown as quoted
-from kvagents.framework.cli.console import Console, console_of, usage_errors
+from kvagents.framework.cli.console import Console, usage_errors
 from kvagents.framework.past import Span, wire
 from kvagents.framework.past.track import AMOUNT, DAY, micros
 from kvagents.framework.toolbox.text import printable
@@ -100,9 +100,9 @@ def _mapping(only: Sequence[str], renames: Sequence[str], to: Path | None) -> Ca
     return target
 
 
-async def import_(ctx: click.Context, *, file: str, since: datetime, until: datetime | None, **given: Any) -> None:
+async def import_(console: Console, *, file: str, since: datetime, until: datetime | None, **given: Any) -> None:
     """Check the whole file, then send it."""
-    console, target = console_of(ctx), _mapping(given["only"], given["map"], given["to"])
+    target = _mapping(given["only"], given["map"], given["to"])
     start, end = micros(since), micros(until) if until else None
     latest = micros(datetime.now().astimezone()) + DAY
     with ExitStack() as stack:
@@ -270,12 +270,12 @@ def _parts(rows: Iterator[Row]) -> Iterator[list[Row]]:
 
 
 async def delete(
-    ctx: click.Context, *, path: Sequence[str], since: datetime, until: datetime, yes: bool, **given: Any
+    console: Console, *, path: Sequence[str], since: datetime, until: datetime, yes: bool, **given: Any
 ) -> None:
     """Show what would be deleted, or delete it."""
     if since >= until:
         raise click.UsageError("--since must be before --until")
-    console, token = console_of(ctx), secrets.token_hex(8)
+    token = secrets.token_hex(8)
     limits = {"start": micros(since), "end": micros(until), "above": given["above"], "below": given["below"]}
     found: dict[str, dict[str, Any]] = {}
     async with console.session() as session:

@@ -13,7 +13,7 @@ from typing import Final, TextIO
 
 import asyncclick as click
 
-from kvagents.framework.cli.console import console_of
+from kvagents.framework.cli.console import Console
 from kvagents.series.commands.common import check_period, opened
 from kvagents.series.formats import EPOCH, MICROSECOND, iso
 from kvagents.series.formats.cells import write_value
@@ -26,14 +26,14 @@ _SUFFIXES: Final = {".csv": "csv", ".jsonl": "jsonl", ".ndjson": "jsonl", ".lp":
 
 
 async def export(
-    ctx: click.Context, *, path: Sequence[str], since: datetime, until: datetime, as_: str | None, file: FilePath | None
+    console: Console, *, path: Sequence[str], since: datetime, until: datetime, as_: str | None, file: FilePath | None
 ) -> None:
     """Write points in order of time."""
     check_period(since, until)
-    console, count = console_of(ctx), 0
+    count = 0
     default = "csv" if console.format in ("human", "csv") else "jsonl"
     form = as_ or _SUFFIXES.get(file.suffix.lower() if file else "", default)
-    async with opened(ctx, path) as (past, paths), aclosing(past.changes(paths, since, until)) as changes:
+    async with opened(console, path) as (past, paths), aclosing(past.changes(paths, since, until)) as changes:
         known = {where: (str(where), points.unit) for where, points in (await past.points(paths, since, since)).items()}
         with _output(file) as out, console.progress() as progress:
             table = csv.writer(out)

@@ -9,7 +9,7 @@ from typing import Any, Final
 
 import asyncclick as click
 
-from kvagents.framework.cli.console import console_of, usage_errors
+from kvagents.framework.cli.console import Console, usage_errors
 from kvagents.framework.past import By, Past, Span, Spans
 from kvagents.framework.past.track import HOUR, SECOND, micros
 from kvagents.series.commands.common import check_period, inventories, local, opened, shown
@@ -27,7 +27,7 @@ Rows = list[tuple[Sequence[str], Any]]
 
 
 async def query(
-    ctx: click.Context,
+    console: Console,
     *,
     path: Sequence[str],
     since: datetime,
@@ -39,9 +39,9 @@ async def query(
     """Show points or statistics."""
     check_period(since, until)
     by = by or ("day" if as_ or offset else None)
-    async with opened(ctx, path) as (past, paths):
+    async with opened(console, path) as (past, paths):
         if by is None:
-            console_of(ctx).show(("TIME", "PATH", "VALUE"), await _points(past, paths, since, until), empty=_EMPTY)
+            console.show(("TIME", "PATH", "VALUE"), await _points(past, paths, since, until), empty=_EMPTY)
             return
         with usage_errors():
             found = await past.spans(paths, since, until, by)
@@ -61,7 +61,7 @@ async def query(
             row = {"start": iso(span.start), "path": str(where), "unit": spans.unit, **values}
             rows.append(((_label(span, by), str(where), *cells, spans.unit or ""), row))
     headings = [*names, *(f"{name} before" for name in names if offset)]
-    console_of(ctx).show(("TIME", "PATH", *map(str.upper, headings), "UNIT"), rows, empty=_EMPTY)
+    console.show(("TIME", "PATH", *map(str.upper, headings), "UNIT"), rows, empty=_EMPTY)
 
 
 async def _points(past: Past, paths: Sequence[Path], since: datetime, until: datetime) -> Rows:
@@ -96,13 +96,13 @@ def _statistic(name: str, span: Span) -> float | None:
     return found
 
 
-async def inventory(ctx: click.Context, *, path: Sequence[str], agent: str | None) -> None:
+async def inventory(console: Console, *, path: Sequence[str], agent: str | None) -> None:
     """List the series."""
-    async with console_of(ctx).session() as session:
+    async with console.session() as session:
         found = await inventories(session.client, path or ["#"], agent)
     nearest = {row["path"]: row for rows in reversed(found.values()) for row in rows}
     headings = ("PATH", "RECORD", "UNIT", "POINTS", "SINCE", "LAST")
-    console_of(ctx).show(headings, [_listed(nearest[key]) for key in sorted(nearest)], empty="nothing is recorded")
+    console.show(headings, [_listed(nearest[key]) for key in sorted(nearest)], empty="nothing is recorded")
 
 
 def _listed(row: Mapping[str, Any]) -> tuple[Sequence[str], Any]:

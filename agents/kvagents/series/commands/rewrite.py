@@ -11,7 +11,7 @@ from pathlib import Path as FilePath
 import anyio.to_thread
 import asyncclick as click
 
-from kvagents.framework.cli.console import console_of
+from kvagents.framework.cli.console import Console
 from kvagents.framework.past.track import micros
 from kvagents.series.backup import copy_store
 from kvagents.series.commands.common import call, inventories, local, shown
@@ -19,11 +19,10 @@ from kvnode.client import Client
 from kvnode.core.path import Path, Pattern
 
 
-async def correct(ctx: click.Context, *, path: Path, at: datetime, gain: float | None, undo: bool, agent: str) -> None:
+async def correct(console: Console, *, path: Path, at: datetime, gain: float | None, undo: bool, agent: str) -> None:
     """Set what a counter gained in one hour."""
     if undo == (gain is not None) or not math.isfinite(gain or 0):
         raise click.UsageError("give either --gain NUMBER or --undo")
-    console = console_of(ctx)
     arguments = {"path": str(path), "time": micros(at), "gain": gain, "made": micros(datetime.now().astimezone())}
     async with console.session() as session:
         found = await inventories(session.client, [Pattern.exact(path).text], agent)
@@ -49,9 +48,8 @@ async def rename_series(kv: Client, old: Path, new: Path, agent: str | None = No
     return moved
 
 
-async def rename(ctx: click.Context, *, old: Path, new: Path, agent: str | None) -> None:
+async def rename(console: Console, *, old: Path, new: Path, agent: str | None) -> None:
     """Move series to another path."""
-    console = console_of(ctx)
     async with console.session() as session:
         moved = await rename_series(session.client, old, new, agent)
     if not moved:
@@ -59,7 +57,7 @@ async def rename(ctx: click.Context, *, old: Path, new: Path, agent: str | None)
     console.answer(moved, "\n".join(f"moved {source} to {target}" for source, target in moved.items()))
 
 
-async def backup(ctx: click.Context, *, data: FilePath, target: FilePath) -> None:
+async def backup(console: Console, *, data: FilePath, target: FilePath) -> None:
     """Copy the store of an agent on this machine."""
     try:
         await anyio.to_thread.run_sync(copy_store, data, target)
@@ -67,4 +65,4 @@ async def backup(ctx: click.Context, *, data: FilePath, target: FilePath) -> Non
         raise click.ClickException(f"cannot copy the store: {error.filename or target}: {error.strerror}") from None
     except sqlite3.Error as error:
         raise click.ClickException(f"cannot copy the store: {error}") from None
-    console_of(ctx).answer({"target": str(target)}, f"copied the store to {target}")
+    console.answer({"target": str(target)}, f"copied the store to {target}")
