@@ -27,6 +27,8 @@ if TYPE_CHECKING:
 COMMON: Final = ("node", "format", "timeout")
 AFTER_DASHES: Final = "kvnode.after_dashes"
 """The key in ``ctx.meta`` of the arguments that follow ``--``."""
+SHOW_ALL: Final = "kvnode.show_all"
+"""The key in ``ctx.meta`` that makes the help of ``kv`` list all commands."""
 
 Callback = Callable[..., Awaitable[Any]]
 _C = TypeVar("_C", bound=Callback)

@@ -12,7 +12,7 @@ from typing import Any, Final
 
 import asyncclick as click
 
-from .command import AfterLoop, KvGroup, Lazy, adopted
+from .command import SHOW_ALL, AfterLoop, KvGroup, Lazy, adopted
 from .console import Console
 from .errors import CliError, Exit, complain, explain, unwrap
 from .settings import GlobalOptions, settings_of
@@ -35,7 +35,7 @@ COMMANDS: Final = {
     "wait": Lazy("wait:wait", "Wait for a value."),
     "type": Lazy("type_:group", "Define which values may be written where."),
     "history": Lazy("history:history", "Show the earlier values of a path."),
-    "why": Lazy("why:why", "Show who wrote a value, when, and what they had seen."),
+    "why": Lazy("why:why", "Show who wrote a value, when, and what caused it."),
     "undo": Lazy("undo:undo", "Restore the previous value."),
     "partitions": Lazy("partitions:partitions", "Show what happened while nodes were cut off."),
     "conflicts": Lazy("conflicts:conflicts", "Show and resolve concurrent values."),
@@ -89,6 +89,14 @@ HOUSE_COMMANDS: Final = {
 }
 """One-line help of the commands for a whole house. They are plug-ins, because they build on the agents."""
 
+FIRST_WEEK: Final = {
+    "A whole house": ("init", "up", "plan", "apply", "backup", "demo"),
+    "Values": ("get", "set", "tree", "watch", "why", "hold", "release"),
+    "Devices, rules and people": ("mqtt", "rules", "web", "cluster"),
+    "Trouble": ("status", "errors", "doctor"),
+}
+"""The commands that ``kv --help`` shows, by section. ``kv help --all`` shows all."""
+
 
 class _Root(KvGroup):
     """The root group: built-in commands and plug-ins (entry points ``kvnode.commands``)."""
@@ -114,6 +122,8 @@ class _Root(KvGroup):
 
     def _sections(self, ctx: click.Context) -> dict[str, list[str]]:
         names = self.list_commands(ctx)
+        if not ctx.meta.get(SHOW_ALL):
+            return {title: [name for name in some if name in names] for title, some in FIRST_WEEK.items()}
         house = [name for name in HOUSE_COMMANDS if name in names]
         sections: dict[str, list[str]] = {"A whole house": house} if house else {}
         title = ""
@@ -219,7 +229,8 @@ def root() -> KvGroup:
     return _Root(
         "kv",
         lazy=COMMANDS,
-        help="Read, write and watch the values of a kvnode cluster.",
+        help="Run a house, and read, write and watch its values.\n\n"
+        "kv help --all lists all commands, and kv help COMMAND explains one.",
         params=[
             click.Option(
                 ["--version"],
@@ -232,8 +243,9 @@ def root() -> KvGroup:
         ],
         context_settings={"help_option_names": ["-h", "--help"], "max_content_width": 100},
         examples=(
+            "kv init house",
+            "kv up house",
             "kv set home.attic.temp 21.5",
-            "kv get home.attic.temp",
             "kv watch home --format jsonl",
             "kv status --node 127.0.0.1:27590",
         ),

@@ -118,7 +118,7 @@ def test_every_example_of_its_commands_parses(name: str):
 
 
 def test_the_help_of_kv_says_what_each_command_is_for(kv_here):
-    agents = kv_here("--help").out.partition("Agents:")[2]
+    agents = kv_here("help", "--all").out.partition("Agents:")[2]
     assert "1-Wire" in agents
     assert "(from kvnode)" not in agents
 

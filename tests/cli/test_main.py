@@ -18,7 +18,7 @@ import pytest
 from kvnode.cli.command import AfterLoop
 from kvnode.cli.elsewhere import NAMES
 from kvnode.cli.errors import EXIT_MEANING, CliError, Exit, explain, unwrap
-from kvnode.cli.main import COMMANDS, main, root
+from kvnode.cli.main import COMMANDS, FIRST_WEEK, main, root
 from kvnode.client import errors
 from tests.cli.conftest import Result
 from tests.cli.fake import FakeClient, reading
@@ -83,9 +83,21 @@ def test_every_option_is_explained() -> None:
     assert [(words, option.name) for words, option in options if not option.help] == []
 
 
-def test_help_of_everything(kv: Kv) -> None:
+def _listed(text: str) -> set[str]:
+    return set(re.findall(r"^  (\w+)  ", text, re.MULTILINE))
+
+
+def test_the_help_shows_only_the_commands_of_a_first_week(kv: Kv) -> None:
     told = kv().out
     assert told == kv("--help").out
+    assert _listed(told) == {name for names in FIRST_WEEK.values() for name in names}
+    assert len(_listed(told)) <= 20
+    assert "kv help --all" in told
+
+
+def test_help_of_everything(kv: Kv) -> None:
+    told = kv("help", "--all").out
+    assert _listed(told) == {words[0] for words in ALL}
     for name, entry in COMMANDS.items():
         assert f"  {name} " in told
         assert entry.help in told
@@ -356,7 +368,7 @@ def test_a_program_of_another_package(kv: Kv, plugins: list[list[str]], monkeypa
     monkeypatch.setenv("KV_NODE", "before")
     assert kv("--node", "h:1", "extra", "run", "--flag", "-h").code == 7
     assert plugins == [["run", "--flag", "-h", "h:1"]]
-    assert "extra" in kv("--help").out
+    assert "extra" in kv("help", "--all").out
     assert kv("--node", "h:1", "help", "extra").code == 7
     assert plugins[1:] == [["--help", "h:1"]]
 

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 import asyncclick as click
 
-from kvnode.cli.command import command
+from kvnode.cli.command import SHOW_ALL, command
 from kvnode.cli.console import Console
 
 if TYPE_CHECKING:
@@ -29,18 +29,20 @@ class _CommandWord(click.ParamType[str]):
         return at.command.shell_complete(at, incomplete) if isinstance(at.command, click.Group) else []
 
 
-@command("help", local=True, examples=("kv help", "kv help get", "kv help node run"))
+@command("help", local=True, examples=("kv help --all", "kv help get", "kv help node run"))
 @click.argument("words", metavar="[COMMAND]...", nargs=-1, type=_CommandWord())
-async def help_(console: Console, words: tuple[str, ...]) -> Any:
+@click.option("--all", "everything", is_flag=True, help="List all commands, including those of agents and plug-ins.")
+async def help_(console: Console, words: tuple[str, ...], everything: bool) -> Any:
     """Show help for COMMAND, or an overview. kv help node run is the same as kv node run --help."""
-    # A command that is a program of another package is run with ``--help``.
     at = click.get_current_context().find_root()
     if not words:
+        at.meta[SHOW_ALL] = everything
         click.echo(at.get_help())
         return None
     for word in words[:-1]:
         at = click.Context(await _below(at, word), info_name=word, parent=at)
     last = await _below(at, words[-1])
+    # A command that is a program of another package is run with --help.
     async with await last.make_context(words[-1], ["--help"], parent=at) as inner:
         return await last.invoke(inner)
 
