@@ -59,7 +59,7 @@ COMMANDS: Final = {
     "may": Lazy("grant:may", "Check whether a user may read or write a path."),
     "node": Lazy("node:node", "Run a node, or manage the members of the cluster."),
     "util": Lazy("util:group", "Helpers for scripts. They work without a node."),
-    "demo": Lazy("demo:demo", "Watch three nodes survive a cut link and a crash."),
+    "demo": Lazy("demo:demo", "Watch a simulated house survive a storm and a power cut."),
     "plugins": Lazy("plugins:plugins", "List, add and remove plug-ins."),
     "completion": Lazy("completion:completion", "Print a shell completion script."),
     "help": Lazy("help:help_", "Show help for a command."),

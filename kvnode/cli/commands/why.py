@@ -44,9 +44,9 @@ REASONS: Final = {
 @path_argument
 @click.option("--at", type=SinceType(), metavar="TIME", help="Explain an earlier time: 03:00, yesterday 23:15, 2h.")
 async def why(console: Console, path: Path, at: datetime | None) -> None:
-    """Show why PATH has its value: who wrote it, on which node, when, and what the writer had seen.
+    """Show why PATH has its value: who wrote it, on which node, when, and after which other changes.
 
-    "after" lists the changes to this path that the writer had seen, by node and number, until all members have them.
+    "after" lists the changes to this path that the writer knew of, by node and number, until all members have them.
     Replaced versions are shown if the node kept them (see kv history). If there are concurrent versions, the policy
     says which one is read. Deletes are explained too, as long as they are remembered.
 
