@@ -25,7 +25,8 @@ from kvnode.data.sources import ACTION
 MAX_STEPS: Final = 50
 ENDLESS_S: Final = 3650 * 86_400.0
 """The time limit of a wait that has none."""
-_WAIT: Final = re.compile(r"(?:(?P<limit>[^']{1,50}?) or )?until (?P<test>.+)", re.DOTALL)
+_COMPUTED: Final = re.compile(r"\{\{(?P<amount>.{1,1024}?)\}\} *(?P<unit>[a-z]+)", re.DOTALL)
+_WAIT: Final = re.compile(rf"(?:(?P<limit>{_COMPUTED.pattern}|[^']{{1,50}}?) or )?until (?P<test>.+)", re.DOTALL)
 _SWITCHES: Final = ("light", "fan")
 """The kinds that turn a device on and off."""
 
@@ -57,7 +58,7 @@ class Actions:
                 waiting = Step()
                 continue
             wait = self._wait(one)
-            if wait.until is None and waiting.until is None:
+            if not (wait.until or wait.length or waiting.until or waiting.length):
                 wait = Step(waiting.wait_s + wait.wait_s)
             elif waiting != Step():
                 steps.append(waiting)
@@ -69,10 +70,13 @@ class Actions:
         return tuple(steps)
 
     def _wait(self, given: Any) -> Step:
-        """Parse ``20 min``, ``until full`` or ``20 min or until full``, as a step without actions."""
+        """Parse ``20 min``, ``{{ n }} min``, ``until full`` or ``20 min or until full``, as a step without actions."""
         key = self._key
         found = _WAIT.fullmatch(given) if isinstance(given, str) else None
         limit = given if found is None else found["limit"]
+        computed = _COMPUTED.fullmatch(str(limit))
+        if computed is not None:
+            limit = f"1 {computed['unit']}"
         try:
             wait_s = ENDLESS_S if found and limit is None else read_seconds({key: limit}, key)
         except AttributeProblem as error:
@@ -80,7 +84,10 @@ class Actions:
         until = None if found is None else self._names.expression(key, found["test"])
         if until is not None and (until.used & TIME_NAMES) - self._names.use.keys():
             raise AttributeProblem(key, "a step cannot wait for the clock or the sun: write a rule with at")
-        return Step(wait_s, until=until)
+        if computed is None:
+            return Step(wait_s, until=until)
+        length = self._names.expression(key, f"({computed['amount'].strip()}) * {wait_s:g}")
+        return Step(ENDLESS_S, until=until, length=length)
 
     def _acts(self, given: Mapping[Any, Any]) -> Iterator[Write | Send]:
         for name, value in given.items():

@@ -32,6 +32,8 @@ def meaning_of(rule: Rule) -> Iterator[str]:
             yield f"{key} {seconds:g} s"
     for key, steps in (("compute" if rule.computes else "do", rule.do), ("else", rule.otherwise)):
         for step in steps:
-            if step.until is not None or step.wait_s:
+            if step.length is not None:
+                yield f"{key}: wait {'at most ' if step.until else ''}{spelled(step.length)} s"
+            if step.until is not None or (step.wait_s and step.length is None):
                 yield f"{key}: wait " + (f"{step.wait_s:g} s" if step.until is None else f"until {spelled(step.until)}")
             yield from (f"{key}: {action(act)}" for act in step.acts)

@@ -84,11 +84,15 @@ class Send:
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """Actions that run together, `wait_s` seconds after the previous step, or as soon as `until` holds."""
+    """Actions that run together, `wait_s` seconds after the previous step, or as soon as `until` holds.
+
+    A computed delay has its seconds in `length`, and `wait_s` is their upper limit.
+    """
 
     wait_s: float = 0.0
     acts: tuple[Write | Send, ...] = ()
     until: Expression | None = None
+    length: Expression | None = None
 
 
 @dataclass(frozen=True)
@@ -158,6 +162,7 @@ class Rule:
     def expressions(self) -> tuple[Expression, ...]:
         """The expressions in the rule's conditions and actions."""
         values = [act.value for step in (*self.do, *self.otherwise) for act in step.acts]
+        values += [step.length for step in (*self.do, *self.otherwise)]
         return tuple(expressions_in([self.condition, self.until, self.only_if, *self.waits, *values]))
 
     @cached_property

@@ -86,7 +86,7 @@ class Steps:
         running.before = {
             write.path: before[write.path] for write in rule.writes if write.command in own and write.path in before
         }
-        self._note_progress(running, now)
+        self._schedule(running, now, now)
         self.advance(running, now)
 
     def remember(self, running: Running) -> None:
@@ -116,7 +116,22 @@ class Steps:
                     running.trouble = Trouble("input", f"{act.path} is not set: {error}")
                 except Misfit as error:
                     running.trouble = Trouble(MISFIT, f"{act.path} is not set: {error}")
-            running.step_at = running.step_at + timedelta(seconds=running.steps[0].wait_s) if running.steps else None
+            self._schedule(running, running.step_at, now)
+
+    def _schedule(self, running: Running, since: datetime, now: datetime) -> None:
+        """Set the time of the next step. A computed delay without a result cancels the run."""
+        step = running.steps[0] if running.steps else None
+        running.step_at = None if step is None else since + timedelta(seconds=step.wait_s)
+        self._note_progress(running, now)
+        if step is None or step.length is None:
+            return
+        try:
+            wait_s = self._facts.evaluate(running.rule, step.length, now, running.given)
+        except Unknown as error:
+            running.trouble = Trouble("input", f"the run is cancelled, because a delay is unknown: {error}")
+            self.interrupt(running, now)
+        else:
+            running.step_at = since + timedelta(seconds=min(max(wait_s, 0), step.wait_s))
             self._note_progress(running, now)
 
     def interrupt(self, running: Running, now: datetime, except_for: Container[Path] = ()) -> None:
@@ -225,7 +240,7 @@ class Steps:
             if running.state.earlier.get(act.path) is None:
                 raise Misfit("it had no value to restore")
             return running.state.earlier[act.path]
-        value = filled(act.value, evaluate, Unknown)
+        value = filled(act.value, evaluate, Unknown, running.rule.place.local(now))
         return act.domain.fit(value) if isinstance(act, Write) else value
 
 

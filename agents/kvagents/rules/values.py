@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
+from datetime import datetime
 from typing import Any, Final
 
 from kvagents.framework.planning.expression import Expression
@@ -12,13 +13,23 @@ from kvagents.framework.planning.expression import Expression
 UNAVAILABLE: Final = "unavailable"
 """A template shows this for a value that is missing, stale or lost."""
 PLACEHOLDER: Final = re.compile(r"\{\{(.{1,1024}?)\}\}", re.DOTALL)
+TIME_FORMAT: Final = re.compile(r"(?:%-?[aAbBdHIjmMpSuVwyYZz][^%{}]*)+")
+"""The formats of ``strftime`` that a placeholder may have, such as ``%H:%M``."""
+
+
+@dataclass(frozen=True, slots=True)
+class Clock:
+    """The local time in a template. Like the expression `hour`, it needs a zone and a clock that is set."""
+
+    format: str
+    hour: Expression
 
 
 @dataclass(frozen=True, slots=True)
 class Template:
     """Text with expressions between its pieces: ``It is {{ temp }} °C``."""
 
-    pieces: tuple[str | Expression, ...]
+    pieces: tuple[str | Expression | Clock, ...]
     text: str = ""
 
 
@@ -32,16 +43,21 @@ def read_value(given: Any, parse: Callable[[Any], Expression]) -> Any:
         return parse(given["expr"])
     if given.keys() == {"template"} and isinstance(given["template"], str) and PLACEHOLDER.search(given["template"]):
         pieces = enumerate(PLACEHOLDER.split(given["template"]))
-        return Template(
-            tuple(parse(piece.strip()) if index % 2 else piece for index, piece in pieces), given["template"]
-        )
+        parsed = (_placeholder(piece.strip(), parse) if index % 2 else piece for index, piece in pieces)
+        return Template(tuple(parsed), given["template"])
     return {key: read_value(item, parse) for key, item in given.items()}
+
+
+def _placeholder(text: str, parse: Callable[[Any], Expression]) -> Expression | Clock:
+    return Clock(text, parse("hour")) if TIME_FORMAT.fullmatch(text) else parse(text)
 
 
 def expressions_in(value: Any) -> Iterator[Expression]:
     """Yield the expressions of a parsed value."""
     if isinstance(value, Expression):
         yield value
+    elif isinstance(value, Clock):
+        yield value.hour
     elif isinstance(value, Template):
         yield from expressions_in(list(value.pieces))
     elif isinstance(value, dict | list):
@@ -49,12 +65,15 @@ def expressions_in(value: Any) -> Iterator[Expression]:
             yield from expressions_in(item)
 
 
-def filled(value: Any, evaluate: Callable[[Expression], Any], unknown: type[Exception]) -> Any:
+def filled(value: Any, evaluate: Callable[[Expression], Any], unknown: type[Exception], local: datetime) -> Any:
     """Compute a parsed value. `evaluate` raises `unknown`, which a template tolerates for a plain name."""
 
-    def text_of(piece: str | Expression) -> str:
+    def text_of(piece: str | Expression | Clock) -> str:
         if isinstance(piece, str):
             return piece
+        if isinstance(piece, Clock):
+            evaluate(piece.hour)
+            return local.strftime(piece.format)
         try:
             result = evaluate(piece)
         except unknown:
@@ -70,7 +89,7 @@ def filled(value: Any, evaluate: Callable[[Expression], Any], unknown: type[Exce
     if isinstance(value, Template):
         return "".join(map(text_of, value.pieces))
     if isinstance(value, list):
-        return [filled(item, evaluate, unknown) for item in value]
+        return [filled(item, evaluate, unknown, local) for item in value]
     if isinstance(value, dict):
-        return {key: filled(item, evaluate, unknown) for key, item in value.items()}
+        return {key: filled(item, evaluate, unknown, local) for key, item in value.items()}
     return value

@@ -171,6 +171,7 @@ def _occurrences_in(config: Mapping[str, Any]) -> Iterator[tuple[str, str, Any]]
         kind = block.get("trigger", block.get("platform"))
         if kind == "event" and block["event_type"] != "timer.finished":
             data = {"key": 1, "level": 40, **block.get("event_data", {})}
+            data |= {key: {"level": 40, **one} for key, one in data.items() if isinstance(one, dict)}
             yield from (("event", name, one) for name in listed(block["event_type"]) for one in (data, {"key": 2}))
         elif kind == "mqtt":
             yield from (("message", block["topic"], str(one)) for one in (block.get("payload", "some"), "other"))

@@ -213,3 +213,40 @@ def test_a_lamp_that_was_switched_by_hand_keeps_its_brightness_too():
 def test_the_date():
     home = House({"x": {"compute": {"home.date": "month_of_year * 100 + day_of_month"}}})
     assert home.log() == ["00:00:00 home.date = 604"]
+
+
+FOR_A_WHILE = {"in": "home", "when": "press", "do": [{"valve": True}, "{{ minutes }} min", {"valve": False}]}
+
+
+def test_a_computed_delay_keeps_the_length_that_it_began_with():
+    home = House({"water": FOR_A_WHILE}, press=0, minutes=20, valve=False)
+    home.set("01:00", "home.press", 1)
+    home.set("01:05", "home.minutes", 2)
+    home.set("02:00", "home.press", 2)
+    home.until("03:00")
+    assert [line[:5] for line in home.log()] == ["01:00", "01:20", "02:00", "02:02"]
+
+
+@pytest.mark.parametrize("values", [{}, {"minutes": "long"}])
+def test_a_delay_without_a_result_cancels_the_run(values):
+    home = House({"water": FOR_A_WHILE}, press=0, valve=False, **values)
+    home.set("01:00", "home.press", 1)
+    assert home.log() == ["01:00:00 home.valve = False"]
+    assert "a delay is unknown" in str(home.engine.troubles())
+
+
+def test_a_computed_delay_limits_a_wait():
+    steps = ["{{ minutes / 2 }} min or until full", "1 min", {"valve": False}]
+    home = House({"water": FOR_A_WHILE | {"do": steps}}, press=0, minutes=20, full=False)
+    home.set("01:00", "home.press", 1)
+    home.set("02:00", "home.press", 2)
+    home.set("02:03", "home.full", True)
+    home.until("03:00")
+    assert [line[:5] for line in home.log()] == ["01:11", "02:04"]
+
+
+def test_a_template_shows_the_local_time():
+    message = {"template": "Rang on {{ %a %-d %B }} at {{%H:%M}}"}
+    home = House({"bell": {"when": "home.press", "do": {"event": {"home.notify": message}}}}, press=0)
+    home.set("07:05", "home.press", 1)
+    assert home.log() == ["07:05:00 home.notify ! Rang on Thu 4 June at 07:05"]

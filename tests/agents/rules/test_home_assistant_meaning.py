@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 
 from kvagents.rules.home_assistant.loading import load_data
+from kvnode.core.path import Path
 from kvnode.data.sources import Source
 from tests.agents.rules.house import ROOT, House
 from tests.agents.rules.test_home_assistant import ON, SIMPLE, Kv, adopt, imported, rule
@@ -192,3 +193,41 @@ def test_a_large_import_is_one_write(kv: Kv, fake: FakeClient, tmp_path: FilePat
     monkeypatch.setattr(fake, "batch", counted)
     imported(kv, tmp_path, [SIMPLE] * 201)
     assert sizes == [201]
+
+
+@pytest.mark.parametrize(
+    ("is_on", "step", "expected"),
+    [(True, 10, (True, 50)), (True, 70, (True, 100)), (True, -40, (False, 0)), (False, 10, (True, 10))],
+)
+def test_a_brightness_step_counts_from_zero_while_the_light_is_off(
+    kv: Kv, fake: FakeClient, tmp_path: FilePath, is_on: bool, step: int, expected: tuple[bool, int]
+):
+    action = {"action": "light.turn_on", "entity_id": "light.a", "data": {"brightness_step_pct": step}}
+    imported(kv, tmp_path, {"triggers": {"trigger": "event", "event_type": "dim"}, "actions": action})
+    home = house(fake, light__a=is_on, light__a__brightness=40)
+    home.send(Path.parse("home.hass.event.dim"), {})
+    assert tuple(home.value(Path.parse(f"home.light.a{part}")) for part in ("", ".brightness")) == expected
+
+
+PRESS = {"trigger": "state", "entity_id": "switch.a", "to": "on"}
+
+
+@pytest.mark.parametrize(
+    ("actions", "reason"),
+    [
+        ([{"wait_for_trigger": PRESS, "timeout": 1}], "a trigger that also starts the automation"),
+        ([{"wait_for_trigger": [PRESS, PRESS | {"for": 5}]}], "triggers with the same for"),
+        ([ON, {"wait_for_trigger": PRESS | {"entity_id": "light.hall_lamp"}, "timeout": 1}], "right after setting it"),
+        ([{"repeat": {"until": "{{ is_state('switch.a', 'off') }}", "sequence": ON}}], "needs a delay"),
+        ([{"delay": "{{ states('input_text.pause') }}"}], "must be a number"),
+        ([{"action": "notify.a", "data": {"message": "{{ now().strftime('%9999Y') }}"}}], "the time format"),
+    ],
+)
+def test_waits_and_loops_without_an_exact_form_are_left_out(kv: Kv, tmp_path: FilePath, actions: Any, reason: str):
+    assert reason in imported(kv, tmp_path, {"triggers": PRESS, "actions": [*actions, ON]}).out
+
+
+def test_a_blueprint_may_be_named_by_its_place_below_config(kv: Kv, fake: FakeClient, tmp_path: FilePath):
+    with_blueprints(tmp_path, automation=ALARM, script=TELL)
+    text = LEAK.replace("own/alarm.yaml", "/config/blueprints/automation/own/alarm.yaml")
+    assert "imported 1 of 1" in imported(kv, tmp_path, text).out

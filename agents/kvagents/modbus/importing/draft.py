@@ -5,7 +5,7 @@ from __future__ import annotations
 import io
 import math
 import re
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final
 
@@ -102,6 +102,12 @@ def require_known(given: Mapping[str, Any], known: Collection[str]) -> None:
     """Raise :class:`Unconvertible` for any other key, because it might change what a value means."""
     if unknown := sorted(str(key) for key in given if key not in known):
         raise Unconvertible(f"its {', '.join(unknown)} cannot be converted")
+
+
+def require_parameters(file: str, choices: Iterable[str], offered: Collection[str]) -> None:
+    """Raise :class:`DescriptionError` for a choice that the file does not offer."""
+    if unknown := set(choices).difference(offered):
+        raise DescriptionError(f"{file}: there is no parameter {min(unknown)}; it has {', '.join(offered) or 'none'}")
 
 
 def require_valid(point: dict[str, Any]) -> None:

@@ -12,7 +12,7 @@ from typing import Any, Final
 
 from kvagents.framework.planning.expression import Expression, ExpressionError
 from kvagents.modbus.descriptions import DescriptionError
-from kvagents.modbus.importing.draft import Draft, Unconvertible, load, number, require_known
+from kvagents.modbus.importing.draft import Draft, Unconvertible, load, number, require_known, require_parameters
 from kvagents.modbus.importing.go_template import render
 from kvagents.modbus.sunspec import parse_names
 
@@ -34,8 +34,7 @@ def from_evcc(data: Mapping[str, Any], name: str, choices: Mapping[str, str]) ->
     given = data.get("params")
     params = {one["name"]: one for one in given if _has_name(one)} if isinstance(given, list) else {}
     bus = params.get("modbus", {})
-    if unknown := choices.keys() - params.keys() - {"id"}:
-        raise DescriptionError(f"{name}: there is no parameter {min(unknown)}; it has {', '.join(params) or 'none'}")
+    require_parameters(name, choices.keys() - {"id"}, params)
     values = {key: one.get("default", _DEFAULTS.get(key, "")) for key, one in params.items()}
     values = {key: str(value).lower() if isinstance(value, bool) else value for key, value in values.items()}
     values |= {"id": values.get("id") or bus.get("id", 1), "host": "host", "modbus": "tcpip", **choices}

@@ -20,6 +20,7 @@ from kvagents.modbus.importing.draft import (
     listed,
     number,
     require_known,
+    require_parameters,
     require_valid,
 )
 from kvagents.modbus.registers import Register, Table
@@ -106,8 +107,7 @@ def connection_problem(hub: Entity) -> str | None:
 def _hub(section: Any, name: str, choices: Mapping[str, str]) -> Entity:
     if isinstance(section, Tagged):
         raise DescriptionError(f"{name}: modbus is an {section}; import the file that it names")
-    if unknown := choices.keys() - {"hub"}:
-        raise DescriptionError(f"{name}: there is no parameter {min(unknown)}; it has hub")
+    require_parameters(name, choices, ("hub",))
     hubs = [hub for hub in (section if isinstance(section, list) else [section]) if isinstance(hub, dict)]
     chosen = [hub for hub in hubs if choices.get("hub") in (None, str(hub.get("name")))]
     if len(chosen) != 1:

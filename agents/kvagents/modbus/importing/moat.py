@@ -21,6 +21,7 @@ from kvagents.modbus.importing.draft import (
     load,
     number,
     require_known,
+    require_parameters,
 )
 from kvnode.data.importing.moat_yaml import parse_path
 
@@ -54,8 +55,7 @@ def is_moat(data: Any) -> bool:
 
 def from_moat(data: Mapping[Any, Any], file: PurePath, choices: Mapping[str, str], include: Include) -> Draft:
     """Convert a description. `choices` may name a ``unit``, and a path ``below``. Raises :class:`DescriptionError`."""
-    if unknown := choices.keys() - {"unit", "below"}:
-        raise DescriptionError(f"{file.name}: there is no parameter {min(unknown)}; it has unit, below")
+    require_parameters(file.name, choices, ("unit", "below"))
     try:
         whole = _Expander(include).run(data, file)
     except Unconvertible as error:

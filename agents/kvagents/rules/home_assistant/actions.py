@@ -8,40 +8,39 @@ from typing import Any, Final
 
 from kvagents.rules.home_assistant.blueprints import expanded
 from kvagents.rules.home_assistant.conditions import all_hold
+from kvagents.rules.home_assistant.delays import as_delay, length_of
 from kvagents.rules.home_assistant.devices import service_block
-from kvagents.rules.home_assistant.entities import HOME, Entities, entity_ids
+from kvagents.rules.home_assistant.entities import HOME, Entities, slug
 from kvagents.rules.home_assistant.logic import (
     FALSE,
     MAX_NESTING,
     TRUE,
     all_of,
-    is_in,
-    negated,
-    strict,
     unless,
-    words_of,
 )
 from kvagents.rules.home_assistant.messages import is_allowed, remote_call
-from kvagents.rules.home_assistant.scope import MAX_ACTIONS, Extras, Scope, Step
+from kvagents.rules.home_assistant.scope import MAX_ACTIONS, Computed, Extras, Scope, Step
 from kvagents.rules.home_assistant.services import service_of, steps_of
 from kvagents.rules.home_assistant.syntax import (
     Unsupported,
     blocks,
-    duration,
     is_on,
+    is_template,
     listed,
     mapping,
     number,
     only,
     require_readable,
-    seconds,
 )
 from kvagents.rules.home_assistant.targets import targets as targets
-from kvagents.rules.home_assistant.templates import constant, template_test, with_variables
+from kvagents.rules.home_assistant.templates import constant, with_variables
+from kvagents.rules.home_assistant.waits import wait_steps
 
 SCRIPTS: Final = HOME / ("script",)
 """An event below this path starts a script."""
 MAX_REPEATS: Final = 50
+MIN_ROUND_S: Final = 0.2
+"""The rules agent takes faster rounds for a runaway loop."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,6 +48,11 @@ class Branch:
     """Alternatives, each with its test. Exactly one of them holds."""
 
     options: tuple[tuple[str, tuple[Item, ...]], ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Loop(Branch):
+    """A branch that is taken again after its first alternative."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -93,7 +97,7 @@ def merged(items: Sequence[Item]) -> list[Any]:
     return [*found, {}] if found and isinstance(found[-1], str) else found
 
 
-def sequence(actions: Any, scope: Scope, *, is_last: bool = False, is_outermost: bool = False) -> list[Item]:
+def sequence(actions: Any, scope: Scope, *, is_last: bool = False) -> list[Item]:
     """Translate a list of actions. `is_last` says that nothing follows, and that the run cannot be restarted."""
     items: list[Item] = []
     found = blocks(actions)
@@ -106,6 +110,15 @@ def sequence(actions: Any, scope: Scope, *, is_last: bool = False, is_outermost:
         if "variables" in block:
             scope = with_variables(block["variables"], scope)
             continue
+        if block.keys() & {"wait_template", "wait_for_trigger"}:
+            new_steps, completed = wait_steps(block, scope)
+            items += new_steps
+            scope = _after_wait(scope, completed, has_trigger="wait_for_trigger" in block)
+            if "timeout" in block and not is_on(block.get("continue_on_timeout", True)):
+                if scope.depth:
+                    raise Unsupported("continue_on_timeout: false is not supported inside a script")
+                items.append(Branch(((completed, ()), (unless(completed, scope.entities), (Stop(),)))))
+            continue
         # Releases differ in how far such a variable reaches. A loop may also read what its last round has set.
         unclear = {name: Unsupported(f"{name} is set in a branch, and used outside it") for name in _assigned(block)}
         after = replace(scope, variables={**scope.variables, **unclear})
@@ -114,11 +127,15 @@ def sequence(actions: Any, scope: Scope, *, is_last: bool = False, is_outermost:
         if waits(new):
             scope = scope.after_delay()
         items += new
-        if "wait_template" in block and "timeout" in block and not is_on(block.get("continue_on_timeout", True)):
-            if scope.depth or not is_outermost:
-                raise Unsupported("continue_on_timeout: false is not supported inside a script or a branch")
-            return [*items, *_branch([(block["wait_template"], found[index + 1 :])], [], scope, is_last)]
     return items
+
+
+def _after_wait(scope: Scope, completed: str, *, has_trigger: bool) -> Scope:
+    own = {"wait.completed": Computed(completed, "boolean")}
+    if has_trigger:
+        own["wait.trigger"] = Computed(completed, "trigger")
+    later = scope.after_delay()
+    return replace(later, variables={**later.variables, **own})
 
 
 def _assigned(actions: Any) -> Iterator[str]:
@@ -131,12 +148,8 @@ def _assigned(actions: Any) -> Iterator[str]:
 
 def _action(block: Mapping[str, Any], scope: Scope, is_last: bool) -> Sequence[Item]:
     if "delay" in block:
-        length_s = seconds(constant(block["delay"], scope))
-        return [duration(length_s)] if length_s > 0 else []
-    if "wait_template" in block:
-        return _wait_template(block, scope)
-    if "wait_for_trigger" in block:
-        return _wait_for_trigger(block, scope)
+        length = length_of(block["delay"], scope)
+        return [as_delay(length)] if isinstance(length, str) or length > 0 else []
     if "if" in block:
         return _branch([(block["if"], block.get("then"))], block.get("else"), scope, is_last)
     if "choose" in block:
@@ -172,32 +185,6 @@ def _by_cases(block: Mapping[str, Any], scope: Scope, is_last: bool) -> Sequence
     return [Branch(tuple((own, tuple(_by_cases(block, inner, is_last))) for own, inner in cases))]
 
 
-def _wait_template(block: Mapping[str, Any], scope: Scope) -> list[Item]:
-    only(block, "wait_template", "wait_template", "timeout", "continue_on_timeout")
-    wait = f"until {template_test(block['wait_template'], scope.after_delay())}"
-    if "timeout" not in block:
-        return [wait]
-    return [f"{duration(seconds(constant(block['timeout'], scope)))} or {wait}"]
-
-
-def _wait_for_trigger(block: Mapping[str, Any], scope: Scope) -> list[Item]:
-    """Wait for a change into a state. If the entity is in that state already, it must leave it first."""
-    only(block, "wait_for_trigger", "wait_for_trigger", "continue_on_timeout")
-    triggers = blocks(block["wait_for_trigger"])
-    trigger = constant(triggers[0], scope) if len(triggers) == 1 else {}
-    if trigger.get("trigger", trigger.get("platform")) != "state" or not isinstance(trigger.get("to"), str):
-        raise Unsupported("wait_for_trigger is supported only for one state trigger with to")
-    entity, *others = entity_ids(trigger.get("entity_id"))
-    has_two_states = {str(trigger.get("from")), trigger["to"]} == set(words_of(entity).values())
-    keys = ("to", "for", "from") if has_two_states else ("to", "for")
-    only(trigger, "wait_for_trigger", "trigger", "platform", "entity_id", *keys)
-    if others:
-        raise Unsupported("wait_for_trigger is supported only for one entity")
-    reached = {"condition": "state", "entity_id": entity, "state": trigger["to"], "for": trigger.get("for", 0)}
-    left = negated(strict(is_in(entity, trigger["to"], scope.entities)))
-    return [f"until {left}", f"until {all_hold(reached, replace(scope, lead_s=0.0))}"]
-
-
 def _branch(options: Sequence[tuple[Any, Any]], default: Any, scope: Scope, is_last: bool) -> Sequence[Item]:
     found, none_before = [], TRUE
     for conditions, actions in (*options, (None, default)):
@@ -210,6 +197,8 @@ def _branch(options: Sequence[tuple[Any, Any]], default: Any, scope: Scope, is_l
 
 
 def _repeat(block: Mapping[str, Any], scope: Scope) -> list[Item]:
+    if block.keys() & {"while", "until"}:
+        return _loop(block, scope)
     only(block, "repeat", "count", "for_each", "sequence")
     values = listed(constant(block.get("for_each"), scope))
     count = int(number(constant(block["count"], scope))) if "count" in block else len(values)
@@ -222,6 +211,24 @@ def _repeat(block: Mapping[str, Any], scope: Scope) -> list[Item]:
         inner = scope.after_delay() if waits(items) else scope
         items += sequence(block.get("sequence"), replace(inner, variables={**inner.variables, **own}))
     return items
+
+
+def _loop(block: Mapping[str, Any], scope: Scope) -> list[Item]:
+    key = "while" if "while" in block else "until"
+    only(block, "repeat", key, "sequence")
+    later = scope.after_delay()
+    later = replace(later, variables={name: one for name, one in later.variables.items() if name[:7] != "repeat."})
+    body, test = sequence(block.get("sequence"), later), all_hold(block[key], later)
+    if not any(isinstance(item, str) and _is_long(item) for item in body):
+        raise Unsupported(f"{key} in repeat needs a delay of at least {MIN_ROUND_S} s in each round")
+    if key == "while":
+        return [Loop(((test, tuple(body)), (unless(test, scope.entities), ())))]
+    return [*body, Loop(((unless(test, scope.entities), tuple(body)), (test, ())))]
+
+
+def _is_long(delay: str) -> bool:
+    amount, _, unit = delay.partition(" ")
+    return unit in ("min", "h") or (unit == "s" and float(amount) >= MIN_ROUND_S)
 
 
 def _call(block: Mapping[str, Any], scope: Scope, is_last: bool) -> Sequence[Item]:
@@ -260,6 +267,7 @@ def _script(name: str, variables: Any, scope: Scope, *, may_detach: bool, may_wa
         raise Unsupported(f"{name} calls itself")
     script = script_definition(name, scope.entities)
     given = with_variables(variables, scope).variables
+    scope = replace(scope, owner=slug(name))
     inner = replace(scope, variables={key: given[key] for key in mapping(variables)}, depth=scope.depth + 1, assumed={})
     defaults = {key: one for key, one in mapping(script.get("variables")).items() if key not in inner.variables}
     items = sequence(script["sequence"], with_variables(defaults, inner))
@@ -281,4 +289,4 @@ def _time_taken(script: Sequence[Item], mode: str) -> list[str] | None:
         return []
     delays = [item for item in script if isinstance(item, str)]
     branches = [item for item in script if isinstance(item, Branch)]
-    return None if waits(branches) or any("until" in delay for delay in delays) else delays
+    return None if waits(branches) or any("until" in delay or is_template(delay) for delay in delays) else delays

@@ -12,6 +12,7 @@ from kvagents.rules.home_assistant.actions import (
     SCRIPTS,
     Branch,
     Item,
+    Loop,
     Stop,
     flattened,
     merged,
@@ -39,7 +40,7 @@ from kvagents.rules.home_assistant.syntax import (
 )
 from kvagents.rules.home_assistant.templates import PRESENT, constant, with_variables
 from kvagents.rules.home_assistant.triggers import START, Cause, causes
-from kvagents.rules.values import read_value
+from kvagents.rules.values import PLACEHOLDER, read_value
 from kvnode.core.path import Path, PathError
 
 MAX_RULES: Final = 100
@@ -151,7 +152,8 @@ def _shared_rules(scope: Scope) -> dict[str, dict[str, Any]]:
 
 def _expressions(steps: Sequence[Item]) -> list[str]:
     """Return the expressions in values, templates and waits."""
-    found = [step.partition("until ")[2] for step in steps if isinstance(step, str) and "until " in step]
+    delays = [step for step in steps if isinstance(step, str)]
+    found = [text for delay in delays for text in (*PLACEHOLDER.findall(delay), delay.partition("until ")[2]) if text]
 
     def collect(text: Any) -> Any:
         found.append(str(text))
@@ -189,6 +191,8 @@ class _Automation:
         self._mode: Final = slug(str(block.get("mode", "single")))
         self._rules: Final[list[dict[str, Any]]] = []
         self._continuations: Final[list[tuple[Sequence[Item], str]]] = []
+        self._later: Final[list[tuple[Cause, str, list[Any]]]] = []
+        """The ways of continuations that wait again, so that the mode applies to them too."""
 
     def rules(self) -> list[dict[str, Any]]:
         if not _is_automation(self._block):
@@ -236,6 +240,8 @@ class _Automation:
                     **cause.variables,
                 }
                 inner = replace(scope, variables=variables, lead_s=lead_s, at=cause.attributes.get("at"))
+                if "for" not in cause.attributes:
+                    inner = replace(inner, fresh=cause.paths(scope.entities))
                 yield cause, with_variables(own, inner)
 
     def _by_state(self, trigger: dict[str, Any]) -> list[dict[str, Any]]:
@@ -261,12 +267,12 @@ class _Automation:
 
     def _ways(self, cause: Cause, scope: Scope, key: str) -> list[tuple[Cause, str, list[Any]]]:
         """Return the test and the steps of each way through the actions."""
-        scope = with_variables(self._block.get("variables"), replace(scope, mode=self._mode))
+        scope = with_variables(self._block.get("variables"), replace(scope, mode=self._mode, owner=slug(self._name)))
         ran = str(RELAYS / (self._name, "ran"))
         own = {"this.entity_id": f"automation.{self._name}", "this.attributes.last_triggered": Computed(ran, "moment")}
         guard = all_hold(self._part("condition"), replace(scope, variables=own | dict(scope.variables)))
         is_last = self._mode != "restart"
-        items = [] if guard == FALSE else sequence(self._part(key), scope, is_last=is_last, is_outermost=True)
+        items = [] if guard == FALSE else sequence(self._part(key), scope, is_last=is_last)
         if "last_triggered" in str(self._part("condition")):
             items.insert(0, {"event": {ran: True}})
         return [(cause, test, do) for test, do in self._branches(items, guard)]
@@ -297,7 +303,8 @@ class _Automation:
 
     def _read(self, items: Sequence[Item]) -> set[str]:
         tests = [test for item in items if isinstance(item, Branch) for test, _ in item.options]
-        return set(map(str, self._scope.entities.paths_in(" ".join([*tests, *_expressions(items)])).values()))
+        paths = map(str, self._scope.entities.paths_in(" ".join([*tests, *_expressions(items)])).values())
+        return {one for path in paths for one in self._scope.extras.watched.get(path, [path])}
 
     def _paths(self, items: Sequence[Item], test: str, done: list[Item]) -> Iterator[tuple[str, list[Any]]]:
         done = list(done)
@@ -315,23 +322,26 @@ class _Automation:
                 done.append(self._continuation(items[index:]))
                 break
             if isinstance(item, Branch):
-                for own, body in item.options:
+                for number, (own, body) in enumerate(item.options):
+                    goes_on_at = index if isinstance(item, Loop) and number == 0 else index + 1
                     if (both := all_of([test, own])) != FALSE:
-                        yield from self._paths([*body, *items[index + 1 :]], both, done)
+                        yield from self._paths([*body, *items[goes_on_at:]], both, done)
                 return
             done.append(item)
         yield test, merged(done)
 
     def _continuation(self, items: Sequence[Item]) -> dict[str, Any]:
         """Add the rules for a branch after a delay, and return the step that triggers them."""
-        if waits(items):
-            raise Unsupported("a condition between two delays is not supported")
+        if len(self._continuations) > MAX_RULES:
+            raise Unsupported(f"it would need more than {MAX_RULES} rules")
         path = next((path for known, path in self._continuations if known == items), None)
         if path is None:
             path = self._new_relay()
             self._continuations.append((items, path))
             for test, do in self._branches(items, TRUE):
-                if do:
+                if waits(do):
+                    self._later.append((Cause({"when": path}), test, do))
+                elif do:
                     self._add({"when": path}, test, do)
         return {"event": {path: True}}
 
@@ -340,21 +350,20 @@ class _Automation:
         has_delay = any(waits(do) for _, _, do in ways)
         if not (has_delay and self._mode == "restart"):  # or else a run that does nothing ends the one before
             ways = [way for way in ways if way[2]]
-        if len(ways) > MAX_RULES:
+        if len(ways) + len(self._later) > MAX_RULES:
             raise Unsupported(f"it would need more than {MAX_RULES} rules")
-        if len(ways) > 1 and has_delay:
+        if self._later or (len(ways) > 1 and has_delay):
             shared = ways[0][2]
-            if all(do == shared for _, _, do in ways):
+            if not self._later and all(do == shared for _, _, do in ways):
                 relay = self._relay(TRUE, shared)
                 ways = [(cause, test, relay) for cause, test, _ in ways]
             elif self._mode == "single":
                 path = RELAYS / (self._name, "busy")
                 idle, begin, end = f"not {self._scope.boolean(path)}", {str(path): True}, {str(path): False}
-                ways = [
-                    (cause, all_of([idle, test]), merged([begin, *do, end]) if waits(do) else do)
-                    for cause, test, do in ways
-                ]
+                ways = [(cause, all_of([idle, test]), do) for cause, test, do in ways] + self._later
+                ways = [(cause, test, merged([begin, *do, end]) if waits(do) else do) for cause, test, do in ways]
             elif self._mode == "restart":
+                ways += self._later
                 ways = [(cause, test, self._until_next(do, n)) for n, (cause, test, do) in enumerate(ways, 1)]
             else:
                 raise Unsupported(f"a delay in one of several branches is not supported in mode {self._mode}")

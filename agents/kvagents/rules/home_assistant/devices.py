@@ -30,6 +30,7 @@ _SERVICES: Final = {
     "stop": "stop_cover",
     "set_position": "set_cover_position",
 }
+_DIMMED: Final = {"brightness_increase": 10, "brightness_decrease": -10}
 _OWN_KEYS: Final = ("device_id", "domain", "type", "entity_id", "trigger", "platform", "condition")
 
 
@@ -75,4 +76,6 @@ def service_block(block: Mapping[str, Any], entities: Entities) -> dict[str, Any
     domain, type, entity, rest = _parts(block, entities)
     service = _SERVICES.get(type, type) if domain == "cover" else type
     data = {key: value for key, value in rest.items() if key not in ("alias", "enabled", "metadata")}
+    if domain == "light" and type in _DIMMED:
+        service, data = "turn_on", {"brightness_step_pct": _DIMMED[type]}
     return {"action": f"{domain}.{service}", "entity_id": entity, "data": data}

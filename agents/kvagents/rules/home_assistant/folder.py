@@ -56,7 +56,8 @@ def definitions_around(document: Any, file: FilePath | None, main: FilePath | No
     used = {blueprint_path("automation", one) for one in automations_in(document) or ()}
     used |= {blueprint_path("script", one) for one in definitions.scripts.values()}
     for path in filter(None, used):
-        files = [home / "blueprints" / path for home in homes if ".." not in FilePath(path).parts]
+        place = path.partition("//config/")[2] or f"blueprints/{path}"  # Home Assistant sees its folder as /config
+        files = [home / place.lstrip("/") for home in homes if ".." not in FilePath(path).parts]
         if found := next(filter(os.path.isfile, files), None):
             definitions.blueprints[path] = load_file(found)
     return definitions, warnings

@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from kvagents.framework.planning.fade import FADE, MAX_SECONDS
 from kvagents.rules.home_assistant.entities import Entities
-from kvagents.rules.home_assistant.scope import Scope
+from kvagents.rules.home_assistant.scope import Computed, Scope
 from kvagents.rules.home_assistant.settings import setting
 from kvagents.rules.home_assistant.syntax import Unsupported, listed, number, only
 
@@ -22,6 +22,7 @@ _COLOURS: Final = {
     "purple": [128, 0, 128],
 }
 _KEYS: Final = ("brightness", "brightness_pct", "color_temp", "color_temp_kelvin", "kelvin", "rgb_color", "effect")
+_STEPS: Final = {"brightness_step_pct": "", "brightness_step": " / 2.55"}
 _FADED: Final = {"": "switch", ".brightness": "brightness", ".color_temp_kelvin": "colour_temp", ".rgb_color": "colour"}
 """The fields of a fade, by attribute."""
 
@@ -49,6 +50,11 @@ def light_values(service: str, entity: str, data: Mapping[str, Any], scope: Scop
 def _turned_on(entity: str, data: dict[str, Any], entities: Entities) -> dict[str, Any]:
     if str(data.get("color_name")).lower() in _COLOURS:
         data["rgb_color"] = _COLOURS[data.pop("color_name").lower()]
+    for key in sorted(data.keys() & _STEPS):
+        step = setting(f"{entity}.brightness", key, data.pop(key), entities)
+        before = f"({entities.name(f'{entity}.brightness')} if holds({entities.name(entity)}) else 0)"
+        change = f"{step['expr'] if isinstance(step, dict) else step}{_STEPS[key]}"
+        data["brightness_pct"] = Computed(f"({before} + {change})", "number")
     only(data, "light.turn_on", *_KEYS)
     values: dict[str, Any] = {"": True}
     for key, value in data.items():
@@ -56,7 +62,8 @@ def _turned_on(entity: str, data: dict[str, Any], entities: Entities) -> dict[st
             level, full = setting(f"{entity}.brightness", key, value, entities), 255 if key == "brightness" else 100
             if isinstance(level, dict):
                 values[""] = {"expr": f"{level['expr']} > 0"}
-                values[".brightness"] = {"expr": f"clamp(round({level['expr']} * 100 / {full}), 0, 100)"}
+                percent = level["expr"] if full == 100 else f"{level['expr']} * 100 / {full}"
+                values[".brightness"] = {"expr": f"clamp(round({percent}), 0, 100)"}
             elif level:
                 values[".brightness"] = min(max(round(level * 100 / full), 1), 100)
             else:

@@ -32,6 +32,7 @@ class Computed:
     Beside ``number``, ``boolean`` and ``text``, the types are ``field`` for a field of an event, ``template`` for text
     with expressions in it, and ``previous`` for the old state of the entity that `expression` names. A
     ``moment`` is the last change at the path `expression`, and an ``age`` is the time from then until ``now``.
+    ``wait.trigger`` has the type ``trigger``, and `expression` is true if there is one.
     """
 
     expression: str = ""
@@ -53,6 +54,8 @@ class Extras:
     """Values that must exist at the start."""
     attributes: set[str] = field(default_factory=set)
     """The entities whose attributes its templates read."""
+    watched: dict[str, set[str]] = field(default_factory=dict)
+    """For each value that ends a wait, the paths of the wait's triggers."""
     scripts: dict[str, None] = field(default_factory=dict)
     """The scripts that run as rules of their own."""
     notes: dict[str, None] = field(default_factory=dict)
@@ -75,6 +78,10 @@ class Scope:
     """The number of scripts that are being expanded."""
     mode: str = "single"
     """That of the automation."""
+    owner: str = ""
+    """The name of the automation or script."""
+    fresh: frozenset[str] = frozenset()
+    """The paths whose change may have started the run at this very moment."""
     at: Any = None
     """The present time, if it is that of a trigger, such as ``sunset``."""
     choices: list[str] = field(default_factory=list)
@@ -89,7 +96,7 @@ class Scope:
             for name, value in self.variables.items()
             if isinstance(value, Computed)
         }
-        return replace(self, variables={**self.variables, **late}, at=None)
+        return replace(self, variables={**self.variables, **late}, at=None, fresh=frozenset())
 
     def flag(self, title: str, cause: Mapping[str, Any]) -> str:
         """Add a state rule that keeps a value true while it is active, and return the name of that value."""

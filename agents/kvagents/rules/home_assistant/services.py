@@ -106,8 +106,9 @@ def _steps(service: str, data: dict[str, Any], scope: Scope) -> list[Step]:
     domain = service.partition(".")[0]
     target = {key: data.pop(key) for key in list(data) if key.endswith("_id")}
     named, data = addressed(service, constant(target, scope), scope), rendered(data, scope)
-    if service.endswith(".toggle") and any(is_group(one, scope.entities) and one[:6] != "group." for one in named):
-        raise Unsupported("toggling a group is not supported")
+    is_relative = service.endswith(".toggle") or any(key.startswith("brightness_step") for key in data)
+    if is_relative and any(is_group(one, scope.entities) and one[:6] != "group." for one in named):
+        raise Unsupported("toggling or dimming a group is not supported")
     found = dict.fromkeys(member for entity in named for member in members(entity, scope.entities))
     own = [one for one in found if domain in ("homeassistant", one.partition(".")[0])]
     if not own:

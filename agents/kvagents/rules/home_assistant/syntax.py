@@ -9,9 +9,9 @@ from typing import Any, Final
 
 from kvagents.framework import shown
 
-_UNITS_S: Final = {"days": 86_400, "hours": 3_600, "minutes": 60, "seconds": 1, "milliseconds": 0.001}
+UNITS_S: Final = {"days": 86_400, "hours": 3_600, "minutes": 60, "seconds": 1, "milliseconds": 0.001}
 _CLOCK: Final = re.compile(r"([+-]?)(\d{1,6}):(\d\d?)(?::(\d\d?(?:\.\d+)?))?")
-_NUMBER: Final = re.compile(r"[+-]?\d{1,15}(\.\d+)?")
+_NUMBER: Final = re.compile(r"[+-]?(\d{1,15}(\.\d+)?|\.\d+)")
 RECIPIENTS: Final = ("target", "chat_id")
 _WITHOUT_EFFECT: Final = {"alias", "id", "enabled", "metadata", "description", "note", "continue_on_error"}
 
@@ -113,8 +113,8 @@ def number(value: Any) -> float:
 def seconds(value: Any) -> float:
     """A duration: seconds, HH:MM, HH:MM:SS, or a map of units."""
     if isinstance(value, dict):
-        only(value, "a duration", *_UNITS_S)
-        return sum(number(value.get(unit, 0)) * size for unit, size in _UNITS_S.items())
+        only(value, "a duration", *UNITS_S)
+        return sum(number(value.get(unit, 0)) * size for unit, size in UNITS_S.items())
     if found := _CLOCK.fullmatch(str(value)):
         total = int(found[2]) * 3600 + int(found[3]) * 60 + float(found[4] or 0)
         return -total if found[1] == "-" else total

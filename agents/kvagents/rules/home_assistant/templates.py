@@ -26,6 +26,7 @@ from kvagents.rules.home_assistant.logic import (
     has_state,
     is_in,
     name_of,
+    negated,
     subjects,
     unless,
     words_of,
@@ -48,7 +49,7 @@ from kvagents.rules.home_assistant.syntax import (
     require_readable,
     seconds,
 )
-from kvagents.rules.home_assistant.texts import joined
+from kvagents.rules.home_assistant.texts import clock_text, joined
 
 MAX_TEXT: Final = 10_000
 _SIGNS: Final = {"eq": "==", "ne": "!=", "lt": "<", "lteq": "<=", "gt": ">", "gteq": ">="}
@@ -79,7 +80,7 @@ _WEEKDAYS: Final = {"now().weekday": Computed("0", "weekday"), "now().isoweekday
 PRESENT: Final = Computed(type="object")
 """An object such as ``trigger.to_state``. Only its existence can be tested."""
 _NOW: Final = Computed(type="now")
-_ABSTRACT: Final = ("object", "weekday", "now", "moment", "age")
+_ABSTRACT: Final = ("object", "weekday", "now", "moment", "age", "trigger")
 """Types that a template may test, but not yield."""
 
 
@@ -286,6 +287,8 @@ class _Translator:
             if test == "none":
                 raise TooComplex
             return as_boolean(f"known({value.expression})")
+        if test == "none" and value.type == "trigger":
+            return as_boolean(negated(value.expression))
         if test == "none" and value.entity is not None and value.is_attribute:
             return as_boolean(f"not holds({name_of(value.entity, self._entities)} != '')")
         return test == "defined"
@@ -307,6 +310,8 @@ class _Translator:
                 return replace(right, type="age")
             if node.operator == "+" and "text" in (type_of(left), type_of(right)):
                 return self._joined([left, right])
+            if "number" in (type_of(left), type_of(right)) and node.operator != "*":  # text can be multiplied, too
+                left, right = self._attribute_as_number(left), self._attribute_as_number(right)
             return calculated(f"({{}} {node.operator} {{}})", left, right)
         if isinstance(node, nodes.Neg):
             return calculated("(-{})", self._value(node.node))
@@ -363,6 +368,8 @@ class _Translator:
             return _WEEKDAYS[name]
         if name == "now" and not given:
             return _NOW
+        if name == "now().strftime" and len(given) == 1:
+            return clock_text(self._text(self._value(given[0])))
         if name == "iif" and len(operands) == 3:
             return self._conditional(*operands)
         if name == "default" and isinstance(node, nodes.Filter) and len(given) in (1, 2):
@@ -376,6 +383,8 @@ class _Translator:
     def _function(self, name: str, arguments: list[Any], *, has_default: bool) -> Any:
         if arguments and type_of(arguments[0]) in _TIMES and name in ("as_timestamp", "int", "float"):
             return arguments[0]
+        if name == "timestamp_custom" and len(arguments) == 2 and arguments[0] == _NOW and not has_default:
+            return clock_text(self._text(arguments[1]))
         if name == "state_attr" and arguments == [self._variables.get("this.entity_id"), "last_triggered"]:
             return self._named("this.attributes.last_triggered")
         if name in _CONSTANT_FILTERS and len(arguments) == 1 and isinstance(arguments[0], list | dict | str):
@@ -499,7 +508,7 @@ class _Translator:
     def _test(self, value: Any) -> str:
         if not isinstance(value, Computed):
             return TRUE if value else FALSE
-        if value.type != "boolean":
+        if value.type not in ("boolean", "trigger"):
             raise TooComplex
         return value.expression
 

@@ -9,7 +9,7 @@ from kvagents.rules.home_assistant.entities import Entities
 from kvagents.rules.home_assistant.logic import as_number, is_group, name_of, words_of
 from kvagents.rules.home_assistant.scope import Computed
 from kvagents.rules.home_assistant.syntax import Unsupported
-from kvagents.rules.values import UNAVAILABLE
+from kvagents.rules.values import TIME_FORMAT, UNAVAILABLE
 
 _DETAILS: Final = {"cover": "status", "person": "zone", "device_tracker": "zone"}
 _TIMES: Final = ("button", "input_button", "input_datetime", "event", "scene", "script", "automation", "sun")
@@ -32,6 +32,13 @@ def joined(pieces: Sequence[Any], entities: Entities) -> Computed:
             raise Unsupported("text with double braces cannot show values")
         text += new
     return Computed(text, "template")
+
+
+def clock_text(format: str) -> Computed:
+    """Return the present time in a format of ``strftime``."""
+    if not TIME_FORMAT.fullmatch(format) or format != format.strip():
+        raise Unsupported(f"the time format {format!r} is not supported")
+    return Computed("{{ " + format + " }}", "template")
 
 
 def as_text(value: Any, entities: Entities) -> Any:

@@ -5,25 +5,31 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from kvagents.rules.home_assistant.delays import as_delay, length_of
 from kvagents.rules.home_assistant.scope import RELAYS, Scope, Step
-from kvagents.rules.home_assistant.syntax import Unsupported, duration, only, seconds
+from kvagents.rules.home_assistant.syntax import Unsupported, only, seconds
 
 
 def timer_step(service: str, timer: str, data: Mapping[str, Any], scope: Scope) -> Step:
-    """Translate ``timer.start`` or ``timer.cancel``."""
+    """Translate ``timer.start`` or ``timer.cancel``. A given duration is kept until the timer is idle."""
     only(data, service, "duration")
-    state, length_s = str(scope.entities.path(timer)), _length_s(timer, scope)
-    if service == "timer.cancel":
-        return {state: "idle"}
-    if service != "timer.start" or seconds(data.get("duration", length_s)) != length_s or not length_s:
-        raise Unsupported(f"{timer} can only be cancelled, or started with the duration of its definition")
     name, finished = timer.replace(".", "_"), timer_finished(timer, scope)
+    state, path, defined_s = str(scope.entities.path(timer)), RELAYS / (name, "length"), _length_s(timer, scope)
+    scope.extras.values[path] = defined_s
+    idle = {state: "idle", str(path): defined_s}
+    if service == "timer.cancel":
+        return idle
+    if service != "timer.start":
+        raise Unsupported(f"{timer} can only be started and cancelled")
     started, elapsed = (str(RELAYS / (name, what)) for what in ("started", "elapsed"))
-    scope.extras.rules[name] = {"when": started, "do": [duration(length_s), {"event": {elapsed: True}}]}
+    delay = as_delay("value or " + scope.entities.name_for(path, "timer", f"{name}_length"))
+    scope.extras.rules[name] = {"when": started, "do": [delay, {"event": {elapsed: True}}]}
     is_active = f"{scope.entities.name(timer)} == 'active'"
-    ending = {state: "idle", "event": {finished: True}}
+    ending = {**idle, "event": {finished: True}}
     scope.extras.rules[f"{name}_end"] = {"when": elapsed, "if": is_active, "do": ending}
-    return {state: "active", "event": {started: True}}
+    length = length_of(data.get("duration", 0), scope)
+    given = {"expr": length} if isinstance(length, str) else length
+    return {state: "active", **({str(path): given} if given else {}), "event": {started: given}}
 
 
 def timer_finished(timer: str, scope: Scope) -> str:

@@ -8,6 +8,7 @@ from itertools import product
 from typing import Any, Final
 
 from kvagents.rules.home_assistant.conditions import computed_in_range, solar_time
+from kvagents.rules.home_assistant.delays import as_delay, length_of
 from kvagents.rules.home_assistant.devices import device_event, state_block
 from kvagents.rules.home_assistant.entities import Entities, entity_ids, slug
 from kvagents.rules.home_assistant.logic import (
@@ -59,6 +60,12 @@ class Cause:
     test: str = TRUE
     variables: Mapping[str, Any] = field(default_factory=dict)
 
+    def paths(self, entities: Entities) -> frozenset[str]:
+        """Return the paths whose changes or events trigger the rule."""
+        if "when" in self.attributes:
+            return frozenset([self.attributes["when"]])
+        return frozenset(map(str, entities.paths_in(self.attributes.get("while", "")).values()))
+
 
 def causes(
     trigger: Mapping[str, Any], entities: Entities, extras: Extras | None = None, known: Mapping[str, Any] | None = None
@@ -77,7 +84,15 @@ def causes(
         return
     if kind == "device":
         kind, block = state_block(block, scope.entities, "to")
-    hold_s = seconds(constant(block.get("for", 0), scope))
+    hold_s = length_of(block.get("for", 0), scope)
+    if isinstance(hold_s, str):
+        yield from (_held_for(hold_s, cause, scope) for cause in _of_kind(kind, block, 1, scope))
+    else:
+        yield from _of_kind(kind, block, hold_s, scope)
+
+
+def _of_kind(kind: Any, block: Mapping[str, Any], hold_s: float, scope: Scope) -> Iterator[Cause]:
+    entities = scope.entities
     if kind == "time":
         yield _time({**block, "at": constant(block.get("at"), scope)}, entities)
     elif kind == "time_pattern":
@@ -105,6 +120,17 @@ def causes(
         yield _start(block, scope)
     else:
         raise Unsupported(f"{kind} triggers are not supported")
+
+
+def _held_for(length: str, cause: Cause, scope: Scope) -> Cause:
+    """Replace a cause's ``for`` with a computed delay, which the end of its condition cancels."""
+    if "while" not in cause.attributes:
+        raise Unsupported("a computed for needs a state in to or from")
+    attributes = {key: value for key, value in cause.attributes.items() if key != "for"}
+    name = f"held_{digest([attributes, length])}"
+    relay = str(RELAYS / (name,))
+    scope.extras.rules[name] = {**attributes, "do": [as_delay(length), {"event": {relay: True}}]}
+    return replace(cause, attributes={"when": relay})
 
 
 def _state_variables(block: Mapping[str, Any], entity: str, entities: Entities, *, is_change: bool) -> dict[str, Any]:
@@ -202,7 +228,8 @@ def _events(block: Mapping[str, Any], scope: Scope) -> Iterator[Cause]:
         if event_type in _INTERNAL or event_type.startswith("timer."):
             raise Unsupported(f"the event {event_type} is not supported")
         path = scope.entities.given.get(event_type.lower(), EVENTS / (event_type,))
-        variables = {f"trigger.event.data.{key}": value for key, value in match.items()}
+        # A map in the event may have more fields than the one that it matches.
+        variables = {f"trigger.event.data.{key}": one for key, one in match.items() if not isinstance(one, dict)}
         variables |= {"trigger.event.event_type": event_type, "trigger.event.data": Computed("value", "field")}
         yield Cause({"when": str(path), **({"match": match} if match else {})}, variables=variables)
 

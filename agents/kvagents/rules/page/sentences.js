@@ -76,7 +76,7 @@ export function explain({ t, values, locale }, rule, pointAt) {
   /** @param {any} value a constant, an expression or a template */
   function shown(value, path = "") {
     if (typeof value?.expr === "string") return formula(value.expr);
-    if (typeof value?.template === "string") return value.template.replace(PLACEHOLDER, (_, inner) => `[${formula(inner.trim())}]`);
+    if (typeof value?.template === "string") return value.template.replace(PLACEHOLDER, (_, inner) => `[${inner.trim().startsWith("%") ? inner.trim() : formula(inner.trim())}]`);
     return values.withUnit({ path, value }, values.about(path));
   }
 

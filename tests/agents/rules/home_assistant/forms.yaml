@@ -289,3 +289,98 @@ automation:
     triggers: {trigger: state, entity_id: sensor.depth}
     conditions: "{{ trigger.from_state.state != trigger.to_state.state }}"
     actions: *mark
+  - alias: delays from a helper
+    mode: restart
+    triggers: {trigger: state, entity_id: binary_sensor.step, to: "on"}
+    actions:
+      - delay: {minutes: "{{ states('input_number.pause') | int }}", seconds: 20}
+      - *mark
+      - delay: "00:{{ states('input_number.pause') | int }}:00"
+      - {action: switch.turn_on, entity_id: switch.b}
+  - alias: for from a helper
+    triggers: {trigger: state, entity_id: binary_sensor.step, to: "off", for: {minutes: "{{ states('input_number.pause') }}"}}
+    actions: *mark
+  - alias: a condition between two delays
+    triggers: {trigger: state, entity_id: [binary_sensor.step, binary_sensor.flap], to: "on"}
+    actions: &between
+      - delay: 200
+      - {condition: state, entity_id: binary_sensor.step, state: "on"}
+      - *mark
+      - delay: 700
+      - {action: switch.turn_on, entity_id: switch.b}
+  - alias: a condition between two delays that start again
+    mode: restart
+    triggers: {trigger: state, entity_id: [binary_sensor.step, binary_sensor.flap], to: "on"}
+    actions: *between
+  - alias: repeat while
+    triggers: {trigger: state, entity_id: [binary_sensor.step, binary_sensor.flap], to: "on"}
+    actions:
+      - repeat:
+          while: {condition: state, entity_id: binary_sensor.flap, state: "on"}
+          sequence: [*mark, {delay: 2500}]
+      - {action: notify.desk, data: {message: Shut}}
+  - alias: repeat until
+    mode: restart
+    triggers: {trigger: state, entity_id: [binary_sensor.step, binary_sensor.flap], to: "on"}
+    actions:
+      - repeat:
+          until: {condition: state, entity_id: binary_sensor.flap, state: "off"}
+          sequence: [*mark, {delay: 2500}]
+      - {action: notify.desk, data: {message: Shut}}
+  - alias: a wait for triggers with a timeout
+    triggers: {trigger: state, entity_id: binary_sensor.step, to: "on"}
+    actions:
+      - wait_for_trigger:
+          - {trigger: state, entity_id: binary_sensor.step, to: "off"}
+          - {trigger: event, event_type: remote, event_data: {key: 1}}
+        timeout: 900
+      - if: "{{ wait.trigger is none }}"
+        then: {action: notify.desk, data: {message: Late}}
+        else: *mark
+  - alias: a wait for a lasting state that must not time out
+    mode: restart
+    triggers: {trigger: state, entity_id: binary_sensor.step, to: "on"}
+    actions:
+      - wait_for_trigger: {trigger: numeric_state, entity_id: sensor.tank, below: 20, for: 300}
+        timeout: "02:00:00"
+        continue_on_timeout: false
+      - delay: 10
+      - *mark
+  - alias: a timeout in a branch ends the whole run
+    triggers: {trigger: state, entity_id: binary_sensor.step, to: "on"}
+    actions:
+      - if: {condition: state, entity_id: binary_sensor.flap, state: "on"}
+        then: {wait_template: "{{ is_state('binary_sensor.step', 'off') }}", timeout: 600, continue_on_timeout: false}
+      - *mark
+  - alias: a wait that has completed
+    triggers: {trigger: state, entity_id: binary_sensor.step, to: "on"}
+    actions:
+      - {wait_template: "{{ is_state('binary_sensor.step', 'off') }}", timeout: 600}
+      - {if: "{{ not wait.completed }}", then: *mark}
+  - alias: timers of any length
+    triggers:
+      - {trigger: state, entity_id: binary_sensor.step, to: "on", id: long}
+      - {trigger: state, entity_id: binary_sensor.flap, to: "on", id: again}
+      - {trigger: event, event_type: timer.finished, event_data: {entity_id: timer.porch}}
+    actions:
+      choose:
+        - conditions: {condition: trigger, id: long}
+          sequence: {action: timer.start, entity_id: timer.porch, data: {duration: "00:40:00"}}
+        - {conditions: {condition: trigger, id: again}, sequence: {action: timer.start, entity_id: timer.porch}}
+      default: *mark
+  - alias: the time as text
+    triggers: {trigger: state, entity_id: switch.a, to: "on"}
+    actions:
+      action: notify.desk
+      data: {message: "{{ now().strftime('%a %-d %B, %H:%M') }} in {{ as_timestamp(now()) | timestamp_custom('%Y') }}"}
+  - alias: arithmetic on an attribute
+    triggers: {trigger: state, entity_id: switch.a, to: "on"}
+    conditions: {condition: numeric_state, entity_id: climate.shop, attribute: current_temperature, above: 10}
+    actions:
+      action: climate.set_temperature
+      entity_id: climate.den
+      data: {temperature: "{{ state_attr('climate.shop', 'current_temperature') + 2 }}"}
+  - alias: an event with more fields than its trigger names
+    triggers: {trigger: event, event_type: remote, event_data: {args: {key: 1}}}
+    conditions: "{{ trigger.event.data.args.level is defined }}"
+    actions: *mark
