@@ -31,7 +31,7 @@ from kvagents.framework.tree.questions import Answer, Explain, Questions
 from kvagents.framework.tree.reporter import Reporter
 from kvagents.framework.tree.volatile import Volatile
 from kvagents.framework.tree.writer import AWAY, Writer
-from kvnode.client import ABSENT, AckTimeout, Client, Del, KvError, Put, Refused, Result, Written
+from kvnode.client import ABSENT, AckTimeout, Change, Client, Del, KvError, Put, Refused, Result, Written
 from kvnode.client.points import command_path, load_commanded, outcomes
 from kvnode.core.path import Path, Pattern
 from kvnode.data.errors import Severity
@@ -244,6 +244,10 @@ class Link:
     def on_lag(self, tell: Callable[[bool], None]) -> Callable[[], None]:
         """Call `tell` with True while subscriptions catch up after a reconnect, and with False otherwise."""
         return self._services.follower.on_lag(tell)
+
+    def on_void(self, tell: Callable[[Change], None]) -> Callable[[], None]:
+        """Call `tell` with each change by a deposed instance of another agent. Returns a function to unsubscribe."""
+        return self._services.follower.on_void(tell)
 
     def on_rights(self, tell: Callable[[], None]) -> Callable[[], None]:
         """Call `tell` when the agent's rights may have changed. Returns a function to unsubscribe."""

@@ -161,7 +161,7 @@ class _Listener:
         """Handle a message with the value. A retained one from before the start is not a press, nor a sign of life."""
         self._is_live |= isinstance(item, Uptodate)
         payload = _payload(item)
-        if payload is None or self._feed is None or (self._is_event and not self._is_live):
+        if payload is None or self._feed is None or self._is_outdated(item):
             return
         if isinstance(item, (Change, EventItem)):  # the topic may also be published here
             is_bridged = item.author.startswith("bridge/")
@@ -171,6 +171,12 @@ class _Listener:
         else:
             self._unrendered.append(payload)
             self._wake.set()
+
+    def _is_outdated(self, item: WatchItem) -> bool:
+        if self._is_live or self._spec.input is None or not isinstance(item, Change):
+            return self._is_event and not self._is_live
+        age_s, most_s = (self._link.wall() - item.time).total_seconds(), self._spec.input.stale_after_s
+        return self._is_event or (most_s is not None and age_s > most_s)
 
     async def render(self, shared: Shared) -> None:
         """Pass messages through the template, until cancelled."""

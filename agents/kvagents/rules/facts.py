@@ -31,6 +31,8 @@ class Fact:
     reason: str = ""
     dot: str = ""
     """The ID of the write."""
+    is_remote: bool = False
+    """True if the rules roam, and it was written on another host."""
 
     @property
     def complaint(self) -> str:

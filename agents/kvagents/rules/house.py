@@ -274,7 +274,8 @@ class House:
         is_event = is_new and point.is_event and known.change is not None
         is_sign_of_life = is_event and not self._starting and known.freshness is not Quality.STALE
         trouble = "" if known.is_fresh or is_sign_of_life else str(known.freshness)
-        fact = Fact(known.value, change.time, change.author, trouble, known.reason, str(change.dot))
+        is_remote = link.roams and change.node != link.node
+        fact = Fact(known.value, change.time, change.author, trouble, known.reason, str(change.dot), is_remote)
         is_quiet = point.is_release(known.value)
         if is_event and not is_quiet and self._early is not None and _was_missed(change, link):
             self._early.append(_Occurrence(change.path, known.value, change.author))

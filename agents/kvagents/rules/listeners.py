@@ -48,6 +48,10 @@ class Listeners:
             for one in self._of(command)
         )
 
+    def have_heard(self, command: Path, present: Fact) -> bool:
+        """Return True if an agent has recorded an outcome for what `command` holds at `present`."""
+        return any(one.last is not None and one.last.dot == present.dot for one in self._of(command))
+
     def _of(self, command: Path) -> list[_Record]:
         return list(self._records.get(command, {}).values())
 

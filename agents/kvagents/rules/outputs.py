@@ -152,11 +152,14 @@ class Outputs:
         if want.after is None or not want.is_wish or running.suspended_until(now):
             return
         mark, author = Mark.of(present.author), unmarked(present.author)
+        is_void = False  # a deposed instance's wish, which the device's agent ignores
         if mark.intent is Intent.WISH:
-            is_same = present.value == want.value and {*want.after} <= {*mark.after}
-            if is_same or author.partition(".")[0] != running.rule.author.partition(".")[0]:
+            if author.partition(".")[0] != running.rule.author.partition(".")[0]:
                 return
-        if self.listeners.awaits_wish(command, present, want.after):
+            is_void = present.is_remote and not self.listeners.have_heard(command, present)
+            if not is_void and present.value == want.value and {*want.after} <= {*mark.after}:
+                return
+        if is_void or self.listeners.awaits_wish(command, present, want.after):
             self._write(running, _write_of(running, path), want, now, commands)
 
     def author_of(self, running: Running, command: Path) -> str:

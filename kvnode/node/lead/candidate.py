@@ -149,6 +149,8 @@ class Candidate:
         devices = devices_in(self._driver.replica, self._around.witness_at)
         if devices != self._devices or others.keys() != self._others.keys():
             self._surveyed_at = -math.inf
+        if any(self._name in one.unheard and one != self._others.get(host) for host, one in others.items()):
+            self._beat_at = -math.inf  # its data comes through a third host, and two leads must not wait for a beat
         self._others, self._devices = others, devices
         return own
 

@@ -181,6 +181,7 @@ class Driver:
             stack.callback(link.on_connection(lambda is_up: self.tell(DeviceMachine.connect, is_up)))
             stack.callback(link.on_lag(lambda lags: self.tell(DeviceMachine.lag, lags)))
             stack.callback(link.on_rights(self._on_rights))
+            stack.callback(link.on_void(self._on_void))
             if self._turns is not None:
                 stack.callback(self._turns.on_end(partial(self.tell, DeviceMachine.turn, None)))
             follow_holds = partial(link.subscribe, HOLDS, config=output.path, below=True)
@@ -232,6 +233,10 @@ class Driver:
         """Retry a refused read-back, because the next command may be days away."""
         if self._link.is_refused(self._output.path):
             self._show(self._read_back)
+
+    def _on_void(self, change: Change) -> None:
+        if change.path == self._output.src and not change.deleted and self._turns is None:
+            self.tell(DeviceMachine.void, _order(change))
 
     def _hear(self, item: WatchItem) -> None:
         if isinstance(item, Uptodate):

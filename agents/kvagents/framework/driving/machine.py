@@ -38,7 +38,7 @@ from kvnode.core.path import Path
 from kvnode.data.backoff import backoff_s
 from kvnode.data.errors import Severity
 from kvnode.data.holds import DEVICE, MAX_HOLD_S, Decision, Intent, SafetyHold
-from kvnode.data.outcomes import ON_ITS_WAY, Outcome, Result, unmarked
+from kvnode.data.outcomes import ON_ITS_WAY, Last, Outcome, Result, unmarked
 
 SETTLE_S: Final = 5.0
 """For this long after a write or a return, a change at the device is not taken for a person's."""
@@ -171,6 +171,11 @@ class DeviceMachine:
             self._end_lease(part, order)
         elif order != part.taken:  # a binding that restarts hears its command again
             self._command(part, order)
+
+    def void(self, part: Part, order: Order) -> None:
+        """The newest write to the command path is a deposed lead's. Its outcome also keeps a restart from taking it."""
+        why = "its host had lost the lead"
+        part.record = replace(part.record, last=Last(order.dot, Result(Outcome.OVERRULED, why)))
 
     def turn(self, part: Part, order: Order | None) -> None:
         """The writer that has the turn gives a setpoint; or, with None, no writer has it any more."""

@@ -41,6 +41,7 @@ from kvagents.framework.running.recent_log import LOG_CALL, recent_log
 from kvagents.framework.running.relay import Relay
 from kvagents.framework.supervision.connection import Connections
 from kvagents.framework.supervision.retry import DEFAULT_POLICY, UNTRIED, RetryPolicy
+from kvagents.framework.tree.disputed import settle_disputes
 from kvagents.framework.tree.followed_points import FollowedPoints
 from kvagents.framework.tree.follower import Follower
 from kvagents.framework.tree.grants import Grants
@@ -49,7 +50,7 @@ from kvagents.framework.tree.questions import Questions
 from kvagents.framework.tree.reporter import Reporter
 from kvagents.framework.tree.volatile import Volatile
 from kvagents.framework.tree.writer import AWAY, Writer
-from kvnode.client import KvError
+from kvnode.client import Client, KvError
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM
 from kvnode.data.holds import as_program
@@ -210,8 +211,10 @@ class Agent(Generic[Spec]):
                 tasks.start_soon(part)
             if self._seat is not None:
                 tasks.start_soon(self._follow_hosts, self._seat, services.follower)
+            points = self._reporter.points
+            if self._seat is not None and self.kind.role in (Role.DRIVER, None):
+                tasks.start_soon(settle_disputes, cast("Client", self._kv), services.follower, self.root, points)
             if hasattr(self._kv, "link_changes"):
-                points = self._reporter.points
                 tasks.start_soon(self._writer.unsynced.restore, services.kv, lambda path: path in points.sources)
             tasks.start_soon(configuration.follow, partial(self._retry, what="watch the configuration"))
             open = partial(self.kind.open_with, machine=self._machine)

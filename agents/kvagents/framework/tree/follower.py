@@ -22,7 +22,7 @@ from anyio.abc import TaskGroup
 
 from kvagents.framework.supervision.supervise import Watcher, first_error
 from kvagents.framework.tree.kv import Kv, WatchItem
-from kvagents.framework.tree.takeover import MissedEvents, VoidChanges
+from kvagents.framework.tree.takeover import HOLD_S, MissedEvents, VoidChanges
 from kvnode.client import Change, EventItem, Gap, KvError, Refused, Uptodate
 from kvnode.core.path import Path, Pattern
 from kvnode.data.clock import SYSTEM
@@ -91,6 +91,7 @@ class Follower:
         self._void: Final = VoidChanges(
             lambda author, node: is_void is not None and is_void(author, node) and agent_of(author) != agent
         )
+        self._void_callbacks: Final[set[Callable[[Change], None]]] = set()
         self._missed_since: Final = missed_since
         self._missed = None if missed_since is None else MissedEvents()
         self._kv: Final[Any] = kv  # methods beyond Kv are detected at run time
@@ -133,6 +134,17 @@ class Follower:
         """Deliver the changes that are no longer void."""
         for change in self._void.release(SYSTEM.steady()):
             self._dispatch(change)
+
+    def on_void(self, tell: Callable[[Change], None]) -> Callable[[], None]:
+        """Call `tell` with each change that subscribers will never get. Return a function to unsubscribe."""
+        self._void_callbacks.add(tell)
+        return lambda: self._void_callbacks.discard(tell)
+
+    async def _drop_void(self, change: Change) -> None:
+        await anyio.sleep(HOLD_S)
+        if self._void.drop(change):
+            for tell in list(self._void_callbacks):
+                tell(change)
 
     async def _catch_up(self, since: float) -> None:
         """Collect the events that the node remembers, and those that come while the bindings start."""
@@ -353,6 +365,8 @@ class Follower:
         is_snapshot = self._had_gap or self._lags or not all(place.is_complete for place in places)
         if not is_snapshot:  # which also has what earlier leads wrote rightly
             change = self._void.valid(arrived, self._cache.get(arrived.path), SYSTEM.steady())
+        if self._tasks is not None and self._void.holds(arrived):
+            self._tasks.start_soon(self._drop_void, arrived)
         if change is None:
             return
         if change.deleted:

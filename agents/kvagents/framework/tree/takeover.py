@@ -40,8 +40,19 @@ class VoidChanges:
 
     def release(self, now: float) -> list[Change]:
         """Return the recent changes that have turned out to count."""
-        self._held = {path: (at, change) for path, (at, change) in self._held.items() if now < at + HOLD_S}
-        return [change for _, change in self._held.values() if not self._is_void(change.author, change.node)]
+        recent = [change for at, change in self._held.values() if now < at + HOLD_S]
+        return [change for change in recent if not self._is_void(change.author, change.node)]
+
+    def drop(self, change: Change) -> bool:
+        """Forget a change after :data:`HOLD_S`. Return True if it has stayed void, and nothing has replaced it."""
+        is_held = self.holds(change)
+        if is_held:
+            del self._held[change.path]
+        return is_held
+
+    def holds(self, change: Change) -> bool:
+        """Return True if this change is held back."""
+        return change.path in self._held and self._held[change.path][1] is change
 
 
 class MissedEvents:

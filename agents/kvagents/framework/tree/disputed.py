@@ -1,0 +1,55 @@
+"""Restores the readings and command records of an agent that a concurrent write has displaced.
+
+A host that has not heard of a device yet takes a command for it as a plain write. That value would pass for a reading
+until the device next reports, and some never do. A deposed instance also leaves outdated readings and outcomes.
+"""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from typing import Final
+
+import anyio
+
+from kvagents.framework.tree.declarations import Declarations
+from kvagents.framework.tree.follower import Follower
+from kvagents.framework.tree.kv import WatchItem
+from kvnode.client import Change, Client, KvError
+from kvnode.core.path import Path
+from kvnode.data.hosts import HOSTS, agent_of
+from kvnode.data.outcomes import COMMANDS
+from kvnode.data.points import describe
+from kvnode.data.wakeup import Wakeup
+
+CATCH_UP_S: Final = 3.0
+"""The time in which the rest of a host's changes is expected."""
+
+
+async def settle_disputes(kv: Client, follower: Follower, root: Path, points: Declarations) -> None:
+    """Serve the agent at `root` until cancelled. A host that joins or returns shows that by writing its own entry."""
+    agent, has_news = f"{root[1]}/{root[2]}", Wakeup()
+
+    def hear(item: WatchItem) -> None:
+        if isinstance(item, Change) and item.node != kv.node:
+            has_news.set()
+
+    follower.subscribe(HOSTS, hear, config=root, below=True)
+    while True:
+        await has_news.wait()
+        has_news.clear()
+        await anyio.sleep(CATCH_UP_S)
+        with suppress(KvError):
+            await _restore(kv, agent, points)
+
+
+async def _restore(kv: Client, agent: str, points: Declarations) -> None:
+    """This instance's version counts even if it is older, because it writes only what differs from that."""
+    for entry in await kv.conflicts():
+        own = [one for one in entry.siblings if agent_of(one.author) == agent and not one.deleted]
+        source = points.sources.get(entry.path)
+        is_state = source is not None and not describe(entry.path, source).is_event  # a press would act again
+        if own and (is_state or entry.path.is_below(COMMANDS)):
+            best = max(own, key=lambda one: (one.node == kv.node, one.stamp))
+            if best.dot != entry.dot:
+                with suppress(KvError):  # a newer write has settled it
+                    await kv.set(entry.path, best.value, expect=entry.dots)
