@@ -1,4 +1,4 @@
-"""Each bug breaks a law in a random house, one of those that ``make houses SEEDS=1..2000`` plays without it.
+"""Each bug breaks a law in a plain random house that keeps all laws without it.
 
 A change of the generator needs new seeds: plant the bug, and try seeds until its law breaks.
 """

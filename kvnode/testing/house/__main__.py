@@ -18,8 +18,11 @@ import warnings
 from collections import Counter
 from collections.abc import Callable
 from concurrent.futures import ProcessPoolExecutor
-from functools import partial
+from functools import cache, partial
+from importlib.metadata import entry_points
 from pathlib import Path as FilePath
+from typing import Final
+from unittest.mock import patch
 
 from kvnode.testing.console import say
 
@@ -32,6 +35,13 @@ from .search import Trial, breaches, judge, shrink
 
 _GC_EVERY = 100_000
 """The allocations between two garbage collections. The default costs a twentieth of the time."""
+_FAMILIES: Final = {"plain": generate, "gateways": generate_gateways.generate, "standbys": generate_standbys.generate}
+
+
+def generate_any(seed: int) -> str:
+    """Return a house. Of five seeds, one is plain, one is behind a gateway, and three have standbys."""
+    family = ("plain", "gateways", "standbys", "standbys", "standbys")[seed % 5]
+    return _FAMILIES[family](seed)
 
 
 def main(argv: list[str] | None = None) -> int:
@@ -42,8 +52,9 @@ def main(argv: list[str] | None = None) -> int:
     parser.add_argument("files", nargs="*", type=FilePath, metavar="FILE", help="play these scenarios")
     parser.add_argument("--seeds", type=_seeds, default="1..20", metavar="A..B", help="default: %(default)s")
     parser.add_argument("--seed", type=int, help="run this house alone, or play the files with this seed")
-    parser.add_argument("--standbys", action="store_true", help="use houses whose agents run on every host")
-    parser.add_argument("--gateways", action="store_true", help="use houses with a lamp, a lock and a bad radio")
+    parser.add_argument(
+        "--only", choices=_FAMILIES, help="use houses of this family; by default, each seed chooses its family"
+    )
     parser.add_argument("--shrink", type=int, default=60, metavar="RUNS", help="default: %(default)s")
     parser.add_argument("--jobs", type=int, default=os.cpu_count(), metavar="N", help="default: one for each core")
     parser.add_argument("--log", action="store_true", help="show the log of all programs")
@@ -51,7 +62,7 @@ def main(argv: list[str] | None = None) -> int:
     _set_up_logging(args.log)
     if args.files:
         return max([_play(file, args.seed or 0) for file in args.files])
-    make = generate_standbys.generate if args.standbys else generate_gateways.generate if args.gateways else generate
+    make = _FAMILIES.get(args.only, generate_any)
     if args.seed is not None:
         return _one(make(args.seed), args.seed, args.shrink)
     return _many(make, args.seeds, args.jobs)
@@ -105,6 +116,7 @@ def _judge(make: Callable[[int], str], seed: int) -> Trial:
 def _set_up_worker() -> None:
     _set_up_logging(False)
     warnings.filterwarnings("ignore", "coroutine 'XKNX.stop' was never awaited")  # from a killed agent's finalizer
+    patch("importlib.metadata.entry_points", cache(entry_points)).start()  # each call reads all packages
     gc.freeze()
     gc.set_threshold(_GC_EVERY)
 

@@ -44,16 +44,20 @@ def wishes_arrive(journal: Journal) -> Iterator[str]:
 
 
 def failed_is_final(journal: Journal) -> Iterator[str]:
-    """An action or a lock does not act on a command after a person was told that it had failed."""
+    """An action or a lock does not act on a command that has failed. Any other relay does so for its age limit only."""
     for command, outcome in journal.answers:
         output = journal.channels.get(command.path)
-        if outcome not in ("failed", "expired") or output is None or not (output.role == "action" or _is_lock(output)):
+        if outcome not in ("failed", "expired") or output is None:
             continue
+        is_final = output.role == "action" or _is_lock(output)
+        if not is_final and not _takes_only_commands(journal, output):
+            continue
+        last_try = command.time + (POLL_S if is_final else COMMAND_AGE_S + REACTION_S)
         others = [one.time for one in journal.commands if one.path == output.path and one is not command]
         others += [edge.time for _, to, source in _rules(journal, "fires") if to is output for edge in _edges(source)]
         for move in output.writes:
             is_explained = any(0 <= move.time - time <= LATE_S for time in others)
-            if move.time > command.time + POLL_S and move.value == command.value and not is_explained:
+            if move.time > last_try and move.value == command.value and not is_explained:
                 yield f"{output.path} acted at {move.time:.1f} s on the command that failed at {command.time:.1f} s"
 
 
@@ -128,6 +132,14 @@ LAWS: Final = (
 
 def _is_lock(output: Channel) -> bool:
     return output.attributes.get("kind") == "lock"
+
+
+def _takes_only_commands(journal: Journal, output: Channel) -> bool:
+    """Return True for a relay that no rule, hold or fail-safe value can set, in a house whose clocks are right."""
+    is_ruled = any(rule.output == output.path for rule in journal.rules)
+    is_held = any(one.path == output.path and one.form != "set" for one in journal.commands)
+    is_timed = all(fault.kind != "clock" for fault in journal.faults)
+    return output.role == "relay" and not output.attributes and is_timed and not is_ruled and not is_held
 
 
 def _is_touched_in(journal: Journal, output: Channel, begin: float, end: float) -> bool:

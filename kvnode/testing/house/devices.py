@@ -35,10 +35,14 @@ class Device(Program):
     kind: ClassVar[str]
     """The kind of its agent."""
     roles: ClassVar[tuple[Role, ...]]
+    is_witness: ClassVar[bool] = True
+    """True if its agent dials it over the network."""
 
     def __init__(self, place: Place) -> None:
         super().__init__(place.name, place)
         self.channels: Final[list[Channel]] = []
+        self.secrets: dict[str, Any] = {}
+        """The content of its agent's secrets file."""
         self.refuses = False
         self.garbles = False
         self.habit = ""
@@ -48,8 +52,12 @@ class Device(Program):
         """Return the entry of its agent."""
         return {"host": self.place.address}
 
+    def agent_options(self) -> dict[str, Any]:
+        """Return the local options of its agent."""
+        return {}
+
     def servers(self, host: Place) -> list[Program]:
-        """Return the programs that it needs on its agent's host, such as a broker."""
+        """Return the programs that it needs on a host of its agent, such as a broker."""
         return []
 
     def entry(self, channel: Channel) -> dict[str, Any]:
@@ -85,6 +93,7 @@ class Gpio(Device):
 
     kind = "gpio"
     roles = ("relay", "contact", "counter")
+    is_witness = False
     _chip: SimulatedChip | None = None
 
     def agent_entry(self) -> dict[str, Any]:

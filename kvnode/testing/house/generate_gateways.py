@@ -12,10 +12,12 @@ _HABITS = ("loses", "lags", "stutters")
 
 def generate(seed: int) -> str:
     """Return a house like those of :func:`.generate.generate`, whose first device speaks MQTT."""
-    return "\n".join(_BehindGateway(random.Random(f"gateways {seed}")).lines()) + "\n"
+    return "\n".join(BehindGateway(random.Random(f"gateways {seed}")).lines()) + "\n"
 
 
-class _BehindGateway(Author):
+class BehindGateway(Author):
+    """Writes one house behind a gateway."""
+
     _OPENS = 0.6
 
     def __init__(self, rng: random.Random) -> None:

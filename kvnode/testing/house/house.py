@@ -10,7 +10,9 @@ from contextlib import asynccontextmanager, closing
 from datetime import UTC, datetime
 from functools import cache
 from pathlib import Path as FilePath
+from types import SimpleNamespace
 from typing import Any, Final, TypeVar
+from unittest.mock import patch
 
 import anyio
 from anyio.abc import TaskGroup
@@ -21,15 +23,17 @@ from kvnode.client import Client, Del, Put, connect
 from kvnode.client.errors import unavailable
 from kvnode.core.path import Path
 from kvnode.store.base import StoreFull
-from kvnode.store.memory import MemoryDisk
 
+from .address import AddressProgram, Interface
 from .devices import Device, Gpio, Knx, Modbus
 from .files import checked_house, derived_rights, installed
 from .loop import VirtualLoop
 from .mqtt import Mqtt
-from .network import ROUTER
+from .network import ROUTER, running_place
+from .phone import Phone
 from .programs import AgentProgram, NodeProgram, Place, Program
 from .trust import OWNER, Authority
+from .wallbox import Wallbox
 from .wiring import Channel, Role
 
 T = TypeVar("T")
@@ -37,7 +41,7 @@ T = TypeVar("T")
 NOON: Final = datetime(2027, 3, 1, 12, tzinfo=UTC)
 """The default time at which a house starts. It is a Monday."""
 USER: Final = OWNER
-DEVICES: Final[dict[str, type[Device]]] = {device.kind: device for device in (Gpio, Modbus, Knx, Mqtt)}
+DEVICES: Final[dict[str, type[Device]]] = {one.kind: one for one in (Gpio, Modbus, Knx, Mqtt, Wallbox, Phone)}
 
 
 def run_house(story: Callable[[House], Awaitable[T]], *, seed: int = 0, start: datetime = NOON) -> T:
@@ -69,7 +73,11 @@ def run_house(story: Callable[[House], Awaitable[T]], *, seed: int = 0, start: d
     state = random.getstate()
     random.seed(seed)  # for the jitter of retries
     try:
-        with tempfile.TemporaryDirectory(prefix="house-") as folder:
+        with (
+            tempfile.TemporaryDirectory(prefix="house-") as folder,
+            patch("kvagents.framework.running.agent.platform", SimpleNamespace(node=running_place)),
+            patch("kvhouse.address.keeper.Interface", Interface),
+        ):
             result = anyio.run(main, FilePath(folder), backend_options={"loop_factory": VirtualLoop})
     finally:
         random.setstate(state)
@@ -148,15 +156,29 @@ class House:
         place, identity = self._add_place(name), self._authority.admit_node(name, self._folder / f"node-{name}")
         self.nodes[name] = NodeProgram(place, peers, self._rng(name), identity)
         await self.add(self.nodes[name])
+        if self.network.has_address:
+            await self.add(AddressProgram(place))
+
+    async def add_address(self) -> None:
+        """Give the house an address, which follows the lead. MQTT devices and wallboxes that come later dial it."""
+        self.network.has_address = True
+        for node in self.nodes.values():
+            await self.add(AddressProgram(node.place))
 
     async def add_agent(
         self, kind: str | Callable[[], AgentKind[Any]], name: str, host: str, **options: Any
     ) -> AgentProgram:
         """Run an agent on a host. `kind` is an installed kind's name, or a class. `options` are its local options."""
         make = _installed(kind) if isinstance(kind, str) else kind
+        kind_name, place = make().kind, self._node(host).place
+        device = next((one for one in self.devices.values() if (one.kind, one.name) == (kind_name, name)), None)
+        if device is not None and host != self.host_of[name]:
+            for server in device.servers(place):
+                await self.add(server)
         number = str(len(self.programs))
-        agent = AgentProgram(make, name, self._node(host).place, self._folder / number, options, self._rng(number))
-        kind_name = make().kind
+        options = options if device is None else device.agent_options() | options
+        agent = AgentProgram(make, name, place, self._folder / number, options, self._rng(number))
+        agent.secrets = {} if device is None else device.secrets
         self._kinds[kind_name] = make
         self._agents.add(Path(("agent", kind_name, name)))
         self._derive_rights()
@@ -174,7 +196,7 @@ class House:
         servers = device.servers(self._node(host).place)
         if device.kind == "gpio":
             self.network.chips.add(name)
-        elif not servers:
+        elif device.is_witness:
             self.network.witnesses.add(name)
         for program in (*servers, device):
             await self.add(program)
@@ -304,9 +326,11 @@ class House:
                     await program.start(self._tasks)
 
     async def replace_card(self, host: str) -> None:
-        """Start a host again with an empty store. It keeps its keys."""
+        """Start a host again with an empty store, and without its agents' files. It keeps its keys."""
         self.power_off(host)
-        self._node(host).disk = MemoryDisk()
+        for program in self.programs.values():
+            if program.place is self._node(host).place:
+                program.forget()
         await self.power_on(host)
 
     def _powered_by(self, name: str) -> list[Place]:

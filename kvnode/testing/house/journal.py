@@ -10,17 +10,17 @@ from .wiring import Channel
 
 RECOVERY_S: Final = 40.0
 """The time that a house gets to recover from a fault, plus half the fault's length because retries back off."""
-Form = Literal["set", "hold", "lease", "release"]
+Form = Literal["set", "hold", "lease", "release", "send"]
 
 
 class Rule(NamedTuple):
     """A rule that the laws understand.
 
     The output `follows` its input, `copies` each new number, is `locked` off while the input is true, `fires` at each
-    press, `runs` for some seconds after it, or `unlocks` at the time `seconds`.
+    press, `runs` for some seconds after it, `unlocks` at the time `seconds`, or `announces` each press.
     """
 
-    form: Literal["follows", "copies", "locked", "fires", "runs", "unlocks"]
+    form: Literal["follows", "copies", "locked", "fires", "runs", "unlocks", "announces"]
     output: str
     input: str
     seconds: float = 0.0
@@ -73,8 +73,14 @@ class Journal:
     """The kind of each device."""
     rules: list[Rule] = field(default_factory=list)
     commands: list[Command] = field(default_factory=list)
+    events: list[Command] = field(default_factory=list)
+    """The events that people have sent."""
+    recorded: dict[str, list[tuple[float, Any]]] | None = None
+    """The times and values that the series agent has for each contact at the end, if the house has that agent."""
     looks: list[Look] = field(default_factory=list)
     faults: list[Fault] = field(default_factory=list)
+    cards: list[tuple[float, str]] = field(default_factory=list)
+    """When a host lost all that it had stored."""
     outcomes: dict[str, str] = field(default_factory=dict)
     """The outcome of each output's last command, at the end."""
     answers: list[tuple[Command, str]] = field(default_factory=list)

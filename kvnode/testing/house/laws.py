@@ -197,7 +197,7 @@ def fresh_is_true(journal: Journal) -> Iterator[str]:
                 if look.values.get(channel.path) not in channel.between(look.time - age_s, look.time):
                     shown = look.values.get(channel.path)
                     yield f"{look.host} shows {channel.path} as a fresh {shown} at {look.time:.1f} s, which is wrong"
-            elif not troubles and channel.role != "relay" and look.time > channel.moves[0].time + STALE_AFTER_S:
+            elif not troubles and _is_read(journal, channel) and look.time > channel.moves[0].time + STALE_AFTER_S:
                 yield f"{look.host} does not show {channel.path} as fresh at {look.time:.1f} s"
 
 
@@ -219,16 +219,19 @@ def errors_tell(journal: Journal) -> Iterator[str]:
 
 
 def counters_grow(journal: Journal) -> Iterator[str]:
-    """A counter never goes back, and counts no pulse that did not happen. In a healthy house, it misses none."""
+    """A counter goes back only with a new card, and invents no pulses. In a healthy house, it misses none."""
     for channel in _channels(journal, "counter"):
-        highest: dict[str, float] = {}
+        highest: dict[str, tuple[float, float]] = {}
         for look in (look for look in journal.looks if channel.path in look.values):
-            shown, least = look.values[channel.path], highest.get(look.host, 0)
+            shown = look.values[channel.path]
+            since, least = highest.get(look.host, (0.0, 0))
+            if any(host == look.host and since < time < look.time for time, host in journal.cards):
+                least = 0
             if not journal.troubles(0, look.time):
                 least = max(least, channel.at(look.time - REACTION_S))
             if not least <= shown <= channel.at(look.time):
                 yield f"{look.host} shows {channel.path} = {shown} at {look.time:.1f} s, not {least} or a little more"
-            highest[look.host] = shown
+            highest[look.host] = look.time, shown
 
 
 def retries_end(journal: Journal) -> Iterator[str]:
@@ -306,6 +309,11 @@ def _clear_edges(channel: Channel) -> list[Move]:
 def _is_allowed(output: Channel, value: float) -> bool:
     low, high = output.attributes.get("min", -math.inf), output.attributes.get("max", math.inf)
     return output.role != "setpoint" or bool(low <= value <= high)
+
+
+def _is_read(journal: Journal, channel: Channel) -> bool:
+    """Return False for the outputs that may have no value before their first command."""
+    return channel.role != "relay" and journal.kinds[channel.device] != "ocpp"
 
 
 def _is_calm_around(journal: Journal, time: float, after_s: float = REACTION_S) -> bool:
@@ -392,12 +400,12 @@ def _has_newer_reason(journal: Journal, output: Channel, chosen: Move, undoing: 
     )
 
 
-def _sides_at(journal: Journal, output: Channel, time: float) -> int:
+def _sides_at(journal: Journal, output: Channel, time: float, until: float | None = None) -> int:
     """Return the number of hosts that may rightly act on one cause: those that reach the device, but not each other."""
     cuts = [
         fault.places
         for fault in journal.faults
-        if fault.kind.endswith("cut") and fault.begin - REACTION_S <= time <= fault.end + REACTION_S
+        if fault.kind.endswith("cut") and fault.begin - REACTION_S <= (until or time) and time <= fault.end + REACTION_S
     ]
     reaching = {host for host in journal.hosts_of.get(output.device, ()) if {host, output.device} not in cuts}
     return max(len({host for pair in cuts if pair <= reaching for host in pair}), 1)

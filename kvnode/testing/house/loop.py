@@ -99,7 +99,7 @@ class VirtualLoop(asyncio.SelectorEventLoop):
 
     def __init__(self) -> None:
         self.now = 0.0
-        self.network: Final = Network()
+        self.network: Final = Network(lambda: self.now)
         self._slept_s: Final[dict[str, float]] = {}
         self._frozen: Final[dict[str, list[Any]]] = {}
         """The timers of each suspended place."""
@@ -184,8 +184,14 @@ class VirtualLoop(asyncio.SelectorEventLoop):
     async def sock_connect(self, sock: socket.socket, address: Any) -> None:
         """Connect, as far as the network allows."""
         if sock.family != socket.AF_UNIX:
-            await self.network.dial(address[0], address[1])
+            address = (address[0], await self.network.dial(address[0], address[1]), *address[2:])
         await super().sock_connect(sock, address)
+
+    async def create_server(self, protocol_factory: Any, host: Any = None, port: Any = None, **options: Any) -> Any:
+        """Listen. Several hosts can do so on one port of the house's address."""
+        if (owner := OWNER.get()) is not None:
+            port = self.network.own_port(port, owner.place)
+        return await super().create_server(protocol_factory, host, port, **options)
 
     def _make_socket_transport(self, sock: socket.socket, *args: Any, **options: Any) -> Any:
         self.network.add(sock)

@@ -26,12 +26,12 @@ _MQTT_3_1_1: Final = 4
 
 
 class BrokerProgram(Program):
-    """``kv mqtt serve`` on a host."""
+    """``kv mqtt serve`` on a host, for the device `name`."""
 
-    def __init__(self, name: str, place: Place) -> None:
+    def __init__(self, name: str, place: Place, port: int) -> None:
         super().__init__(f"broker/{name}@{place.name}", place)
-        self.address: Final = parse_address(f"{HOST}:{place.network.reserve(place.name)}")
-        self._broker_name: Final = name
+        self.address: Final = parse_address(f"{HOST}:{place.network.own_port(port, place.name)}")
+        self._broker_name: Final = f"{name}-{place.name}"
 
     async def main(self) -> None:
         """Run the broker."""
@@ -45,25 +45,32 @@ class Mqtt(Device):
     """Like a Tasmota plug: channel N retains its state at ``NAME/N``, and takes commands at ``NAME/N/set``.
 
     The device's will says that it is offline, and its session keeps commands meanwhile. It has a broker of its own, on
-    its agent's host. A relay of the kind ``lock`` is slow. A setpoint of the kind ``brightness`` switches on the relay
-    above it, and is reported one step off.
+    its agent's first host. In a house with an address, it dials that, and each host of its agent has a broker.
+
+    A relay of the kind ``lock`` is slow. A setpoint of the kind ``brightness`` switches on the relay above it, and is
+    reported one step off.
     """
 
     kind = "mqtt"
     roles = ("relay", "action", "setpoint", "contact", "sensor")
-    _broker: BrokerProgram
+    is_witness = False
 
     def __init__(self, place: Place) -> None:
         super().__init__(place)
         self._online: Final = f"{self.name}/online"
+        self._port = 0
         self._has_lost = False
         self._unsent: list[Channel] = []
         self._news = anyio.Event()
 
     def servers(self, host: Place) -> list[Program]:
-        """Return its broker."""
-        self._broker = BrokerProgram(self.name, host)
-        return [self._broker]
+        """Return its broker on a host."""
+        network = host.network
+        if not self._port:
+            self._port = network.share() if network.has_address else network.reserve(host.name)
+        elif not network.has_address:
+            return []
+        return [BrokerProgram(self.name, host, self._port)]
 
     def agent_entry(self) -> dict[str, Any]:
         """Return the entry of its agent."""
@@ -98,9 +105,10 @@ class Mqtt(Device):
 
         will = Will(self._online, b"offline", retain=True)
         hello = Connect(_MQTT_3_1_1, self.name, clean_start=False, keep_alive=KEEP_ALIVE_S, will=will)
+        address = parse_address(f"{HOST}:{self._port}")
         while True:
             with suppress(ClientError):
-                async with connected(self._broker.address, hello) as client, anyio.create_task_group() as tasks:
+                async with connected(address, hello) as client, anyio.create_task_group() as tasks:
                     tasks.start_soon(self._publish, client)
                     async for message in client.messages:
                         channel = self.channels[int(message.topic.split("/")[1])]

@@ -12,7 +12,7 @@ import math
 import os
 import socket
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from contextvars import ContextVar
 from dataclasses import dataclass
@@ -35,10 +35,17 @@ class Owner:
 
     name: str
     place: str
+    network: Network
     is_dead: bool = False
 
 
 OWNER: Final = ContextVar[Owner | None]("owner", default=None)
+
+
+def running_place() -> str:
+    """Return the place of the running task."""
+    owner = OWNER.get()
+    return "" if owner is None else owner.place
 
 
 @dataclass(eq=False, slots=True)
@@ -49,6 +56,7 @@ class _End:
     owner: Owner
     ports: tuple[int, int]
     was_held: bool = False
+    is_reset: bool = False
     due: float | None = None
 
     def shut(self) -> None:
@@ -63,9 +71,10 @@ class _End:
 
 
 class Network:
-    """The sockets of a house, and the faults between its places."""
+    """The sockets of a house, and the faults between its places. `now` returns the true time."""
 
-    def __init__(self) -> None:
+    def __init__(self, now: Callable[[], float]) -> None:
+        self.now: Final = now
         self.off: Final[set[str]] = set()
         """The places without power."""
         self.asleep: Final[dict[str, float]] = {}
@@ -78,6 +87,11 @@ class Network:
         """The router, and the devices on the network."""
         self.chips: Final[set[str]] = set()
         """The devices that are part of a host."""
+        self.has_address = False
+        self.address_until: Final[dict[str, float]] = {}
+        """When the house's address expires on each host that has had it. The last to announce it comes last."""
+        self._shared: Final[dict[int, dict[str, int]]] = {}
+        """For each port at the house's address, the port that stands for it on each host."""
         self.dials: Final = Counter[str]()
         """The connection attempts of each program."""
         self._cuts: Final[dict[frozenset[str], bool]] = {}
@@ -106,6 +120,37 @@ class Network:
         """Free the reserved ports."""
         for sock in self._reserved:
             sock.close()
+
+    # -- the house's address -----------------------------------------------------------------------------------
+
+    def share(self) -> int:
+        """Return a port at the house's address. Each host can listen on it. Raises ValueError."""
+        if not self.has_address:
+            raise ValueError("this needs a house with an address")
+        port = self.reserve("")
+        self._shared[port] = {}
+        return port
+
+    def own_port(self, port: int, host: str) -> int:
+        """Return the port that stands for a shared one on a host. Any other port stands for itself."""
+        if port not in self._shared:
+            return port
+        if host not in self._shared[port]:
+            self._shared[port][host] = self.reserve(host)
+        return self._shared[port][host]
+
+    def holders(self, place: str) -> list[str]:
+        """Return the hosts that answer for the address when `place` asks."""
+        return [host for host, until in self.address_until.items() if self.now() < until and self.connects(place, host)]
+
+    def announce(self, host: str) -> None:
+        """Make devices use this host for the address. It resets the connections that they had to another one."""
+        self.address_until[host] = self.address_until.pop(host)
+        elsewhere = {port for ports in self._shared.values() for other, port in ports.items() if other != host}
+        for end in self._by_fd.values():
+            if end.ports[1] in elsewhere and self.connects(end.owner.place, host):
+                end.is_reset = True
+                end.shut()
 
     # -- faults ------------------------------------------------------------------------------------------------
 
@@ -155,26 +200,35 @@ class Network:
             if owner.is_dead:
                 end.shut()
 
-    async def dial(self, host: str, port: int) -> None:
-        """Wait until the running task can reach an address. Raises OSError, at once for one outside this machine."""
+    async def dial(self, host: str, port: int) -> int:
+        """Wait until the running task can reach an address, and return the port that stands for it.
+
+        Raises OSError, at once for an address outside this machine.
+        """
         if not ip_address(host).is_loopback:
             raise _error(errno.ENETUNREACH)
-        owner, place = OWNER.get(), self._places.get(port)
+        owner = OWNER.get()
         if owner is None:
-            return
+            return port
         self.dials[owner.name] += 1
+        if port in self._shared:
+            holders = self.holders(owner.place)
+            if not holders:
+                raise _error(errno.EHOSTUNREACH)
+            port = self.own_port(port, holders[-1])
+        place = self._places.get(port)
         for _ in range(DIAL_TIMEOUT_S):
             if owner.is_dead or self._cuts.get(frozenset((owner.place, place or ""))):
                 raise _error(errno.EHOSTUNREACH)
             if place is None or self.connects(owner.place, place):
-                return
+                return port
             await anyio.sleep(1)
         raise _error(errno.ETIMEDOUT)
 
     def delivers(self, fd: int, now: float) -> bool:
         """Return whether the data that waits at a file descriptor may be read now."""
         end = self._by_fd.get(fd)
-        if end is None or end.sock.fileno() != fd:
+        if end is None or end.sock.fileno() != fd or end.is_reset:
             return True
         peer = self._peer(end) if end.ports[1] else self._next_sender(end)
         if peer is None:

@@ -4,8 +4,11 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable
+from datetime import timedelta
+from typing import Any
 
 from kvagents.framework.claims.claim import CLAIMS, Claim
+from kvagents.framework.past.client import Past
 from kvnode.client import Client, Reading
 from kvnode.codec.values import unpack
 from kvnode.core.path import Path
@@ -69,6 +72,18 @@ def _open_errors(rows: Iterable[Reading]) -> dict[str, ErrorRecord]:
     return {path: record for path, record in records.items() if record is not None and record.is_open}
 
 
+async def recorded(house: House) -> dict[str, list[tuple[float, Any]]]:
+    """Return the history of each contact, by the seconds since the house started. Raises KvError."""
+    found: dict[str, list[tuple[float, Any]]] = {
+        path: [] for path, one in house.channels.items() if one.role == "contact"
+    }
+    start = house.now - timedelta(seconds=house.age_s)
+    async with house.client() as kv:
+        async for change in Past(kv).changes(list(found), start, house.now):
+            found[str(change.path)].append(((change.time - start).total_seconds(), change.value))
+    return found
+
+
 async def look_at(house: House, host: str) -> Look:
     """Read all wired points and the errors at a host. Raises KvError."""
     async with house.client(host) as kv, kv.tree() as rows:
@@ -78,7 +93,8 @@ async def look_at(house: House, host: str) -> Look:
     for path, reading in readings.items():
         points.take(path, reading.value)
     paths = {text: Path.parse(text) for text in house.channels}
-    verdicts = {text: points.judge(path, readings.get(path), now) for text, path in paths.items()}
+    declared = {text: path for text, path in paths.items() if path in points.sources}  # an empty card knows none
+    verdicts = {text: points.judge(path, readings.get(path), now) for text, path in declared.items()}
     errors = _open_errors(reading for path, reading in readings.items() if path.is_below(ERRORS))
     return Look(
         house.age_s,

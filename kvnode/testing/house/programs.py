@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import random
 import shutil
@@ -20,11 +21,12 @@ from kvagents.framework.machine import Machine
 from kvagents.framework.running.run import serve
 from kvnode.core.replica import Replica
 from kvnode.data.clock import Clock, running_on
+from kvnode.data.private_files import write_private
 from kvnode.node.clock import NodeClock
 from kvnode.node.config.model import NodeConfig
 from kvnode.node.service import Node
 from kvnode.node.startup import listening, load_replica
-from kvnode.security.identity import Identity
+from kvnode.security.identity import KEY, TRUST, Identity
 from kvnode.store.memory import MemoryDisk, MemoryStore
 from kvnode.transport.base import Listener
 
@@ -50,7 +52,7 @@ class Place:
     @contextmanager
     def running(self, name: str) -> Iterator[Owner]:
         """Run the block, and the tasks that it starts, as a new process at this place."""
-        owner = Owner(name, self.name)
+        owner = Owner(name, self.name, self.network)
         loop = self._loop
         clock = Clock(
             lambda: self._epoch_s + loop.now + self.clock_error_s, partial(loop.slept_s, self.name), lambda: loop.now
@@ -125,6 +127,9 @@ class Program:
     def _keep_state(self) -> None:
         """Copy what is stored, for the next run. The dying run goes on with the original."""
 
+    def forget(self) -> None:
+        """Delete what is stored, except keys. It must not be running."""
+
 
 class _OwnersListener:
     """A TCP listener that also stands in for the local socket: a caller without a key is the owner."""
@@ -173,6 +178,10 @@ class NodeProgram(Program):
         dying, self.disk = self.disk, MemoryDisk(self.disk.snapshot())
         self.disk.failure = dying.failure
 
+    def forget(self) -> None:
+        """Empty the store."""
+        self.disk = MemoryDisk()
+
 
 class AgentProgram(Program):
     """An agent that uses the node of its host. Its files are below `folder`."""
@@ -189,6 +198,7 @@ class AgentProgram(Program):
         super().__init__(f"{kind().kind}/{name}@{place.name}", place)
         self.data = folder / "data"
         """Its data folder. A kill changes it."""
+        self.secrets: Mapping[str, Any] = {}
         self._kind: Final = kind
         self._agent_name: Final = name
         self._options: Final = options
@@ -198,6 +208,8 @@ class AgentProgram(Program):
         """Run the agent."""
         place = self.place
         process = Process(f"{place.name}/{place.boots}", os.getpid(), lambda: self._rng.randbytes(8).hex())
+        if self.secrets:
+            write_private(self.data / "secrets.yaml", json.dumps(self.secrets).encode())
         machine = Machine(self.data, None, self._options)
         await serve(self._kind(), self._agent_name, [place.address], machine=machine, process=process)
 
@@ -205,3 +217,8 @@ class AgentProgram(Program):
         dying, self.data = self.data, self.data.with_name(f"data-{self._rng.randbytes(4).hex()}")
         if dying.exists():
             shutil.copytree(dying, self.data)
+
+    def forget(self) -> None:
+        """Go on in a folder that has only the keys."""
+        old, self.data = self.data, self.data.with_name(f"data-{self._rng.randbytes(4).hex()}")
+        shutil.copytree(old, self.data, ignore=lambda _, names: set(names) - {KEY, TRUST})

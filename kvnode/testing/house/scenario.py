@@ -26,7 +26,7 @@ from .devices import Device
 from .house import NOON, House, run_house
 from .journal import Command, Form, Journal, Rule
 from .laws import COMMAND_AGE_S, Broken, broken_laws
-from .observe import faults_of, hosts_of, look_at, open_errors
+from .observe import faults_of, hosts_of, look_at, open_errors, recorded
 from .programs import Program
 from .wiring import Role
 
@@ -181,12 +181,16 @@ class _Player:
     async def _router(self) -> None:
         self._house.add_router()
 
+    @_step("address")
+    async def _address(self) -> None:
+        await self._house.add_address()
+
     @_step("device NAME NAME on NAME")
     async def _device(self, name: str, kind: str, host: str) -> None:
         await self._house.add_device(name, self._devices.get(kind, kind), host, self._kinds.get(kind))
         self.journal.kinds[name] = kind
 
-    @_step("(relay|action|setpoint|contact|sensor|counter) NAME on NAME[ TEXT]")
+    @_step("(relay|action|setpoint|contact|sensor|counter|inbox) NAME on NAME[ TEXT]")
     async def _wire(self, role: str, path: str, device: str, attributes: str | None) -> None:
         await self._house.wire(cast("Role", role), path, device, _value(attributes or "{}"))
 
@@ -231,6 +235,11 @@ class _Player:
     @_step("rule NAME fires at NAME")
     async def _fires(self, output: str, source: str) -> None:
         await self._add_rule(Rule("fires", output, source), {"when": "input", "if": "value", "do": {output: True}})
+
+    @_step("rule NAME announces NAME")
+    async def _announces(self, inbox: str, source: str) -> None:
+        entry = {"when": "input", "if": "value", "do": {"event": {inbox: f"{source} was pressed"}}}
+        await self._add_rule(Rule("announces", inbox, source), entry)
 
     @_step("rule NAME runs TIME at NAME")
     async def _runs(self, output: str, length: str, source: str) -> None:
@@ -321,6 +330,7 @@ class _Player:
     @_step("send NAME TEXT[ on NAME]")
     async def _send(self, path: str, value: str, host: str | None) -> None:
         async with self._house.client(host) as kv:
+            self.journal.events.append(Command(self._house.age_s, "send", path, _value(value), host=kv.node))
             await kv.send(path, _value(value))
 
     # -- faults ------------------------------------------------------------------------------------------------
@@ -342,6 +352,9 @@ class _Player:
 
     @_step("new card in NAME")
     async def _new_card(self, host: str) -> None:
+        self._house.power_off(host)
+        self._note_faults()
+        self.journal.cards.append((self._house.age_s, host))
         await self._house.replace_card(host)
 
     @_step("heal[ NAME]")
@@ -492,6 +505,8 @@ class _Player:
             journal.hosts_of[name] = [
                 host for host in self._house.nodes if f"{kind}/{name}@{host}" in self._house.programs
             ]
+        if any(name.startswith("series/") for name in self._house.programs):
+            journal.recorded = await recorded(self._house)
         journal.dials, journal.end = dict(self._house.network.dials), anyio.current_time()
         if broken := broken_laws(journal, failover_laws.LAWS + device_laws.LAWS):
             raise LawsBroken(broken, journal)

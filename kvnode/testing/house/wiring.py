@@ -5,8 +5,11 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import Any, Literal, NamedTuple
 
-Role = Literal["relay", "action", "setpoint", "contact", "sensor", "counter"]
-"""Outputs are a `relay`, an `action` such as a door opener, or a numeric `setpoint`. The others are inputs."""
+Role = Literal["relay", "action", "setpoint", "contact", "sensor", "counter", "inbox"]
+"""Outputs are a `relay`, an `action` such as a door opener, or a numeric `setpoint`. An `inbox` gets messages.
+
+The others are inputs.
+"""
 Cause = Literal["agent", "hand", "power"]
 
 
