@@ -15,7 +15,7 @@ from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field
 from enum import IntEnum
 from functools import partial
-from typing import Any, Final
+from typing import Any, Final, cast
 
 import anyio
 from xknx import XKNX
@@ -23,6 +23,7 @@ from xknx.core.connection_state import XknxConnectionState
 from xknx.exceptions import CommunicationError, ConfirmationError, CouldNotParseAddress, XKNXException
 from xknx.io import ConnectionConfig, ConnectionType, SecureConfig
 from xknx.io.request_response.connectionstate import ConnectionState
+from xknx.io.transport.udp_transport import UDPTransport
 from xknx.telegram import GroupAddress, Telegram
 from xknx.telegram.apci import GroupValueRead, GroupValueResponse, GroupValueWrite
 
@@ -95,7 +96,24 @@ class KnxConnection:
         self._polls: Final[list[_Poll]] = []
         self._ended_polls = 0
         self._polls_changed = anyio.Event()
+        self._awake_at = math.inf
+        self._is_outdated = False
         self.lost: Final = anyio.Event()
+        self.roams: Callable[[], bool] = lambda: False
+        """Returns True if another host could take over the bus."""
+
+    def is_outdated(self) -> bool:
+        """Return True, for good, once this process has stood still for so long that another host may have taken over.
+
+        A gateway drops a tunnel that acknowledges nothing, and gives its channel number to the next client. knxd does
+        so without notice, and takes any frame with that number for the new client's.
+        """
+        now = SYSTEM.steady()
+        if now >= self._awake_at + SILENCE_S and self.roams():
+            self._is_outdated = True
+            self.lost.set()
+        self._awake_at = now
+        return self._is_outdated
 
     @property
     def waiting(self) -> int:
@@ -181,7 +199,11 @@ class KnxConnection:
             tasks.start_soon(self._poll_all)
             if self._bus.host is not None:
                 tasks.start_soon(self._check_tunnel)
-            await self.lost.wait()
+            while not self.lost.is_set() and not self.is_outdated():
+                with anyio.move_on_after(until_next(1.0)):
+                    await self.lost.wait()
+            if self._is_outdated:
+                raise Lost("closed", f"the agent has stood still, and has to connect to {self._bus} again")
             raise Lost("closed", f"the KNX gateway {self._bus} has closed the connection")
 
     async def _send_all(self) -> None:
@@ -223,7 +245,8 @@ class KnxConnection:
 
     def take(self, telegram: Telegram) -> None:
         """Handle an incoming telegram."""
-        self._hear(telegram, str(telegram.source_address))
+        if not self.is_outdated():
+            self._hear(telegram, str(telegram.source_address))
 
     def _hear(self, telegram: Telegram, source: str, *, is_own: bool = False) -> None:
         address, payload = telegram.destination_address, telegram.payload
@@ -249,24 +272,19 @@ class KnxConnection:
 Connection = KnxConnection  # its former name
 
 
-class _Pulse:
-    """Notices that this process has stood still. The gateway may have given its channel to another host meanwhile."""
+class _Outlet:
+    """Stands in for xknx's UDP socket, and drops what an outdated connection would send."""
 
-    def __init__(self) -> None:
-        self._beat_at = SYSTEM.steady()
-        self._woke_at = -math.inf
+    def __init__(self, socket: Any, connection: KnxConnection) -> None:
+        self._socket: Final = socket
+        self._connection: Final = connection
 
-    async def run(self) -> None:
-        while True:
-            await anyio.sleep(until_next(1.0))
-            self.has_just_woken()
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._socket, name)
 
-    def has_just_woken(self) -> bool:
-        now = SYSTEM.steady()
-        if now >= self._beat_at + SILENCE_S:
-            self._woke_at = now
-        self._beat_at = now
-        return now < self._woke_at + SILENCE_S
+    def sendto(self, data: bytes, addr: tuple[str, int]) -> None:
+        if not self._connection.is_outdated():
+            self._socket.sendto(data, addr)
 
 
 @asynccontextmanager
@@ -274,7 +292,6 @@ async def connected(bus: Bus, secrets: Mapping[str, Any]) -> AsyncGenerator[KnxC
     """Connect to a bus for the block, which is cancelled if the bus is lost. Raises :class:`Failed`."""
     xknx = XKNX(connection_config=_settings(bus, secrets))
     connection = KnxConnection(bus, xknx)
-    pulse: _Pulse | None = None
     xknx.telegram_queue.register_telegram_received_cb(connection.take)
     xknx.connection_manager.register_connection_state_changed_cb(connection.state)
     try:
@@ -283,16 +300,17 @@ async def connected(bus: Bus, secrets: Mapping[str, Any]) -> AsyncGenerator[KnxC
                 await xknx.start()
         except (XKNXException, OSError) as error:  # OSError includes TimeoutError
             raise Failed("unreachable", f"KNX {bus}: {str(error) or 'no answer'}") from None
+        interface: Any = xknx.knxip_interface._interface
+        if isinstance(udp := interface.transport, UDPTransport) and udp.transport is not None:
+            udp.transport = cast("Any", _Outlet(udp.transport, connection))
         async with anyio.create_task_group() as tasks:
-            pulse = _Pulse()
-            tasks.start_soon(pulse.run)
             tasks.start_soon(connection.run)
             yield connection
             tasks.cancel_scope.cancel()
     finally:
         tunnel: Any = xknx.knxip_interface._interface
-        if pulse is not None and pulse.has_just_woken() and hasattr(tunnel, "communication_channel"):
-            tunnel.communication_channel = None  # a request to disconnect would end the other host's tunnel
+        if connection.is_outdated() and hasattr(tunnel, "communication_channel"):
+            tunnel.communication_channel = None  # or xknx would wait for an answer to its request to disconnect
         # xknx first flushes its queue, to a gateway that may be gone.
         with anyio.move_on_after(STOP_S, shield=True):
             with suppress(XKNXException, OSError):

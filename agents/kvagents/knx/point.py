@@ -38,6 +38,7 @@ class _Served:
         self._point: Final = point
         self._link: Final = link
         self._bus: Final = bus
+        bus.roams = lambda: link.roams
         self._feed: Final = None if point.input is None else Feed(link, point.input)
         self._state: Payload | None = None
         """The current value, for answering read requests."""

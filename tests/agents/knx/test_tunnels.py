@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from types import SimpleNamespace
 from typing import Any
 
 import anyio
@@ -18,6 +19,7 @@ from kvagents.framework.errors import Failed
 from kvagents.framework.supervision.connection import Lost
 from kvagents.knx import bus
 from kvagents.knx.config import Bus
+from kvagents.knx.datapoints import Datapoint
 from kvagents.knx.simulated import Gateway, lamps
 from kvnode.testing.inprocess import eventually
 from tests.agents.knx.counterparts import Simulated
@@ -48,6 +50,33 @@ async def test_a_silent_tcp_gateway_is_noticed(monkeypatch: pytest.MonkeyPatch):
                 await anyio.sleep(30)
         tasks.cancel_scope.cancel()
     assert caught.group_contains(Lost, match="does not answer")
+
+
+@pytest.mark.anyio
+@pytest.mark.parametrize("roams", [True, False])
+async def test_after_a_hang_the_channel_may_be_another_hosts(roams: bool, monkeypatch: pytest.MonkeyPatch):
+    clock = SimpleNamespace(now=0.0, steady=lambda: clock.now)
+    monkeypatch.setattr(bus, "SYSTEM", clock)
+    gateway, heard, lost = Gateway(lamps()), [], []
+    off = Datapoint("1.001").encode(False)
+    async with anyio.create_task_group() as tasks:
+        where = Bus("127.0.0.1", await tasks.start(gateway.run, "127.0.0.1", 0))
+        try:
+            async with bus.connected(where, {}) as woken:
+                woken.roams = lambda: roams
+                woken.on(1, heard.append)
+                await woken.write(2, off)
+                clock.now += 60
+                await gateway.say(1, off)
+                await woken.write(3, off)
+        except* Lost as errors:
+            lost.append(errors)
+        async with bus.connected(where, {}) as other:
+            await other.write(4, off)
+            tunnels = len(gateway._tunnels)
+        tasks.cancel_scope.cancel()
+    sent = [address for address, _ in gateway.house.telegrams]
+    assert (sent, len(heard), len(lost), tunnels) == (([2, 4], 0, 1, 2) if roams else ([2, 3, 4], 1, 0, 1))
 
 
 @pytest.mark.anyio
