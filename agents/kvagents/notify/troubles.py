@@ -76,9 +76,9 @@ class Troubles:
                 is_muted = seen is not None and seen.covers(value)
                 is_muted |= bool(outages) and value.code in _SYMPTOMS
                 since = value.resolved or value.opened
-                found[str(path)] = Trouble(
-                    text, value.is_open, since, value.severity, is_muted, value.code == HOST_DOWN
-                )
+                is_host = value.code == HOST_DOWN
+                key = text if is_host else str(path)  # a node has one record for whichever hosts are down
+                found[key] = Trouble(text, value.is_open, since, value.severity, is_muted, is_host)
             elif path.is_below(STATUS) and isinstance(value, dict):
                 is_lost = state_of(value, now) == "lost"
                 is_symptom = bool(outages) and self._nodes[path] not in outages

@@ -268,3 +268,13 @@ async def test_a_dead_host_is_reported_at_once_and_its_symptoms_are_not(phone: P
             phone.tree.put(f"@.errors.{name}", record.value())
         assert await phone.after(15) == ["Error host: down"]
         assert await phone.after(300) == []
+
+
+async def test_the_death_of_another_host_is_news(phone: Phone):
+    async with phone.agent():
+        for text, news in (("attic is down", 1), ("shed is down", 1), ("shed is down", 0)):
+            for resolved in (None, wall()):
+                times = wall(), wall(), wall(), resolved
+                record = ErrorRecord("host", Path(("host",)), "host_down", text, Severity.ERROR, 1, *times)
+                phone.tree.put("@.errors.host", record.value())
+                assert await phone.after(15) == ([] if resolved else [f"Error host: {text}"] * news)
