@@ -14,6 +14,7 @@ from kvagents.framework import AgentKind, Role
 from kvagents.framework.running.survey import WRITES, Survey, Use
 from kvhouse.checks import Checked
 from kvhouse.hosts import SERVER_USERS
+from kvhouse.lineup import ADDRESS
 from kvnode.cli.admin import Admin
 from kvnode.core.path import Path, Pattern
 from kvnode.security.agent_rights import agent_rules
@@ -24,6 +25,7 @@ from kvnode.security.trustset import TrustSet
 GROUP: Final = "house-"
 HOLDS: Final = Path(("@", "holds"))
 _WEB_REPORTS: Final = ("@.status.agent.web.#", "@.errors.web.#", "@.acknowledged.web.#", "@.logins.#")
+_ADDRESS_REPORTS: Final = ("@.claims.address.house.#", "@.errors.address.#")
 _CONFIGURATION: Final = ["agent.#"]
 _NOT_VALUES: Final = [*_CONFIGURATION, "web.#", "mqtt.#", "inv.#"]
 _ON_VALUES: Final[Mapping[Role | None, Sequence[str]]] = {
@@ -162,7 +164,10 @@ def joined(held: Mapping[str, Rules], wanted: Mapping[str, Rules]) -> dict[str, 
 
 async def _admit_servers(admin: Admin) -> None:
     """The broker checks its clients' rights itself. The web server passes logins on, and only reports its status."""
-    broker, web = SERVER_USERS["broker"], SERVER_USERS["web"]
+    broker, web, address = SERVER_USERS["broker"], SERVER_USERS["web"], SERVER_USERS[ADDRESS]
+    if admin.trust.value(USER, address) is None:
+        await admin.grant(address, [[[*_ADDRESS_REPORTS, "@.hosts.#"], [], READ], [list(_ADDRESS_REPORTS), [], WRITE]])
+        await admin.sign(USER, address, {"groups": []})
     if admin.trust.value(USER, broker) is None:
         await admin.sign(USER, broker, {"operator": True})
     if admin.trust.value(USER, web) is None:
@@ -173,7 +178,7 @@ async def _admit_servers(admin: Admin) -> None:
 
 
 def lacks_servers(trust: TrustSet) -> bool:
-    """Return True if the users of broker and web server have not been signed yet."""
+    """Return True if the users of broker, web server and address have not been signed yet."""
     return any(trust.value(USER, user) is None for user in SERVER_USERS.values())
 
 

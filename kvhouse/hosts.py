@@ -24,7 +24,7 @@ from kvnode.node.config.model import EACH_AGENT
 from kvnode.service.install import Places
 
 PORTS: Final = {"node": 27590, "broker": 1883, "web": 27580}
-SERVER_USERS: Final = {"broker": "house-broker", "web": "house-web"}
+SERVER_USERS: Final = {"broker": "house-broker", "web": "house-web", ADDRESS: "house-address"}
 LOOPBACK: Final = "127.0.0.1"
 WILDCARDS: Final = ("0.0.0.0", "::")  # noqa: S104  # only compared
 MOUNTED: Final = FilePath("/run/kvnode-socket")
@@ -166,8 +166,6 @@ def root_of(name: str) -> Path:
 
 def user_of_program(program: Description) -> str:
     """Return the user that an agent or a server acts as."""
-    if program.kind == ADDRESS and not program.name:
-        return SERVER_USERS["broker"]
     return f"{program.kind}-{program.name}" if program.name else SERVER_USERS[program.kind]
 
 
@@ -200,7 +198,8 @@ def lineup(
     if not simulate:
         mode = "600" if layout.places.user else "666"  # only root can reach the folder, and mounts it for one service
         given = node.get("user-socket", [])
-        own_sockets = [f"{user}:{mode}={layout.socket_of(user)}" for user in (SERVER_USERS["broker"], EACH_AGENT)]
+        users = SERVER_USERS["broker"], SERVER_USERS[ADDRESS], EACH_AGENT
+        own_sockets = [f"{user}:{mode}={layout.socket_of(user)}" for user in users]
         node["user-socket"] = [*(given if isinstance(given, list) else [given]), *own_sockets]
         if not (broker.get("insecure") or broker.get("users")):
             broker["cluster-users"] = True

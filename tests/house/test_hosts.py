@@ -96,6 +96,7 @@ def test_with_an_address_the_servers_are_open_and_only_its_keeper_has_privileges
     assert (programs.listeners["broker"], programs.url) == ("0.0.0.0:1883", "https://192.0.2.10:27580/")
     wanted = units.wanted_units(Request(tmp_path), layout, programs)
     assert [name for name, text in wanted.items() if "CAP_NET_ADMIN" in text] == ["kvagent-address.service"]
+    assert "/house-address:" in wanted["kvagent-address.service"]
     assert "address" not in lineup(settings_of("shed"), layout, ()).programs
 
 
