@@ -17,6 +17,8 @@ from typing import Final
 
 import anyio
 
+from kvhouse.address.connections import Connection, established, tickle
+
 LIFETIME_S: Final = 3
 """Unless it is renewed, the kernel removes the address after this time. So a program that hangs loses it."""
 PROBES: Final = 3
@@ -74,6 +76,14 @@ class Interface:
         """Tell the network that the address is here now."""
         with self._arp_socket() as arp:
             self._send_arp(arp, sender=self._address)
+
+    def connections(self) -> list[Connection]:
+        """Return the TCP connections at the address."""
+        return established(IPv4Address(self._address))
+
+    def tickle(self, connections: list[Connection]) -> None:
+        """Make the devices that had these connections with another host dial again."""
+        tickle(IPv4Address(self._address), connections)
 
     async def other_owner(self) -> str | None:
         """Return the hardware address of another machine that answers for the address."""

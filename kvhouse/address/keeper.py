@@ -2,34 +2,40 @@
 
 from __future__ import annotations
 
+import math
 from contextlib import suppress
 from functools import partial
 from ipaddress import IPv4Address
 from typing import Final
 
 import anyio
+import msgspec
 
 from kvagents.framework.claims.seat import Seat
 from kvagents.framework.running.farewell import say_goodbye
 from kvagents.framework.running.server import Launch, first_node
 from kvagents.framework.tree.reads import values_below
 from kvagents.framework.tree.writer import write_all
+from kvhouse.address.connections import Connection
 from kvhouse.address.interface import Interface
 from kvhouse.lineup import ADDRESS
 from kvnode.client import ABSENT, Client, KvError, connect
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM, until_next
 from kvnode.data.errors import ErrorBook
-from kvnode.data.hosts import HOSTS
+from kvnode.data.hosts import CLAIMS, HOSTS
 from kvnode.data.wakeup import Wakeup
 
 NAME: Final = f"{ADDRESS}/house"
 RENEW_S: Final = 1.0
 ANNOUNCEMENTS: Final = 3
 """The address is announced this many times after each change among the hosts. Another lead may have had it."""
+LIST_S: Final = 10.0
+"""The interval at which the standbys get the list of connections. Reading it takes some milliseconds."""
 PATIENCE_S: Final = 10.0
 """A failure is reported after this time. A former lead may answer for a few seconds."""
 _RECORD: Final = Path((ADDRESS,))
+_CONNECTIONS: Final = CLAIMS / (ADDRESS, "house", "connections")
 _NEEDS: Final = "this needs CAP_NET_ADMIN and CAP_NET_RAW, which sudo kv up --install provides"
 
 
@@ -45,6 +51,7 @@ async def _serve(address: IPv4Address, node: str) -> None:
             seat = Seat(kv, *NAME.split("/"))
             keeper = _Keeper(kv, seat, address, await first_node(kv))
             tasks.start_soon(seat.run)
+            tasks.start_soon(keeper.hear_connections)
             await keeper.run()
     finally:
         if seat is not None:
@@ -59,7 +66,19 @@ class _Keeper:
         self._book: Final = ErrorBook(Path((ADDRESS, host)))
         self._changed: Final = Wakeup()
         self._worked_at = SYSTEM.steady()
+        self._inherited: list[Connection] = []
+        """The connections to the address that another host has last reported."""
         seat.on_change(self._changed.set)
+
+    async def hear_connections(self) -> None:
+        """Follow the reports of the host that holds the address, until cancelled."""
+        while True:
+            with suppress(KvError, msgspec.ValidationError):
+                async with self._kv.events(_CONNECTIONS) as events:
+                    async for event in events:
+                        if event.node != self._seat.node:
+                            self._inherited = msgspec.convert(event.value, list[Connection])
+            await anyio.sleep(RENEW_S)
 
     async def run(self) -> None:
         """Hold the address whenever this host is elected, until cancelled."""
@@ -91,12 +110,18 @@ class _Keeper:
                     interface.remove()
 
     async def _hold(self, interface: Interface) -> None:
-        announcements = ANNOUNCEMENTS
+        announcements, listed_at = ANNOUNCEMENTS, -math.inf
         while self._seat.is_here and await self._node_answers():
             interface.renew()
             if announcements:
                 announcements -= 1
+                listed_at = -math.inf
                 interface.announce()
+                interface.tickle(self._inherited)
+            if NAME in self._seat.standing.covered and SYSTEM.steady() >= listed_at + LIST_S:
+                listed_at = SYSTEM.steady()
+                with anyio.move_on_after(RENEW_S), suppress(KvError):
+                    await self._kv.send(_CONNECTIONS, interface.connections())
             await self._report(None)
             self._changed.clear()
             await self._changed.wait(until_next(RENEW_S))
