@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import http.client
 import json
+import re
 import ssl
 import subprocess
 import sys
@@ -11,7 +12,8 @@ import threading
 import time
 from collections import Counter
 from collections.abc import Callable
-from contextlib import suppress
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
@@ -22,37 +24,44 @@ from kvagents.modbus.serve import listening
 from kvnode.client import KvError, sync
 from tests.agents.knx.with_knxd import INI
 from tests.failover.lan import ADDRESS, DEVICES, until
+from tests.support.browser import Tab, expect, launch
 from tests.support.zigbee2mqtt import CONTACT, Zigbee2Mqtt
 
-ANSWER_S = 0.3
+ANSWER_S = 0.15
 """A check waits this long. The times that it measures are too long by up to this much."""
+PATIENCE_S = 5.0
+"""While the house has to work without a pause, a press that has no effect within this time is lost."""
 HOUSE = f"""
 address: {ADDRESS}
 agents:
   knx: {{host: {DEVICES}}}
-  modbus: {{host: "{DEVICES}:1502", interval: 0.25}}
+  modbus: {{host: "{DEVICES}:1502", interval: 0.1}}
   ocpp: {{listen: "0.0.0.0:8887", dest: home}}
   ocpp.house.car: {{id: garage}}
-  notify.house.phone: {{webhook: "http://{DEVICES}:8080/"}}
+  notify.house.phone: {{webhook: "http://{DEVICES}:8080/", after: 10}}
 values:
   home.bell: {{kind: button, knx: {{address: 3/0/1, dpt: "1.001"}}}}
   home.door: {{kind: button, set: true, knx: {{address: 1/0/1, dpt: "1.001", action: true}}}}
   home.chime: {{kind: button, set: true, knx: {{address: 1/0/2, dpt: "1.001", action: true}}}}
+  home.dial: {{knx: {{address: 3/0/2, dpt: "5.010"}}}}
+  home.display: {{set: true, knx: {{address: 1/0/3, dpt: "5.010"}}}}
   home.surplus: {{modbus: {{register: 0, register_type: input}}}}
   home.heater: {{set: true, modbus: {{register: 0, register_type: holding}}}}
   home.window: {{kind: switch, mqtt: {{topic: zigbee2mqtt/window, field: contact}}}}
 rules:
   door: {{in: home, when: bell, do: {{door: true}}}}
+  display: {{in: home, when: dial, do: {{display: {{expr: value}}}}}}
   heater: {{in: home, when: surplus, do: {{heater: {{expr: value}}}}}}
   window: {{in: home, when: window, do: {{chime: true}}}}
 """
+VALUE_PAGE = "#/value/home.surplus"
 SECRETS = 'ocpp: {garage: {password: "a-long-wallbox-password"}}\n'
 
 
-def soon(check: Callable[[], Any], seconds: float = ANSWER_S) -> bool:
+def soon(check: Callable[[], Any], seconds: float = ANSWER_S, every_s: float = 0.01) -> bool:
     end = time.monotonic() + seconds
     while not check() and time.monotonic() < end:
-        time.sleep(0.01)
+        time.sleep(every_s)
     return bool(check())
 
 
@@ -71,13 +80,28 @@ class Knxd:
         self._url = f"local:{socket}"
         self.presses = 0
         self.writes = Counter[str]()
+        self._dial = 0
+        self._values: dict[str, str] = {}
         in_background(self._listen)
 
     def _listen(self) -> None:
         command = ["stdbuf", "-oL", "knxtool", "groupsocketlisten", self._url]
         for line in subprocess.Popen(command, stdout=subprocess.PIPE, text=True).stdout:
             if line.startswith("Write"):
-                self.writes[line.split()[4].rstrip(":")] += 1
+                address, value = line.split(" to ")[1].split(":")
+                self.writes[address] += 1
+                self._values[address] = value.strip()
+
+    def turn_dial(self) -> str:
+        self._dial = self._dial % 255 + 1
+        number = f"{self._dial:02X}"
+        subprocess.run(["knxtool", "groupwrite", self._url, "3/0/2", number], check=True, capture_output=True)
+        return number
+
+    def drain(self) -> None:
+        """Wait until all earlier presses have acted, by sending a number along the same way."""
+        number = self.turn_dial()
+        until(lambda: self._values.get("1/0/3") == number, "the display", PATIENCE_S)
 
     def works(self, seconds: float = ANSWER_S) -> bool:
         before = self.writes["1/0/1"]
@@ -90,7 +114,7 @@ class Modbus:
     """A unit whose input a rule copies to its output."""
 
     def __init__(self) -> None:
-        self._surplus = self._heater = 0
+        self.surplus = self.heater = 0
         in_background(anyio.run, self._serve)
 
     async def _serve(self) -> None:
@@ -99,15 +123,18 @@ class Modbus:
                 await anyio.sleep_forever()
 
     def read(self, table: Any, address: int, count: int) -> list[int]:
-        return [self._surplus if table.name == "INPUT" else self._heater] * count
+        return [self.surplus if table.name == "INPUT" else self.heater] * count
 
     async def write(self, table: Any, address: int, values: list[int]) -> None:
-        self._heater = values[0]
+        self.heater = values[0]
 
     def works(self) -> bool:
-        before = self._heater
-        self._surplus += 1
-        return soon(lambda: self._heater > before)
+        before = self.heater
+        self.surplus += 1
+        return soon(lambda: self.heater > before)
+
+    def drain(self) -> None:
+        until(lambda: self.heater == self.surplus, "the heater", PATIENCE_S)
 
 
 class Zigbee:
@@ -117,6 +144,8 @@ class Zigbee:
         self._gateway = Zigbee2Mqtt(folder / "z2m", 1883, login, mqtt={"server": f"mqtt://{ADDRESS}:1883"})
         self._gateway.start()
         self._window = self._gateway.join(CONTACT, "window")
+        # It ends on an unhandled error if it loses the broker just as it unsubscribes from the discovery topics.
+        until(lambda: "zigbee2mqtt_bridge" in (folder / "z2m/log").read_text(), "the discovery of the bridge")
         self._bus = bus
         self._is_open = False
 
@@ -124,7 +153,7 @@ class Zigbee:
         before = self._bus.writes["1/0/2"]
         self._is_open = not self._is_open
         self._window.sense(self._is_open)
-        return soon(lambda: self._bus.writes["1/0/2"] > before, 2 * ANSWER_S)
+        return soon(lambda: self._bus.writes["1/0/2"] > before)
 
 
 class Wallbox:
@@ -133,18 +162,60 @@ class Wallbox:
     def __init__(self, secrets: Path) -> None:
         words = ["--host", ADDRESS, "--house", "--secrets", secrets]
         command = [sys.executable, "-m", "kvagents.ocpp.simulated", *words]
-        subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+        self.process = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
         self.node = ""
         self._limit = 6
 
     def works(self) -> bool:
         self._limit = 6 + (self._limit - 5) % 10
         with suppress(KvError), sync.connect(self.node) as client:
-            return str(client.command("home.car.limit", self._limit, timeout=2 * ANSWER_S).outcome) == "done"
+            return str(client.command("home.car.limit", self._limit, timeout=3 * ANSWER_S).outcome) == "done"
         return False
 
 
-class Page:
+class Browser:
+    """A real Chromium that logs in once, and keeps the page of the Modbus input open. Nobody touches it."""
+
+    def __init__(self, token: str, unit: Modbus) -> None:
+        self._unit = unit
+        self._awaited = 0
+        self._stack = ExitStack()
+        self._thread = ThreadPoolExecutor(1)  # Playwright stays on one thread
+        self._thread.submit(self._open, token).result()
+
+    def _open(self, token: str) -> None:
+        context = self._stack.enter_context(launch(ADDRESS)).new_context(ignore_https_errors=True, locale="en-GB")
+        self._tab = Tab(context.new_page(), f"https://{ADDRESS}:27580/")
+        self._tab.open(f"#login=owner:{token}")
+        self._tab.open(VALUE_PAGE)
+
+    def works(self) -> bool:
+        """Return True once it shows a number that the unit has had since the last success, without being reloaded."""
+        self._unit.surplus += 1
+        self._awaited = self._awaited or self._unit.surplus
+        if not soon(lambda: self._thread.submit(self._shown).result() >= self._awaited, every_s=0.05):
+            return False
+        self._awaited = 0
+        return True
+
+    def _shown(self) -> int:
+        found = re.search(r"\d+", "".join(self._tab.page.locator(".hero").all_inner_texts()).replace(",", ""))
+        return int(found[0]) if found else 0
+
+    def expect_on_nodes_page(self, *texts: str) -> None:
+        def look() -> None:
+            page = self._tab.open("#/nodes")
+            for text in texts:
+                expect(page.locator("main")).to_contain_text(text)
+            self._tab.open(VALUE_PAGE)
+
+        self._thread.submit(look).result()
+
+    def close(self) -> None:
+        self._thread.submit(self._stack.close).result()
+
+
+class Api:
     """A client that logs in once, and then insists on its cookie and on the first certificate."""
 
     def __init__(self, token: str) -> None:
@@ -161,14 +232,8 @@ class Page:
         connection.request(method, f"/api/v1/{route}", body, self._headers)
         return connection.getresponse()
 
-    def works(self) -> bool:
-        try:
-            status = self._ask("GET", "status", None, 3 * ANSWER_S).status
-        except (OSError, http.client.HTTPException):
-            time.sleep(ANSWER_S)
-            return False
-        assert status != 401, "the page asks for a new login"
-        return status == 200
+    def expect_login(self) -> None:
+        assert self._ask("GET", "status", None, 30).status == 200, "the page asks for a new login"
 
 
 class Phone:
@@ -179,7 +244,8 @@ class Phone:
 
         class Handler(BaseHTTPRequestHandler):
             def do_POST(self) -> None:
-                messages.append(json.loads(self.rfile.read(int(self.headers["Content-Length"])))["message"])
+                sent = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+                messages.append(f"{sent['title']}: {sent['message']}")
                 self.send_response(204)
                 self.end_headers()
 

@@ -68,7 +68,9 @@ class Machine:
                 os.kill(pid, number)
 
     def cpu_s(self) -> float:
-        return sum(int(Path(f"/proc/{pid}/schedstat").read_text().split()[0]) for pid in self.pids()) / 1e9
+        """Return the CPU time of all its threads."""
+        files = [file for pid in self.pids() for file in Path(f"/proc/{pid}/task").glob("*/schedstat")]
+        return sum(int(file.read_text().split()[0]) for file in files) / 1e9
 
 
 class Host(Machine):

@@ -13,13 +13,12 @@ from tests.support.zigbee2mqtt import NEEDS
 
 @pytest.mark.proof
 @NEEDS
-@pytest.mark.needs("knxd", "knxtool", "unshare", "nsenter", "ip")
+@pytest.mark.needs("knxd", "knxtool", "unshare", "nsenter", "ip", "chromium")
 @pytest.mark.timeout(3600)
 @pytest.mark.parametrize("hosts", [2, 3])
-def test_any_one_host_can_die(hosts: int, capsys: pytest.CaptureFixture[str]) -> None:
+def test_any_one_host_can_die(hosts: int, capfd: pytest.CaptureFixture[str]) -> None:
     apart = ["unshare", "--net", "--pid", "--fork", "--mount-proc", "--kill-child"]
     command = [*apart, sys.executable, "-m", "tests.failover.tour", str(hosts), os.environ.get("RUNS", "5")]
-    done = subprocess.run(command, capture_output=True, text=True, check=False)
-    with capsys.disabled():
-        sys.stdout.write(f"\n{done.stdout}")
+    with capfd.disabled():  # the tour reports each step
+        done = subprocess.run(command, stderr=subprocess.PIPE, text=True, check=False)
     assert done.returncode == 0, done.stderr[-8000:]

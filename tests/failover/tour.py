@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import http.client
+import json
 import logging
 import os
 import signal
@@ -17,7 +18,7 @@ from pathlib import Path
 
 from kvnode.client import KvError, sync
 from kvnode.data.hosts import Standing
-from tests.failover.devices import HOUSE, SECRETS, Knxd, Modbus, Page, Phone, Wallbox, Zigbee
+from tests.failover.devices import HOUSE, PATIENCE_S, SECRETS, Api, Browser, Knxd, Modbus, Phone, Wallbox, Zigbee
 from tests.failover.lan import DEVICES, ROUTER, Host, Machine, make_switch, until
 
 NAMES = ("attic", "cellar", "garage")
@@ -30,8 +31,13 @@ FAULTS: dict[str, tuple[Callable[[Host], object], Callable[[Host], object]]] = {
 """Each fault, and its end."""
 BETWEEN_S = 0.15
 """The pause between two checks. A rule that runs much more often is taken for a loop."""
-PATIENCE_S = 5.0
-"""While the house has to work without a pause, a press that has no effect within this time is lost."""
+QUIET_S = 4.0
+"""After a return, nothing may move for this long."""
+AWAY_S = 8.0
+"""A standby or the router stays away for this long."""
+MODBUS_CONFIGURED = '"modbus/house", "logger": "kvagents.framework.running.bindings", "message": "configured"'
+REST_S = 20.0
+"""The period of one measurement at rest."""
 
 
 def say(text: str) -> None:
@@ -55,15 +61,17 @@ class Tour:
         lines = "".join(f'  {name}: {{notify: {{allow: "{DEVICES}:8080"}}}}\n' for name in NAMES[:count])
         files = {"house.yaml": f"hosts:\n{lines}{HOUSE}", "secrets.yaml": SECRETS}
         self.hosts = [Host(name, f"10.77.0.{n}", folder / name, files) for n, name in enumerate(NAMES[:count], 1)]
-        self.bus, self.phone = Knxd(folder), Phone()
-        self.checks: dict[str, Callable[[], bool]] = {"KNX": self.bus.works, "Modbus": Modbus().works}
+        self.admin = self.hosts[0]
+        """The host with the admin key."""
+        self.bus, self.unit, self.phone = Knxd(folder), Modbus(), Phone()
+        self.checks: dict[str, Callable[[], bool]] = {"KNX": self.bus.works, "Modbus": self.unit.works}
 
     def build(self) -> None:
         founder, *others = self.hosts
         assert founder.up(), founder.log
         self.code = (founder.card / "kvnode/admin/recovery-code").read_text()
         for host in others:
-            self.invite(host, by=founder)
+            self.invite(host)
         founder.kv("user", "add", "zigbee")
         for mode in ("read", "write"):
             founder.kv("grant", "zigbee", mode, "mqtt.zigbee2mqtt.#", "mqtt.homeassistant.#")
@@ -72,12 +80,13 @@ class Tour:
         token = (founder.card / "kvnode/admin/login-link").read_text().strip().partition("#login=owner:")[2]
         self.lead()
         self.checks["MQTT"] = Zigbee(self.folder, login, self.bus).works
-        self.checks |= {"wallbox": self.wallbox.works, "page": Page(token).works}
+        self.api, self.browser = Api(token), Browser(token, self.unit)
+        self.checks |= {"wallbox": self.wallbox.works, "page": self.browser.works}
         self.recovery(lambda: None, without=others[0])
-        say(founder.kv("status"))
+        self.bus.turn_dial()  # a first value is not a change
 
-    def invite(self, host: Host, by: Host) -> None:
-        by.kv("cluster", "invite", host.name, "--file", host.card / "invitation")
+    def invite(self, host: Host) -> None:
+        self.admin.kv("cluster", "invite", host.name, "--file", host.card / "invitation")
         assert host.up("--invitation", "invitation"), host.log
 
     def lead(self) -> Host:
@@ -93,6 +102,10 @@ class Tour:
 
         until(lambda: time.sleep(0.3) or is_settled(), "one lead")
         return next(host for host in self.hosts if host.name in found)
+
+    def standbys(self) -> list[Host]:
+        lead = self.lead()
+        return [host for host in self.hosts if host is not lead]
 
     def recovery(self, fault: Callable[[], object], without: Host) -> dict[str, float]:
         """Cause a fault, and return the longest time for which each check did not pass."""
@@ -114,78 +127,150 @@ class Tour:
             striking = pool.submit(fault)
             times = dict(zip(self.checks, pool.map(outage, self.checks), strict=True))
         striking.result()
+        self.api.expect_login()
         return times
 
+    def outputs(self) -> dict[str, int]:
+        """Return the state of the outputs that the bell does not move."""
+        return {"chime": self.bus.writes["1/0/2"], "display": self.bus.writes["1/0/3"], "heater": self.unit.heater}
+
     def longest_pause(self, change: Callable[[], object]) -> float:
-        """Keep ringing the bell during a change. Each press must open the door once. Return the longest wait."""
-        time.sleep(1)
-        presses, writes, longest_s = self.bus.presses, self.bus.writes["1/0/1"], 0.0
+        """Keep ringing during a change, and return the longest wait. Each press acts once, and nothing else moves."""
+        self.unit.drain()
+        self.bus.drain()
+        presses, writes, outputs, longest_s = self.bus.presses, self.bus.writes["1/0/1"], self.outputs(), 0.0
         with ThreadPoolExecutor(1) as pool:
             changing = pool.submit(change)
             while not changing.done():
                 began = time.monotonic()
                 assert self.bus.works(PATIENCE_S), "a press was lost"
                 longest_s = max(longest_s, time.monotonic() - began)
+                assert self.outputs() == outputs, f"an output has moved: from {outputs} to {self.outputs()}"
                 time.sleep(BETWEEN_S)
             changing.result()
+        self.bus.drain()
         assert self.bus.writes["1/0/1"] - writes == self.bus.presses - presses, "a press has acted twice"
         return longest_s
 
-    def strike(self, name: str) -> dict[str, float]:
+    def let_return(self, host: Host, how: Callable[[Host], object]) -> float:
+        """Bring a host back, and return the longest wait for a press meanwhile."""
+        longest_s = self.longest_pause(lambda: (how(host), self.lead(), time.sleep(QUIET_S)))
+        assert self.lead() is not host, "the host that returned has displaced the lead"
+        return longest_s
+
+    def strike_lead(self, name: str) -> dict[str, float]:
         """Let the lead fail and return."""
         fault, end = FAULTS[name]
         victim = self.lead()
         times = self.recovery(lambda: fault(victim), without=victim)
-        times["return"] = self.longest_pause(lambda: (end(victim), self.lead(), time.sleep(3)))
-        assert self.lead() is not victim, "the host that returned has displaced the lead"
-        return times
+        return times | {"return": self.let_return(victim, end)}
+
+    def strike_standby(self, name: str, victim: Host) -> None:
+        """Let a standby fail and return, which changes nothing."""
+        fault, end = FAULTS[name]
+        lead = self.lead()
+        self.longest_pause(lambda: (fault(victim), time.sleep(AWAY_S)))
+        self.let_return(victim, end)
+        assert self.lead() is lead
 
     def reboot_router(self) -> None:
-        lead = self.lead()
-        self.longest_pause(lambda: (self.router.plug(False), time.sleep(8), self.router.plug(True), time.sleep(4)))
+        lead, plug = self.lead(), self.router.plug
+        self.longest_pause(lambda: (plug(False), time.sleep(AWAY_S), plug(True), time.sleep(QUIET_S)))
         assert self.lead() is lead
+
+    def show_roles(self) -> None:
+        lead, standby = self.lead(), self.standbys()[0]
+        rows = [line.split()[:2] for line in standby.kv("status").splitlines()]
+        assert [lead.name, "lead"] in rows
+        assert [standby.name, "standby"] in rows
+        self.browser.expect_on_nodes_page(f"{lead.name} leads", f"{standby.name} stands by")
 
     def dial_standby(self) -> None:
         """A wallbox that dials a standby reaches the active agent, which asks for its password."""
-        lead = self.lead()
-        number = next(n for n, host in enumerate(self.hosts, 1) if host is not lead)
+        number = self.hosts.index(self.standbys()[0]) + 1
         connection = http.client.HTTPConnection(f"10.77.0.{number}", 8887, timeout=30)
         connection.request("GET", "/garage")
         assert connection.getresponse().status == 401
 
-    def replace_founder(self) -> None:
-        """The documented walk for a new card without a backup. Meanwhile, one message says what is wrong."""
-        founder, other = self.hosts[:2]
-        self.lead()
-        self.phone.messages.clear()
-        began = time.monotonic()
-        self.recovery(founder.power_off, without=founder)
-        until(lambda: any("attic is down" in text for text in self.phone.messages), "a message")
-        say(f"told after {time.monotonic() - began:.0f} s: {self.phone.messages}")
-        founder.new_card()
-        assert not founder.up()
-        assert "running already" in founder.log
-        other.kv("cluster", "recover", typed=self.code)
-        other.kv("cluster", "remove", founder.name)
-        self.longest_pause(lambda: (self.invite(founder, by=other), self.lead()))
+    def replace_card(self, victim: Host) -> None:
+        """The documented walk for a new card without a backup."""
+        other = next(host for host in self.hosts if host is not victim)
+        had_admin_key = victim is self.admin
+        self.recovery(victim.power_off, without=victim)
+        victim.new_card()
+        assert not victim.up(), "a second house was founded"
+        assert "invit" in victim.log, victim.log
+        if had_admin_key:
+            other.kv("cluster", "recover", typed=self.code)
+            self.admin = other
+        self.admin.kv("cluster", "remove", victim.name)
+        self.let_return(victim, self.invite)
 
-    def restore(self) -> None:
+    def restore_card(self, victim: Host) -> None:
         """A new card with a backup."""
-        victim, backup = self.lead(), self.folder / "backup.tar"
+        backup = self.folder / f"{victim.name}.tar"
         victim.kv("backup", backup)
         self.recovery(victim.power_off, without=victim)
         victim.new_card()
         victim.kv("restore", backup)
-        self.longest_pause(lambda: (victim.up(), self.lead()))
+        self.let_return(victim, Host.up)
 
-    def rest(self) -> None:
-        lead = self.lead()
-        standby = next(host for host in self.hosts if host is not lead)
+    def has_nothing_to_tell(self) -> bool:
+        with sync.connect(self.hosts[0].node) as client:
+            return not client.get("@.notify.house.phone").value["reported"]
+
+    def time_to_message(self) -> float:
+        """Switch the lead off until someone is told, in one message, and return how long that takes."""
+        victim, messages = self.lead(), self.phone.messages
+        until(self.has_nothing_to_tell, "the end of all reported errors")
+        messages.clear()
+        began = time.monotonic()
+        victim.power_off()
+        until(lambda: any(f"{victim.name} is down" in text for text in messages), "a message")
+        took_s = time.monotonic() - began
+        time.sleep(QUIET_S)
+        assert len(messages) == 1, messages
+        self.let_return(victim, Host.up)
+        return took_s
+
+    def rest(self, runs: int) -> list[float]:
+        """Quieten the devices, and return the shares of a core that a standby uses."""
+        lead, standby = self.lead(), self.standbys()[0]
+        self.browser.close()
+        self.wallbox.process.kill()
+        rounds = lead.log.count(MODBUS_CONFIGURED)
         lead.kv("set", "agent.modbus.house", f'{{"host": "{DEVICES}:1502", "interval": 600}}')
-        time.sleep(10)  # keeps the restart of the agent out of the measurement
-        before = standby.cpu_s()
-        time.sleep(30)  # the measured period
-        say(f"all programs of a standby at rest: {(standby.cpu_s() - before) / 30:.2%} of a core")
+        until(lambda: lead.log.count(MODBUS_CONFIGURED) > rounds, "the new interval")
+        shares = []
+        for _ in range(runs):
+            before = standby.cpu_s()
+            time.sleep(REST_S)
+            shares.append((standby.cpu_s() - before) / REST_S)
+        return shares
+
+    def go(self, runs: int) -> None:
+        """Take all steps, and report the medians."""
+
+        def report(text: str) -> None:
+            say(f"{len(self.hosts)} hosts, load {os.getloadavg()[0]:.1f}: {text}")
+
+        self.build()
+        for step in (self.show_roles, self.dial_standby, self.reboot_router):
+            step()
+            report(f"passed {step.__name__}")
+        for name in FAULTS:
+            results = [self.strike_lead(name) for _ in range(runs)]
+            medians = (f"{key} {statistics.median(one[key] for one in results):.1f} s" for key in results[0])
+            for standby in self.standbys():
+                self.strike_standby(name, standby)
+            report(f"{name}: {', '.join(medians)}")
+        for walk in (self.restore_card, self.replace_card):
+            for host in self.hosts:
+                walk(host)
+            report(f"passed {walk.__name__}")
+        report(f"one message after {statistics.median(self.time_to_message() for _ in range(runs)):.0f} s")
+        assert not json.loads(self.lead().kv("conflicts", "list", "--format", "json")), "conflicts are left"
+        report(f"a standby at rest uses {statistics.median(self.rest(runs)):.2%} of a core")
 
 
 def main(count: int, runs: int) -> None:
@@ -193,16 +278,7 @@ def main(count: int, runs: int) -> None:
     with tempfile.TemporaryDirectory(prefix="kv-") as folder:
         tour = Tour(Path(folder), count)
         try:
-            tour.build()
-            for step in (tour.dial_standby, tour.reboot_router, tour.replace_founder, tour.restore):
-                step()
-                say(f"passed: {step.__name__}")
-            for name in FAULTS:
-                results = [tour.strike(name) for _ in range(runs)]
-                medians = (f"{key} {statistics.median(one[key] for one in results):.1f}" for key in results[0])
-                load = os.getloadavg()[0]
-                say(f"{count} hosts, {name}, load {load:.0f}, median seconds of {runs}: {', '.join(medians)}")
-            tour.rest()
+            tour.go(runs)
         except BaseException:
             for host in tour.hosts:
                 with suppress(OSError):

@@ -130,9 +130,9 @@ class Tab:
 
 
 @contextmanager
-def launch() -> Iterator[Browser]:
-    """The Chromium on the path, headless, and unable to resolve any outside name."""
-    args = ["--disable-gpu", "--disable-quic", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"]
+def launch(host: str = "127.0.0.1") -> Iterator[Browser]:
+    """The Chromium on the path, headless, and unable to reach any name or address but `host`."""
+    args = ["--disable-gpu", "--disable-quic", f"--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE {host}"]
     args.append(f"--disable-features={','.join(DISABLED_FEATURES)}")
     with (
         sync_playwright() as playwright,
