@@ -8,6 +8,7 @@ from typing import Final
 import anyio
 
 from kvhouse.address import keeper
+from kvhouse.address.connections import Connection
 from kvhouse.address.interface import LIFETIME_S, PROBE_S, PROBES
 
 from .network import OWNER
@@ -51,6 +52,13 @@ class Interface:
         """Draw the devices to this host."""
         if not self._owner.is_dead:
             self._network.announce(self._owner.place)
+
+    def connections(self) -> list[Connection]:
+        """Return none: simulated devices notice a lost connection by themselves."""
+        return []
+
+    def tickle(self, connections: list[Connection]) -> None:
+        """Do nothing."""
 
     async def other_owner(self) -> str | None:
         """Return another host that answers for the address."""
