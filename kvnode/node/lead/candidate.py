@@ -21,6 +21,7 @@ from kvnode.codec.values import pack
 from kvnode.core.effects import Change, Notify, Now
 from kvnode.core.messages import Event
 from kvnode.core.path import Path
+from kvnode.core.ticks import name_of
 from kvnode.data.hosts import ANNOUNCE_EVERY_S, CLAIMS, HOST_DOWN, HOSTS, INSTANCE, Standing
 from kvnode.data.wakeup import Wakeup
 from kvnode.node.driver import Driver
@@ -133,6 +134,10 @@ class Candidate:
         if any(change.key.startswith(FOLLOWED) for change in changes):
             self._has_tree_changed = True
             self._wake.set()
+        claims = [one for change in changes if change.key.startswith(CLAIMS.key) for one in change.siblings]
+        if any(name_of(claim.inc) != self._name for claim in claims) and self._election.beat.leads:
+            self._beat_at = -math.inf  # another lead may be back through a third host, and have missed the last beat
+            self._wake.set()
 
     def _greet(self, now: Now) -> None:
         """Send a beat ahead of any data on a new link, so that two leads settle their conflict first."""
@@ -149,8 +154,6 @@ class Candidate:
         devices = devices_in(self._driver.replica, self._around.witness_at)
         if devices != self._devices or others.keys() != self._others.keys():
             self._surveyed_at = -math.inf
-        if any(self._name in one.unheard and one != self._others.get(host) for host, one in others.items()):
-            self._beat_at = -math.inf  # its data comes through a third host, and two leads must not wait for a beat
         self._others, self._devices = others, devices
         return own
 
