@@ -39,8 +39,8 @@ _FAMILIES: Final = {"plain": generate, "gateways": generate_gateways.generate, "
 
 
 def generate_any(seed: int) -> str:
-    """Return a house. Of five seeds, one is plain, one is behind a gateway, and three have standbys."""
-    family = ("plain", "gateways", "standbys", "standbys", "standbys")[seed % 5]
+    """Return a house. Of five seeds, one is plain, two are behind a gateway, and two have standbys."""
+    family = ("plain", "gateways", "standbys", "standbys", "gateways")[seed % 5]
     return _FAMILIES[family](seed)
 
 
