@@ -21,4 +21,4 @@ def test_any_one_host_can_die(hosts: int, capfd: pytest.CaptureFixture[str]) -> 
     command = [*apart, sys.executable, "-m", "tests.failover.tour", str(hosts), os.environ.get("RUNS", "5")]
     with capfd.disabled():  # the tour reports each step
         done = subprocess.run(command, stderr=subprocess.PIPE, text=True, check=False)
-    assert done.returncode == 0, done.stderr[-8000:]
+    assert done.returncode == 0, done.stderr

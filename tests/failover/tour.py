@@ -282,7 +282,7 @@ def main(count: int, runs: int) -> None:
         except BaseException:
             for host in tour.hosts:
                 with suppress(OSError):
-                    sys.stderr.write(f"--- {host.name}\n{host.log[-3000:]}\n")
+                    sys.stderr.write(f"--- {host.name}\n{host.log[-20000:]}\n")
             raise
         finally:
             for host in tour.hosts:

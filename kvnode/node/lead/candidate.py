@@ -29,7 +29,7 @@ from kvnode.node.peers.manager import Peers
 
 from .election import BEAT_S, RETURN_S, SUSPECT_S, Beat, Election, Facts
 from .entries import FOLLOWED, devices_in, standings_in, value_of
-from .witnesses import Surroundings
+from .witnesses import PROBE_S, Surroundings
 
 DOWN_S: Final = 25.0
 """A host that is silent for this long is reported."""
@@ -38,8 +38,6 @@ SLOW_BEAT_S: Final = 10.0
 INSTANCE_LOST_S: Final = 3 * ANNOUNCE_EVERY_S
 FORGET_S: Final = 600.0
 """An agent that has been gone from a running host for this long no longer belongs to it."""
-PROBE_S: Final = 1.2
-"""The time limit of a probe. The kernel repeats a lost attempt after a second."""
 SURVEY_S: Final = 300.0
 """The interval of probes while all hosts are heard."""
 TICK_S: Final = 0.001

@@ -12,11 +12,13 @@ from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from ipaddress import ip_address
 from pathlib import Path as FilePath
-from typing import Final, Protocol
+from typing import Any, Final, Protocol
 
 import anyio
 
 DISCARD_PORT: Final = 9
+PROBE_S: Final = 1.2
+"""The time limit of a probe. The kernel repeats a lost attempt after a second."""
 THIS_MACHINE: Final = "(local)"
 _ROUTES: Final = FilePath("/proc/net/route")
 _NO_ADDRESS: Final = "00000000"
@@ -63,7 +65,7 @@ class Lan:
         if witness == THIS_MACHINE:
             return True
         try:
-            family, _, _, _, address = (await anyio.getaddrinfo(witness, DISCARD_PORT, type=socket.SOCK_STREAM))[0]
+            family, _, _, _, address = (await _resolve(witness))[0]
             with socket.socket(family, socket.SOCK_DGRAM) as route:
                 route.connect(address)  # sends nothing
                 if _is_here(route.getsockname()[0], address[0]):
@@ -72,14 +74,24 @@ class Lan:
                 probe.setblocking(False)
                 with suppress(BlockingIOError):
                     probe.connect(address)
-                await anyio.wait_writable(probe)
+                # A busy host may run past the caller's limit, while the kernel has long had the answer.
+                with anyio.move_on_after(PROBE_S, shield=True):
+                    await anyio.wait_writable(probe)
                 if error := probe.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR):
                     raise OSError(error, "no connection")
+                probe.getpeername()  # fails while there is no answer
         except ConnectionRefusedError:
             return True
         except (OSError, UnicodeError):
             return False
         return True
+
+
+async def _resolve(witness: str) -> Sequence[tuple[Any, ...]]:
+    """Resolve a name. An address takes no time."""
+    with suppress(socket.gaierror):
+        return socket.getaddrinfo(witness, DISCARD_PORT, type=socket.SOCK_STREAM, flags=socket.AI_NUMERICHOST)
+    return await anyio.getaddrinfo(witness, DISCARD_PORT, type=socket.SOCK_STREAM)
 
 
 def default_gateways(table: str) -> list[str]:
