@@ -33,7 +33,7 @@ from kvnode.data.applied import hashes_in
 from kvnode.data.holds import Decision, Intent, Mark, SafetyHold
 from kvnode.data.hosts import Standing
 from kvnode.data.points import Points
-from kvnode.data.sources import PartOf, Quality
+from kvnode.data.sources import PartOf, Quality, Source
 from kvnode.data.value_text import parse_json
 from kvnode.testing.processes import NodeProcess
 from tests.agents.rules.house import House
@@ -63,6 +63,11 @@ def bindings(read_plan: Any, root: str) -> dict[str, Any]:
     plan = read_plan(Config(P(root), below(P(root))))
     assert not plan.problems
     return {str(path).removeprefix(root).lstrip("."): spec for path, spec in plan.bindings.items()}
+
+
+def values_in(name: str) -> dict[Path, Any]:
+    rows = map(json.loads, (FOLDER / name).read_text(encoding="utf-8").splitlines())
+    return {P(row["path"]): parse_json(json.dumps(row["value"])) for row in rows}
 
 
 def points() -> Points:
@@ -132,6 +137,14 @@ def test_the_states_of_rules():
     assert state["shade"].wants == {P("home.blind"): Want(10, at("12:00:19"), is_wish=True, after=("cc42c99d",))}
     assert state["storm"].wants == {P("home.blind"): Want(0, at("12:00:06"), is_wish=True, is_hold=True)}
     assert (state["pond"].schedule, state["pond"].done) == (["every 20 min UTC"], at("12:20:00"))
+
+
+def test_a_repeating_rule_and_a_device_class():
+    values = values_in("rules-and-classes.jsonl")
+    state = State.from_value(values[P("@.rules.house.remind")])
+    assert (state.lost, state.earlier) == (at("12:05"), {P("home.lamp"): False})
+    assert state.repeat == PendingSteps("do", (600,), at("12:10"))
+    assert Source.from_value(values[P("@.sources.home.garage")]).device_class == "garage"
 
 
 def test_rules_with_compute_match_and_every():
@@ -234,8 +247,7 @@ def test_a_modbus_description():
 
 @pytest.mark.anyio
 async def test_the_entries_of_several_hosts() -> None:
-    rows = map(json.loads, (FOLDER / "hosts.jsonl").read_text(encoding="utf-8").splitlines())
-    values = {P(row["path"]): parse_json(json.dumps(row["value"])) for row in rows}
+    values = values_in("hosts.jsonl")
     standing = Standing.from_value(values[P("@.hosts.cellar")])
     assert (standing.active_host("knx/house"), standing.taken_over) == ("cellar", {"knx/house": at("12:00")})
     decision = Decision.from_record(values[P("@.commands.mqtt.house.home.lamp.set")])
