@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-import re
-import unicodedata
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final, NamedTuple
 
+from kvagents.rules.home_assistant.definitions import object_id
 from kvagents.rules.home_assistant.entities import HOME
 from kvagents.rules.home_assistant.syntax import Unsupported, listed, require_readable
 from kvhouse.importing.source import Source
@@ -16,9 +15,6 @@ from kvnode.core.path import Path
 
 STATE: Final = "state"
 """The part that is at the entity's own path."""
-_LETTERS: Final = str.maketrans(
-    {"ø": "o", "æ": "ae", "œ": "oe", "ł": "l", "đ": "d", "ð": "d", "þ": "th", "\u0131": "i"}
-)
 
 
 class Part(NamedTuple):
@@ -54,13 +50,6 @@ class Entity:
 
 Convert = Callable[[str, Mapping[str, Any]], tuple[Iterable[Part], Iterable[str]]]
 """Returns the parts of an entity of a domain, and the features that they lack. Raises ValueError."""
-
-
-def slug(name: Any) -> str:
-    """Return the id that Home Assistant derives from a name. It transliterates other scripts, which stay here."""
-    letters = unicodedata.normalize("NFKD", str(name)).casefold().translate(_LETTERS)
-    plain = re.sub(r"(?<=[a-z])[\u0300-\u036f]+", "", letters)
-    return re.sub(r"[\W_]+", "_", unicodedata.normalize("NFC", plain)).strip("_")[:200] or "unknown"
 
 
 @dataclass
@@ -106,7 +95,7 @@ class Draft:
             }
             return str(registered["entity_id"]), {key: text for key, text in about.items() if text}
         chosen = str(given.get("default_entity_id", "")).partition(".")[2] or given.get("object_id")
-        id = first = f"{domain}.{slug(chosen or name or f'{section} {domain}')}"
+        id = first = f"{domain}.{object_id(chosen or name or f'{section} {domain}')}"
         count = 1
         while id in self._taken:
             count += 1

@@ -14,9 +14,9 @@ from kvagents.modbus.importing.home_assistant import (
     points_of,
     with_copies,
 )
-from kvagents.rules.home_assistant.definitions import sections
+from kvagents.rules.home_assistant.definitions import object_id, sections
 from kvagents.rules.home_assistant.syntax import Unreadable, listed
-from kvhouse.importing.draft import STATE, Draft, Part, slug
+from kvhouse.importing.draft import STATE, Draft, Part
 from kvnode.data.device_classes import BINARY_KINDS
 from kvnode.data.host_port import join_host
 
@@ -35,7 +35,7 @@ def add_modbus(draft: Draft) -> None:
 
 
 def _add_hub(draft: Draft, hub: Mapping[str, Any]) -> None:
-    name = slug(hub.get("name", "hub"))
+    name = object_id(hub.get("name", "hub"))
     while (key := f"modbus.house.{name}") in draft.agents:
         name += "_2"
     line, problems = line_of(hub)

@@ -86,5 +86,5 @@ class Group:
 
 
 def path_of(names: Iterable[str]) -> Path:
-    """Turn names into a path, in lower case and with underscores for spaces."""
-    return Path(tuple(re.sub(r"\s+", "_", name.strip().lower()) or "_" for name in names))
+    """Turn names into a path, in lower case and with underscores for spaces and control characters."""
+    return Path(tuple(re.sub(r"[\s\x00-\x1f]+", "_", name.strip().lower()) or "_" for name in names))

@@ -119,6 +119,10 @@ def test_rearranged_columns_are_refused() -> None:
         read_export(b"DPST-1-1;1/0/1;Lamp")
 
 
+def test_a_control_character_in_a_name_does_not_reach_its_path() -> None:
+    assert list(entries([Group(1, ("Hall\0lamp",), "1.001")], ROOT, None)) == [ROOT / ("hall_lamp",)]
+
+
 def test_an_impossible_address_is_named() -> None:
     with pytest.raises(EtsError, match="not '1/9/3'"):
         read_export(CSV.replace("1/0/3", "1/9/3").encode())

@@ -231,3 +231,9 @@ def test_a_blueprint_may_be_named_by_its_place_below_config(kv: Kv, fake: FakeCl
     with_blueprints(tmp_path, automation=ALARM, script=TELL)
     text = LEAK.replace("own/alarm.yaml", "/config/blueprints/automation/own/alarm.yaml")
     assert "imported 1 of 1" in imported(kv, tmp_path, text).out
+
+
+def test_one_of_two_scenes_of_the_same_name_is_not_taken_for_the_other(kv: Kv, tmp_path: FilePath):
+    scenes = [{"name": "Blå", "entities": {light: "on"}} for light in ("light.a", "light.b")]
+    document = {"scene": scenes, "automation": SIMPLE | {"actions": {"scene": "scene.bla"}}}
+    assert "several scenes are called scene.bla" in imported(kv, tmp_path, document).out

@@ -12,6 +12,9 @@ from kvagents.rules.home_assistant.syntax import Unreadable, is_number, is_on, l
 
 _INPUTS: Final = ("input_boolean", "input_number", "input_select", "input_text", "input_button", "input_datetime")
 HELPERS: Final = (*_INPUTS, "counter", "timer")
+_LETTERS: Final = str.maketrans(
+    {"ø": "o", "æ": "ae", "œ": "oe", "ł": "l", "đ": "d", "ð": "d", "þ": "th", "\u0131": "i"}
+)
 _GROUPED: Final = ("light", "switch", "binary_sensor", "fan")
 
 
@@ -47,7 +50,7 @@ class Definitions:
                 self.scripts |= {f"script.{name}": one for name, one in named.items()}
             elif domain == "group":
                 for name, one in named.items():
-                    self.groups[f"group.{_object_id(name)}"] = one if isinstance(one, dict) else {"entities": one}
+                    self.groups[f"group.{object_id(name)}"] = one if isinstance(one, dict) else {"entities": one}
             elif domain in HELPERS:
                 self.helpers |= {
                     f"{domain}.{name}": one if isinstance(one, dict) else {} for name, one in named.items()
@@ -56,9 +59,9 @@ class Definitions:
                 self._add_core(named)
             for one in listed(section):
                 if isinstance(one, dict) and domain == "scene":
-                    self.scenes[f"scene.{_object_id(one.get('name'))}"] = one.get("entities")
+                    self._add_scene(f"scene.{object_id(one.get('name'))}", one.get("entities"))
                 elif isinstance(one, dict) and domain in _GROUPED and one.get("platform") == "group":
-                    self.groups[f"{domain}.{_object_id(one.get('name'))}"] = one
+                    self.groups[f"{domain}.{object_id(one.get('name'))}"] = one
 
     def add_location(self, section: dict[str, Any]) -> None:
         """Take the time zone and the coordinates from the core configuration."""
@@ -67,6 +70,10 @@ class Definitions:
         place = [section.get("latitude"), section.get("longitude")]
         if all(map(is_number, place)):
             self.location["place"] = [number(one) for one in place]
+
+    def _add_scene(self, scene: str, entities: Any) -> None:
+        if self.scenes.setdefault(scene, entities) != entities:
+            self.scenes[scene] = Unreadable(f"several scenes are called {scene}: rename one")
 
     def _add_core(self, section: dict[str, Any]) -> None:
         self.add_location(section)
@@ -117,6 +124,8 @@ def sections(document: Any) -> Iterator[tuple[str, Any]]:
             yield from [("automation", package)] if isinstance(package, Unreadable) else sections(package)
 
 
-def _object_id(name: Any) -> str:
-    plain = unicodedata.normalize("NFKD", str(name).lower().replace("ß", "ss"))
-    return re.sub(r"[^a-z0-9]+", "_", "".join(one for one in plain if not unicodedata.combining(one))).strip("_")
+def object_id(name: Any) -> str:
+    """Return the id that Home Assistant derives from a name. It transliterates other scripts, which stay here."""
+    letters = unicodedata.normalize("NFKD", str(name)).casefold().translate(_LETTERS)
+    plain = re.sub(r"(?<=[a-z])[\u0300-\u036f]+", "", letters)
+    return re.sub(r"[\W_]+", "_", unicodedata.normalize("NFC", plain)).strip("_")[:200] or "unknown"
