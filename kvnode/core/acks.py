@@ -238,8 +238,8 @@ class Acks:
         which case the second result is true.
         """
         if changed is None:
-            said = link.said
-            differing = [inc for inc in sorted({*of.map, *said.map}) if of[inc] != said[inc]]
+            announced = link.announced
+            differing = [inc for inc in sorted({*of.map, *announced.map}) if of[inc] != announced[inc]]
             told.known = dict(of.map)
             as_digest = len(differing) <= len(of.map)
             return {inc: of[inc].bounds for inc in (differing if as_digest else sorted(of.map))}, as_digest
@@ -334,9 +334,9 @@ class Acks:
         """
         gone = link.linked_to(held.links)
         link.marks, link.durable = held.marks, held.known
-        if link.est is not None:
+        if link.estimate is not None:
             for inc, ticks in said.items():
-                link.est.union(inc, ticks)
+                link.estimate.union(inc, ticks)
         for process in sorted(gone):
             if (other := self.processes.find(process)) is not None:
                 self._relay(link, process[0], other, other.known.map, now)

@@ -16,12 +16,12 @@ def missing_at(
     state: State, link: PeerState, incs: Iterable[Incarnation]
 ) -> tuple[dict[bytes, None], dict[Incarnation, Ticks]]:
     """Return the peer's backlog: the keys of its missing live ticks, and the missing ticks that are no longer live."""
-    assert link.est is not None
+    assert link.estimate is not None
     known, live = state.known, state.live
     keys: dict[bytes, None] = {}
     ranges: dict[Incarnation, Ticks] = {}
     for inc in incs:
-        missing = known[inc] - link.est[inc]
+        missing = known[inc] - link.estimate[inc]
         if not missing:
             continue
         places = live.get(inc)

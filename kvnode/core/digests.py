@@ -46,7 +46,7 @@ class Digests:
         only if neither can.
         """
         if equal:
-            self._on_resolved(link, link.said.copy(), now)
+            self._on_resolved(link, link.announced.copy(), now)
         elif link.dialled:
             self.send_digest(link, now)
         else:
@@ -60,11 +60,11 @@ class Digests:
         The incarnations in `listed`, by default the most recently changed, are included in full.
         """
         link.holding = self._state.view is None and self._is_fed_beside(link, now)
-        link.fed_at = None if link.holding or link.partial else now.mono
+        link.received_at = None if link.holding or link.partial else now.mono
         link.digests_out += 1
         link.end_got = False
         link.refused.clear()
-        known = link.said = self._state.known.copy()
+        known = link.announced = self._state.known.copy()
         if listed is None or len(listed) > _MOST_LISTED:
             listed = list(known.map)[-self._state.limits.recent_incarnations :]
         recent = {inc: known[inc].bounds for inc in listed}
@@ -77,29 +77,29 @@ class Digests:
 
     def is_fed(self, link: PeerState, now: Now) -> bool:
         """Return whether an inbound session is in progress on this link."""
-        return link.fed_at is not None and link.fed_at + self._state.limits.hold_ms > now.mono
+        return link.received_at is not None and link.received_at + self._state.limits.hold_ms > now.mono
 
     def fed_until(self, link: PeerState) -> int | None:
         """Return the time until which sessions on other links count as active if nothing more arrives."""
-        times = [k.fed_at for k in self._links.values() if k is not link and k.fed_at is not None]
+        times = [k.received_at for k in self._links.values() if k is not link and k.received_at is not None]
         return max(times) + self._state.limits.hold_ms if times else None
 
     def go_on(self, now: Now) -> None:
         """Let one waiting peer start its session, if no inbound session is in progress."""
         for link in self._links.values():
             if link.holding and not self._is_fed_beside(link, now):
-                self.send_digest(link, now, None if link.est is None else self._differing(link.est))
+                self.send_digest(link, now, None if link.estimate is None else self._differing(link.estimate))
 
-    def _differing(self, est: Known) -> list[Incarnation]:
+    def _differing(self, estimate: Known) -> list[Incarnation]:
         """Return the incarnations for which our known ticks differ."""
         known = self._state.known
-        return [inc for inc in sorted({*known.map, *est.map}) if known[inc] != est[inc]]
+        return [inc for inc in sorted({*known.map, *estimate.map}) if known[inc] != estimate[inc]]
 
-    def answer(self, link: PeerState, est: Known, now: Now) -> None:
+    def answer(self, link: PeerState, estimate: Known, now: Now) -> None:
         """Send our *known* as a difference from the peer's resolved one, if a reply is owed."""
         if link.owes_digest or link.owes_exact:
             link.owes_digest = link.owes_exact = False
-            self.send_digest(link, now, self._differing(est))
+            self.send_digest(link, now, self._differing(estimate))
 
     # -- hearing ---------------------------------------------------------------------------------------------
 
@@ -115,13 +115,13 @@ class Digests:
         if link.sending is not None:
             coverage.hit("session-restarted")
         if known.hash(without=recent) == message.rest_hash:
-            est = known.copy()
+            estimate = known.copy()
             for inc, ticks in recent.items():
-                est.replace(inc, ticks)
+                estimate.replace(inc, ticks)
             link.owes_exact = link.owes_exact or message.lost
-            self._on_resolved(link, est, now)
+            self._on_resolved(link, estimate, now)
             return
-        link.est, link.sending, link.lazy_at, link.hold_at = None, None, None, None
+        link.estimate, link.sending, link.lazy_at, link.hold_at = None, None, None, None
         link.awaited.clear()
         link.owes_exact = link.owes_exact or message.lost
         link.resolving = Known()
@@ -150,9 +150,9 @@ class Digests:
     def on_ask(self, link: PeerState, message: DigestAsk, now: Now) -> None:
         """Reply using *known* as of our digest, since acknowledgements in flight refer to exactly that state."""
         if message.buckets is None:
-            self._send(link, DigestBuckets(tuple(b.hash() for b in _bucketed(link.said))))
+            self._send(link, DigestBuckets(tuple(b.hash() for b in _bucketed(link.announced))))
             return
-        buckets = _bucketed(link.said)
+        buckets = _bucketed(link.announced)
         ids = tuple(sorted({i for i in message.buckets if 0 <= i < _BUCKETS}))
         full = {inc: t.bounds for i in ids for inc, t in buckets[i].map.items()}
         self._send(link, DigestParts(ids, full))

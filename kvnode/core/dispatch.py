@@ -112,7 +112,7 @@ class Inbound:
         if not link.ready:
             self._cut(link, "the first message was not a hello", now)
             return
-        if link.rivals:
+        if link.has_duplicate:
             self._acks.heard(link, now)
         handler = self._handlers.get(type(message))
         if handler is not None:  # other messages belong to a newer minor version or to the link layer (R11)
@@ -121,14 +121,14 @@ class Inbound:
 
     def _after(self, link: PeerState, now: Now) -> None:
         """Follow up on any message, since it may have resolved the estimate."""
-        if link.est is not None and not link.introduced:
+        if link.estimate is not None and not link.introduced:
             link.introduced = True
             for inc in list(self._state.counters):
-                self._identity.claimed(inc, link.est[inc].highest, now)
+                self._identity.claimed(inc, link.estimate[inc].highest, now)
             self._acks.introduce(link, now)
             self._acks.grown((), now)
             self._acks.wanted.repeat(link)
-        if link.est is not None and link.early_acks:
+        if link.estimate is not None and link.early_acks:
             early, link.early_acks = link.early_acks, []
             self._on_ack(link, Ack(tuple(early)), now)
 
@@ -138,7 +138,7 @@ class Inbound:
             self._cut(link, problem, now, fatal=True)
             return
         link.name, link.session = check_name(hello.name), hello.session
-        link.features, link.greeted_at = frozenset(hello.features), now.mono
+        link.features = frozenset(hello.features)
         link.marks = frozenset(hello.marks)
         if hello.view is not None:
             link.partial, link.view = True, tuple(Pattern(text) for text in hello.view)
@@ -152,7 +152,7 @@ class Inbound:
             link.linked_to(hello.links)
         elif not link.partial:  # a wrong guess delays changes, which is unsafe for a partial replica
             link.near = frozenset(name for name, _ in held.links)
-        self._sync.digests.greeted(link, now, equal=hello.known_hash == link.said.hash())
+        self._sync.digests.greeted(link, now, equal=hello.known_hash == link.announced.hash())
         self._after(link, now)
 
     def _redundant(self, link: PeerState, now: Now) -> bool:
@@ -161,7 +161,7 @@ class Inbound:
             if other is link or other.name != link.name:
                 continue
             if other.session != link.session:
-                link.rivals = other.rivals = True
+                link.has_duplicate = other.has_duplicate = True
                 continue
             coverage.hit("redundant-link")
             keep = preferred(self._state.name, other, link)
@@ -174,8 +174,8 @@ class Inbound:
     # -- versions, comparisons, acknowledgements ---------------------------------------------------------------
 
     def _on_versions(self, link: PeerState, message: Versions, now: Now) -> None:
-        if link.fed_at is not None:
-            link.fed_at = now.mono
+        if link.received_at is not None:
+            link.received_at = now.mono
         versions: Sequence[Version] = message.versions
         if message.more or link.part:
             link.part += versions
@@ -189,7 +189,7 @@ class Inbound:
             self._state.store_now()
             self._sync.hurry()
             self._acks.hurry(link, now)
-            self._state.hurried = True
+            self._state.is_awaited = True
 
     def _on_check(self, link: PeerState, message: Check, now: Now) -> None:
         """Compare trees (R5).
@@ -218,7 +218,7 @@ class Inbound:
                 self._sync.digests.send_digest(link, now)
 
     def _on_ack(self, link: PeerState, message: Ack, now: Now) -> None:
-        if link.est is None:
+        if link.estimate is None:
             if len(link.early_acks) + len(message.states) > self._state.limits.early_acks:
                 raise ValueError("too many acknowledgements before the digest")
             link.early_acks += message.states
@@ -240,7 +240,7 @@ class Inbound:
     def _rejoin(self, now: Now) -> None:
         """Start over on all open links, because the store has turned out to be outdated."""
         for link in self._links.values():
-            if link.est is not None and not link.partial:
+            if link.estimate is not None and not link.partial:
                 self._sync.digests.send_digest(link, now)
 
 

@@ -29,10 +29,10 @@ def covered(state: State, link: PeerState, incs: Iterable[Incarnation]) -> dict[
 
 def has_too_many(state: State, link: PeerState) -> bool:
     """Return whether a partial peer has enough gaps to be worth a comparison."""
-    if link.est is None or not link.partial:
+    if link.estimate is None or not link.partial:
         return False
-    closable = covered(state, link, link.est.map)
-    extra_bounds = sum(max(len(link.est[inc].bounds) - len(ticks.bounds), 0) for inc, ticks in closable.items())
+    closable = covered(state, link, link.estimate.map)
+    extra_bounds = sum(max(len(link.estimate[inc].bounds) - len(ticks.bounds), 0) for inc, ticks in closable.items())
     return extra_bounds // 2 > state.limits.partial_gaps
 
 

@@ -1,7 +1,7 @@
 """Lazy push: defers changes and sessions that a peer gets from other nodes (Plumtree, Leitao et al., 2007).
 
 This applies to single changes that the peer receives from their origin, and to whole sessions while it catches up
-elsewhere. Deferred dots are never recorded as sent, so they stay in ``known - est``. A peer whose
+elsewhere. Deferred dots are never recorded as sent, so they stay in ``known - estimate``. A peer whose
 acknowledgements show progress is left alone, however much it lacks; one that stalls is sent everything. The
 timeout adapts to the peer's acknowledgement latency, so that a slow disk is not mistaken for a broken link.
 """
@@ -31,10 +31,10 @@ class LazyPush:
 
     def leave_missing(self, link: PeerState, incs: Iterable[Incarnation], now: Now) -> None:
         """Leave the peer's missing ticks of these incarnations for other nodes to send."""
-        assert link.est is not None
+        assert link.estimate is not None
         for inc in incs:
             link.awaited.pop(inc, None)
-            missing = self._state.known[inc] - link.est[inc]
+            missing = self._state.known[inc] - link.estimate[inc]
             if missing:
                 link.awaited[inc] = Awaited(missing.bounds[0], now.mono)
 
@@ -45,10 +45,10 @@ class LazyPush:
 
     def acknowledged(self, link: PeerState, now: Now) -> None:
         """Record that the peer has acknowledged more and is making progress."""
-        assert link.est is not None
+        assert link.estimate is not None
         if link.hold_at is not None:
             self.hold(link, now)
-        arrived = [inc for inc, awaited in link.awaited.items() if link.est.has(inc, awaited.tick)]
+        arrived = [inc for inc, awaited in link.awaited.items() if link.estimate.has(inc, awaited.tick)]
         for inc in arrived:
             took = now.mono - link.awaited[inc].since
             link.ack_lag_ms += (took - link.ack_lag_ms) // 4

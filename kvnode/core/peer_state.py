@@ -82,7 +82,7 @@ Told = ReportedState  # its former name
 
 @dataclass(slots=True)
 class PeerState:
-    """State of a link. `dialled`: this side opened it. `est` is None until the peer's digest is resolved."""
+    """State of a link. `dialled`: this side opened it. `estimate` is None until the peer's digest is resolved."""
 
     id: LinkId
     dialled: bool
@@ -104,12 +104,11 @@ class PeerState:
 
     A wrong guess only delays a change. Acknowledgements and events would be lost, so they do not rely on this.
     """
-    greeted_at: int = 0
-    rivals: bool = False
+    has_duplicate: bool = False
     """There are, or were, links to another process of the same name."""
-    said: Known = field(default_factory=Known)
+    announced: Known = field(default_factory=Known)
     """Our *known* as of our hello or last digest."""
-    est: Known | None = None
+    estimate: Known | None = None
     base: Known = field(default_factory=Known)
     """The peer's *known* as of its digest. Its first acknowledgements are relative to this."""
     resolving: Known | None = None
@@ -135,7 +134,7 @@ class PeerState:
     """The versions received so far of a group that takes effect together."""
     part_bytes: int = 0
     dirty: dict[Incarnation, None] = field(default_factory=dict)
-    """The incarnations in which ``known - est`` may have ticks that the running session does not cover."""
+    """The incarnations in which ``known - estimate`` may have ticks that the running session does not cover."""
     awaited: dict[Incarnation, Awaited] = field(default_factory=dict)
     """Incarnations whose missing ticks other nodes should send, longest wait first; see lazy_push.py."""
     ack_lag_ms: int = 0
@@ -146,7 +145,7 @@ class PeerState:
     """The time until which the session to the peer is deferred."""
     holding: bool = False
     """True if our digest asked the peer to defer its session."""
-    fed_at: int | None = None
+    received_at: int | None = None
     """The time at which the inbound session was requested or last delivered data, or None if there is no session."""
     stale: bool = False
     """True if a partial peer may hold a version that a verdict dropped here. Only a comparison can reveal that."""
@@ -211,14 +210,14 @@ class PeerState:
 
     def has_now(self, version: Version) -> None:
         """Record that the peer has or is being sent this version, and therefore knows the dots in its vector."""
-        if self.est is not None:
-            self.est.add(version.inc, version.tick)
+        if self.estimate is not None:
+            self.estimate.add(version.inc, version.tick)
             for inc, tick in version.extra.vector.items():
-                self.est.add(inc, tick)
+                self.estimate.add(inc, tick)
 
     def have_now(self, versions: Sequence[Version], run: Run | None) -> None:
         """Record the same for several versions, given their run if they form one."""
-        if run is None or self.est is None or not self.est.extend(*run):
+        if run is None or self.estimate is None or not self.estimate.extend(*run):
             for version in versions:
                 self.has_now(version)
 

@@ -57,8 +57,8 @@ class Receipts:
     def on_receipt(self, link: PeerState, message: Receipt, now: Now) -> None:
         """Stop waiting to relay what the peer has. Raises ValueError if the receipt is malformed."""
         held = read_ranges(message.known)
-        if link.est is None or link.partial:
+        if link.estimate is None or link.partial:
             return
         for inc, ticks in held.items():
-            link.est.union(inc, ticks)
+            link.estimate.union(inc, ticks)
         self._lazy.acknowledged(link, now)

@@ -133,13 +133,13 @@ class Replica:
         return self.state.is_durable(dot)
 
     @property
-    def hurried(self) -> bool:
+    def is_awaited(self) -> bool:
         """True if a writer on a peer is waiting for its changes to become durable here. The driver resets this."""
-        return self.state.hurried
+        return self.state.is_awaited
 
-    @hurried.setter
-    def hurried(self, waits: bool) -> None:
-        self.state.hurried = waits
+    @is_awaited.setter
+    def is_awaited(self, waits: bool) -> None:
+        self.state.is_awaited = waits
 
     @property
     def is_current(self) -> bool:
@@ -269,7 +269,9 @@ class Replica:
         """Register a new link and greet the peer. `bytes_per_s` is the bandwidth of a slow line."""
         self._last = now
         state = self.state
-        link = PeerState(link_id, dialled, now.mono, said=state.known.copy(), check_at=now.mono + self.limits.check_ms)
+        link = PeerState(
+            link_id, dialled, now.mono, announced=state.known.copy(), check_at=now.mono + self.limits.check_ms
+        )
         link.window_bytes, link.chunk_bytes = self.limits.room(bytes_per_s)
         link.slow = bytes_per_s is not None
         self.links[link_id] = link
@@ -371,7 +373,7 @@ class Replica:
                     self.acks.introduce(link, now)
                     link.asked.clear()
                 self.settle.ask(link, self.forget.blocked)
-                if link.est is not None and self.state.view is None:
+                if link.estimate is not None and self.state.view is None:
                     self.sync.send_check(link, settle=False)
                     self.sync.close_gaps(link, now)
 

@@ -39,7 +39,7 @@ class State:
 
     fit_writer: tuple[str, str | None] = ("", None)
     """The author and principal that were last found valid."""
-    hurried = False
+    is_awaited = False
     """True if a writer on a peer is waiting for its changes to become durable here."""
     store_at: int | None = None
     """The time at which the waiting lazy writes must be stored, or None if there are none (R12)."""

@@ -1,6 +1,6 @@
 """Difference sessions and live relay (R3, R4, R8, R9).
 
-The backlog of a peer is never a queue: it is ``known - est``, the set of dots that the peer lacks by our
+The backlog of a peer is never a queue: it is ``known - estimate``, the set of dots that the peer lacks by our
 estimate. A session walks the paths of the live ones; dots that are no longer live are sent as ranges at its end.
 
 A session sends *paths* because a range means "superseded or forgotten", which is true at the receiver only once it
@@ -50,17 +50,17 @@ class Sync:
 
     # -- sending ---------------------------------------------------------------------------------------------
 
-    def resolved(self, link: PeerState, est: Known, now: Now) -> None:
+    def resolved(self, link: PeerState, estimate: Known, now: Now) -> None:
         """Replace the estimate with the peer's resolved *known* (R9) and start the session."""
         link.resolving = None
-        self.digests.answer(link, est, now)
-        link.est = est
-        link.base = est.copy()
+        self.digests.answer(link, estimate, now)
+        link.estimate = estimate
+        link.base = estimate.copy()
         link.outbox.clear()
         link.dirty = dict.fromkeys(self._state.known.map)
         link.sending, link.end_sent, link.hold_at = None, False, None
         link.awaited.clear()
-        if link.held and not link.partial and not self._state.known <= est:
+        if link.held and not link.partial and not self._state.known <= estimate:
             self.lazy.hold(link, now)
         else:
             self.start(link, now, settle=True)
@@ -107,11 +107,11 @@ class Sync:
                 self._finish(link, link.sending, now)
 
     def _send_chunk(self, link: PeerState, sending: Sending) -> None:
-        assert link.est is not None
+        assert link.estimate is not None
         chunk: list[Version] = []
         size = 0
         while sending.keys and size < link.chunk_bytes:
-            lacking = [v for v in self._state.tree.get(sending.keys[0]) if not link.est.has(v.inc, v.tick)]
+            lacking = [v for v in self._state.tree.get(sending.keys[0]) if not link.estimate.has(v.inc, v.tick)]
             if len(lacking) <= 1:
                 sending.keys.popleft()
             for version in lacking[:1]:
@@ -123,10 +123,10 @@ class Sync:
             self._send(link, Versions(tuple(chunk), prompt=False))
 
     def _finish(self, link: PeerState, sending: Sending, now: Now) -> None:
-        assert link.est is not None
+        assert link.estimate is not None
         self._flush_link(link)  # the ranges may depend on versions offered in the meantime
         for inc, ticks in sending.ranges.items():
-            link.est.union(inc, ticks)
+            link.estimate.union(inc, ticks)
         link.sending = None
         ranges = {inc: t.bounds for inc, t in (sending.covered if link.partial else sending.ranges).items()}
         self._send(link, End(ranges, link.digests_in, sending.settle))
@@ -134,7 +134,7 @@ class Sync:
             link.end_sent = True
             self._compare(link)
         for inc in sending.incs:
-            if not self._state.known[inc] <= link.est[inc]:
+            if not self._state.known[inc] <= link.estimate[inc]:
                 coverage.hit("session-superseded-midway")
                 link.dirty[inc] = None
         if link.dirty:
@@ -155,14 +155,16 @@ class Sync:
             return
         run = run_of(versions)
         for link in self._links.values():
-            if link is source or link.est is None:
+            if link is source or link.estimate is None:
                 continue
             if source is None:
-                self._offer_to(link, link.est, versions, run, now)
+                self._offer_to(link, link.estimate, versions, run, now)
             else:
-                self._relay_to(link, link.est, versions, source, now)
+                self._relay_to(link, link.estimate, versions, source, now)
 
-    def _relay_to(self, link: PeerState, est: Known, versions: Sequence[Version], source: PeerState, now: Now) -> None:
+    def _relay_to(
+        self, link: PeerState, estimate: Known, versions: Sequence[Version], source: PeerState, now: Now
+    ) -> None:
         """Relay changes from `source`, deferring those that the peer receives from other nodes."""
         hears: dict[Incarnation, bool] = {}
         at_once: list[Version] = []
@@ -172,23 +174,25 @@ class Sync:
                 hears[inc] = self._hears(link, name_of(inc), source)
             if not hears[inc]:
                 at_once.append(version)
-            elif inc not in link.awaited and not est.has(inc, version.tick) and self._sees_key(link, version.key):
+            elif inc not in link.awaited and not estimate.has(inc, version.tick) and self._sees_key(link, version.key):
                 coverage.hit("lazy-relay")
                 self._leave(link, version, now)
         if at_once:
-            self._offer_to(link, est, at_once, run_of(at_once), now)
+            self._offer_to(link, estimate, at_once, run_of(at_once), now)
 
-    def _offer_to(self, link: PeerState, est: Known, versions: Sequence[Version], run: Run | None, now: Now) -> None:
+    def _offer_to(
+        self, link: PeerState, estimate: Known, versions: Sequence[Version], run: Run | None, now: Now
+    ) -> None:
         """Send live changes. They overtake a running session, which leaves them half of the link's window."""
         most = 2 * link.window_bytes
         if run is not None and link.view is None:
             size = sum(map(size_of, versions))
-            if link.window < most and size <= TOGETHER * link.window_bytes and est.extend(*run):
+            if link.window < most and size <= TOGETHER * link.window_bytes and estimate.extend(*run):
                 link.outbox += versions
                 link.window += size
                 return
         for version in versions:
-            if est.has(version.inc, version.tick) or not (link.view is None or self._sees_key(link, version.key)):
+            if estimate.has(version.inc, version.tick) or not (link.view is None or self._sees_key(link, version.key)):
                 continue
             if link.window >= most:
                 self.mark_dirty(link, version.inc, now, urgent=True)
@@ -225,7 +229,7 @@ class Sync:
         """Note that other peers may lack the ranges just learned."""
         for inc in incs:
             for link in self._links.values():
-                if link is source or link.est is None:
+                if link is source or link.estimate is None:
                     continue
                 if link.partial:
                     self.mark_dirty(link, inc, now)
@@ -235,7 +239,7 @@ class Sync:
     def dropped(self, version: Version, now: Now) -> None:
         """Propagate a drop caused by a verdict (R5). Full peers get their own verdicts; partial ones depend on us."""
         for link in self._links.values():
-            if link.partial and link.est is not None and self._sees_key(link, version.key):
+            if link.partial and link.estimate is not None and self._sees_key(link, version.key):
                 link.stale = True
                 self.mark_dirty(link, version.inc, now)
 
@@ -285,7 +289,7 @@ class Sync:
         """Start the sessions that are due: lazy ones, and those for stalled peers."""
         self.digests.go_on(now)
         for link in self._links.values():
-            if link.est is None:
+            if link.estimate is None:
                 continue
             if link.hold_at is not None:
                 link.lazy_at = None
@@ -308,7 +312,7 @@ class Sync:
         link.window = 0
         self.pump(link, now)
         waits = link.hold_at is not None or link.lazy_at is not None or link.sending is not None
-        if link.dirty and not waits and link.est is not None:
+        if link.dirty and not waits and link.estimate is not None:
             self.start(link, now, settle=False)
 
     def due(self, link: PeerState, due: int) -> int:
@@ -356,16 +360,16 @@ class Sync:
         """Apply the ranges that end the peer's session, then compare trees if both directions are complete."""
         self._apply(link, read_ranges(message.ranges), message.epoch, now)
         if message.settle and message.epoch == link.digests_out:
-            link.end_got, link.holding, link.fed_at = True, False, None
+            link.end_got, link.holding, link.received_at = True, False, None
             self._compare(link)
             self.digests.go_on(now)
 
     def _apply(self, link: PeerState, ranges: dict[Incarnation, Ticks], epoch: int, now: Now) -> None:
         """Apply a session's ranges after all of its versions. The ranges of a tainted session are void."""
         state = self._state
-        if link.est is not None:
+        if link.estimate is not None:
             for inc, ticks in ranges.items():
-                link.est.union(inc, ticks)
+                link.estimate.union(inc, ticks)
         if state.view is not None:
             if ranges and not link.partial:
                 link.covered = Covered(ranges, epoch)

@@ -213,8 +213,8 @@ class Driver:
             self._push()  # watchers need not wait while the transaction is encoded
             self._outlet.carry_out(replica.take_effects(), now)
             deadline = replica.next_deadline
-        if self._hurry or replica.state.hurried:
-            self._hurry = replica.hurried = False
+        if self._hurry or replica.state.is_awaited:
+            self._hurry = replica.is_awaited = False
             self.store.hurry()
         self._answer(now)
         self._push()

@@ -53,7 +53,14 @@ def _peers(net: Net) -> tuple[Stranger, Stranger]:
 def _outcome(net: Net) -> object:
     replica = net["A"]
     links = [
-        (link.name, link.est.map if link.est else None, link.taint, link.refused, set(link.awaited), set(link.dirty))
+        (
+            link.name,
+            link.estimate.map if link.estimate else None,
+            link.taint,
+            link.refused,
+            set(link.awaited),
+            set(link.dirty),
+        )
         for link in replica.links.values()
     ]
     tree = [(key, [(v.dot, v.body, dict(v.vector)) for v in siblings]) for key, siblings in replica.tree.scan()]

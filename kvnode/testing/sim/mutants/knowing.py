@@ -61,28 +61,28 @@ def doubt_nothing(state: Restorable, doubts: Iterable[str]) -> None:
 def pump_ranges_first(self: Sync, link: PeerState, now: Now) -> None:
     """A session sends its ranges before the versions that superseded them."""
     sending = link.sending
-    if sending is not None and link.est is not None and sending.keys and sending.ranges and not link.partial:
+    if sending is not None and link.estimate is not None and sending.keys and sending.ranges and not link.partial:
         self._send(link, End({inc: t.bounds for inc, t in sending.ranges.items()}, link.digests_in, settle=False))
         for inc, ticks in sending.ranges.items():
-            link.est.union(inc, ticks)
+            link.estimate.union(inc, ticks)
         sending.ranges.clear()
     _pump(self, link, now)
 
 
 def finish_with_what_is_known_now(self: Sync, link: PeerState, sending: Sending, now: Now) -> None:
     """A session computes its ranges at the end instead of the start."""
-    known, live, est = self._state.known, self._state.live, link.est or Known()
+    known, live, estimate = self._state.known, self._state.live, link.estimate or Known()
     for inc in sending.incs:
-        sending.ranges[inc] = known[inc] - est[inc] - Ticks.of(*live.get(inc, ()))
+        sending.ranges[inc] = known[inc] - estimate[inc] - Ticks.of(*live.get(inc, ()))
     _finish(self, link, sending, now)
 
 
 def offer_behind_a_session(
-    self: Sync, link: PeerState, est: Known, versions: Sequence[Version], run: Run | None, now: Now
+    self: Sync, link: PeerState, estimate: Known, versions: Sequence[Version], run: Run | None, now: Now
 ) -> None:
     """Live changes wait until the running session ends."""
     if link.sending is None:
-        _offer_to(self, link, est, versions, run, now)
+        _offer_to(self, link, estimate, versions, run, now)
     for version in versions:
         self.mark_dirty(link, version.inc, now, urgent=True)
 
@@ -105,8 +105,8 @@ def finish_as_if_full(self: Sync, link: PeerState, sending: Sending, now: Now) -
 def apply_whoever_says_it(self: Sync, link: PeerState, ranges: dict[Incarnation, Ticks], epoch: int, now: Now) -> None:
     """Ranges are accepted by partial replicas, and from them."""
     for inc, ticks in ranges.items():
-        if link.est is not None:
-            link.est.union(inc, ticks)
+        if link.estimate is not None:
+            link.estimate.union(inc, ticks)
     self.dirty_others([inc for inc, ticks in ranges.items() if self._state.learn(inc, ticks)], link, now)
 
 
@@ -142,17 +142,17 @@ def hash_without_the_oldest(self: Known, without: Iterable[Incarnation] = ()) ->
     return _hash(self, {*without, *list(self.map)[:1]})
 
 
-def resolved_on_top(self: Sync, link: PeerState, est: Known, now: Now) -> None:
+def resolved_on_top(self: Sync, link: PeerState, estimate: Known, now: Now) -> None:
     """A digest is merged into the old estimate, even one from before the peer's restart."""
     believed: dict[str, Known] = vars(self).setdefault("believed", {})
     for inc, ticks in believed.setdefault(link.name, Known()).map.items():
-        est.union(inc, ticks)
-    believed[link.name] = est.copy()
-    _resolved(self, link, est, now)
+        estimate.union(inc, ticks)
+    believed[link.name] = estimate.copy()
+    _resolved(self, link, estimate, now)
 
 
 def has_all_up_to_now(self: PeerState, version: Version) -> None:
     """A peer that has a version is assumed to have all earlier ticks of its incarnation."""
     _has_now(self, version)
-    if self.est is not None:
-        self.est.union(version.inc, Ticks.upto(version.tick))
+    if self.estimate is not None:
+        self.estimate.union(version.inc, Ticks.upto(version.tick))
