@@ -12,7 +12,17 @@ from fnmatch import fnmatchcase
 from typing import Any, Final
 from zoneinfo import ZoneInfo
 
-from kvagents.framework import AttributeProblem, Checker, Config, Plan, Problem, plan_bindings, read_meaning, read_path
+from kvagents.framework import (
+    AttributeProblem,
+    Checker,
+    Config,
+    Plan,
+    Problem,
+    attribute_errors,
+    plan_bindings,
+    read_meaning,
+    read_path,
+)
 from kvagents.framework.planning.time_attributes import read_place, read_seconds
 from kvagents.framework.toolbox.http_client import Origin
 from kvagents.framework.toolbox.steps import AlarmStep, read_steps
@@ -127,10 +137,8 @@ def _read_calendar(config: Config, path: Path) -> Calendar:
     url, name = attributes.get("url"), None
     if url is not None:
         url = re.sub(r"(?i)^webcals?://", "https://", url.strip())
-        try:
+        with attribute_errors("url"):
             Origin.of(url)
-        except ValueError as error:
-            raise AttributeProblem("url", str(error)) from None
         name = attributes.get("calendar", None if "url" in config.own(path) else str(path[-1]))
     interval_s = read_seconds(attributes, "interval", CALDAV_INTERVAL_S if name else FEED_INTERVAL_S)
     if interval_s < MIN_INTERVAL_S:

@@ -20,6 +20,7 @@ from kvagents.framework import (
     Input,
     Output,
     Plan,
+    attribute_errors,
     attribute_path,
     plan_bindings,
     read_input,
@@ -120,10 +121,8 @@ def _read(config: Config, path: Path) -> Binding | None:
         if roles:
             raise AttributeProblem("bus", "missing: give it here or in an entry above")
         return None
-    try:
+    with attribute_errors("bus"):
         address = Address.parse(attributes["bus"])
-    except ValueError as error:
-        raise AttributeProblem("bus", str(error)) from None
     if len(roles) > 1:
         raise AttributeProblem(roles[1], f"cannot be combined with {roles[0]}")
     if not roles:

@@ -23,7 +23,8 @@ async def demo(stage: Stage) -> None:
     stage.step("A simulated home with PV and a battery answers on Modbus TCP as a SunSpec inverter.")
     port = stage.port()
     cellar = (await open_house(stage, HOUSE, {"21502": port}))["cellar"]
-    node, kv = cellar.node, cellar.client
+    node = cellar.node
+    kv = cellar.client
 
     async def wait_for(path: str, check: Callable[[Any], bool] = lambda value: True) -> Any:
         await until_value(stage, node, path, check)

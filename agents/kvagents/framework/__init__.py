@@ -90,6 +90,7 @@ if TYPE_CHECKING:
     from kvagents.framework.planning.convert import AttributeProblem as AttributeProblem
     from kvagents.framework.planning.convert import ConversionError as ConversionError
     from kvagents.framework.planning.convert import Converter as Converter
+    from kvagents.framework.planning.convert import attribute_errors as attribute_errors
     from kvagents.framework.planning.convert import read_converter as read_converter
     from kvagents.framework.planning.deadband import Filter as Filter
     from kvagents.framework.planning.deadband import Written as Written
@@ -165,7 +166,14 @@ _PUBLIC: Final = {
         "src_below",
     ),
     "planning.config": ("Config", "Plan", "Problem"),
-    "planning.convert": ("IDENTITY", "AttributeProblem", "ConversionError", "Converter", "read_converter"),
+    "planning.convert": (
+        "IDENTITY",
+        "AttributeProblem",
+        "ConversionError",
+        "Converter",
+        "attribute_errors",
+        "read_converter",
+    ),
     "planning.deadband": ("Filter", "Written", "is_number"),
     "planning.output_rules": ("NOTHING", "OutputRules"),
     "planning.schema_check": ("Checker", "checker_for", "resolved"),

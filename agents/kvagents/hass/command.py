@@ -9,7 +9,7 @@ from typing import Any, Final
 import asyncclick as click
 
 from kvagents.framework import ROOT, Config, reading_at, values_below
-from kvagents.framework.cli.console import AgentGroup, Console, PathParam, command, lazily, parameters
+from kvagents.framework.cli.console import AgentGroup, Console, PathParam, command, lazily, parameters, usage_errors
 from kvagents.framework.cli.systemd import DRY_RUN, MODE, START
 from kvagents.hass.adopted.command import adopt
 from kvagents.hass.checks import problems_of
@@ -18,9 +18,9 @@ from kvagents.hass.devices import Entity, HassDevice
 from kvagents.hass.moving import moved
 from kvagents.hass.view import View, entries_of
 from kvnode.client import ABSENT, Client, Del, Put
-from kvnode.core.path import Path, PathError, Pattern
+from kvnode.core.path import Path, Pattern
 from kvnode.data.about import ABOUT, About
-from kvnode.data.kinds import KindError, kind, kinds
+from kvnode.data.kinds import kind, kinds
 from kvnode.data.plural import counted
 from kvnode.data.sources import STATUS, Source, source_of, state_of
 
@@ -122,11 +122,9 @@ async def _on(console: Console, pattern: tuple[str, ...], agent: str, **given: s
     attributes: dict[str, Any] = {key: value for key, value in given.items() if value is not None}
     if pattern:
         attributes["pattern"] = pattern[0] if len(pattern) == 1 else list(pattern)
-    try:
+    with usage_errors("the pattern"):
         for text in pattern:
             Pattern(text)
-    except PathError as error:
-        raise click.UsageError(f"the pattern: {error}") from None
     if wrong := read_plan(Config(root, {root: attributes})).problems:
         raise click.UsageError(str(wrong[0]))
     async with console.client() as client:
@@ -182,10 +180,8 @@ async def _expose(console: Console, path: Path, options: str | None, **given: st
         name = about.get("kind") or About.from_value(known and known.value).kind or (source and source.kind)
         if not name:
             raise click.UsageError(f"the kind of {path} is unknown; give --kind, one of {', '.join(kinds())}")
-        try:
+        with usage_errors("--kind"):
             kind(name)
-        except KindError as error:
-            raise click.UsageError(f"--kind: {error}") from None
         value = await _change(console, client, ABOUT / path, about)
     console.answer({"path": str(path), "about": value}, f"Home Assistant shows {path} as {kind(name).title.lower()}")
 

@@ -10,13 +10,14 @@ from typing import TYPE_CHECKING, Any, Final
 
 import asyncclick as click
 
-from kvagents.framework import Config, Failed, Machine, shown
+from kvagents.framework import Config, Machine, shown
 from kvagents.framework.cli.console import (
     AgentGroup,
     Console,
     PathParam,
     Unreachable,
     ValueParam,
+    failures_as,
     load_kind,
     parameters,
 )
@@ -64,12 +65,9 @@ async def _fetch(entry: Any, secrets: FilePath | None) -> tuple[Resource, Any]:
         raise click.UsageError(": ".join(filter(None, (problem.key, problem.message))))
     resource = plan.bindings[_ENTRY]
     allowed = parse_allowed(str(Origin.of(resource.request.url)))
-    try:
-        with TemporaryDirectory() as empty:
-            async with HttpClient(Machine(FilePath(empty), secrets, {ALLOW.key: allowed})) as http:
-                return resource, (await fetch(http, resource.request, datetime.now(UTC)))[0]
-    except Failed as error:
-        raise Unreachable(error.message) from None
+    with failures_as(Unreachable), TemporaryDirectory() as empty:
+        async with HttpClient(Machine(FilePath(empty), secrets, {ALLOW.key: allowed})) as http:
+            return resource, (await fetch(http, resource.request, datetime.now(UTC)))[0]
 
 
 @http.subcommand(
@@ -104,10 +102,8 @@ async def _test(console: Console, entry: Any, secrets: FilePath | None) -> None:
     for value in resource.values:
         dest = str(value.input.dest)
         unit = f" ({value.input.unit})" if value.input.unit else ""
-        try:
+        with failures_as(Unreachable):
             result = value.selector.read(document, value.input.converter, datetime.now(UTC).timestamp())
-        except Failed as error:
-            raise Unreachable(error.message) from None
         results[dest] = result.as_value() if isinstance(result, Forecast) else result
         texts.append(f"{dest}{unit}: {_drawn(result) if isinstance(result, Forecast) else json.dumps(result)}")
     console.answer(results, "\n".join(texts))

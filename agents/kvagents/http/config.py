@@ -20,6 +20,7 @@ from kvagents.framework import (
     Input,
     Plan,
     Problem,
+    attribute_errors,
     plan_bindings,
     read_input,
     read_meaning,
@@ -147,10 +148,8 @@ def _read_request(attributes: Mapping[str, Any]) -> Request:
             usual = replace(usual, narrow=service.narrow, site=attributes.get("site"))
     else:
         usual = Request(attributes["url"])
-    try:
+    with attribute_errors("url"):
         Origin.of(usual.url)
-    except ValueError as error:
-        raise AttributeProblem("url", str(error)) from None
     return replace(
         usual,
         body=None if body is None else json.dumps(body, default=str),

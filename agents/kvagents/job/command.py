@@ -56,15 +56,18 @@ class _Row:
 
 
 async def _rows(client: Client) -> list[_Row]:
-    entries, records = await maps_below(client, JOBS), await maps_below(client, RECORDS)
-    statuses, errors = await maps_below(client, STATUS / ("job",)), await open_errors(client, "job")
+    entries = await maps_below(client, JOBS)
+    records = await maps_below(client, RECORDS)
+    statuses = await maps_below(client, STATUS / ("job",))
+    errors = await open_errors(client, "job")
     where = {name: entry["where"] for name, entry in entries.items() if "where" in entry}
     enabled = {name: entry["enabled"] for name, entry in entries.items() if "enabled" in entry}
     running = {path for path, status in statuses.items() if state_of(status, datetime.now(UTC)) == "running"}
 
     def row_of(name: Path, record_path: Path, candidates: list[Element]) -> _Row:
         """Until a host has taken the job, the error of any of the `candidates` explains why."""
-        agent, record = name[0], Record.from_value(records.get(record_path))
+        agent = name[0]
+        record = Record.from_value(records.get(record_path))
         hosts = [record.host] if record.host else candidates
         problems = (nearest(errors, Path((agent, host, *name[1:]))) for host in hosts)
         obstacle = None
@@ -102,7 +105,8 @@ async def _list(console: Console) -> None:
         rows = await _rows(client)
     table = []
     for row in rows:
-        record, now = row.record, datetime.now(UTC)
+        record = row.record
+        now = datetime.now(UTC)
         times = (age(time, now) if time else "-" for time in (record.started, None if row.obstacle else record.next))
         table.append(((str(row.name), record.host or "-", row.state, *times, row.problem or "-"), row.value()))
     headings = ("JOB", "HOST", "STATE", "LAST RUN", "NEXT RUN", "PROBLEM")
@@ -112,7 +116,8 @@ async def _list(console: Console) -> None:
 def _print(console: Console, rows: list[_Row]) -> None:
     lines = []
     for row in rows:
-        record, last = row.record, row.record.last
+        record = row.record
+        last = row.record.last
         problem = row.problem or (last and last.problem)
         lines.append(f"{row.name} on {record.host or '-'}: {row.state}" + (f" ({problem})" if problem else ""))
         lines.append(f"runs {record.runs}, failures {record.failures}, restarts {record.restarts}")

@@ -82,7 +82,8 @@ class Record:
 
     def shift(self, step: timedelta) -> None:
         """Follow a step of the clock, so that the interval and the wait for a retry keep their length."""
-        self.started, self.retry = self.started and self.started + step, self.retry and self.retry + step
+        self.started = self.started and self.started + step
+        self.retry = self.retry and self.retry + step
 
     def adopt_schedule(self, spec: Spec, now: datetime) -> None:
         """Skip the past of the times that an edit has added to ``at``: they were not missed."""
@@ -95,7 +96,8 @@ class Record:
         """Return the time and the cause of the next run."""
         times = [(moment.next(self.checked or now, spec.place), "at") for _, moment in spec.at]
         if self.started is not None and self.started > now:  # the clock was set back
-            self.started, self.retry = now, self.retry and now
+            self.started = now
+            self.retry = self.retry and now
         if spec.interval_s:
             times.append((self.started + timedelta(seconds=spec.interval_s) if self.started else now, "interval"))
         if self.retry is not None and (spec.is_service or spec.retries):
@@ -107,7 +109,9 @@ class Record:
 
     def start(self, cause: str, now: datetime) -> None:
         """Record the start of a run."""
-        self.running, self.cause, self.started = True, cause, now
+        self.running = True
+        self.cause = cause
+        self.started = now
         self.checked = self.checked and max(self.checked, now)
         self.retry = self.next = None
         self.runs += 1
@@ -116,7 +120,9 @@ class Record:
 
     def end(self, spec: Spec, outcome: RunEnd, now: datetime) -> None:
         """Record the end of a run, and schedule a retry if one is needed."""
-        self.running, self.ended, self.last = False, now, outcome
+        self.running = False
+        self.ended = now
+        self.last = outcome
         if spec.is_service and outcome.problem == INTERRUPTED:
             return
         self.failures += outcome.problem is not None

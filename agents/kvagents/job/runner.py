@@ -67,7 +67,8 @@ class _Runner:
         self._ended = anyio.Event()
 
     async def run(self) -> None:
-        link, record = self._link, self._record
+        link = self._link
+        record = self._record
         if record.running:  # the agent, or its host, died during the run
             record.end(self._spec, RunEnd(INTERRUPTED), link.wall())
         record.adopt_schedule(self._spec, link.wall())
@@ -102,7 +103,8 @@ class _Runner:
             self._is_overwritten = Record.from_value(item.value).host != self._record.host
 
     async def _check_periodically(self) -> None:
-        link, record = self._link, self._record
+        link = self._link
+        record = self._record
         while True:
             await anyio.sleep(CHECK_S)
             if self._is_overwritten:
@@ -115,7 +117,8 @@ class _Runner:
         """Wait for the next run, and return its cause."""
         record = self._record
         while not self._pending:
-            self._wake, now = anyio.Event(), self._now()
+            self._wake = anyio.Event()
+            now = self._now()
             record.next, cause = self._due(now)
             wait_s = CHECK_S if record.next is None else (record.next - now).total_seconds()
             if wait_s <= 0:
@@ -130,11 +133,14 @@ class _Runner:
 
     def _now(self) -> datetime:
         """Return the wall time, after moving the record along with any step of the clock."""
-        record, stepped = self._record, SYSTEM.stepped()
-        step, self._stepped = timedelta(seconds=stepped - self._stepped), stepped
+        record = self._record
+        stepped = SYSTEM.stepped()
+        step = timedelta(seconds=stepped - self._stepped)
+        self._stepped = stepped
         if record.started != self._inherited_start:  # an earlier run's clock may have been right
             record.shift(step)
-        now, trusted = self._link.wall(), self._trusted_check
+        now = self._link.wall()
+        trusted = self._trusted_check
         if step and trusted and record.checked and not trusted <= record.checked <= now:
             record.checked = trusted
         self._keep_check()
@@ -146,8 +152,11 @@ class _Runner:
 
     def _due(self, now: datetime) -> tuple[datetime | None, str]:
         """Return the time and the cause of the next run. A clock that is in doubt skips nothing for good."""
-        link, record, spec = self._link, self._record, self._spec
-        waiting, checked = "", record.checked
+        link = self._link
+        record = self._record
+        spec = self._spec
+        waiting = ""
+        checked = record.checked
         if spec.at and not SYSTEM.is_set():
             due, waiting = record.due(replace(spec, at=()), now), "the times of at wait"
         elif SYSTEM.doubt_s() and checked is not None:
@@ -168,7 +177,9 @@ class _Runner:
         return due
 
     async def _run_once(self, cause: str) -> None:
-        link, record, spec = self._link, self._record, self._spec
+        link = self._link
+        record = self._record
+        spec = self._spec
         record.start(cause, self._now())
         self._keep_check()
         outcome = RunEnd(INTERRUPTED)
@@ -196,7 +207,9 @@ class _Runner:
         self._ended = anyio.Event()
 
     def _report(self) -> None:
-        link, last, spec = self._link, self._record.last, self._spec
+        link = self._link
+        last = self._record.last
+        spec = self._spec
         if last is not None and last.problem is None and spec.is_service:
             link.failed(link.path, "failed", f"{spec.program} exited, although it is a service", Severity.WARNING)
         elif last is None or last.problem is None or (spec.is_service and last.problem == INTERRUPTED):

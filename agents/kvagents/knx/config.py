@@ -20,6 +20,7 @@ from kvagents.framework import (
     Input,
     Output,
     Plan,
+    attribute_errors,
     not_configured,
     read_bindings,
     read_input,
@@ -29,7 +30,7 @@ from kvagents.framework import (
 from kvagents.knx.datapoints import Datapoint, address_number, kind_of, type_number
 from kvnode.core.path import Path
 from kvnode.data.host_port import split_host
-from kvnode.data.kinds import KindError, device_types, kind
+from kvnode.data.kinds import device_types, kind
 from kvnode.data.sources import PartOf
 
 DEFAULT_PORT: Final = 3671
@@ -250,15 +251,11 @@ def _as_part(details: Details, point: Path, path: Path, device: str | None) -> D
 def _read_type(attributes: Mapping[str, Any]) -> tuple[Datapoint, str | None]:
     """Return the data point type and the value kind. Either can be derived from the other."""
     given = attributes.get("kind")
-    try:
+    with attribute_errors("kind"):
         meant = None if given is None else kind(given)
-    except KindError as error:
-        raise AttributeProblem("kind", str(error)) from None
     if "dpt" in attributes:
-        try:
+        with attribute_errors("dpt"):
             number = type_number(attributes["dpt"])
-        except ValueError as error:
-            raise AttributeProblem("dpt", str(error)) from None
     elif meant is not None and meant.knx is not None:
         number = meant.knx.type
     else:
@@ -269,10 +266,8 @@ def _read_type(attributes: Mapping[str, Any]) -> tuple[Datapoint, str | None]:
 
 
 def _read_address(attributes: Mapping[str, Any], key: str) -> int:
-    try:
+    with attribute_errors(key):
         return address_number(str(attributes[key]))
-    except ValueError as error:
-        raise AttributeProblem(key, str(error)) from None
 
 
 def read_bus(config: Config, path: Path) -> tuple[Path, Bus]:
@@ -292,10 +287,8 @@ def read_bus(config: Config, path: Path) -> tuple[Path, Bus]:
     if key == "routing":
         group = attributes["routing"]
         return giver, Bus(routing="224.0.23.12" if group is True else str(group), **shared)
-    try:
+    with attribute_errors("host"):
         host, port = parse_host(attributes["host"])
-    except ValueError as error:
-        raise AttributeProblem("host", str(error)) from None
     return giver, Bus(host=host, port=port, transport=attributes.get("transport", "udp"), **shared)
 
 

@@ -19,6 +19,7 @@ from kvagents.framework import (
     Plan,
     Role,
     Tie,
+    attribute_errors,
     checker_for,
     local_bus,
     network_bus,
@@ -118,8 +119,6 @@ def _read_meter(config: Config, path: Path) -> MeterSpec | None:
     given, dest = config.inherited(path), read_path(config, path, "dest")
     if dest is None:
         raise AttributeProblem("dest", "missing: give the path to write the values below")
-    try:
+    with attribute_errors("port"):
         line = MeterLine.parse(given["port"], given.get("baud"), given.get("timeout", TIMEOUT_S))
-    except ValueError as error:
-        raise AttributeProblem("port", str(error)) from None
     return MeterSpec(path, line, dest, given.get("grid", True))

@@ -6,7 +6,7 @@ from typing import Final
 
 import asyncclick as click
 
-from kvagents.framework.cli.console import AgentGroup, Console, Unreachable, load_kind, usage_errors
+from kvagents.framework.cli.console import AgentGroup, Console, Unreachable, failures_as, load_kind, usage_errors
 
 meter: Final = AgentGroup(
     "meter", help="Try out a household electricity meter.", examples=("kv meter scan /dev/ttyUSB0",)
@@ -21,7 +21,7 @@ async def _scan(console: Console, port: str, baud: int | None) -> int:
     meter.
     """
     load_kind("meter")
-    from kvagents.framework import Failed, read_meaning
+    from kvagents.framework import read_meaning
     from kvagents.meter.line import MeterLine, listen
     from kvagents.meter.telegram import Telegram, kind_of
 
@@ -33,12 +33,9 @@ async def _scan(console: Console, port: str, baud: int | None) -> int:
 
     with usage_errors():
         line = MeterLine.parse(port, baud)
-    try:
-        with console.progress() as progress:
-            progress.show(f"waiting for a telegram from {line}")
-            await listen(line, take_one)
-    except Failed as error:
-        raise Unreachable(error.message) from None
+    with failures_as(Unreachable), console.progress() as progress:
+        progress.show(f"waiting for a telegram from {line}")
+        await listen(line, take_one)
     telegram, readings = found[0], found[0].readings()
     refusal = None if "power" in readings else telegram.why_no_power()
     lines = [f"{part:<12}{value} {read_meaning({'kind': kind_of(part)})[1]}" for part, value in readings.items()]

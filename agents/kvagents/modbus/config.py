@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
-from kvagents.framework import AttributeProblem, Config, Input, Output, read_input, read_output
+from kvagents.framework import AttributeProblem, Config, Input, Output, attribute_errors, read_input, read_output
 from kvagents.framework.planning.expression import Expression, ExpressionError
 from kvagents.modbus.cells import Cell
 from kvagents.modbus.plausible import is_screened, marks_of
@@ -163,10 +163,8 @@ def read_sunspec(attributes: Mapping[str, Any]) -> tuple[Name, ...]:
         return ()
     if "register" in attributes:
         raise AttributeProblem("sunspec", "finds the register by itself, and cannot be combined with register")
-    try:
+    with attribute_errors("sunspec"):
         return parse_names(attributes["sunspec"])
-    except ValueError as error:
-        raise AttributeProblem("sunspec", str(error)) from None
 
 
 def _read_expect(given: Mapping[str, Any], of: Register) -> Expect:
@@ -234,10 +232,8 @@ def read_line(config: Config, path: Path) -> tuple[Path, ModbusLine]:
             connect_delay_s=delay_s,
         )
     framing = attributes.get("framing", "tcp")
-    try:
+    with attribute_errors("host"):
         host, port = split_host(attributes["host"], DEFAULT_TLS_PORT if framing == "tls" else DEFAULT_PORT)
-    except ValueError as error:
-        raise AttributeProblem("host", str(error)) from None
     return giver, ModbusLine(
         host=host, tcp_port=port, framing=framing, timeout_s=timeout_s, pause_s=pause_s, connect_delay_s=delay_s
     )

@@ -12,6 +12,7 @@ from kvagents.framework import (
     Config,
     Input,
     Output,
+    attribute_errors,
     attribute_path,
     read_bindings,
     read_input,
@@ -26,7 +27,7 @@ from kvagents.mqtt.platforms.parts import EntitySettings, TopicReader
 from kvagents.mqtt.ports import PORT, TLS_PORT
 from kvagents.mqtt.session.topics import FilterError, fits, parse_filter
 from kvagents.mqtt.tree.paths import EXACT, TYPED, TopicError, path_of, topic_of
-from kvnode.client import Address, AddressError, parse_address
+from kvnode.client import Address, parse_address
 from kvnode.core.path import Path, Pattern
 from kvnode.data.kinds import kinds
 from kvnode.data.sources import PartOf
@@ -253,10 +254,8 @@ def _pattern(topic: str) -> Pattern:
     """Return the paths that a subscription to a filter follows."""
     levels = topic.split("/")
     fixed = levels[: next((at for at, level in enumerate(levels) if level in ("+", "#")), len(levels))]
-    try:
+    with attribute_errors("entity", topic):
         exact = Pattern.exact(Path((EXACT, *fixed)))
-    except ValueError as error:
-        raise AttributeProblem("entity", f"{topic}: {error}") from None
     return exact if fixed == levels else Pattern(f"{exact.text}.#")
 
 
@@ -297,10 +296,8 @@ def _request(config: Config, path: Path, own: Mapping[str, Any]) -> AdoptionRequ
     key = "adopt" if "adopt" in own else "adopt_device"
     if "dest" not in own:
         raise AttributeProblem(key, "a dest is required to put the values below")
-    try:
+    with attribute_errors(key):
         levels = parse_filter(own["adopt"]).levels if "adopt" in own else ()
-    except FilterError as error:
-        raise AttributeProblem(key, str(error)) from None
     return AdoptionRequest(path, own.get("adopt_device"), levels, attribute_path("dest", own["dest"]))
 
 
@@ -379,10 +376,8 @@ def _field(given: Any) -> tuple[str | int, ...]:
 
 def _bridge(path: Path, attributes: dict[str, Any]) -> Bridge:
     tls = bool(attributes.get("tls", False))
-    try:
+    with attribute_errors("bridge"):
         address = parse_address(attributes["bridge"], TLS_PORT if tls else PORT)
-    except AddressError as error:
-        raise AttributeProblem("bridge", str(error)) from None
     if not attributes.get("topics"):
         raise AttributeProblem("bridge", "the bridge has no topics to exchange")
     exchanges = tuple(read_exchange(text) for text in attributes["topics"])

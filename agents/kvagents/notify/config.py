@@ -9,7 +9,7 @@ from datetime import time
 from typing import Any, Final
 from urllib.parse import urlsplit
 
-from kvagents.framework import AttributeProblem, Config, attribute_pattern, shown
+from kvagents.framework import AttributeProblem, Config, attribute_errors, attribute_pattern, shown
 from kvagents.framework.planning.moments import Place, Span
 from kvagents.framework.planning.time_attributes import read_place, read_seconds, read_span
 from kvagents.framework.toolbox.http_client import Origin
@@ -140,10 +140,8 @@ def _texts(given: Any) -> list[str]:
 
 def _web(key: str, attributes: Mapping[str, Any]) -> Ntfy | Webhook | PushService:
     url = (attributes.get("server", _SERVERS[key]) if key in _SERVERS else attributes[key]).strip()
-    try:
+    with attribute_errors("server" if key in _SERVERS else key):
         Origin.of(url)
-    except ValueError as error:
-        raise AttributeProblem("server" if key in _SERVERS else key, str(error)) from None
     if key == "webhook":
         return Webhook(url, attributes.get("field"))
     url = url.rstrip("/")

@@ -11,7 +11,7 @@ from typing import Any, Final
 import asyncclick as click
 
 from kvagents.framework import Failed, ask, reading_at
-from kvagents.framework.cli.console import AgentGroup, Console, DurationParam, parameters
+from kvagents.framework.cli.console import AgentGroup, Console, DurationParam, failures_as, parameters
 from kvagents.rules.importing import import_
 from kvagents.rules.overview import RuleView, find, read_rules
 from kvagents.rules.replay_command import test
@@ -34,10 +34,8 @@ rules: Final = AgentGroup(
 
 async def _find(client: Client, name: str) -> RuleView:
     """Look up a rule by name. Raises UsageError."""
-    try:
+    with failures_as(click.UsageError):
         return find(await read_rules(client), name)
-    except Failed as error:
-        raise click.UsageError(error.message) from None
 
 
 @rules.subcommand("list", examples=("kv rules list", "kv rules list --format jsonl"))

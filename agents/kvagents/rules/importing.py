@@ -12,8 +12,8 @@ from typing import Any, Final
 
 import asyncclick as click
 
-from kvagents.framework import Config, Failed, values_below
-from kvagents.framework.cli.console import Console, command, parameters
+from kvagents.framework import Config, values_below
+from kvagents.framework.cli.console import Console, command, failures_as, parameters
 from kvagents.framework.cli.into import INTO, write_into
 from kvagents.rules.catalogue import declarations
 from kvagents.rules.checks import IGNORED, read_plan
@@ -51,10 +51,8 @@ def _contents(file: str) -> tuple[bytes, str]:
 
 def read_file(file: str) -> Any:
     """Parse a file, or standard input for ``-``. Raises ClickException."""
-    try:
+    with failures_as(click.ClickException):
         return read_document(*_contents(file))
-    except Failed as error:
-        raise click.ClickException(error.message) from None
 
 
 def _read_input(file: str) -> Any:
@@ -62,10 +60,8 @@ def _read_input(file: str) -> Any:
     data, name = _contents(file)
     if has_automations(document := load_data(data, FilePath(file))):
         return document
-    try:
+    with failures_as(click.ClickException):
         return read_document(data, name)
-    except Failed as error:
-        raise click.ClickException(error.message) from None
 
 
 async def _tree(client: Client, sources: Mapping[Path, Any], degrees: str | None) -> tuple[TreeFacts, dict[Path, Any]]:
@@ -203,10 +199,8 @@ async def import_(console: Console, file: str, name: str, dry_run: bool, prints:
         click.echo(f"warning: {warning}", err=True)
     if options["turned_off"]:
         definitions.turned_off.clear()
-    try:
+    with failures_as(click.ClickException):
         new = entries_of(document, name, file) if automations is None else {}
-    except Failed as error:
-        raise click.ClickException(error.message) from None
     if location := _location(options["zone"], options["place"]):
         new = merged(new, {root: location})
     async with console.session() as session:

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from typing import Any, Final
 
-from kvagents.framework import AttributeProblem, Config, Problem, as_path, attribute_path, read_path
-from kvagents.framework.planning.expression import Expression, ExpressionError, names_in
+from kvagents.framework import AttributeProblem, Config, Problem, as_path, attribute_errors, attribute_path, read_path
+from kvagents.framework.planning.expression import Expression, names_in
 from kvagents.framework.planning.moments import DAYS
 from kvagents.rules.catalogue import Catalogue, Selection
 from kvagents.rules.rule import AGGREGATES, FIELD, MAX_MEMBERS, OWN_NAMES, Aggregate
-from kvnode.core.path import Path, PathError
+from kvnode.core.path import Path
 from kvnode.data.literals import ANYTHING, MISFIT, UNMATCHED, WORDS, Domain
 
 _OWN_DOMAINS: Final = {"hour": Domain(unit="h"), "sun": Domain(unit="°"), "day_of_week": Domain(options=DAYS)}
@@ -47,10 +47,8 @@ class Names:
 
     def select(self, key: str, text: str) -> Selection:
         """Resolve a pattern, or ``KIND in PLACE``."""
-        try:
+        with attribute_errors(key, text):
             selection = self.catalogue.select(text)
-        except ValueError as error:
-            raise AttributeProblem(key, f"{text}: {error}") from None
         if len(selection.points) > MAX_MEMBERS:
             raise AttributeProblem(key, f"{text} matches {len(selection.points)} values, the limit is {MAX_MEMBERS}")
         return selection
@@ -62,10 +60,8 @@ class Names:
         how, _, rest = str(given).partition(" ")
         if rest and how in AGGREGATES:
             return self._aggregate(how, rest.strip())
-        try:
+        with attribute_errors("use", name):
             return given if isinstance(given, Path) else as_path(str(given))
-        except PathError as error:
-            raise AttributeProblem("use", f"{name}: {error}") from None
 
     def _aggregate(self, how: str, text: str) -> Aggregate:
         selected, _, condition = text.partition(" where ")
@@ -141,10 +137,8 @@ class Names:
         return self.domain(found) if is_declared or name in WORDS else None
 
     def _parsed(self, key: str, text: str, names: Collection[str], domains: Mapping[str, Domain]) -> Expression:
-        try:
+        with attribute_errors(key):
             found = Expression(text, names, domains)
-        except ExpressionError as error:
-            raise AttributeProblem(key, str(error)) from None
         for misfit in found.misfits:
             self.report(key, misfit)
         return found

@@ -12,7 +12,7 @@ from typing import Any, Final
 import asyncclick as click
 
 from kvagents.framework import Config, Failed, values_below
-from kvagents.framework.cli.console import Console, DurationParam, command, parameters
+from kvagents.framework.cli.console import Console, DurationParam, command, failures_as, parameters
 from kvagents.framework.past import Past
 from kvagents.rules.catalogue import declarations
 from kvagents.rules.checks import read_plan
@@ -72,7 +72,7 @@ async def test(console: Console, target: str, name: str, since: float, until: fl
     now = datetime.now(UTC)
     start, end = now - timedelta(seconds=since), now - timedelta(seconds=until)
     async with console.session() as session:
-        try:
+        with failures_as(click.UsageError):
             with session.limit():
                 replay = Replay(await _rules(session.client, target, name), start)
             with console.progress(int(since - until)) as progress:
@@ -80,8 +80,6 @@ async def test(console: Console, target: str, name: str, since: float, until: fl
                     async for change in changes:
                         replay.feed(change)
                         progress.show("replaying", max(int((change.time - start).total_seconds()), 0))
-        except Failed as error:
-            raise click.UsageError(error.message) from None
     _report(console, replay.finish(end), end - start, replay.not_recorded())
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Final
 
-from kvagents.framework import AttributeProblem, Config, Input, Output, read_input, read_output
+from kvagents.framework import AttributeProblem, Config, Input, Output, attribute_errors, read_input, read_output
 from kvagents.framework.toolbox.counter import Counting, check_reversible, read_rate
 from kvagents.wago.protocol import Channel, parse_host
 from kvnode.client import Address
@@ -90,10 +90,8 @@ def _read_host(config: Config, path: Path) -> ControllerConfig | None:
     for key in ("poll", "ping"):
         if config.above(path, key) != config.above(host_path, key):
             raise AttributeProblem(key, f"{key} applies to the whole controller: set it next to host, at {host_path}")
-    try:
+    with attribute_errors("host"):
         address = parse_host(attributes["host"])
-    except ValueError as error:
-        raise AttributeProblem("host", str(error)) from None
     return ControllerConfig(host_path, address, attributes.get("poll", 0.02), attributes.get("ping", 5.0))
 
 

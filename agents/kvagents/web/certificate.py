@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import logging
 import ssl
-from datetime import timedelta
 from pathlib import Path
 from typing import Final
 
@@ -13,8 +12,6 @@ from kvnode.data.clock import SET_SINCE_S, SYSTEM, Clock
 log: Final = logging.getLogger(__name__)
 
 OWN: Final = "web.pem"
-LASTS: Final = timedelta(days=3650)
-"""A generated certificate is valid for at least this long."""
 
 
 class CertificateError(Exception):

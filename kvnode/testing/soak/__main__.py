@@ -14,6 +14,7 @@ from pathlib import Path
 
 import anyio
 
+from kvnode.cli.errors import unwrap
 from kvnode.client import KvError
 from kvnode.testing.console import say, timed_say
 from kvnode.testing.processes import ProcessError
@@ -35,7 +36,7 @@ def main(argv: list[str] | None = None) -> int:
     try:
         report = anyio.run(soak, plan, folder, timed_say(), backend_options=options)
     except Exception as err:
-        cause = _cause(err)
+        cause = unwrap(err)
         if not isinstance(cause, (KvError, ProcessError, OSError)):
             raise
         say(f"soak: {cause}; see {folder}")
@@ -49,13 +50,6 @@ def main(argv: list[str] | None = None) -> int:
     else:
         say(f"kept: {folder}")
     return 0 if report.is_flat else 1
-
-
-def _cause(err: Exception) -> Exception:
-    """Return the first error in nested exception groups."""
-    while isinstance(err, ExceptionGroup):
-        err = err.exceptions[0]
-    return err
 
 
 def _parser() -> argparse.ArgumentParser:

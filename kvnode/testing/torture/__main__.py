@@ -15,6 +15,7 @@ from pathlib import Path
 
 import anyio
 
+from kvnode.cli.errors import unwrap
 from kvnode.testing.console import say, timed_say
 from kvnode.testing.processes import ProcessError
 
@@ -47,7 +48,7 @@ def main(argv: list[str] | None = None) -> int:
     try:
         report = anyio.run(torture, config, folder, timed_say(), backend_options=options)
     except* (NetworkError, ProcessError) as group:  # from some depth of task groups
-        failures += _leaves(group)
+        failures.append(unwrap(group))
     if failures:
         say(f"{failures[0]}\nsee {folder}")
         return 2
@@ -74,13 +75,6 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument("--network", choices=KINDS, default="auto", help="network implementation (default: auto)")
     parser.add_argument("--folder", type=Path, help="run in this folder, and keep all files")
     return parser
-
-
-def _leaves(err: BaseException) -> list[BaseException]:
-    """Flatten nested exception groups."""
-    if isinstance(err, BaseExceptionGroup):
-        return [leaf for inner in err.exceptions for leaf in _leaves(inner)]
-    return [err]
 
 
 if __name__ == "__main__":

@@ -136,7 +136,8 @@ class Monitor:
             if (number := image.number(name)) is None:
                 return f"{path} is {image.fault(name)}"
             numbers.append(number)
-        current, cells = numbers.pop(0), self._pack.cells
+        current = numbers.pop(0)
+        cells = self._pack.cells
         return Readings(current if self._pack.positive == "discharge" else -current, numbers[:cells], numbers[cells:])
 
     def _latch(self, cause: str, now: float) -> None:
@@ -147,7 +148,8 @@ class Monitor:
                     self.trips += (cause,)
             if self._has_read:  # sensors that merely start later than the agent cause no waiting time
                 self._alarm_seen = now
-            self.alarm, self._quiet_s = cause, 0.0
+            self.alarm = cause
+            self._quiet_s = 0.0
         elif len(self.trips) >= MAX_TRIPS:
             unlock = self._pack.at / "unlock"
             self.alarm = f"locked after repeated alarms ({self.trips[-1]}); to unlock: kv set {unlock} true"
@@ -164,7 +166,8 @@ class Monitor:
 
     def _count(self, now: Readings, dt_s: float) -> None:
         """Count charge. The count stops at 99 %; only cell voltage and tail current set it to 100 %."""
-        pack, rate = self._pack, abs(now.current) / self._pack.amp_hours
+        pack = self._pack
+        rate = abs(now.current) / self._pack.amp_hours
         self.soc = clamp(self.soc - self._percent(now.current, dt_s), 0, max(self.soc, 99))
         if self.alarm:
             return

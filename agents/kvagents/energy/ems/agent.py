@@ -120,7 +120,8 @@ class _Outputs:
             link.feeds(site.dest / ("quarter", name), link.path, QUARTER_STALE_S, unit=unit)
 
     async def write(self, decision: Decision, image: Image) -> None:
-        site, orders = self._site, {order.part.name: order for order in decision.orders}
+        site = self._site
+        orders = {order.part.name: order for order in decision.orders}
         for part in site.parts:
             order = orders.get(part.name)
             turn = Turn.from_value(image.last(part.key("turn")))

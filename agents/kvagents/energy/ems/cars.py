@@ -94,8 +94,10 @@ class CarControl:
 
     def observe(self, now: Situation) -> None:
         """Take the readings and settings of this cycle."""
-        part, image = self.part, now.image
-        self._wishes, self._observed = read_wishes(part, image), now
+        part = self.part
+        image = now.image
+        self._wishes = read_wishes(part, image)
+        self._observed = now
         if (connected := image.last(part.key("connected"))) in (0, 1):
             self.is_connected = bool(connected)
         self.vehicle.observe(now, self._current, self._phases)
@@ -106,7 +108,8 @@ class CarControl:
         self._resume(now)
         if self.is_connected is False:
             self.vehicle.unplug()
-            self._on_surplus, self._surplus_timer = False, Timer()
+            self._on_surplus = False
+            self._surplus_timer = Timer()
         is_planning = self._wishes.car.mode == "target" and self.is_connected is not False
         self.need = self._need(now) if is_planning else None
 
@@ -184,7 +187,8 @@ class CarControl:
 
     def _resume(self, now: Situation) -> None:
         """Continue a session after a restart. If its power fits either number of phases, set them during a pause."""
-        part, power = self.part, self.vehicle.power or 0
+        part = self.part
+        power = self.vehicle.power or 0
         if not self._has_started and self.vehicle.is_charging:
             self._on_surplus = True
             fits_one = power <= 1.05 * part.power_range(1)[1]
@@ -194,11 +198,13 @@ class CarControl:
                 self._phases = self._wanted_phases = part.phases
             self._current = min(max(power / self.watts_per_amp, part.min_current), part.max_current)
         elif self._are_phases_unknown and not self.vehicle.is_charging:
-            self._are_phases_unknown, self._switched_at = False, now.now - PHASES_PAUSE_S / 2
+            self._are_phases_unknown = False
+            self._switched_at = now.now - PHASES_PAUSE_S / 2
 
     def _need(self, now: Situation) -> Need:
         """The present goal, and what is missing. An unmet goal stays in force after its deadline."""
-        car, need = self._wishes.car, self.need
+        car = self._wishes.car
+        need = self.need
         goal = self._wishes.next_goal(now.wall, self._zone)
         if need is not None and need.by <= now.wall and not now.jump_s:
             missed = self._wishes.next_goal(need.by - 1, self._zone)
@@ -216,14 +222,16 @@ class CarControl:
         return Need(goal.by, max(energy if by_level is None else by_level, 0), goal=goal.energy)
 
     def _energy_to_level(self, now: Situation, goal: Goal) -> float | None:
-        car, soc = self._wishes.car, now.image.number(self.part.key("soc"), 0, 100)
+        car = self._wishes.car
+        soc = now.image.number(self.part.key("soc"), 0, 100)
         if soc is None or goal.target is None or car.capacity is None:
             return None
         return (min(goal.target, car.max_soc) - soc) / 100 * car.capacity / CHARGING_EFFICIENCY
 
     def _wish(self, now: Situation, surplus: float) -> tuple[float, str]:
         """The power that the mode asks for. Anything above 0 means at least the minimum current."""
-        car, soc = self._wishes.car, self.vehicle.soc
+        car = self._wishes.car
+        soc = self.vehicle.soc
         if soc is not None and car.max_soc < 100 and soc >= car.max_soc:
             return 0, f"charged to {car.max_soc:g} %"
         if hurry := self._reason_to_hurry(now):
@@ -273,11 +281,13 @@ class CarControl:
         is_certain = surplus >= lowest or has_battery
         is_enough = is_certain or (surplus + now.hidden.power >= lowest and now.now >= self._next_trial_at)
         if is_certain:
-            self._is_on_trial, self._failed_trials = False, 0
+            self._is_on_trial = False
+            self._failed_trials = 0
         stop_after_s = TRIAL_STOP_AFTER_S if self._is_on_trial else STOP_AFTER_S
         delay_s = stop_after_s if self._on_surplus else START_AFTER_S
         if self._surplus_timer.held_s(is_enough != self._on_surplus, now.now) >= delay_s:
-            self._on_surplus, self._surplus_timer = is_enough, Timer()
+            self._on_surplus = is_enough
+            self._surplus_timer = Timer()
             if self._is_on_trial and not is_enough:
                 self._next_trial_at = now.now + TRIAL_PAUSES_S[min(self._failed_trials, len(TRIAL_PAUSES_S) - 1)]
                 self._failed_trials += 1
@@ -285,7 +295,8 @@ class CarControl:
         return self._on_surplus
 
     def _switches_phases(self, now: Situation, wish: float, budget: Budget) -> bool:
-        part, vehicle = self.part, self.vehicle
+        part = self.part
+        vehicle = self.vehicle
         if not part.switch_phases or vehicle.forced_phases:
             return False
         available = min(wish, budget.most(part.voltage * vehicle.phases)[0])
@@ -299,7 +310,8 @@ class CarControl:
             delay_s = ONE_PHASE_AFTER_S if best == 1 else MORE_PHASES_AFTER_S
         held_s = self._phases_timer.held_s(best != self._wanted_phases, now.now)
         if held_s >= delay_s and now.now - self._switched_at >= PHASES_EVERY_S:
-            self._wanted_phases, self._switched_at = best, now.now
+            self._wanted_phases = best
+            self._switched_at = now.now
         paused_s = now.now - self._switched_at
         if paused_s >= PHASES_PAUSE_S / 2 and is_paused:
             self._phases = self._wanted_phases
@@ -312,11 +324,13 @@ class CarControl:
         return 0 <= asleep_s < WAKE_UPS * period_s and asleep_s % period_s >= WAKE_EVERY_S
 
     def _pause(self, reason: str) -> Order:
-        self._has_drawn, self._asleep_timer = False, Timer()
+        self._has_drawn = False
+        self._asleep_timer = Timer()
         return self._order(0, reason)
 
     def _order(self, current: float, reason: str) -> Order:
-        part, problem = self.part, self._wishes.problem or self._wallbox_problem()
+        part = self.part
+        problem = self._wishes.problem or self._wallbox_problem()
         self._current = math.floor(round(current * 10, 6)) / 10
         self._has_started = True
         setpoints = {part.paths["set.current"]: self._current}
@@ -337,7 +351,8 @@ class CarControl:
         return ""
 
     def _details(self, phases: int) -> dict[str, Any]:
-        car, power = self._wishes.car, self.vehicle.power
+        car = self._wishes.car
+        power = self.vehicle.power
         return {
             "at": str(car.paths["mode"].parent),
             "mode": car.mode,

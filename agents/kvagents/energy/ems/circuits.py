@@ -85,12 +85,14 @@ class CircuitControl:
         self, now: Situation, max_power: float, cars_w: DrawSpan, cars_a: DrawSpan, rest_w: float | None = None
     ) -> Room:
         """The room for cars and new loads. `rest_w` replaces this circuit's own estimate of all other power."""
-        part, image = self.part, now.image
+        part = self.part
+        image = now.image
         if not part.is_metered:
             return Room(self._name, max_power, part.max_current)
         is_root = isinstance(part, Grid)
         power = now.grid if is_root else image.number(part.key("power"), -MAX_POWER_W, MAX_POWER_W)
-        worst, blind = self._worst_phase(image, power), ""
+        worst = self._worst_phase(image, power)
+        blind = ""
         if power is None and (is_root or math.isfinite(max_power) or worst is None):
             blind = now.blind if is_root else fault_of(part, "power", image)
         elif worst is None and self._has_phases and math.isfinite(part.max_current):
@@ -101,7 +103,8 @@ class CircuitControl:
                 return Room(self._name, power=0, current=0, blind=blind)
         else:
             age_s = reading_age_s(image, part.key("power"), MAX_METER_PERIOD_S)
-            self._heard_at, window_s = now.now - min(age_s, MAX_PERIOD_S), age_s + part.lag + now.slack_s
+            self._heard_at = now.now - min(age_s, MAX_PERIOD_S)
+            window_s = age_s + part.lag + now.slack_s
             if rest_w is None:
                 rest_w = 0.0 if power is None else self._power.update(power, cars_w, now.now, window_s)
             # A meter without phases does not show how the load is spread, so all of it may be on one.
@@ -111,7 +114,8 @@ class CircuitControl:
 
     def _worst_phase(self, image: Image, total: float | None) -> float | None:
         """The highest current towards the house. Most meters give currents without a sign."""
-        part, currents = self.part, []
+        part = self.part
+        currents = []
         for phase in PHASES:
             power = image.number(part.key(f"power.{phase}"), -MAX_POWER_W, MAX_POWER_W)
             current = image.number(part.key(f"current.{phase}"), -MAX_CURRENT_A, MAX_CURRENT_A)

@@ -114,7 +114,8 @@ class SiteController:
         return Decision(orders, why, needs, self._quarters.add(wall, situation.dt_s, measured))
 
     def _situation(self, image: Image, now: float, wall: float) -> Situation:
-        site, meter = self._site, self._site.grid
+        site = self._site
+        meter = self._site.grid
         before, wall_before = self._clocks or (now - site.cycle_s, wall - site.cycle_s)
         self._clocks = now, wall
         jump_s = (wall - wall_before) - (now - before)
@@ -226,7 +227,8 @@ class SiteController:
     def _read_plan(self, image: Image, *, has_jumped: bool) -> None:
         value = image.last("plan")
         if value is not self._plan_value and value != self._plan_value:
-            self._plan_value, self._plan = value, EnergyPlan.from_value(value)
+            self._plan_value = value
+            self._plan = EnergyPlan.from_value(value)
             if self._plan is not None:
                 self._why_no_plan = "the plan has expired"
             else:
@@ -304,7 +306,8 @@ class SiteController:
     def _rooms(self, now: Situation) -> tuple[dict[str, Room], float]:
         """The room in each circuit and the PV surplus, as they would be if no car were charging."""
         cars_w, cars_a = _draw(self._cars)
-        rest, surplus = None, -math.inf
+        rest = None
+        surplus = -math.inf
         if now.grid is not None and now.demand is not None:
             devices = DrawSpan.total((cars_w, self._supply.times(-1)))
             rest = self._without_cars.update(now.grid, devices, now.now, self._window_s(now.image, now.slack_s))
@@ -332,10 +335,12 @@ class SiteController:
         if now.demand is None or now.grid is None or None in powers:
             powers, spare = [0] * len(powers), feed  # safe whatever the house draws
         else:
-            battery, sources = now.battery, DrawSpan.total((self._supply, DrawSpan.exactly(now.pv)))
+            battery = now.battery
+            sources = DrawSpan.total((self._supply, DrawSpan.exactly(now.pv)))
             house = self._house.update(now.grid, sources.times(-1), now.now, self._window_s(now.image, now.slack_s))
             spare = house - now.pv + feed + max(-battery, 0) + min(self._charge_room(now.image), PROBE_W)
-        orders, peak = [], sum(array.peak for array in self._arrays)
+        orders = []
+        peak = sum(array.peak for array in self._arrays)
         for array, power in zip(self._arrays, powers, strict=True):
             watts = int(clamp((power or 0) + spare * array.peak / peak, 0, array.peak))
             orders.append(Order(array, f"up to {watts} W", reason, {array.paths["set.limit"]: watts}))
@@ -343,7 +348,8 @@ class SiteController:
 
     def _flows(self, now: Situation) -> dict[str, float | None]:
         """The present flows. `load` excludes the `flexible` consumers, which are planned individually."""
-        image, grid = now.image, now.grid
+        image = now.image
+        grid = now.grid
         consumers = (part for part in self._site.parts if isinstance(part, (Car, Load, HeatPump)))
         flexible = sum(image.number(part.key("power"), 0) or 0 for part in consumers)
         battery = None if now.demand is None else now.battery

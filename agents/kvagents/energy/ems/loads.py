@@ -85,7 +85,8 @@ class LoadControl:
 
     def _need(self, now: Situation) -> Need | None:
         """The need of a load that is not running. A missed deadline stays in force, unless it has been changed."""
-        part, need = self.part, self.need
+        part = self.part
+        need = self.need
         request = now.image.flag(part.key("request"))
         if request is False or not (request or need):
             return None

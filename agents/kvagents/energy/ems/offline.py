@@ -20,8 +20,8 @@ from kvagents.energy.simulated.plant import CAR_KWH, Plant
 from kvagents.energy.simulated.run import Simulation
 from kvagents.energy.simulated.scenario import CAR, HISTORY_DAYS, Scenario, home_site
 from kvagents.energy.times import DAY_S, QUARTER_S, QUARTERS_A_DAY
-from kvagents.framework import Config, Failed, checker_for, plan_bindings
-from kvagents.framework.cli.console import Console, usage_errors
+from kvagents.framework import Config, checker_for, plan_bindings
+from kvagents.framework.cli.console import Console, failures_as, usage_errors
 from kvagents.framework.past import Past
 from kvnode.data.plural import counted
 
@@ -44,10 +44,8 @@ async def _compute(
                     progress.show, f"{title}: {done / a_day:.0f} of {days} days", int(done // a_day)
                 )
 
-        try:
+        with failures_as(click.ClickException):
             return await anyio.to_thread.run_sync(work, report)
-        except Failed as error:
-            raise click.ClickException(error.message) from None
 
 
 async def simulate(
@@ -104,7 +102,8 @@ async def backtest(console: Console, name: str | None, length_s: float, seed: in
     costs = {
         one: await _compute(console, one, days, QUARTERS_A_DAY, partial(test.cost, one)) for one in test.strategies
     }
-    rows, possible = [], costs[SELF] - costs[PERFECT]
+    rows = []
+    possible = costs[SELF] - costs[PERFECT]
     for strategy, cost in costs.items():
         saved = costs[SELF] - cost
         share = round(100 * saved / possible) if saved >= 0 and possible >= 0.01 else None
@@ -120,7 +119,8 @@ async def _recorded(console: Console, name: str, days: int) -> Backtest:
     now = int(time.time() // QUARTER_S)
     start = now - days * QUARTERS_A_DAY
     async with console.session() as session:
-        site, sites = await site_of(session, name), await entries_of(session, "ems")
+        site = await site_of(session, name)
+        sites = await entries_of(session, "ems")
         configs = (
             Config(path, {path: value}, sites) for path, value in (await entries_of(session, "schedule")).items()
         )
@@ -128,10 +128,8 @@ async def _recorded(console: Console, name: str, days: int) -> Backtest:
         places = [settings.place for plan in plans for settings in plan.bindings.values() if settings.site == site]
         if not places:
             raise click.ClickException(f"no schedule is configured for {name}, so its place and prices are unknown")
-        try:
+        with failures_as(click.ClickException):
             quarters = await read_quarters(
                 Past(session.client), site, range(start - HISTORY_DAYS * QUARTERS_A_DAY, now)
             )
             return Backtest.recorded(site, places[0], quarters, range(start, now))
-        except Failed as error:
-            raise click.ClickException(error.message) from None

@@ -27,7 +27,8 @@ class Quarters:
 
     def add(self, wall: float, dt_s: float, values: Mapping[str, float | None]) -> dict[str, float | None]:
         """Add one cycle. At the start of a quarter hour, returns the totals of the previous one."""
-        quarter, totals = int(wall // QUARTER_S), {}
+        quarter = int(wall // QUARTER_S)
+        totals = {}
         if quarter != self._quarter:
             if self._quarter == quarter - 1:
                 totals = {name: self._total(name) for name in (*ENERGIES, *PRICES, THROTTLED)}

@@ -30,7 +30,8 @@ def why_lines(why: Entry, zone: tzinfo | None) -> Iterator[str]:
         if "rules" in part:
             yield f"  {'RULE':<14}{'ALLOWS W':^18}  {'FROM':<26}AGE"
         for rule in part.get("rules", ()):
-            source, age = rule.get("from", ""), f"{rule['age']} s" if "age" in rule else ""
+            source = rule.get("from", "")
+            age = f"{rule['age']} s" if "age" in rule else ""
             if rule["rule"] == "plan" and why["plan"] and why["mode"] == "auto":
                 source = ", ".join(f"{key} {why['plan'][key].astimezone(zone):%H:%M}" for key in ("made", "until"))
             low, high = ("any" if rule[end] is None else rule[end] for end in ("low", "high"))

@@ -91,7 +91,8 @@ class StorageControl:
 
     def _safe_state(self, now: Situation) -> Order | None:
         """The order for a battery that must not be driven; None if it may be."""
-        part, image = self.part, now.image
+        part = self.part
+        image = now.image
         blind = now.blind or (fault_of(part, "soc", image) if self._soc(image) is None else "")
         self._has_started |= not blind
         fault = self._bms_fault(image)
@@ -165,7 +166,8 @@ class StorageControl:
         return Limit("bms", -image.value(self.part.key("limit.charge")), image.value(self.part.key("limit.discharge")))
 
     def _soc_limits(self, image: Image) -> list[Limit]:
-        part, soc = self.part, self._soc(image)
+        part = self.part
+        soc = self._soc(image)
         if soc is None:
             return [Limit("full", low=0, high=0)]
         # At 100 % the BMS ends the charge; it needs the tail current for balancing.
@@ -176,7 +178,8 @@ class StorageControl:
         ]
 
     def _limits(self, now: Situation, wanted: float, share: float, last: float) -> list[Limit]:
-        part, bms = self.part, self._bms(now.image)
+        part = self.part
+        bms = self._bms(now.image)
         through = now.pv if part.dc_pv else 0
         all_phases = part.phase_max * part.phases
         limits = [
@@ -249,7 +252,8 @@ class StorageControl:
         is_foreign = now.image.flag(self.part.key("set.contested")) or self._holds_foreign_setpoint(now.image)
         self._contested_since = min(self._contested_since, now.now) if is_foreign else math.inf
         if now.now - self._contested_since >= CONTESTED_S:
-            self._retry_at, self._contested_since = now.now + RETRY_S, math.inf
+            self._retry_at = now.now + RETRY_S
+            self._contested_since = math.inf
         return now.now < self._retry_at
 
     def _holds_foreign_setpoint(self, image: Image) -> bool:
@@ -268,7 +272,8 @@ class StorageControl:
     def _explained(self, one: Limit, image: Image) -> dict[str, Any]:
         low, high = (round(end) if math.isfinite(end) else None for end in one.interval())
         row: dict[str, Any] = {"rule": one.rule, "low": low, "high": high}
-        meter, soc = (self._grid, "power"), (self.part, "soc")
+        meter = (self._grid, "power")
+        soc = (self.part, "soc")
         sources = {
             "bms": (self.part, "limit.charge"),
             "import limit": meter,

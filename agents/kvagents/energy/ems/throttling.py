@@ -43,7 +43,8 @@ class Probe:
         """Call this once in each cycle."""
         if may_be_throttled and not is_short and now - self._failed_at >= REST_S:
             self._throttled_at = now
-        was_on, self._is_on = self._is_on, now - self._throttled_at < SETTLE_S
+        was_on = self._is_on
+        self._is_on = now - self._throttled_at < SETTLE_S
         if was_on and not self._is_on and is_short:
             self._failed_at = now
         return self._is_on

@@ -70,7 +70,8 @@ class Vehicle:
 
     def observe(self, now: Situation, offered_a: float, box_phases: int) -> None:
         """Take the readings of this cycle."""
-        part, image = self._part, now.image
+        part = self._part
+        image = now.image
         self.power = power = image.number(part.key("power"), -CHARGING_W, MAX_POWER_W)
         if (soc := image.number(part.key("soc"), 0, 100)) is not None:
             self.soc = soc
@@ -82,10 +83,12 @@ class Vehicle:
             self._count_phases(now, offered_a)
         self._notice_forced_phases(now, box_phases)
         watts_per_amp = part.voltage * self.phases_on(box_phases)
-        offered, age_s = offered_a * watts_per_amp, reading_age_s(image, part.key("power"))
+        offered = offered_a * watts_per_amp
+        age_s = reading_age_s(image, part.key("power"))
         if power is None:
             self.span = DrawSpan(measured=0, low=0, high=self._recent_a * watts_per_amp)
-            self.is_holding_back, self.excess = False, 0.0
+            self.is_holding_back = False
+            self.excess = 0.0
             return
         self.span = self._commands.span(power, age_s, 0 if self.is_idle else offered, now.now)
         is_unused = self._idle_timer.held_s(offered > 0 and not self.is_charging, now.now) >= REACTION_S + age_s
@@ -123,11 +126,14 @@ class Vehicle:
 
     def _count_phases(self, now: Situation, offered_a: float) -> None:
         """Count by the measured currents, or else by how many times the offered current the power is."""
-        part, count, wait_s = self._part, self.phases, FEWER_PHASES_S
+        part = self._part
+        count = self.phases
+        wait_s = FEWER_PHASES_S
         if (active := self._active_phases(now)) is not None:
             count = active or count
         elif offered_a:
-            amps, wait_s = (self.power or 0) / part.voltage, 2 * REACTION_S
+            amps = (self.power or 0) / part.voltage
+            wait_s = 2 * REACTION_S
             if amps / self._recent_a > count + PHASE_TOLERANCE * count:
                 count = math.ceil(amps / self._recent_a - PHASE_TOLERANCE)
             elif 0 < (nearest := round(amps / offered_a)) < count and abs(amps / offered_a - nearest) < PHASE_TOLERANCE:

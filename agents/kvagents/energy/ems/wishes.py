@@ -53,7 +53,8 @@ def read_wishes(part: Car, image: Image) -> Wishes:
     if (mode := image.last(part.key("mode"))) is not None:
         changes["mode"] = str(mode or "off").strip().lower()
         if changes["mode"] not in CAR_MODES:
-            changes["mode"], problem = "off", f"unknown mode {shown(mode)}; use {', '.join(CAR_MODES)}"
+            changes["mode"] = "off"
+            problem = f"unknown mode {shown(mode)}; use {', '.join(CAR_MODES)}"
     for name in (*LEVELS, "price_limit"):
         if (given := image.last(part.key(name))) is not None:
             number = finite(given)

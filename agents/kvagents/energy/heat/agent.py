@@ -83,7 +83,8 @@ class Heat(AgentKind[Plant]):
         """Control the plant until cancelled, then release its devices."""
         self._last_good[path] = spec
         link.tell(LAST_GOOD / path[2:], dict(spec.entries), config=path / "last_good")
-        wiring, is_connected = Wiring(spec), True
+        wiring = Wiring(spec)
+        is_connected = True
 
         def note(connected: bool) -> None:
             nonlocal is_connected
@@ -137,7 +138,9 @@ class _Cycle:
         return self._link.wall().astimezone(self._plant.zone).replace(tzinfo=UTC).timestamp()
 
     async def run(self, image: Image, now: float) -> None:
-        plant, controller, wall = self._plant, self._controller, self._link.wall().timestamp()
+        plant = self._plant
+        controller = self._controller
+        wall = self._link.wall().timestamp()
         inputs = self._wiring.read(image, wall)
         lacks_time = inputs.mode == "auto" and not SYSTEM.is_set()
         if lacks_time:

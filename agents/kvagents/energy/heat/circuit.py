@@ -37,7 +37,8 @@ class CircuitControl:
     def __init__(self, circuit: Circuit) -> None:
         self.circuit: Final = circuit
         self.manual: Final = Manual()
-        self.integral, self.slope = 0.0, 0.25
+        self.integral = 0.0
+        self.slope = 0.25
         self.target = self.supply = self.demand = 0.0
         self.deficit: float | None = None
         self.is_on = self.is_preheating = self.is_frost = False
@@ -49,7 +50,8 @@ class CircuitControl:
         self.target = target = self._target(room, mode, reserve, local)
         supply = curve(target, outside, circuit.max, circuit.min)
         if room is None:
-            self.deficit, self.is_frost = None, False
+            self.deficit = None
+            self.is_frost = False
             self.is_on = outside < target - (3 if self.is_on else 4)
         else:
             self.deficit = deficit = target - room
@@ -65,7 +67,8 @@ class CircuitControl:
         self.demand += (supply - self.demand) * (dt / SMOOTHING_S if self.demand else 1)
 
     def _target(self, room: float | None, mode: str, reserve: float, local: float) -> float:
-        targets, was_preheating = self.circuit.targets, self.is_preheating
+        targets = self.circuit.targets
+        was_preheating = self.is_preheating
         self.is_preheating = False
         if mode != "auto":
             return targets[mode]

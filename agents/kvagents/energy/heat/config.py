@@ -11,7 +11,7 @@ from zoneinfo import ZoneInfo
 from kvagents.energy.heat.weekly import Weekly
 from kvagents.energy.settings import cycle_of, path_of, required, seconds_of, zone_of
 from kvagents.energy.times import DAY_S
-from kvagents.framework import AttributeProblem, Config, Problem, checker_for
+from kvagents.framework import AttributeProblem, Config, Problem, attribute_errors, checker_for
 from kvnode.core.path import Path
 
 SCHEMA: Final = "agent-heat"
@@ -124,7 +124,8 @@ def read_plant(config: Config) -> tuple[Plant | None, list[Problem]]:
         return None, problems
     entries = {p: config.own(p) for p in config if p != config.root and config.inherited(p).get("enabled", True)}
     has_buffer = any(given.get("type") == "buffer" for given in entries.values())
-    parts, path = [], config.root
+    parts = []
+    path = config.root
     try:
         for path, given in entries.items():
             parts.append(_part(str(Path(path[len(config.root) :])), given, has_buffer))
@@ -168,7 +169,8 @@ def _part(name: str, given: Mapping[str, Any], has_buffer: bool) -> Part:
     timing = Timing(
         seconds_of(given, "rest", usual.rest_s), seconds_of(given, "min_run", usual.min_run_s), usual.timeouts
     )
-    below, min_flow = given.get("below", -math.inf), given.get("min_flow", 0.3)
+    below = given.get("below", -math.inf)
+    min_flow = given.get("min_flow", 0.3)
     return Source(*common, fuel, *_temperatures(given, fuel), below, min_flow, timing)
 
 
@@ -207,10 +209,8 @@ def _targets(given: Mapping[str, Any]) -> dict[str, float]:
 
 
 def _times(given: Mapping[str, Any]) -> Weekly:
-    try:
+    with attribute_errors("times"):
         return Weekly.parse(given["times"]) if "times" in given else Weekly()
-    except ValueError as error:
-        raise AttributeProblem("times", str(error)) from None
 
 
 def _check_layout(parts: list[Part]) -> None:

@@ -120,13 +120,16 @@ class HeatController:
         expected = mean if inputs.forecast is None else (mean + inputs.forecast) / 2
         is_cold = expected < self.below + (2 if self.is_boiler_season else 0)
         if is_cold != self.is_boiler_season and self.now - self._season_since >= SEASON_HOLD_S:
-            self.is_boiler_season, self._season_since = is_cold, self.now
+            self.is_boiler_season = is_cold
+            self._season_since = self.now
 
     def _step_rooms(self, inputs: Inputs, dt: float) -> None:
         # In a frost a heat pump has little power to spare, so it could not make up for a deep night setback.
         by_heat_pump = self.lead is not None and self.lead.source.fuel is None
         reserve = clamp((self.outside + 6) / 10, 0.05, 1) if by_heat_pump else 1
-        self.supply, self._deficit, self._is_frost = None, -math.inf, False
+        self.supply = None
+        self._deficit = -math.inf
+        self._is_frost = False
         for one in self.circuits:
             readings = inputs.parts[one.circuit.name]
             one.manual.step(readings.get("pump"), self.now)
@@ -184,7 +187,8 @@ class HeatController:
         return is_warm and not self._is_frost and not (self.water and self.water.is_wanted)
 
     def _run_source(self, one: Sequencer, inputs: Inputs, dt: float) -> Setpoints:
-        source, readings = one.source, inputs.parts[one.source.name]
+        source = one.source
+        readings = inputs.parts[one.source.name]
         reason = self._job(one, readings, inputs)
         self.reasons[source.name] = reason = self._obstacle(one, readings, reason) or reason
         if reason in JOBS or one.state in IDLE:
@@ -206,7 +210,8 @@ class HeatController:
 
     def _job(self, one: Sequencer, readings: Readings, inputs: Inputs) -> str:
         """The highest-priority demand that this source should serve."""
-        source, water = one.source, self.water
+        source = one.source
+        water = self.water
         if inputs.test == source.name:
             return "test"
         wants_water = water is not None and water.is_wanted and not self._is_frost
@@ -222,7 +227,8 @@ class HeatController:
         """The demand of the rooms or the buffer."""
         if self.buffer is not None and not self.layers:
             return "blind" if self._tries_blind(one, readings, inputs) else "idle"
-        source, is_firing = one.source, one.state in FIRING
+        source = one.source
+        is_firing = one.state in FIRING
         if self.layers:
             is_needed = self._is_charging
         else:
@@ -249,7 +255,8 @@ class HeatController:
         return (readings.get("in") or 0) < max((self.supply or 0) + 10, 50 if one.to_water else 0)
 
     def _obstacle(self, one: Sequencer, readings: Readings, job: str) -> str:
-        source, out = one.source, readings.get("out")
+        source = one.source
+        out = readings.get("out")
         if one.manual.is_active:
             return "manual"
         if out is None:

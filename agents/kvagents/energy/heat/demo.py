@@ -24,7 +24,8 @@ def winter_day() -> Iterator[str]:
     """Simulate a day. Yields a line every two hours, and one for each error."""
     simulation = Simulation(plant_of(home_entries()), Winter(1), DAY - 1)
     simulation.run(DAY_S)
-    house, controller = simulation.house, simulation.controller
+    house = simulation.house
+    controller = simulation.controller
     yield "time   outside  room  water  why"
     for second in range(0, DAY_S, 10):
         if second % (2 * HOUR_S) == 0 or any(one.failed == controller.now for one in controller.sources):

@@ -83,7 +83,8 @@ async def test(console: Console, name: str, source: str) -> int:
     """Start a source, and print each stage."""
     async with console.session() as session:
         plant = await _plant(session, name)
-        names, path = [one.name for one in plant.all(Source)], plant.dest / "test"
+        names = [one.name for one in plant.all(Source)]
+        path = plant.dest / "test"
 
         async def look() -> Row:
             why = await _decision(session, plant, name)

@@ -59,7 +59,8 @@ def verdict(row: Row, errors_before: int) -> str | None:
         return f"failed, {row['problem']}"
     if row["state"] in ("run", "ice"):
         # With an outlet sensor alone, a source reaches run unverified. Only a rise shows that it heats.
-        readings, began_at = row["readings"], row["passed"]["out"][1]
+        readings = row["readings"]
+        began_at = row["passed"]["out"][1]
         if readings.get("power") is not None or readings.get("in") is not None or readings["out"] >= began_at + 2:
             return "good"
         return "failed, the outlet did not warm up" if row["time"] - row["since"] >= WARM_UP else None

@@ -37,7 +37,9 @@ def save(controller: HeatController) -> dict[str, Any]:
 
 def restore(controller: HeatController, saved: object) -> None:
     """Restore the result of :func:`save`. Missing or invalid values are ignored. Busy sources begin in ``down``."""
-    now, local, saved = controller.now, controller.local, _map(saved)
+    now = controller.now
+    local = controller.local
+    saved = _map(saved)
     then = _number(saved, "local", 0)
     # A clock that is behind, as before it is set, cannot measure the pause, which then counts as zero.
     behind_s = then - local if then - local > CLOCK_STEP_S else 0
@@ -59,7 +61,8 @@ def restore(controller: HeatController, saved: object) -> None:
         one.stopped = now + min(0, _number(kept, "stopped", one.stopped) - local)
         one.failed = now + min(0, _number(kept, "failed", one.failed) - local)
         if kept.get("busy"):
-            one.state, one.stopped = "down", now
+            one.state = "down"
+            one.stopped = now
 
 
 def _map(value: object) -> Mapping[str, Any]:

@@ -89,7 +89,9 @@ class Sequencer:
     def stop(self, now: float, error: str = "") -> None:
         """Shut down at once."""
         if error:
-            self.errors, self.error, self.failed = self.errors + 1, error, now
+            self.errors = self.errors + 1
+            self.error = error
+            self.failed = now
         if self.state in FIRING:
             self.stopped = now
         if self.state not in IDLE:
@@ -97,7 +99,8 @@ class Sequencer:
 
     def step(self, readings: Readings, is_wanted: bool, is_test: bool, now: float) -> None:
         """Make at most one transition."""
-        state, source = self.state, self.source
+        state = self.state
+        source = self.source
         self._watch_output(readings, now)
         if state == "off":
             if is_wanted:
@@ -126,7 +129,8 @@ class Sequencer:
         self.has_tripped = is_dead and is_cold and now - self._heated_at >= TRIPPED_S
 
     def _next(self, readings: Readings, is_wanted: bool, is_test: bool, now: float) -> str:
-        state, power = self.state, readings.get("power")
+        state = self.state
+        power = readings.get("power")
         if state == "wait_time":
             if not is_wanted:
                 state = "off"
@@ -164,9 +168,11 @@ class Sequencer:
         if signal := {"wait_flow": "flow", "wait_power": "power", "wait_temp": "out"}.get(self.state):
             self.passed[signal] = now - self._pumping_since, readings.get(signal)
         if state == "wait_flow":
-            self._pumping_since, self.passed = now, {}
+            self._pumping_since = now
+            self.passed = {}
         elif state == "wait_power":
-            self._fired, self.starts = now, self.starts + 1
+            self._fired = now
+            self.starts = self.starts + 1
         self.state, self.since = state, now
 
     def _is_warm(self, readings: Readings) -> bool:
@@ -196,7 +202,9 @@ class Sequencer:
 
     def setpoints(self, readings: Readings, outlet: float | None, load: float, dt: float) -> Setpoints:
         """The setpoints for this cycle. If `outlet` is given, a heat pump holds that temperature by pump speed."""
-        source, state, out = self.source, self.state, readings.get("out")
+        source = self.source
+        state = self.state
+        out = readings.get("out")
         self.manual.command = is_on = state in FIRING
         if state in IDLE:
             # Whatever has heated it, the heat must be carried away.

@@ -29,11 +29,13 @@ class Layers:
     def step(self, readings: Readings, drawn_s: float) -> list[float]:
         """The four temperatures from the top. The coldest replaces unknown ones; the list is empty if none is known."""
         self._drawn_s += drawn_s
-        self.stuck, known = [], {}
+        self.stuck = []
+        known = {}
         for n, name in enumerate(LAYERS):
             value = readings.get(name)
             if value != self._last[n]:
-                self._last[n], self._moved[n] = value, self._drawn_s
+                self._last[n] = value
+                self._moved[n] = self._drawn_s
             if value is not None:
                 if self._drawn_s - self._moved[n] > STUCK_S:
                     self.stuck.append(name)
@@ -58,7 +60,8 @@ class WaterControl:
 
     def step(self, temp: float | None, mode: str, local: float, dt: float) -> None:
         """Decide whether to heat."""
-        self.temp, water = temp, self.water
+        self.temp = temp
+        water = self.water
         self._hot_s = self._hot_s + dt if temp is not None and temp >= HYGIENE else 0
         if self._hot_s >= HYGIENE_HOLD_S or local < self.disinfected:
             self.disinfected = local

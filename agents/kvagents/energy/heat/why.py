@@ -68,7 +68,8 @@ def explain(
     for circuit in controller.circuits:
         parts[circuit.circuit.name] = _circuit(controller, circuit)
     for part in controller.plant.parts:
-        row, readings = parts[part.name], inputs.parts[part.name]
+        row = parts[part.name]
+        readings = inputs.parts[part.name]
         lost = ", ".join(str(part.reads[signal]) for signal, value in readings.items() if value is None)
         if part.type == "buffer" and not readings:
             lost = ", ".join(map(str, part.reads.values()))
@@ -123,7 +124,8 @@ def _source(controller: HeatController, one: Sequencer, inputs: Inputs, wall: fl
 
 
 def _reason(controller: HeatController, one: Sequencer, job: str, inputs: Inputs) -> str:
-    layers, water = controller.layers, controller.water
+    layers = controller.layers
+    water = controller.water
     has = f"buffer {layers[HEAT]:.1f}" if layers else f"outlet {figure(inputs.parts[one.source.name].get('out'))}"
     match job:
         case "water" | "hygiene" if water:

@@ -106,7 +106,8 @@ async def _control(loop: Loop, controller: PidLoop, inputs: Inputs, link: Link) 
     while True:
         now = anyio.current_time()
         image = inputs.image({"input": loop.max_age_s}, _units(inputs))
-        dt_s, stepped_at = min(now - stepped_at, lease_s), now
+        dt_s = min(now - stepped_at, lease_s)
+        stepped_at = now
         try:
             output = round(controller.step(image, dt_s), loop.digits or None)
         except Failed as error:

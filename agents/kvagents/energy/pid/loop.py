@@ -73,7 +73,8 @@ class PidLoop:
         self.goal_change = 0.0 if former is None or loop.goal is None else loop.goal - former
         """How far an edit has moved the goal. The bumpless restart must not hide that."""
         if (standing := image.number("output", loop.low, loop.high)) is not None:
-            self.pid.output, self._resumes = standing, True
+            self.pid.output = standing
+            self._resumes = True
         if not loop.gains.ki:
             self.pid.integral = clamp(0.0, loop.low, loop.high)
 
@@ -84,7 +85,8 @@ class PidLoop:
 
     def step(self, image: Image, dt_s: float) -> float:
         """The output. Raises :class:`Failed` if an input is unknown and the loop is not under manual control."""
-        loop, pid = self._loop, self.pid
+        loop = self._loop
+        pid = self.pid
         manual = pid.output if image.value("manual") is True else image.number("manual")
         if manual is not None:
             pid.output = clamp(manual, loop.low, loop.high)
@@ -97,7 +99,8 @@ class PidLoop:
         # Without integral action the offset of a bumpless transfer would stay for ever.
         if self._resumes and loop.gains.ki:
             pid.take_over(pid.output, goal - self.goal_change, measured, feed_forward)
-        self._resumes, self.goal_change = False, 0.0
+        self._resumes = False
+        self.goal_change = 0.0
         return pid.step(goal, measured, dt_s, feed_forward)
 
     def _number(self, image: Image, name: str) -> float:

@@ -133,8 +133,11 @@ class Backtest:
         planner = Planner(self.site, self.place)
         if strategy == NONE:
             hardware = hardware._replace(power=0)
-        means, hours = self.steps.mean(1), 0.25 / self.steps.shape[1]
-        total, stored, advice = 0.0, self._half_full, Advice()
+        means = self.steps.mean(1)
+        hours = 0.25 / self.steps.shape[1]
+        total = 0.0
+        stored = self._half_full
+        advice = Advice()
         for index in np.flatnonzero(~np.isnan(means[: self.tested.stop]).any(1)).tolist():
             if index in self.tested:
                 progress(index - self.tested.start)

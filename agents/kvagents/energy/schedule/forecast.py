@@ -76,7 +76,8 @@ def _base_load(groups: Array, load: Array) -> Array:
 
 def _without_absences(load: Array, local: Array) -> Array:
     """Blank the days on which the house was empty, unless it has been empty ever since."""
-    groups, days = _habit_groups(local), local // DAY - local[0] // DAY
+    groups = _habit_groups(local)
+    days = local // DAY - local[0] // DAY
     activity = load - _base_load(groups, load)[groups]
     usual = _means(groups, activity, np.zeros(2 * DAY))[groups]
     seen, due = (np.bincount(days, np.where(np.isnan(load), 0, power)) for power in (activity, usual))
@@ -126,7 +127,8 @@ class Forecaster:
 
     def record(self, name: str, quarter: int, value: float) -> None:
         """Remember a mean power in kW, a price, or a percentage."""
-        days, day = self._days[name], quarter // DAY
+        days = self._days[name]
+        day = quarter // DAY
         if day not in days:
             days[day] = _UNKNOWN_DAY.copy()
             if len(days) > KEPT_DAYS + 1:
@@ -158,8 +160,10 @@ class Forecaster:
         means = _means(groups[:-HORIZON], at_home, np.tile(any_day, 2))
         # The base load recurs every day. Activity on top of it varies in time, and stops when nobody is at home.
         lowest = np.fmin(means, _base_load(groups[:-HORIZON], past))
-        recent, is_today = groups[-HORIZON - DAY :], local[-HORIZON - DAY :] // DAY == local[-HORIZON] // DAY
-        base, activity = lowest[recent], np.convolve((means - lowest)[recent], LOAD_SMOOTHING, "same")
+        recent = groups[-HORIZON - DAY :]
+        is_today = local[-HORIZON - DAY :] // DAY == local[-HORIZON] // DAY
+        base = lowest[recent]
+        activity = np.convolve((means - lowest)[recent], LOAD_SMOOTHING, "same")
         activity[is_today] *= _occupancy((past[-DAY:] - base[:DAY])[is_today[:DAY]], activity[is_today])
         usual = (base + activity)[DAY - 1 :]
         deviation = 0 if np.isnan(past[-1]) else past[-1] - usual[0]
@@ -167,7 +171,8 @@ class Forecaster:
 
     def load_error(self, now: int) -> Array:
         """The standard deviation of the load at each time of day."""
-        start, zeros = now - LOAD_DAYS * DAY, np.zeros(DAY)
+        start = now - LOAD_DAYS * DAY
+        zeros = np.zeros(DAY)
         past = self.past("load", start, now)
         clock = self.local(start, now + HORIZON) % DAY
         variance = _means(clock[:-HORIZON], past**2, zeros) - _means(clock[:-HORIZON], past, zeros) ** 2
@@ -186,12 +191,15 @@ class Forecaster:
         start = now - PV_DAYS * DAY
         past = self._unthrottled(start, now)
         was_clear, clear = self.clear(start, now), self.clear(now, now + HORIZON)
-        local, peak = self.local(now, now + HORIZON), self._peak
-        midnight, days_ahead = len(past) - local[0] % DAY, local // DAY - local[0] // DAY
+        local = self.local(now, now + HORIZON)
+        peak = self._peak
+        midnight = len(past) - local[0] % DAY
+        days_ahead = local // DAY - local[0] // DAY
         usual = _clearness(past, was_clear, DEFAULT_CLEARNESS, peak)
         yesterday = _clearness(past[midnight - DAY : midnight], was_clear[midnight - DAY : midnight], usual, peak)
         today = usual + DAY_PERSISTENCE * (yesterday - usual)
-        carried, is_offline = DAY_PERSISTENCE**days_ahead, np.isnan(weather)
+        carried = DAY_PERSISTENCE**days_ahead
+        is_offline = np.isnan(weather)
         expected = np.where(is_offline, clear * (usual + (today - usual) * carried), weather)
 
         past, was_clear = past[midnight:], was_clear[midnight:]

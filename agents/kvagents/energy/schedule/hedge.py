@@ -89,7 +89,8 @@ class Hedge:
         """The energy taken from the cells by each action, in ascending order: charge, hold, feed in, sell."""
         hardware = self._problem.hardware
         battery, inverter, _ = hardware.losses
-        zero, fuse = load / inverter - pv, load - hardware.import_max
+        zero = load / inverter - pv
+        fuse = load - hardware.import_max
         lowest = np.maximum(np.maximum(fuse * inverter, fuse / inverter), -hardware.inverter) - pv
         highest = np.minimum((load + hardware.feed_max) / inverter, hardware.inverter) - pv
         wishes = np.array([lowest, np.minimum(zero, 0), np.maximum(zero, 0), highest])
@@ -98,7 +99,8 @@ class Hedge:
 
     def _outcomes(self) -> tuple[Array, Array]:
         """The levels drawn, by slot, action and outcome; and by slot and outcome, the price of self-consumption."""
-        problem, scale = self._problem, np.sqrt(NOISE_H / self._problem.hours)
+        problem = self._problem
+        scale = np.sqrt(NOISE_H / self._problem.hours)
         spread = np.minimum(problem.load_error * scale, problem.load / -LOAD_NOISE.min())
         load = self._load + spread * LOAD_NOISE[:, None]
         pv = np.maximum(problem.pv + problem.pv_error * WEATHER[:, None, None], 0) * (1 + scale * CLOUD_NOISE[:, None])
@@ -111,14 +113,16 @@ class Hedge:
 
     def _marginal_values(self) -> Array:
         """The value of one more kWh at the end of each slot, by level, if the weather is as forecast until then."""
-        problem, samples = self._problem, len(LOAD_NOISE)
+        problem = self._problem
+        samples = len(LOAD_NOISE)
         drawn, prices = self._outcomes()
         selling, _, _, buying = self._thresholds.tolist()
         weights = (_transitions(problem) / samples).astype(np.float32).repeat(samples, 2)
         # Padding enforces the battery's range: a kWh beats every price below it, and is worth nothing above it.
         padded = np.zeros((len(WEATHER), 3, LEVELS), np.float32)
         padded[:, 0], padded[:, 1] = max(*buying, problem.end_value), problem.end_value
-        after, shifted = padded[:, 1], sliding_window_view(padded.reshape(-1), LEVELS)
+        after = padded[:, 1]
+        shifted = sliding_window_view(padded.reshape(-1), LEVELS)
         offsets = (3 * np.arange(len(WEATHER)).repeat(samples) + 1) * LEVELS - drawn
         values = np.empty((len(drawn), LEVELS))
         for slot in reversed(range(len(drawn))):
@@ -131,8 +135,11 @@ class Hedge:
 
     def steps(self) -> Iterator[SlotDecision]:
         """Follow the plan's rule as if the forecast came true. Slots are computed on demand."""
-        problem, hardware, stored = self._problem, self._problem.hardware, self._problem.stored
-        losses, draws = hardware.losses, self._draws(problem.pv, self._load)
+        problem = self._problem
+        hardware = self._problem.hardware
+        stored = self._problem.stored
+        losses = hardware.losses
+        draws = self._draws(problem.pv, self._load)
         margins = np.array([-1, -1, 1, 1]) * MARGIN / losses.battery / losses.inverter
         edges = np.concatenate([[-np.inf], hardware.reserve + self._level_kwh * np.arange(1, LEVELS), [np.inf]])
         for slot, (hours, values) in enumerate(zip(problem.hours, self._values, strict=True)):
@@ -143,7 +150,8 @@ class Hedge:
             usual = fed if fed < stored else held
             target = clamp(clamp(usual, min(stored, hold_at), max(stored, store_to)), charge_to, sell_to)
             target = clamp(clamp(target, emptiest, fullest), min(hardware.reserve, stored), max(hardware.full, stored))
-            drawn, stored = (stored - target) / hours, target
+            drawn = (stored - target) / hours
+            stored = target
             battery = round(min(drawn * losses.battery, drawn / losses.battery), 4)
             grid = self._load[slot] - losses.to_ac(min(problem.pv[slot] + battery, hardware.inverter))
             value = values[np.searchsorted(edges, usual, "right") - 1]

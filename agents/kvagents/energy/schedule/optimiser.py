@@ -39,11 +39,15 @@ class _Program:
     """PV and battery meet on a DC bus; an inverter joins that to the AC bus with the grid and the consumers."""
 
     def __init__(self, problem: Problem) -> None:
-        self.problem, self.model = problem, Model()
-        hardware, model, hours = problem.hardware, self.model, problem.hours
+        self.problem = problem
+        self.model = Model()
+        hardware = problem.hardware
+        model = self.model
+        hours = problem.hours
         self.size = size = len(hours)
         self.ends = np.cumsum(hours)
-        self.starts, self.is_first = self.ends - hours, np.arange(size) == 0
+        self.starts = self.ends - hours
+        self.is_first = np.arange(size) == 0
         self.price = max(np.abs(problem.buy).max(), np.abs(problem.sell).max(), 0.1)
         model.gap = NEGLIGIBLE * self.price
         self.breaches: dict[str, Callable[[Array], float]] = {}
@@ -95,7 +99,8 @@ class _Program:
         return columns
 
     def switches(self, name: str, slots: Array) -> Array:
-        columns, starts = self.model.columns(len(slots), high=1), self.starts[slots]
+        columns = self.model.columns(len(slots), high=1)
+        starts = self.starts[slots]
         is_exact = starts < EXACT_HOURS
         self.model.make_binary(columns[is_exact], ((name, self.problem.first + 4 * at) for at in starts[is_exact]))
         return columns
@@ -107,13 +112,16 @@ class _Program:
         return self.loads[name]
 
     def add_battery(self) -> None:
-        problem, model = self.problem, self.model
-        hardware, hours = problem.hardware, problem.hours
+        problem = self.problem
+        model = self.model
+        hardware = problem.hardware
+        hours = problem.hours
         reward = problem.eagerness * hours
         reward[-1] = problem.end_value
         top = max(hardware.full if problem.full_within is None else hardware.capacity, problem.stored)
         self.stored = stored = model.columns(self.size, min(hardware.reserve, problem.stored), top, -reward)
-        efficiency, start = hardware.losses.battery, problem.stored * self.is_first
+        efficiency = hardware.losses.battery
+        start = problem.stored * self.is_first
         flows = [(self.charge, -efficiency * hours), (self.discharge, hours / efficiency)]
         self.battery_balance = model.rows([(stored, 1), earlier(stored, -1), *flows], start, start)
         if problem.stored < hardware.reserve - RESERVE_TOLERANCE * hardware.capacity:
@@ -126,7 +134,8 @@ class _Program:
 
     def forbid_round_trips(self) -> None:
         """Flows in both directions at once are ruled out only where prices would reward them."""
-        problem, power = self.problem, np.full(self.size, self.problem.hardware.power)
+        problem = self.problem
+        power = np.full(self.size, self.problem.hardware.power)
         for name, is_rewarded, one, one_max, other, other_max in (
             ("buying", problem.sell >= problem.buy, self.buy, self.most_load, self.sell, problem.pv + power),
             ("charging", problem.buy <= 0, self.charge, power, self.discharge, power),
@@ -138,7 +147,9 @@ class _Program:
                 self.model.rows([(other[slots], 1), (switch, other_max[slots])], high=other_max[slots])
 
     def add_car(self, need: Charge) -> None:
-        model, car, hours = self.model, need.car, self.problem.hours
+        model = self.model
+        car = need.car
+        hours = self.problem.hours
         choices = sorted({1, car.phases}) if car.switch_phases else [car.phases]
         ranges = np.array([car.power_range(phases) for phases in choices]) / 1000
         share = np.clip((need.within - self.starts) / hours, 0, 1)
@@ -157,7 +168,8 @@ class _Program:
             model.rows([(power, 1), (self.buy[slots], -1), (self.pv[slots], -1)], high=0)
 
     def add_run(self, run: DeferrableLoad) -> None:
-        model, times = self.model, np.arange(len(run.profile) + 1) / 4
+        model = self.model
+        times = np.arange(len(run.profile) + 1) / 4
         used = np.concatenate([[0], np.cumsum(run.profile) / 4])
         fits = self.starts + times[-1] <= min(run.within, self.ends[-1])
         slots = np.flatnonzero(self.is_first if run.has_begun or not fits.any() else fits)
@@ -175,7 +187,10 @@ class _Program:
             model.add(shape, (np.full(self.size, column), energy))
 
     def add_heating(self, heating: Heating) -> None:
-        model, pump, hours, size = self.model, heating.pump, self.problem.hours, self.size
+        model = self.model
+        pump = heating.pump
+        hours = self.problem.hours
+        size = self.size
         cop = np.maximum(pump.cop + COP_PER_KELVIN * (heating.outside - 7), 1)
         demand = np.maximum(HEATING_LIMIT - heating.outside, 0) * pump.heat_loss / 1000
         power = self.consumer(pump.name, pump.max_power / 1000)
@@ -186,6 +201,7 @@ class _Program:
         model.rows([(starts, 1), (on, -1), earlier(on, 1)], low=-float(heating.is_on) * self.is_first)
         model.rows([(on, -1), *(earlier(starts, 1.0 * (hours < 1), by) for by in range(MIN_RUN_SLOTS))], high=0)
         tank = model.columns(size, high=pump.capacity, cost=-self.problem.end_value / cop[-1] * self.is_first[::-1])
-        kept, cold = 1 - TANK_LOSS_PER_HOUR * hours, self.slack(pump.name, size, SHORTFALL)
+        kept = 1 - TANK_LOSS_PER_HOUR * hours
+        cold = self.slack(pump.name, size, SHORTFALL)
         balance = heating.stored * kept * self.is_first - demand * hours
         model.rows([(tank, 1), earlier(tank, -kept), (power, -cop * hours), (cold, -1)], balance, balance)

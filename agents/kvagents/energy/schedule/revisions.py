@@ -30,7 +30,8 @@ class Revisions:
 
     def damp(self, now: int, forecast: Array) -> Array:
         """Record the forecast from quarter hour `now` on, and return the best estimate."""
-        elapsed, state = now - self._now, np.full_like(self._state, np.nan)
+        elapsed = now - self._now
+        state = np.full_like(self._state, np.nan)
         if 0 <= elapsed < len(forecast):
             state[:, : len(forecast) - elapsed] = self._state[:, elapsed:]
         latest, mean, weight = state
@@ -43,6 +44,7 @@ class Revisions:
             mean = mean + (forecast - mean) / weight
         is_new = np.isnan(revision)
         mean, weight = np.where(is_new, forecast, mean), np.where(is_new, 1, weight)
-        self._now, self._state = now, np.array([forecast, mean, weight])
+        self._now = now
+        self._state = np.array([forecast, mean, weight])
         share = clamp(self._covariance / self._variance, 0, 1) if self._variance else 0
         return np.asarray(forecast + share * (mean - forecast))

@@ -44,7 +44,9 @@ class Scheduler:
 
     def plan(self, image: Image, wall: float) -> dict[str, Any]:
         """Make a plan, in the form in which the tree stores it. Raises :class:`Failed`."""
-        site, planner, now = self._site, self._planner, int(wall // QUARTER_S)
+        site = self._site
+        planner = self._planner
+        now = int(wall // QUARTER_S)
         soc = site.soc(image)
         batteries = site.all(Storage)
         if batteries and soc is None:
@@ -101,7 +103,8 @@ class Scheduler:
                 yield Heating(part, stored, is_on, by_slot(np.nan_to_num(outside, nan=float(usual))))
 
     def _value(self, problem: Problem, solution: Solution, wall: float) -> dict[str, Any]:
-        hardware, pumps = problem.hardware, self._site.all(HeatPump)
+        hardware = problem.hardware
+        pumps = self._site.all(HeatPump)
 
         def slot(index: int) -> Slot:
             grid, battery, pv, load = (
@@ -127,7 +130,9 @@ class Scheduler:
 
 def _self_consumption_cost(problem: Problem, solution: Solution) -> float:
     """The cost of self-consumption with the same consumers, adjusted to the same final state of charge."""
-    hardware, stored, total = problem.hardware, problem.stored, 0.0
+    hardware = problem.hardware
+    stored = problem.stored
+    total = 0.0
     loads = problem.load + sum(solution.loads.values())
     for hours, *step in zip(problem.hours, problem.pv, loads, problem.buy, problem.sell, strict=True):
         cost, stored = hardware.run(hardware.losses.to_dc(step[1]) - step[0], stored, step, hours)

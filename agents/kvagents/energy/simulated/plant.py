@@ -46,7 +46,8 @@ class Plant:
     def __init__(self, scenario: Scenario, *, has_car: bool = False, is_open_pack: bool = False) -> None:
         self.scenario: Final = scenario
         self.setpoints: Final[dict[str, Any]] = {}
-        self.soc, self.temperature = 55.0, 20.0
+        self.soc = 55.0
+        self.temperature = 20.0
         self.grid = self.pv = self.battery = self.current = self.cost = 0.0
         self._random: Final = Random(f"plant {scenario.seed}")
         self.imbalance: Final = [-self._random.uniform(0, 0.5) for _ in range(CELLS)]
@@ -97,8 +98,10 @@ class Plant:
             for name in INVERTER_SETPOINTS:
                 self.setpoints.pop(name, None)
         self._silent_s += dt_s
-        scenario, given = self.scenario, self.setpoints.get
-        index, hours = scenario.index(time), dt_s / HOUR_S
+        scenario = self.scenario
+        given = self.setpoints.get
+        index = scenario.index(time)
+        hours = dt_s / HOUR_S
         self._advance_cars(time, dt_s)
         load = scenario.load[index] + sum(car.power for car in self.cars.values())
         self.pv = min(scenario.pv[index], given("pv.set.limit", math.inf))

@@ -70,7 +70,8 @@ class Simulation:
 
     def run(self, progress: Callable[[float], None] = lambda elapsed_s: None) -> RunTotals:
         """Run to the end."""
-        plant, start = self._plant, self._scenario.start
+        plant = self._plant
+        start = self._scenario.start
         edges = [start + edge for fault in self._sensors.faults for edge in (fault.start_s, fault.end_s)]
         now = start
         exceeded_s: dict[str, int] = {}

@@ -142,12 +142,14 @@ class Scenario:
     def _sunshine(self, random: Random) -> Iterator[float]:
         """Fronts pass in three hours, single clouds in forty minutes."""
         cloud = front = next_front = 0.0
-        memory, front_steps = math.exp(-STEP_S / 2400), 3 * HOUR_S // STEP_S
+        memory = math.exp(-STEP_S / 2400)
+        front_steps = 3 * HOUR_S // STEP_S
         for step in range(len(self._clocks)):
             if step % front_steps == 0:
                 front, next_front = next_front, random.gauss(0, 0.25)
             cloud = memory * cloud + random.gauss(0, math.sqrt(1 - memory**2))
-            day, slow = self._clearness[step // STEPS_A_DAY], front + (next_front - front) * (step / front_steps % 1)
+            day = self._clearness[step // STEPS_A_DAY]
+            slow = front + (next_front - front) * (step / front_steps % 1)
             clear = PEAK * clear_sky(self.origin + (step + 0.5) * STEP_S, PLACE, tilt=30, azimuth=180)
             yield clear * clamp(day * (1 + slow + (1 - day) * cloud), 0.03, 1.05)
 

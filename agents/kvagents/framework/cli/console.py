@@ -22,6 +22,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import asyncclick as click
 
+from kvagents.framework.errors import Failed
 from kvagents.framework.errors import Unreachable as Unreachable
 from kvnode.cli.command import Callback, KvCommand, KvGroup
 from kvnode.cli.command import command as command
@@ -89,6 +90,15 @@ def usage_errors(subject: str = "") -> Iterator[None]:
         yield
     except ValueError as error:
         raise click.UsageError(f"{subject}: {error}" if subject else str(error)) from None
+
+
+@contextmanager
+def failures_as(sort: type[click.ClickException]) -> Iterator[None]:
+    """Turn a :class:`Failed` into an error of the command, whose `sort` chooses the exit code."""
+    try:
+        yield
+    except Failed as error:
+        raise sort(error.message) from None
 
 
 def address_option(option: str, text: str, port: int | None) -> Address:

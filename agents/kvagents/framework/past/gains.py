@@ -41,17 +41,6 @@ class TrackChange(NamedTuple):
     at: int
 
 
-def gained(old: float, new: float, wraps: float | None = None) -> tuple[float, float]:
-    """Return a counter's increase from `old` to `new`, and the baseline for the next step, from these two alone."""
-    if new >= old:
-        return new - old, new
-    if wraps is not None and _has_wrapped(old, new, wraps):
-        return new + wraps - old, new
-    if old - new < NOISE * abs(old):
-        return 0.0, old
-    return (max(new, 0.0) if new < NOISE * old else 0.0), new
-
-
 def increases(readings: Sequence[TrackChange], wraps: float | None) -> list[tuple[int, float]]:
     """Return the position and the increase of each reading that counts."""
     counted = list(readings[:1])

@@ -14,8 +14,8 @@ from __future__ import annotations
 
 import math
 import re
-from collections.abc import Mapping
-from contextlib import suppress
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from itertools import pairwise
 from typing import Any, Final
@@ -48,6 +48,15 @@ class AttributeProblem(ValueError):
     def __init__(self, key: str, message: str) -> None:
         super().__init__(message)
         self.key = key
+
+
+@contextmanager
+def attribute_errors(key: str, subject: str = "") -> Iterator[None]:
+    """Turn a ValueError into a problem of the attribute `key`, whose message begins with `subject`."""
+    try:
+        yield
+    except ValueError as error:
+        raise AttributeProblem(key, f"{subject}: {error}" if subject else str(error)) from None
 
 
 @dataclass(frozen=True, slots=True)

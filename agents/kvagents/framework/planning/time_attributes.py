@@ -6,19 +6,17 @@ from collections.abc import Mapping
 from typing import Any, Final
 from zoneinfo import ZoneInfo
 
-from kvagents.framework.planning.convert import AttributeProblem
-from kvagents.framework.planning.moments import Moment, MomentError, Place, Span
-from kvnode.data.times import DurationError, parse_duration
+from kvagents.framework.planning.convert import AttributeProblem, attribute_errors
+from kvagents.framework.planning.moments import Moment, Place, Span
+from kvnode.data.times import parse_duration
 
 MAX_DURATION_S: Final = 366 * 86_400
 
 
 def duration_of(key: str, given: str | float) -> float:
     """The duration that the attribute `key` gives, in seconds."""
-    try:
+    with attribute_errors(key):
         return parse_duration(given)
-    except DurationError as error:
-        raise AttributeProblem(key, str(error)) from None
 
 
 def seconds_of(attributes: Mapping[str, Any], key: str, default: float, *, least: float = 0.0) -> float:
@@ -50,18 +48,14 @@ def read_times(attributes: Mapping[str, Any], key: str) -> tuple[tuple[str, Mome
         if isinstance(text, int):
             hint = f'write "{text // 60:02}:{text % 60:02}", in quotes'
             raise AttributeProblem(key, f"{text!r} is a number, as some programs read a time without quotes; {hint}")
-    try:
+    with attribute_errors(key):
         return tuple((text, Moment.parse(str(text))) for text in texts)
-    except MomentError as error:
-        raise AttributeProblem(key, str(error)) from None
 
 
 def read_span(attributes: Mapping[str, Any], key: str) -> Span | None:
     """A part of the day, such as ``22:00..07:00``."""
-    try:
+    with attribute_errors(key):
         return Span.parse(attributes[key]) if key in attributes else None
-    except MomentError as error:
-        raise AttributeProblem(key, str(error)) from None
 
 
 def read_place(attributes: Mapping[str, Any], *, needs_zone: bool = False) -> Place:

@@ -9,7 +9,7 @@ from typing import Any, Final, NamedTuple
 import asyncclick as click
 
 from kvagents.framework import ROOT, Config, Failed, Machine, default_data, values_below
-from kvagents.framework.cli.console import Console, PathParam, command, parameters
+from kvagents.framework.cli.console import Console, PathParam, command, failures_as, parameters
 from kvagents.framework.cli.into import INTO, write_into
 from kvagents.hass.adopted.api import Login, connected, login_for
 from kvagents.hass.adopted.config import ADOPTED, TRIGGERS, read_plan
@@ -99,11 +99,9 @@ async def adopt(console: Console, agent: str, below: Path, into: FilePath | None
             taken = {*sources, *await values_below(client, below)}
         server = _server(root, old.get(root), given["url"], given["event"])
         machine = Machine(default_data("hass", agent), given["secrets"] and FilePath(given["secrets"]))
-        try:
+        with failures_as(click.ClickException):
             entities, degrees, devices, triggers = await _ask(login_for(server["url"], machine), given["device"])
             chosen = choose(entities, given["area"], devices, given["entity"])
-        except Failed as error:
-            raise click.ClickException(error.message) from None
         if named := trigger_entries(triggers, server.get("triggers", {})):
             server["triggers"] = named
         adoption = Adoption(root, below, degrees, {path: old[path] for path in old if path.is_below(root)}, taken)
@@ -113,8 +111,9 @@ async def adopt(console: Console, agent: str, below: Path, into: FilePath | None
         if into is not None:
             return write_into(console, into, f"hass-{agent}", {root: server, **new})
         writes = [Put(path, value) for path, value in {root: server, **new}.items() if old.get(path) != value]
-        for start in range(0, 0 if dry_run else len(writes), BATCH):
-            await client.batch(writes[start : start + BATCH], timeout=console.timeout_s)
+        if not dry_run:
+            for start in range(0, len(writes), BATCH):
+                await client.batch(writes[start : start + BATCH], timeout=console.timeout_s)
     paths = {name: str(path) for name, path in adoption.paths.items()}
     rows: list[dict[str, Any]] = [
         {"entity": one.name, "path": paths.get(one.name), "skipped": adoption.skipped.get(one.name)} for one in chosen

@@ -10,7 +10,7 @@ import anyio
 import asyncclick as click
 
 from kvagents.framework import values_below
-from kvagents.framework.cli.console import Console, PathParam, command, parameters
+from kvagents.framework.cli.console import Console, PathParam, command, parameters, usage_errors
 from kvagents.framework.cli.into import INTO, section_text, write_new
 from kvnode.core.path import Path
 from kvnode.data.about import ABOUT
@@ -21,7 +21,6 @@ if TYPE_CHECKING:
     from kvnode.client import Client
 
 DISCOVERY: Final = "homeassistant"
-READ_ONLY: Final = "read-only: its commands are not understood"
 ANSWER_S: Final = 2.0
 """The time that Shelly devices get to describe themselves."""
 AT_ONCE: Final = 100
@@ -36,10 +35,8 @@ async def _announced(kv: Client, prefix: str, *, dry_run: bool) -> tuple[list[tu
     """Return the discovery messages, and the prefixes of Shelly devices that do not answer."""
     from kvagents.mqtt.adoption.devices import places
 
-    try:
+    with usage_errors("--prefix"):
         found = {path: value for place in places(prefix) for path, value in (await values_below(kv, place)).items()}
-    except ValueError as error:
-        raise click.UsageError(f"--prefix: {error}") from None
     described, silent = await _interview(kv, found)
     for path, value in described.items() if not dry_run else ():
         await kv.set(path, value, if_changed=True)
@@ -138,12 +135,10 @@ async def adopt(
     names and edits are kept. Unsupported values are listed, so that you can configure them by hand.
     """
     from kvagents.mqtt.adoption.entries import ProposedEntry
-    from kvagents.mqtt.session.topics import FilterError, fits, parse_filter
+    from kvagents.mqtt.session.topics import fits, parse_filter
 
-    try:
+    with usage_errors(filter):
         levels = parse_filter(filter).levels
-    except FilterError as error:
-        raise click.UsageError(f"{filter}: {error}") from None
     if auto and device:
         raise click.UsageError("--auto adopts all devices that match FILTER, so it cannot be combined with --device")
     root = _AGENTS / agent

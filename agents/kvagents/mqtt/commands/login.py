@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 import asyncclick as click
 
 from kvagents.framework import values_below
-from kvagents.framework.cli.console import Console, command
+from kvagents.framework.cli.console import Console, command, usage_errors
 from kvagents.mqtt.ports import PORT
 from kvnode.client import Address, parse_address
 from kvnode.core.path import Pattern
@@ -69,10 +69,8 @@ async def login(console: Console, program: str, user: str | None, topic: tuple[s
     check_names([user])
     if "." in user:
         raise click.UsageError(f"{user!r}: the name must not contain a dot")
-    try:
+    with usage_errors("--topic"):
         patterns = [Pattern.below(path_of(one.removesuffix("/#"))).text for one in (*(topics or ()), *topic)]
-    except ValueError as error:
-        raise click.UsageError(f"--topic: {error}") from None
     rule = (["#"], ["agent.#"]) if topics is None else (patterns, [])
     async with administering(console) as (link, admin):
         statuses = await values_below(link.client, STATUS / "broker")

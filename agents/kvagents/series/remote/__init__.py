@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, ClassVar, Final, NamedTuple
 
 import anyio
 
-from kvagents.framework import AttributeProblem, Failed, Machine, shown
+from kvagents.framework import AttributeProblem, Failed, Machine, attribute_errors, shown
 from kvagents.framework.past.track import Track
 from kvagents.framework.toolbox.origins import ALLOW, Origin, is_allowed
 from kvnode.data.entry_points import complaint, installed
@@ -118,10 +118,8 @@ def load(store: str) -> type[Remote]:
 
 def read_url(url: str) -> Origin:
     """Check the attribute ``url``. Raises AttributeProblem."""
-    try:
+    with attribute_errors("url"):
         return Origin.of(url)
-    except ValueError as error:
-        raise AttributeProblem("url", str(error)) from None
 
 
 def read_host(attributes: Mapping[str, Any], port: int) -> Origin:

@@ -42,7 +42,8 @@ class Tank:
 
     def flush(self, inlet: int, outlet: int, temp: float, flow: float) -> None:
         """Water of `temp` enters one layer and pushes as much out of another."""
-        layers, way = self.layers, 1 if outlet > inlet else -1
+        layers = self.layers
+        way = 1 if outlet > inlet else -1
         for n in range(inlet, outlet + way, way):
             layers[n], temp = layers[n] + flow * STEP_H / _VOLUMES[n] * (temp - layers[n]), layers[n]
 
@@ -52,7 +53,8 @@ class Tank:
         for n, volume in enumerate(_VOLUMES):
             layers[n] -= STEP_H * 0.00075 / WATER * (layers[n] - CELLAR) / volume
             if n:
-                gap, above = layers[n - 1] - layers[n], _VOLUMES[n - 1]
+                gap = layers[n - 1] - layers[n]
+                above = _VOLUMES[n - 1]
                 moved = gap * (STEP_H * 0.006 / WATER if gap > 0 else above * volume / (above + volume))
                 layers[n - 1] -= moved / above
                 layers[n] += moved / volume
@@ -103,7 +105,8 @@ class HeatPump(Heater):
             heat, self.power = full * min(1, (self.on_s - 90) / 180), full / cop(air, self.out, load)
             self.ice += heat * STEP_H / 7 * icing(air)
             if self.ice > 1:
-                self.ice, self.defrost_s = 0, 300
+                self.ice = 0
+                self.defrost_s = 300
         elif self.on_s:
             self.power = 0.3
         exchanged = 0.85 * (self.out - back) if self.flow else 0
@@ -121,13 +124,15 @@ class Boiler(Heater):
         self._has_pellets: Final = has_pellets
 
     def _heat(self, load: float, back: float, air: float) -> tuple[float, float]:
-        flow, mass = self.flow, 0.05
+        flow = self.flow
+        mass = 0.05
         if self._has_pellets:
             fire = 15 * load if self.on_s >= IGNITION_S else 0
             self.power += (fire - self.power) * STEP_S / (300 if self.on_s else 360)
             if 0 < self.on_s < IGNITION_S:
                 self.electricity += STEP_H * 0.4
-            flow, mass = flow * clamp((self.out - 57) / 8, 0, 1), 0.17
+            flow = flow * clamp((self.out - 57) / 8, 0, 1)
+            mass = 0.17
         else:
             self.power = 15 * load if self.on_s else 0
         self.inlet, out = back, self.out

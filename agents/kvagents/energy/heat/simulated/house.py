@@ -70,7 +70,9 @@ class House:
         self.tank: Final = Tank()
         self.by_hand: Final[dict[str, Setpoints]] = {name: {} for name in (*self.heaters, "rooms")}
         self.air, self.forecast, self._gains = winter.at(time)
-        self.room, self.radiators, self._mixer = 20.5, 30.0, 0.0
+        self.room = 20.5
+        self.radiators = 30.0
+        self._mixer = 0.0
         self.electricity = self.water_kwh = self.cold_water_s = 0.0
         self._has_buffer: Final = any(part.type == "buffer" for part in plant.parts)
         self._draws: Final = deque(draw for draw in winter.draws if draw[0] >= time)
@@ -134,7 +136,8 @@ class House:
 
     def _tap(self) -> None:
         """Mains water at 10 °C is heated to 45 °C, or to 4 K below the top layer."""
-        (_, end, litres), top = self._draws[0], self.tank.layers[0]
+        (_, end, litres) = self._draws[0]
+        top = self.tank.layers[0]
         power = litres * 0.06 * WATER * clamp(top - 14, 0, 35)
         self.tank.flush(inlet=3, outlet=0, temp=22, flow=power / WATER / max(10, top - 22))
         self.water_kwh += power * STEP_H

@@ -43,10 +43,12 @@ class Simulation:
 
     def run(self, seconds: float) -> None:
         """Advance the simulation."""
-        house, inputs = self.house, self.inputs
+        house = self.house
+        inputs = self.inputs
         for _ in range(round(seconds / STEP_S)):
             readings = house.step(self.setpoints)
-            inputs.outside, inputs.forecast = house.air, house.forecast
+            inputs.outside = house.air
+            inputs.forecast = house.forecast
             self.setpoints = self.control(readings)
             is_sampled = house.time % 60 == 0 and house.time > self._began + DAY_S
             if is_sampled and house.room < self._target(house.time) - 0.5:
@@ -59,7 +61,8 @@ class Simulation:
 
     def result(self) -> Result:
         """The figures so far."""
-        house, heaters = self.house, self.house.heaters
+        house = self.house
+        heaters = self.house.heaters
         days = (house.time - self._began) / DAY_S
         electricity = house.electricity + sum(one.electricity for one in heaters.values())
         return Result(
@@ -77,8 +80,11 @@ class Simulation:
 
     def _ideal_cost(self) -> float:
         """The cost with exact room temperatures, the cheaper source in each hour, and no losses except defrosting."""
-        winter, hours = self.house.winter, range(self._began // HOUR_S, int(self.house.time // HOUR_S))
-        room, cost, by_boiler = 20.5, 0.0, FUEL_PRICE / BOILER_EFFICIENCY
+        winter = self.house.winter
+        hours = range(self._began // HOUR_S, int(self.house.time // HOUR_S))
+        room = 20.5
+        cost = 0.0
+        by_boiler = FUEL_PRICE / BOILER_EFFICIENCY
         for hour in hours:
             air = winter.air[hour]
             room += (winter.gains[hour] - LOSS * (room - air)) / MASS

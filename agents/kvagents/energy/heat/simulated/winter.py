@@ -33,8 +33,10 @@ class Winter:
         self.air: list[float] = []
         self.gains: list[float] = []
         self.draws: list[tuple[float, float, float]] = []
-        weather, people = random.Random(seed), random.Random(seed + 1)
-        spell, cloud = 0.0, 0.5
+        weather = random.Random(seed)
+        people = random.Random(seed + 1)
+        spell = 0.0
+        cloud = 0.5
         for hour in range((days + 2) * 24):
             spell += weather.gauss(0, 4.6 / 6) - spell / 72
             cloud = clamp(cloud + (0.55 - cloud) / 20 + weather.gauss(0, 0.12), 0, 1)
