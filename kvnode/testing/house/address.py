@@ -15,7 +15,7 @@ from .network import OWNER
 from .programs import Place, Program
 
 _UNUSED: Final = "192.0.2.10"
-"""The address that the program is told. Devices dial ports from :meth:`.Network.share` instead."""
+"""The address that the program is told. Devices dial shared ports on the loopback interface instead."""
 
 
 class AddressProgram(Program):

@@ -10,6 +10,7 @@ import anyio
 
 from kvagents.framework.kind import AgentKind
 from kvagents.framework.tree.reads import values_below
+from kvnode.cli.address import is_served
 from kvnode.client import connect
 from kvnode.core.path import Path
 from kvnode.testing.processes import START_TIMEOUT_S, NodeProcess
@@ -40,8 +41,8 @@ class HouseNode(NodeProcess):
             self._authority.add_agent(user)
             await kv.trust.put(self._authority.trust)
             await kv.set(root, entries[root])
-        socket = anyio.Path(self._folder / f"{user}.sock")
+        socket = self._folder / f"{user}.sock"
         with anyio.fail_after(START_TIMEOUT_S):
-            while not await socket.exists():  # noqa: ASYNC110  # the node does not announce it
+            while not is_served(socket):  # noqa: ASYNC110  # the node does not announce it
                 await anyio.sleep(0.01)
         return f"unix:{socket}"
