@@ -27,6 +27,8 @@ from .items import Change, Del, Reading, Uptodate
 
 GRACE_S: Final = 2.0
 """The wait for an agent to contradict a likely outcome: a lost device may be back, and a lease's renewal may fail."""
+LOCK_GRACE_S: Final = 4.0
+"""The same for a lock, whose agent takes three seconds to report that it is on its way."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -153,7 +155,7 @@ async def outcomes(client: Entries, points: Points, dots: Mapping[Path, Dot], wa
     with anyio.move_on_after(wait_s) as limit:
         if wait_s > 0 and waiting.open():
             async with client.follow(waiting.patterns(), events=False) as stream:
-                grace_ends, deadline = anyio.current_time() + GRACE_S, limit.deadline
+                grace_ends, deadline = anyio.current_time() + waiting.grace_s(), limit.deadline
                 while open_ := waiting.open():
                     are_likely = not any(_is_open(waiting.result(path)) for path in open_)
                     limit.deadline = min(deadline, grace_ends) if are_likely else deadline
@@ -211,6 +213,10 @@ class _Waiting:
             for path, source in self._sources.items()
             if path not in self._answered and source.accepts is not None and self._is_visible(source)
         ]
+
+    def grace_s(self) -> float:
+        """The time that agents get to contradict a likely outcome."""
+        return LOCK_GRACE_S if any(source.kind == "lock" for source in self._sources.values()) else GRACE_S
 
     def given_up(self) -> dict[Path, Path]:
         """The command paths of actions and locks that fail because their agent is away. It must not find them later."""
