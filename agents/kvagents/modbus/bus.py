@@ -36,7 +36,7 @@ from pymodbus.pdu.register_message import (
 )
 
 from kvagents.framework import Failed, Lost
-from kvagents.modbus.clients import connect_client, end_when_unheard, make_client
+from kvagents.modbus.clients import connect_client, discard_at_close, end_when_unheard, make_client
 from kvagents.modbus.config import ModbusLine
 from kvagents.modbus.late import Late, shape
 from kvagents.modbus.registers import TABLE_OF_FUNCTION, Table
@@ -147,6 +147,12 @@ class Master:
         """Close the connection, if there is one, and open it. Raises :class:`Lost`."""
         async with self._lock:
             await self._renew()
+
+    async def withdraw(self) -> None:
+        """Keep TCP from delivering an unanswered request later, by renewing the connection. Raises :class:`Lost`."""
+        async with self._lock:
+            if self._client is not None and not self._is_lost and discard_at_close(self._client):
+                await self._renew()
 
     async def open(self) -> None:
         """Open the connection, unless it is open. Raises :class:`Lost`."""

@@ -6,6 +6,7 @@ import errno
 import os
 import socket
 import ssl
+import struct
 import sys
 from collections.abc import Callable, Mapping
 from typing import Any, Final
@@ -123,6 +124,14 @@ def _reason(error: Exception) -> str:
     if isinstance(error, ssl.SSLCertVerificationError):
         return error.verify_message
     return os.strerror(number) if number is not None and number > 0 else str(error).partition("\n")[0]
+
+
+def discard_at_close(client: ModbusBaseClient) -> bool:
+    """Make the kernel drop what it has yet to deliver when the connection is closed. Return True for TCP."""
+    found = client.ctx.transport and client.ctx.transport.get_extra_info("socket")
+    if found is not None:
+        found.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+    return found is not None
 
 
 def end_when_unheard(client: ModbusBaseClient) -> None:

@@ -173,6 +173,10 @@ class Poller:
         """Write a point and return the value read back. Raises :class:`Failed`."""
         try:
             return await write_point(self._master, point, raw, budget)
+        except NoAnswer:
+            if point.output is not None and point.output.rules.is_action:  # a door must not open after the failure
+                await self._master.withdraw()
+            raise
         finally:
             same = [path for path, reader in self._readers.items() if overlap(reader.point.register, point.register)]
             self._schedule.soon(same, anyio.current_time())
