@@ -7,6 +7,7 @@ so that no command is carried out twice, and none that was given meanwhile is ov
 from __future__ import annotations
 
 from collections.abc import Callable, Container, Iterable
+from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime
 from typing import Any, Final, Protocol
@@ -74,6 +75,8 @@ class Outputs:
         self._recorded: Final = recorded
         self._records: Final[dict[Path, Record]] = {}
         """By command path."""
+        self._forgotten: Final[set[Path]] = set()
+        """The command paths whose records this run has deleted."""
         self._machines: Final[dict[tuple[str, Path], DeviceMachine]] = {}
         """By the path of the device, and by command path."""
         self._driven: Final[dict[Path, tuple[Path, Path, DeviceMachine]]] = {}
@@ -93,18 +96,22 @@ class Outputs:
         """Load the records of an earlier run. Raises KvError."""
         async with self._kv.tree(self._place) as rows:
             async for row in rows:
-                if isinstance(value := row.value, dict):
-                    time = value["time"] if isinstance(value.get("time"), datetime) else None
-                    record = Record(
-                        time, str(value.get("dot", "")), Last.from_record(value), Decision.from_record(value)
-                    )
-                    self._records[Path(row.path[len(self._place) :])] = record
+                self._take(Path(row.path[len(self._place) :]), row.value)
+
+    def _take(self, src: Path, value: Any) -> None:
+        if isinstance(value, dict):
+            time = value["time"] if isinstance(value.get("time"), datetime) else None
+            record = Record(time, str(value.get("dot", "")), Last.from_record(value), Decision.from_record(value))
+            self._records.setdefault(src, record)
 
     async def recall(self, output: Output) -> Record:
         """Return the record of an output.
 
         An agent version that kept none has left a read-back, whose time dates the last command that it executed.
         """
+        if self.is_new(output) and output.src not in self._records and output.src not in self._forgotten:
+            with suppress(KvError):  # on a new card, it arrives with the entry
+                self._take(output.src, (await self._kv.get(self._place / output.src)).value)
         record = self._records.get(output.src, Record())
         may_lack_record = self.is_new(output) and record.time is None and output.src not in self._recorded
         if may_lack_record and (time := await self._time_of(output.state)) is not None:
@@ -194,6 +201,7 @@ class Outputs:
             for key in {("src", src), ("device", device)} - in_use:
                 self._machines.pop(key, None)
             if ("src", src) not in in_use and self._records.pop(src, None) is not None:
+                self._forgotten.add(src)
                 self._writer.tell(*self.entry(src))
 
     def turns(self, path: Path) -> DeviceTurns:
