@@ -29,6 +29,12 @@ def until(check: Callable[[], Any], what: str, seconds: float = 90) -> None:
         time.sleep(0.05)
 
 
+def cpu_s_of(pid: int) -> float:
+    own_s = time.clock_gettime(~pid << 3 | 2)  # the ID that clock_getcpuclockid makes
+    children = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[13:15]
+    return own_s + sum(map(int, children)) / os.sysconf("SC_CLK_TCK")
+
+
 def make_switch() -> None:
     assert os.getpid() == 1, "run this by its test"
     ip("link set lo up")
@@ -68,9 +74,8 @@ class Machine:
                 os.kill(pid, number)
 
     def cpu_s(self) -> float:
-        """Return the CPU time of all its threads."""
-        files = [file for pid in self.pids() for file in Path(f"/proc/{pid}/task").glob("*/schedstat")]
-        return sum(int(file.read_text().split()[0]) for file in files) / 1e9
+        """Return the CPU time of its processes, with that of threads and children that have ended."""
+        return sum(map(cpu_s_of, self.pids()))
 
 
 class Host(Machine):
