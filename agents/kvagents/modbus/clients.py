@@ -128,7 +128,7 @@ def _reason(error: Exception) -> str:
 
 def discard_at_close(client: ModbusBaseClient) -> bool:
     """Make the kernel drop what it has yet to deliver when the connection is closed. Return True for TCP."""
-    found = client.ctx.transport and client.ctx.transport.get_extra_info("socket")
+    found = client.ctx.transport.get_extra_info("socket")
     if found is not None:
         found.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
     return found is not None

@@ -213,6 +213,8 @@ class DeviceMachine:
             return
         part.may_hold_lease, part.renew_by = part.is_leased, self._renewal(part)
         job = Job(order.value, Cause.COMMAND, order, lease_ends=self._now + (order.lease_s or math.inf))
+        if order.dot == part.earlier.dot and part.result(order) is None:  # an earlier run did not see the answer
+            part.answer(order, Result(Outcome.SENT))
         if was_executed and rules.restore:
             is_plain = part.goal is not None and not part.is_leased and rules.renew_within_s is None
             part.backed, part.is_owed = replace(job, value=part.goal) if is_plain else job, True
