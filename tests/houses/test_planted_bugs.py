@@ -70,7 +70,7 @@ BUGS = {
     "the rules place no safety hold": Bug(466, "interlocks_hold", {"kvagents.rules.safety.Safety.writes": returns({})}),
     "a write is repeated for ever": Bug(404, "retries_end", {f"{MACHINE}.accepted": repeats}),
     "a restart forgets which commands were done": Bug(
-        1356, "actions_run_once", {f"{DRIVING}.outputs.Outputs.load": yields(None)}
+        1356, "actions_run_once", {f"{DRIVING}.outputs.Outputs._take": returns(None)}
     ),
     "the age of a command is not checked": Bug(
         2000,

@@ -118,7 +118,9 @@ def test_properties_pass_from_host_to_host(hosts: tuple[BrokerProcess, BrokerPro
 def test_typed_values(hosts: tuple[BrokerProcess, BrokerProcess, NodeProcess]) -> None:
     here, there, node = hosts
     with Client(here) as writer, Client(there) as reader:
+        run_kv("--node", node.address, "set", "home.ready", "true")
         reader.subscribe("kv/home/#")
+        assert reader.next()[0] == "kv/home/ready"  # until the broker has loaded the subtree, all is sent as retained
         writer.publish("kv/home/attic/temp", "21.50")
         assert reader.next() == ("kv/home/attic/temp", b"21.5", False)
         assert run_kv("--node", node.address, "get", "home.attic.temp").stdout.strip() == "21.5"
