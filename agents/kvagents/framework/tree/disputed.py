@@ -7,6 +7,7 @@ until the device next reports, and some never do. A deposed instance also leaves
 from __future__ import annotations
 
 from contextlib import suppress
+from datetime import datetime
 from typing import Final
 
 import anyio
@@ -14,8 +15,9 @@ import anyio
 from kvagents.framework.tree.declarations import Declarations
 from kvagents.framework.tree.follower import Follower
 from kvagents.framework.tree.kv import WatchItem
-from kvnode.client import Change, Client, KvError
+from kvnode.client import Change, Client, KvError, Reading, Sibling
 from kvnode.core.path import Path
+from kvnode.data.clock import SYSTEM
 from kvnode.data.hosts import HOSTS, agent_of
 from kvnode.data.outcomes import COMMANDS
 from kvnode.data.points import describe
@@ -27,7 +29,9 @@ CATCH_UP_S: Final = 3.0
 
 async def settle_disputes(kv: Client, follower: Follower, root: Path, points: Declarations) -> None:
     """Serve the agent at `root` until cancelled. A host that joins or returns shows that by writing its own entry."""
-    agent, has_news = f"{root[1]}/{root[2]}", Wakeup()
+    agent = f"{root[1]}/{root[2]}"
+    active_since = SYSTEM.now()
+    has_news = Wakeup()
 
     def hear(item: WatchItem) -> None:
         if isinstance(item, Change) and item.node != kv.node:
@@ -39,17 +43,24 @@ async def settle_disputes(kv: Client, follower: Follower, root: Path, points: De
         has_news.clear()
         await anyio.sleep(CATCH_UP_S)
         with suppress(KvError):
-            await _restore(kv, agent, points)
+            await _restore(kv, agent, points, active_since)
 
 
-async def _restore(kv: Client, agent: str, points: Declarations) -> None:
-    """This instance's version counts even if it is older, because it writes only what differs from that."""
+async def _restore(kv: Client, agent: str, points: Declarations, since: datetime) -> None:
     for entry in await kv.conflicts():
-        own = [one for one in entry.siblings if agent_of(one.author) == agent and not one.deleted]
         source = points.sources.get(entry.path)
         is_state = source is not None and not describe(entry.path, source).is_event  # a press would act again
-        if own and (is_state or entry.path.is_below(COMMANDS)):
-            best = max(own, key=lambda one: (one.node == kv.node, one.stamp))
-            if best.dot != entry.dot:
+        if is_state or entry.path.is_below(COMMANDS):
+            best = _rightful(entry, agent, kv.node, since)
+            if best is not None and best.dot != entry.dot:
                 with suppress(KvError):  # a newer write has settled it
                     await kv.set(entry.path, best.value, expect=entry.dots)
+
+
+def _rightful(entry: Reading, agent: str, node: str, since: datetime) -> Sibling | None:
+    """Return the agent's newest version, or rather the one that this instance has written since it became active.
+
+    That one counts even if it is older, because the instance writes only what differs from it.
+    """
+    own = [one for one in entry.siblings if agent_of(one.author) == agent and not one.deleted]
+    return max(own, key=lambda one: (one.node == node and one.time >= since, one.stamp), default=None)
