@@ -385,8 +385,8 @@ def test_the_release_before_takes_part_in_a_secured_cluster_until_it_is_locked(
             await kv.trust.put(trust)
 
         anyio.run(over_socket, tmp_path / "a.sock", secure)
-        put(before, "room.temp", 0)
         wait_for(lambda: status(before)["peers"][0]["state"] == "linked", "the link")
+        put(before, "room.temp", 0, ack="peer:1")  # or the next write could be concurrent
         put(node, "room.temp", 1, ack="peer:1")
         assert siblings(before, "room.temp") == {1}
         put(before, "room.temp", 2)
