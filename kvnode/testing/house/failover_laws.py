@@ -82,7 +82,7 @@ def dead_hosts_are_reported(journal: Journal) -> Iterator[str]:
 
 
 def history_is_kept(journal: Journal) -> Iterator[str]:
-    """What happened in a healthy house stays on record, unless all hosts that were there get a new card."""
+    """Each change in a healthy house stays on record, unless two hosts get a new card."""
     for path, points in (journal.recorded or {}).items():
         for edge in _clear_edges(journal.channels[path]):
             lost = {host for time, host in journal.cards if time > edge.time}
