@@ -41,6 +41,8 @@ class Standing(msgspec.Struct, frozen=True):
     """For each agent that has moved here, when its former host was last heard."""
     witnesses: tuple[str, ...] = ()
     """The routers and devices that have answered this host."""
+    offline: bool = False
+    """True while another host is unheard, and neither the router nor a device answers."""
 
     def value(self) -> dict[str, Any]:
         """Return the value of the entry."""

@@ -245,6 +245,11 @@ def test_a_modbus_description():
     assert ([write["register"] for write in limit["writes"]], found.unreadable) == ([50, 51], {P("limit")})
 
 
+@pytest.mark.parametrize(("file", "is_offline"), [("hosts.jsonl", False), ("host-offline.jsonl", True)])
+def test_a_host_without_a_cable(file: str, is_offline: bool) -> None:
+    assert Standing.from_value(values_in(file)[P("@.hosts.cellar")]).offline is is_offline
+
+
 @pytest.mark.anyio
 async def test_the_entries_of_several_hosts() -> None:
     values = values_in("hosts.jsonl")

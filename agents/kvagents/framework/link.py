@@ -31,7 +31,7 @@ from kvagents.framework.tree.questions import Answer, Explain, Questions
 from kvagents.framework.tree.reporter import Reporter
 from kvagents.framework.tree.volatile import Volatile
 from kvagents.framework.tree.writer import AWAY, Writer
-from kvnode.client import ABSENT, AckTimeout, Change, Client, Del, KvError, Put, Refused, Result, Written
+from kvnode.client import ABSENT, AckTimeout, Change, Client, Del, EventItem, KvError, Put, Refused, Result, Written
 from kvnode.client.points import command_path, load_commanded, outcomes
 from kvnode.core.path import Path, Pattern
 from kvnode.data.errors import Severity
@@ -122,6 +122,12 @@ class Link:
     def roams(self) -> bool:
         """True if this instance was elected among those of several hosts, so that the writes of the others are void."""
         return self._services.seat is not None and self._services.seat.roams
+
+    @property
+    def is_offline(self) -> bool:
+        """True while this host seems to have lost its cable, or another one has just taken over."""
+        seat = self._services.seat
+        return seat is not None and (seat.standing.offline or not seat.is_here)
 
     @property
     def node(self) -> str:
@@ -248,6 +254,14 @@ class Link:
     def on_void(self, tell: Callable[[Change], None]) -> Callable[[], None]:
         """Call `tell` with each change by a deposed instance of another agent. Returns a function to unsubscribe."""
         return self._services.follower.on_void(tell)
+
+    def is_void(self, event: EventItem) -> bool:
+        """Return True for an event from a deposed instance of another agent. Subscribers do not get these."""
+        return self._services.follower.is_void(event)
+
+    def on_hosts(self, tell: Callable[[], None]) -> Callable[[], None]:
+        """Call `tell` when the election has news, such as :attr:`is_offline`. Returns a function to unsubscribe."""
+        return (lambda: None) if self._services.seat is None else self._services.seat.on_change(tell)
 
     def on_rights(self, tell: Callable[[], None]) -> Callable[[], None]:
         """Call `tell` when the agent's rights may have changed. Returns a function to unsubscribe."""

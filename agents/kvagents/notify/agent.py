@@ -79,6 +79,10 @@ class Notify(AgentKind[Channel]):
             await _Sender(spec, link, state, http).run()
 
 
+def _sender_of(event: EventItem) -> str:
+    return f"{event.node}/{event.session}"
+
+
 class _Sender:
     def __init__(self, channel: Channel, link: Link, state: BindingState, http: HttpClient) -> None:
         self._channel: Final = channel
@@ -91,6 +95,7 @@ class _Sender:
         self._watched: Final = () if channel.severity is None else WATCHED
         self._loading: Final[set[Path]] = set()
         self._wake = anyio.Event()
+        self._delivery = anyio.CancelScope()
         self._failures = 0
         self._retry_at = -math.inf
         self._deferrals = 0
@@ -113,8 +118,10 @@ class _Sender:
             link.works(link.path)
         except Failed as error:  # say so now, not when the first message is due
             link.failed(link.path, error.code, error.message)
+        self._state.on_deposed = self._adopt
         with ExitStack() as stack:
             stack.callback(self._save)
+            stack.callback(link.on_hosts(self._follow_hosts))
             stack.enter_context(link.answering(f"test {Path(link.path[2:])}", self._test))
             stack.callback(link.on_connection(lambda is_up: self._troubles.connected(is_up, link.wall())))
             tops = {*self._watched, *(pattern.prefix for pattern in self._patterns)}
@@ -133,19 +140,32 @@ class _Sender:
         try:
             async with kv.events(pattern.prefix, pattern, back=self._channel.max_age_s) as events:
                 async for event in events:
-                    if event.age <= self._listened_s + SYSTEM.steady():
+                    if self._link.is_void(event):
+                        self._outbox.hear(_sender_of(event), event.seq)  # or the next instance would send it
+                        self._wake.set()
+                    elif event.age <= self._listened_s + SYSTEM.steady():
                         self._take(event)
         except KvError as error:  # the subscription reports what is wrong
             log.info("cannot ask for missed events: %s", error)
 
     def _take(self, event: EventItem) -> None:
-        sender = f"{event.node}/{event.session}"
+        sender = _sender_of(event)
         if (sender, event.seq) in self._heard or event.seq <= self._heard_before.get(sender, -1):
             return
         self._heard.append((sender, event.seq))
         self._outbox.hear(sender, event.seq)
         unfollowed_s = SYSTEM.stepped() - self._stepped  # the next round adds this to the whole queue
         self._outbox.add(Notification.of(event.value, self._link.wall() - timedelta(seconds=event.age + unfollowed_s)))
+        self._wake.set()
+
+    def _adopt(self, ledger: Any) -> None:
+        self._outbox.adopt(ledger)
+        self._save()
+
+    def _follow_hosts(self) -> None:
+        """Give up a delivery on a host without a cable. It would arrive with the cable, after the new lead's own."""
+        if self._link.is_offline:
+            self._delivery.cancel()
         self._wake.set()
 
     def _follow_clock(self) -> None:
@@ -180,10 +200,12 @@ class _Sender:
             is_clock_sure = SYSTEM.doubt() is None and SYSTEM.steady() >= self._clock_sure_at
             parcel = self._outbox.next(troubles, now, is_clock_sure=is_clock_sure)
             self._save()
-            if parcel is not None and wait_s <= 0:
-                await self._send(parcel)
+            may_send = wait_s <= 0 and not self._link.is_offline
+            if parcel is not None and may_send:
+                with anyio.CancelScope() as self._delivery:
+                    await self._send(parcel)
                 return
-            if self._outbox.ledger.deferred and wait_s <= 0:
+            if self._outbox.ledger.deferred and may_send:
                 wait_s = self._resend_at - anyio.current_time()
                 if wait_s <= 0:
                     await self._resend()

@@ -106,6 +106,11 @@ class Outbox:
         if len(heard) > MAX_SENDERS:
             del heard[next(iter(heard))]
 
+    def adopt(self, stored: Any) -> None:
+        """Note the events in the ledger of a deposed instance, which may have delivered them."""
+        for sender, number in Outbox(self._channel, stored).ledger.heard.items():
+            self.hear(sender, number)
+
     def greet(self, troubles: Mapping[str, Trouble], now: datetime) -> None:
         """Queue today's sign of life, if it is due."""
         channel = self._channel

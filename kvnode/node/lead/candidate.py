@@ -225,6 +225,7 @@ class Candidate:
             covered=tuple(election.covered(now_s)),
             taken_over=taken_over,
             witnesses=election.witnesses,
+            offline=election.is_offline(now_s),
         )
 
     def _write(self, now: Now, standing: Standing) -> None:

@@ -167,6 +167,11 @@ class Election:
         """Return True if this host has witnesses, and none of them counts."""
         return bool(self._witnesses) and not any(_is_steady(witness, now) for witness in self._witnesses.values())
 
+    def is_offline(self, now: float) -> bool:
+        """Return True if this host has lost a rival and all its witnesses, a router among them."""
+        routers = set(self._witnesses).difference(*self._facts.devices.values())
+        return bool(routers) and self.is_dark(now) and bool(self.unheard(now))
+
     def silence_s(self, host: str, now: float) -> float:
         """Return the time for which another host has not been heard."""
         heard = self._heard.get(host)

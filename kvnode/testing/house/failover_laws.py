@@ -50,13 +50,18 @@ def outages_are_bounded(journal: Journal) -> Iterator[str]:
 
 
 def messages_go_once(journal: Journal) -> Iterator[str]:
-    """A message is sent once, unless both sides of a cut reach the phone. The loss of another host drops none."""
+    """A message is sent once, unless both sides of a cut reach the phone. The loss of another host drops none.
+
+    Nor does a pulled cable, if the host has an instance of the agent, and a router tells it that the cable is out.
+    """
     for inbox in _channels(journal, "inbox"):
         causes: dict[str, list[float]] = defaultdict(list)
         for event in [event for event in journal.events if event.path == inbox.path]:
             causes[event.value].append(event.time)
             troubles = journal.troubles(event.time - REACTION_S, event.time + REACTION_S)
-            is_heard = all(one in _lone_losses(journal) and event.host not in one.places for one in troubles)
+            can_wait = journal.has_router and event.host in journal.hosts_of[inbox.device]
+            own = [one for one in troubles if event.host in one.places and not (can_wait and one.kind == "unplugged")]
+            is_heard = not own and all(one in _lone_losses(journal) for one in troubles)
             if is_heard and not _deliveries(inbox, event.value):
                 yield f"{inbox.path} did not get the message of {event.time:.1f} s"
         for _, _, source in _rules(journal, "announces"):

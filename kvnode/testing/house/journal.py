@@ -89,6 +89,7 @@ class Journal:
     end: float = 0.0
     hosts_of: dict[str, list[str]] = field(default_factory=dict)
     """The hosts on which each device's agent has an instance."""
+    has_router: bool = False
     replaceable: frozenset[str] = frozenset()
     """The hosts whose programs all run on another host too."""
 

@@ -26,6 +26,7 @@ from .devices import Device
 from .house import NOON, House, run_house
 from .journal import Command, Form, Journal, Rule
 from .laws import COMMAND_AGE_S, Broken, broken_laws
+from .network import ROUTER
 from .observe import faults_of, hosts_of, look_at, open_errors, recorded
 from .programs import Program
 from .wiring import Role
@@ -164,6 +165,7 @@ class _Player:
         raise ValueError("this is not a step")
 
     def _note_faults(self) -> None:
+        self.journal.has_router = ROUTER in self._house.network.witnesses
         busy_hosts, self.journal.replaceable = hosts_of(self._house)
         self.journal.note_faults(faults_of(self._house), anyio.current_time(), busy_hosts)
 

@@ -25,6 +25,7 @@ from anyio.abc import TaskGroup
 
 from kvagents.framework.claims.buses import RELEASE_S, Buses
 from kvagents.framework.claims.claim import CLAIMS, Terms
+from kvagents.framework.claims.courier import Courier
 from kvagents.framework.claims.home import Home, place_of
 from kvagents.framework.claims.keeper import Keeper, Process, running
 from kvagents.framework.claims.seat import CATCH_UP_S, Seat
@@ -104,6 +105,9 @@ class Agent(Generic[Spec]):
         role = "" if kind.role is None else kind.role.name.lower()
         is_electable = here is not None and instance is None
         self._seat = Seat(cast("FullKv", kv), kind.kind, name, role) if is_electable else None
+        self._courier: Courier | None = None
+        if self._seat is not None and kind.role is Role.RECORDER:
+            self._courier = Courier(cast("FullKv", kv), kind.kind, name, self._seat)
         self._caught_up_on: datetime | None = None
         holder, terms = f"{kind.kind}/{name}", terms or kind.terms
         claim = partial(Keeper, kv, holder=holder, terms=terms, wall=wall, process=process, seat=self._seat)
@@ -147,6 +151,8 @@ class Agent(Generic[Spec]):
         async with anyio.create_task_group() as tasks:
             if self._seat is not None:
                 tasks.start_soon(self._seat.run)
+            if self._courier is not None:
+                tasks.start_soon(self._courier.run)
             tasks.start_soon(self._keeper.run)
             while True:
                 async with anyio.create_task_group() as waiting:
@@ -211,6 +217,9 @@ class Agent(Generic[Spec]):
                 tasks.start_soon(part)
             if self._seat is not None:
                 tasks.start_soon(self._follow_hosts, self._seat, services.follower)
+            if self._courier is not None:
+                receive = partial(self._courier.receive, services.follower.dispatch_event)
+                services.follower.subscribe(self._courier.place, receive, config=self.root)
             points = self._reporter.points
             if self._seat is not None and self.kind.role in (Role.DRIVER, None):
                 tasks.start_soon(settle_disputes, cast("Client", self._kv), services.follower, self.root, points)

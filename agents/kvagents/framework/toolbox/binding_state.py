@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Callable
 from contextlib import asynccontextmanager, suppress
 from typing import Any, Final
 
@@ -10,8 +10,9 @@ import anyio
 
 from kvagents.framework.errors import Failed
 from kvagents.framework.link import Link
+from kvagents.framework.tree.kv import WatchItem
 from kvagents.framework.tree.reads import value_at
-from kvnode.client import ABSENT, KvError
+from kvnode.client import ABSENT, Change, KvError
 from kvnode.core.path import Path
 
 CLOSE_S: Final = 2.0
@@ -24,6 +25,18 @@ class BindingState:
         self._link: Final = link
         self.path: Final = path
         self.value = value
+        self.on_deposed: Callable[[Any], None] = lambda value: None
+        """Called with the state of a deposed instance, before this one's is written over it."""
+
+    def overrule(self, item: WatchItem) -> None:
+        """Keep the next instance from loading a deposed one's state."""
+        if not isinstance(item, Change) or not self._link.roams or self.value is None:
+            return
+        foreign = [one.value for one in item.siblings if one.node != self._link.node and one.value != self.value]
+        for value in foreign:
+            self.on_deposed(value)
+        if foreign:
+            self._link.tell(self.path, self.value)
 
     def save(self, value: Any) -> None:
         """Write it in the background, if it has changed."""
@@ -42,9 +55,11 @@ class BindingState:
 async def binding_state(link: Link, path: Path) -> AsyncGenerator[BindingState]:
     """Load the state at `path`. It is deleted when the binding's own entry is."""
     state = BindingState(link, path, await value_at(link.kv, path))
+    unsubscribe = link.subscribe(path, state.overrule)
     try:
         yield state
     finally:
+        unsubscribe()
         if not link.is_needed:
             with anyio.move_on_after(CLOSE_S, shield=True), suppress(KvError, Failed):
                 if await value_at(link.kv, link.path) is None:

@@ -22,7 +22,7 @@ from anyio.abc import TaskGroup
 
 from kvagents.framework.supervision.supervise import Watcher, first_error
 from kvagents.framework.tree.kv import Kv, WatchItem
-from kvagents.framework.tree.takeover import HOLD_S, MissedEvents, VoidChanges
+from kvagents.framework.tree.takeover import HOLD_S, MissedEvents, VoidChanges, VoidEvents
 from kvnode.client import Change, EventItem, Gap, KvError, Refused, Uptodate
 from kvnode.core.path import Path, Pattern
 from kvnode.data.clock import SYSTEM
@@ -74,8 +74,8 @@ class _Place:
 class Follower:
     """An agent's subscriptions to the tree. Refusals by the node are reported to `watcher`.
 
-    Subscribers do not get the changes of other agents that are void. After a takeover, they get the events since
-    `missed_since`, on the steady clock.
+    Subscribers do not get the changes and events of other agents that are void. After a takeover, they get the events
+    since `missed_since`, on the steady clock.
     """
 
     def __init__(
@@ -88,9 +88,10 @@ class Follower:
         missed_since: float | None = None,
     ) -> None:
         self._agent: Final = agent
-        self._void: Final = VoidChanges(
-            lambda author, node: is_void is not None and is_void(author, node) and agent_of(author) != agent
-        )
+        self._is_deposed: Final = is_void
+        self._started_at: Final = SYSTEM.steady()
+        self._void: Final = VoidChanges(self._is_void)
+        self._void_events: Final = VoidEvents(self._is_void)
         self._void_callbacks: Final[set[Callable[[Change], None]]] = set()
         self._missed_since: Final = missed_since
         self._missed = None if missed_since is None else MissedEvents()
@@ -130,10 +131,18 @@ class Follower:
 
     # -- changes of host ---------------------------------------------------------------------------------------
 
+    def _is_void(self, author: str, node: str) -> bool:
+        return self._is_deposed is not None and self._is_deposed(author, node) and agent_of(author) != self._agent
+
+    def is_void(self, event: EventItem) -> bool:
+        """Judge an event that the node remembers. One from before this instance's turn may be an earlier lead's."""
+        return event.age <= SYSTEM.steady() - self._started_at and self._is_void(event.author, event.node)
+
     def reconsider(self) -> None:
-        """Deliver the changes that are no longer void."""
-        for change in self._void.release(SYSTEM.steady()):
-            self._dispatch(change)
+        """Deliver the changes and events that are no longer void."""
+        now = SYSTEM.steady()
+        for item in (*self._void.release(now), *self._void_events.release(now)):
+            self._dispatch(item)
 
     def on_void(self, tell: Callable[[Change], None]) -> Callable[[], None]:
         """Call `tell` with each change that subscribers will never get. Return a function to unsubscribe."""
@@ -151,7 +160,9 @@ class Follower:
         with anyio.move_on_after(STARTING_S), suppress(KvError):
             async with self._kv.events(back=SYSTEM.steady() - since) as items:
                 async for item in items:
-                    if isinstance(item, EventItem) and self._missed and agent_of(item.author) != self._agent:
+                    if not isinstance(item, EventItem) or self.is_void(item):
+                        continue
+                    if self._missed and agent_of(item.author) != self._agent:
                         self._missed.events.append(item)
                         for place in list(self._places_of(item.path)):
                             self._give(place, item)
@@ -338,9 +349,7 @@ class Follower:
         if isinstance(item, Change):
             self._dispatch_change(item)
         elif isinstance(item, EventItem):
-            for one in list(self._subscribers_of(item.path)):
-                if self._missed is None or self._missed.is_new_to(one, item):
-                    one.hear(item)
+            self.dispatch_event(item)
         elif isinstance(item, Uptodate):
             texts = set(item.patterns)
             waiting = (place for place in self._places() if self._had_gap or not place.is_complete)
@@ -358,6 +367,14 @@ class Follower:
             self._had_gap = True
             for one in [one for place in self._places() for one in place.subscribers]:
                 one.hear(item)
+
+    def dispatch_event(self, event: EventItem) -> None:
+        """Give an event to its subscribers, unless it is void."""
+        if not self._void_events.is_valid(event, SYSTEM.steady()):
+            return
+        for one in list(self._subscribers_of(event.path)):
+            if self._missed is None or self._missed.is_new_to(one, event):
+                one.hear(event)
 
     def _dispatch_change(self, arrived: Change) -> None:
         places = list(self._places_of(arrived.path))

@@ -1,6 +1,7 @@
 """The two corrections that a change of host makes to an agent's subscriptions. Pure.
 
-Changes by a deposed instance are kept from the subscribers, and events that no instance has handled are given to them.
+Changes and events of a deposed instance are kept from the subscribers, and events that no instance has handled are
+given to them.
 """
 
 from __future__ import annotations
@@ -53,6 +54,27 @@ class VoidChanges:
     def holds(self, change: Change) -> bool:
         """Return True if this change is held back."""
         return change.path in self._held and self._held[change.path][1] is change
+
+
+class VoidEvents:
+    """Holds back the events for whose author and node `is_void` returns True."""
+
+    def __init__(self, is_void: Callable[[str, str], bool]) -> None:
+        self._is_void: Final = is_void
+        self._held: Final[deque[tuple[float, EventItem]]] = deque(maxlen=MOST_MISSED)
+
+    def is_valid(self, event: EventItem, now: float) -> bool:
+        """Return True if the event counts, or else keep it."""
+        if not self._is_void(event.author, event.node):
+            return True
+        self._held.append((now, event))
+        return False
+
+    def release(self, now: float) -> list[EventItem]:
+        """Return the recent events that have turned out to count, and forget the old ones."""
+        recent = [(at, event) for at, event in self._held if now < at + HOLD_S]
+        self._held.clear()
+        return [event for at, event in recent if self.is_valid(event, at)]
 
 
 class MissedEvents:

@@ -3,6 +3,7 @@
 import gzip
 import json
 import logging
+import socket
 import ssl
 import subprocess
 import threading
@@ -182,6 +183,16 @@ async def test_a_silent_server_times_out(client, server):
         error = await failure(http, server.url, timeout_s=0.2)
     done.set()
     assert (error.code, error.is_temporary) == ("timeout", True)
+
+
+async def test_a_request_that_was_given_up_is_reset(client):
+    """After an orderly close, the kernel would go on trying to deliver it."""
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        host = f"127.0.0.1:{listener.getsockname()[1]}"
+        async with client(SimpleNamespace(host=host)) as http:
+            await failure(http, f"http://{host}", timeout_s=0.5)
+        with listener.accept()[0] as connection, pytest.raises(ConnectionError):
+            connection.send(b"HTTP/1.1 200 OK")
 
 
 async def test_nothing_is_sent_during_retry_after(client, server):

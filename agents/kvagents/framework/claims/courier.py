@@ -1,0 +1,115 @@
+"""Brings a recorder the events that were sent on a host without a cable.
+
+Nodes do not repeat events after a cut, because a late press must not act. But a message for the phone is better late
+than lost. So each instance keeps the events of its own host while no instance can deliver them, and then passes them to
+the active one, which knows repeats by their numbers.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections import deque
+from collections.abc import Callable
+from contextlib import suppress
+from typing import Any, Final
+
+import anyio
+import msgspec
+
+from kvagents.framework.claims.seat import AGAIN_S, CATCH_UP_S, Seat
+from kvagents.framework.tree.kv import FullKv, WatchItem
+from kvnode.client import EventItem, KvError
+from kvnode.core.path import Path
+from kvnode.data.clock import SYSTEM
+from kvnode.data.hosts import CLAIMS, SILENCE_S
+from kvnode.data.wakeup import Wakeup
+
+log = logging.getLogger(__name__)
+
+MOST_KEPT: Final = 1000
+NOTICED_S: Final = 2 * SILENCE_S
+"""The time within which a host notices a cut."""
+
+
+class _Late(msgspec.Struct, frozen=True):
+    """An event on its way to the active instance."""
+
+    path: str
+    value: Any
+    author: str
+    seq: int
+    session: int
+    age: float
+
+
+class Courier:
+    """Serves an instance of the agent `kind`/`name`. Late events travel as events at `place`."""
+
+    def __init__(self, kv: FullKv, kind: str, name: str, seat: Seat) -> None:
+        self._kv: Final = kv
+        self._agent: Final = f"{kind}/{name}"
+        self._seat: Final = seat
+        self.place: Final = CLAIMS / (kind, name, "late")
+        self._changed: Final = Wakeup()
+        self._kept: Final[deque[tuple[float, EventItem]]] = deque(maxlen=MOST_KEPT)
+        """Each event with the steady time at which it was sent."""
+
+    async def run(self) -> None:
+        """Keep events and pass them on until cancelled."""
+        unsubscribe = self._seat.on_change(self._changed.set)
+        try:
+            while True:
+                await self._until(is_cut_off=True)
+                async with anyio.create_task_group() as tasks:
+                    tasks.start_soon(self._keep)
+                    await self._until(is_cut_off=False)
+                    tasks.cancel_scope.cancel()
+                if self._kept and self._active_host() != self._seat.node:
+                    await self._pass_on()
+                else:
+                    self._kept.clear()  # an active instance has its own node's events
+        finally:
+            unsubscribe()
+
+    @staticmethod
+    def receive(give: Callable[[EventItem], None], item: WatchItem) -> None:
+        """Unwrap a late event for the active instance."""
+        if isinstance(item, EventItem):
+            with suppress(ValueError, msgspec.ValidationError):
+                late = msgspec.convert(item.value, _Late)
+                path = Path.parse(late.path)
+                give(EventItem(path, late.value, late.author, item.node, late.seq, late.session, age=late.age))
+
+    def _active_host(self) -> str:
+        return self._seat.standing.active.get(self._agent, self._seat.node)
+
+    def _is_cut_off(self) -> bool:
+        standing = self._seat.standing
+        return standing.offline or (bool(standing.unheard) and not self._active_host())
+
+    async def _until(self, *, is_cut_off: bool) -> None:
+        while self._is_cut_off() != is_cut_off:
+            self._changed.clear()
+            await self._changed.wait()
+
+    async def _keep(self) -> None:
+        while True:
+            with suppress(KvError):
+                async with self._kv.events(back=NOTICED_S) as items:
+                    async for item in items:
+                        if isinstance(item, EventItem) and item.node == self._seat.node and item.path[0] != "@":
+                            self._kept.append((SYSTEM.steady() - item.age, item))
+            await anyio.sleep(AGAIN_S)
+
+    async def _pass_on(self) -> None:
+        """Send the events once the active instance listens. Those that are left wait for the next return."""
+        await anyio.sleep(CATCH_UP_S)
+        try:
+            while self._kept and not self._is_cut_off():
+                sent_at, event = self._kept[0]
+                age = SYSTEM.steady() - sent_at
+                late = _Late(str(event.path), event.value, event.author, event.seq, event.session, age)
+                await self._kv.send(self.place, msgspec.structs.asdict(late))
+                self._kept.popleft()
+        except KvError as error:
+            log.warning("cannot pass on the events of the time without a cable: %s", error)
