@@ -81,7 +81,7 @@ class Box:
         self._voltages: dict[str, float] = {}
         self._power_at = -math.inf
         self._stepped = SYSTEM.stepped()
-        """The sum of the clock's steps when the time was last sent to the box."""
+        """The sum of the clock's steps when the box last got the time, or showed that it has it."""
 
     async def accepts(self, request: object) -> bool:
         """Make an optional request."""
@@ -158,10 +158,13 @@ class Box:
         return reply
 
     def _tell_time(self) -> str:
+        self._clocks_agree()
+        return time_text(SYSTEM.now())
+
+    def _clocks_agree(self) -> None:
         if self._stepped != SYSTEM.stepped():
             self._stepped = SYSTEM.stepped()
             self.needs_profile.set()
-        return time_text(SYSTEM.now())
 
     def _verdict(self, given: Payload) -> Payload:
         tag, tags = str(given.get("id_tag", "")), self.charger.tags
@@ -200,6 +203,8 @@ class Box:
             return
         if clock.behind_s != behind_s:
             self.needs_profile.set()
+        if not clock.behind_s:
+            self._clocks_agree()
         if isinstance(given.get("transaction_id"), int):
             self.memory.transaction = given["transaction_id"]
         readings = readings_of([entry for age_s, entry in entries if age_s - newest_s <= PRESENT_S])

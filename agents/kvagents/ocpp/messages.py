@@ -18,8 +18,8 @@ MEASURANDS: Final = ("Power.Active.Import", "Energy.Active.Import.Register", "Cu
 VOLTAGE: Final = 230
 IDLE_A: Final = 1.0
 """A phase that carries less is not in use."""
-CLOCK_MARGIN_S: Final = 600
-"""A schedule starts this long ago, so that it also applies in a box whose clock is behind."""
+CLOCK_MARGIN_S: Final = 15 * 3600
+"""A schedule starts this long ago, so that it also applies if either clock is wrong by any time zone."""
 _PARTS: Final = dict(zip(MEASURANDS, ("power", "energy", "current", "voltage"), strict=True)) | {"SoC": "soc"}
 _PHASES: Final = {name: f"l{n}" for n in (1, 2, 3) for name in (f"L{n}", f"L{n}-N")}
 
