@@ -97,7 +97,7 @@ class Courier:
             with suppress(KvError):
                 async with self._kv.events(back=NOTICED_S) as items:
                     async for item in items:
-                        if isinstance(item, EventItem) and item.node == self._seat.node and item.path[0] != "@":
+                        if item.node == self._seat.node and item.path[0] != "@":
                             self._kept.append((SYSTEM.steady() - item.age, item))
             await anyio.sleep(AGAIN_S)
 

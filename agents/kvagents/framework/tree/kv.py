@@ -120,9 +120,15 @@ class FullKv(Kv, Protocol):
         ...
 
     def events(
-        self, path: Path | str = ROOT, /, pattern: Pattern | str | None = None, depth: int | None = None
+        self,
+        path: Path | str = ROOT,
+        /,
+        pattern: Pattern | str | None = None,
+        depth: int | None = None,
+        *,
+        back: float = 0,
     ) -> AbstractAsyncContextManager[AsyncIterator[EventItem]]:
-        """The events at and below `path`, from now on."""
+        """The events at and below `path`, from `back` seconds ago."""
         ...
 
     def link_changes(self) -> AsyncIterator[str]:
