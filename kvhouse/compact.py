@@ -1,4 +1,4 @@
-"""``kv up --compact``: the node, the servers and the agents that touch no hardware, as tasks of one process.
+"""Programs as tasks of one process: the broker with the ``mqtt`` agents, or with ``--compact`` all that drive no bus.
 
 Each program reaches the node through its own socket, with its own rights. They share only the interpreter, the
 imported modules and the event loop. The process reads its lineup from a file, and again at SIGHUP.
@@ -11,12 +11,12 @@ import logging
 import signal
 import sys
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Mapping
-from contextlib import asynccontextmanager, suppress
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
 from contextvars import ContextVar
 from functools import partial
 from importlib import import_module
 from pathlib import Path as FilePath
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 import anyio
 import anyio.lowlevel
@@ -26,20 +26,21 @@ from kvagents.framework.errors import CannotServe
 from kvagents.framework.running.process import run_loop
 from kvagents.framework.running.server import Launch
 from kvhouse.launching import BadOption, launch_of, node_settings
-from kvhouse.lineup import NODE, Description, decoded
+from kvhouse.lineup import BROKER, NODE, Description, decoded
 from kvhouse.supervisor import next_pause_s, reporting
 from kvnode.cli.errors import CliError, Exit, complain, unwrap
 from kvnode.data.logs import LOGGERS, JsonFormatter, TextFormatter, set_up_logging
-from kvnode.node.config.model import NodeConfig
 from kvnode.node.descriptors import have_descriptors
 from kvnode.node.errors import StartError
-from kvnode.node.service import run_node
+
+if TYPE_CHECKING:
+    from kvnode.node.config.model import NodeConfig
 
 log: Final = logging.getLogger("kvnode.house")
 
 
 _CURRENT: Final[ContextVar[Launch | None]] = ContextVar("program", default=None)
-"""The program that a task belongs to. None is the node."""
+"""The program that a task belongs to. None is the one that hosts the others."""
 
 
 async def _restarting(name: str, main: Callable[[], Awaitable[None]], is_over: Callable[[], bool]) -> None:
@@ -63,7 +64,7 @@ async def _restarting(name: str, main: Callable[[], Awaitable[None]], is_over: C
 
 
 class Guests:
-    """The programs that run beside the node, in `tasks`."""
+    """The programs that run beside the node or the broker, in `tasks`."""
 
     def __init__(self, tasks: TaskGroup) -> None:
         self._tasks: Final = tasks
@@ -92,6 +93,8 @@ class Guests:
 @asynccontextmanager
 async def _node_running(config: NodeConfig) -> AsyncIterator[None]:
     """Keep the node running during the block. Raises StartError, in a group, if its first start fails."""
+    from kvnode.node.service import run_node
+
     has_served, is_wanted, stop = False, True, anyio.Event()
 
     def ready(_: object) -> None:
@@ -111,7 +114,15 @@ async def _node_running(config: NodeConfig) -> AsyncIterator[None]:
         stop.set()
 
 
-async def _serve(config: NodeConfig, file: FilePath) -> None:
+@asynccontextmanager
+async def _broker_running(broker: Launch) -> AsyncIterator[None]:
+    async with anyio.create_task_group() as tasks:
+        tasks.start_soon(broker.main)
+        yield
+        tasks.cancel_scope.cancel()
+
+
+async def _serve(host: str, hosting: AbstractAsyncContextManager[None], file: FilePath) -> None:
     running: dict[str, Description] = {}
 
     async def follow(wanted: Mapping[str, Description]) -> None:
@@ -120,7 +131,7 @@ async def _serve(config: NodeConfig, file: FilePath) -> None:
             await guests.stop(gone)
             for name in gone:
                 del running[name]
-        for name in wanted.keys() - running.keys() - {NODE}:
+        for name in wanted.keys() - running.keys() - {host}:
             try:
                 guests.start(name, launch_of(wanted[name]))
                 running[name] = wanted[name]
@@ -129,7 +140,7 @@ async def _serve(config: NodeConfig, file: FilePath) -> None:
         gc.freeze()  # what the start has made lives on, so the collector can skip it
 
     with anyio.open_signal_receiver(signal.SIGTERM, signal.SIGINT, signal.SIGHUP) as signals:
-        async with _node_running(config), anyio.create_task_group() as tasks:
+        async with hosting, anyio.create_task_group() as tasks:
             guests = Guests(tasks)
             await follow(_shared_in(file))
             while await anext(signals) == signal.SIGHUP:
@@ -175,26 +186,38 @@ def log_apart(handler: logging.Handler, node_level: str, *, has_debug: bool) -> 
         logging.getLogger(name).setLevel(logging.DEBUG if has_debug else logging.INFO)
 
 
-def main(file: FilePath) -> None:
-    """Run the shared programs of the lineup in `file` until SIGTERM. Raises CliError."""
-    signal.signal(signal.SIGHUP, signal.SIG_IGN)  # until the loop takes it; the file is read after that
+def _prepare_node(node: Description) -> tuple[logging.Handler, str, AbstractAsyncContextManager[None]]:
+    """Return the log handler, the log level, and a context in which the node runs. Raises BadOption."""
     with suppress(ModuleNotFoundError):
         import_module("aiohttp")  # before the web server, which leaves out what the clients of agents need
-    programs = _shared_in(file)
-    try:
-        settings = node_settings(programs[NODE])
-    except BadOption as error:
-        raise CliError(str(error), Exit.USAGE) from None
+    settings = node_settings(node)
     config = settings.config
     handler = set_up_logging(config.log.level, config.log.format, name=config.name)
-    levels = [config.log.level, *(one.options.get("log-level") for one in programs.values())]
-    log_apart(handler, config.log.level, has_debug="debug" in levels)
     for warning in settings.warnings:
         log.warning(warning)
     have_descriptors(2 * config.limits.max_connections)  # as many again for the servers' clients
+    return handler, config.log.level, _node_running(config)
+
+
+def _prepare_broker(program: Description) -> tuple[logging.Handler, str, AbstractAsyncContextManager[None]]:
+    broker = launch_of(program)
+    return set_up_logging(broker.log_level, name=broker.name, kind="agent"), broker.log_level, _broker_running(broker)
+
+
+def main(file: FilePath) -> None:
+    """Run the shared programs of the lineup in `file` until SIGTERM. Raises CliError."""
+    signal.signal(signal.SIGHUP, signal.SIG_IGN)  # until the loop takes it; the file is read after that
+    programs = _shared_in(file)
+    host, prepare = (NODE, _prepare_node) if NODE in programs else (BROKER, _prepare_broker)
     try:
-        run_loop(partial(_serve, config, file))
-    except* StartError as errors:
+        handler, level, hosting = prepare(programs[host])
+    except BadOption as error:
+        raise CliError(str(error), Exit.USAGE) from None
+    levels = [level, *(one.options.get("log-level") for one in programs.values())]
+    log_apart(handler, level, has_debug="debug" in levels)
+    try:
+        run_loop(partial(_serve, host, hosting, file))
+    except* (StartError, CannotServe) as errors:
         raise CliError(str(unwrap(errors))) from None
     finally:
         handler.flush()

@@ -22,7 +22,7 @@ from typing import Final
 
 import msgspec
 
-from kvhouse.lineup import NODE, SHARED, Description, Lineup, Request, decoded
+from kvhouse.lineup import BROKER, NODE, SHARED, Description, Lineup, Request, decoded
 from kvhouse.supervisor import Program, Supervisor, reporting
 from kvnode.cli.address import is_served
 from kvnode.cli.errors import Exit
@@ -48,6 +48,7 @@ def _run_alone(program: Description) -> int:
 
 
 def _run_shared(file: str) -> None:
+    signal.signal(signal.SIGHUP, signal.SIG_IGN)  # also during the import
     from kvhouse import compact
 
     compact.main(FilePath(file))
@@ -64,21 +65,22 @@ class _Programs:
     def follow(self, wanted: Lineup) -> dict[str, int | None]:
         """Stop and start programs until these run, and return their processes."""
         alone = {name: one for name, one in wanted.programs.items() if not one.is_shared}
+        shared, first = (SHARED, NODE) if NODE in wanted.shared() else (BROKER, BROKER)
         if wanted.shared():
-            alone = {SHARED: wanted.programs[NODE], **alone}
+            alone = {shared: wanted.programs[first], **alone}
         gone = [name for name, (description, _) in self._running.items() if alone.get(name) != description]
         self._supervisor.stop([self._running.pop(name)[1] for name in gone])
-        if SHARED in self._running and (pid := self._running[SHARED][1].pid) is not None:
+        if shared in self._running and (pid := self._running[shared][1].pid) is not None:
             os.kill(pid, signal.SIGHUP)
         for name, description in sorted(alone.items(), key=lambda pair: pair[1].stage):
             if name not in self._running:
-                main = partial(_run_shared, wanted.file) if name == SHARED else partial(_run_alone, description)
+                main = partial(_run_shared, wanted.file) if name == shared else partial(_run_alone, description)
                 program = self._supervisor.start(Program(name, partial(reporting, main), description.stage))
                 self._running[name] = description, program
                 if description.kind == NODE and self.lineup is None:
                     self._supervisor.wait_until(program, partial(is_served, FilePath(wanted.socket)))
         self.lineup = wanted
-        names = {name: SHARED if one.is_shared else name for name, one in wanted.programs.items()}
+        names = {name: shared if one.is_shared else name for name, one in wanted.programs.items()}
         return {name: self._running[process][1].pid for name, process in names.items()}
 
     def consult(self, request: Request) -> int:

@@ -9,6 +9,7 @@ from typing import Any, Final
 import msgspec
 
 NODE: Final = "node"
+BROKER: Final = "broker"
 ADDRESS: Final = "address"
 WATCHER: Final = "watcher"
 SHARED: Final = "house"
@@ -37,7 +38,7 @@ class Description(msgspec.Struct, frozen=True):
     options: dict[str, Any]
     """Its options, as a house file names them."""
     is_shared: bool = False
-    """True if it runs in the node's process."""
+    """True if it runs in the shared process: the node's with ``--compact``, and otherwise the broker's."""
     is_simulated: bool = False
     secrets: int = 0
     """The time at which its secrets were changed, so that new ones make another description."""

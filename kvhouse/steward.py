@@ -38,7 +38,7 @@ from kvhouse.hosts import (
     root_of,
 )
 from kvhouse.joining import with_invited_peers
-from kvhouse.lineup import WATCHER, Description, Lineup, Request
+from kvhouse.lineup import BROKER, WATCHER, Description, Lineup, Request
 from kvhouse.options import check_here, check_options
 from kvhouse.tree import Tree, read_tree
 from kvhouse.watcher import fingerprint
@@ -158,7 +158,9 @@ class Steward:
         settings = self._settings
         if self._free is not None:
             settings = settings.at(self._free if self._before is None else self._before.listeners)
-        shared = [*PORTS, *light] if self._request.compact else []
+        shared = [] if self._request.install else [BROKER, *(name for name in light if name.startswith("mqtt/"))]
+        if self._request.compact:
+            shared = [*PORTS, *light]
         found = lineup(settings, self.layout, agents, shared, simulate=self._request.simulate)
         for name, program in found.programs.items():
             if sys.stderr.isatty() and not self._request.install:  # people want to read only of trouble

@@ -17,7 +17,7 @@ from bench.server import Missing
 from kvnode.testing.processes import free_port
 from tests.agents.hass.proof import install, server
 
-RELEASE: Final = install.RELEASES["2025.4"]
+RELEASE: Final = install.RELEASES["2026.11"]
 _CONFIGURATION: Final = """\
 http: {{server_host: 127.0.0.1, server_port: {port}}}
 automation:

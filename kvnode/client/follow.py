@@ -16,6 +16,7 @@ without a :class:`.items.Gap`. Patterns can be added and removed while it runs.
 
 from __future__ import annotations
 
+import os
 from collections.abc import Sequence
 from typing import Final
 
@@ -26,7 +27,7 @@ from kvnode.core.path import Path, Pattern, path_key
 from kvnode.core.pattern_index import PatternIndex
 
 from .arguments import Patterns, patterns_of
-from .errors import refused
+from .errors import KvError, refused
 from .items import Change, EventItem, EventsLost, Gap, Uptodate, event_of
 from .resume import WatchState, key_of_row
 from .session import Session
@@ -85,6 +86,8 @@ class FollowStream(Stream[FollowItem]):
         self._catching_up = False
         self._lent = 0
         """Credits returned early for `_part`. Without them, a group larger than the window would stall."""
+        self._handover: Final = session.handover if events else None
+        self.tag: Final = 0 if self._handover is None else int.from_bytes(os.urandom(7))
         self._add(patterns)
 
     async def take(self) -> list[FollowItem]:
@@ -120,18 +123,31 @@ class FollowStream(Stream[FollowItem]):
             if self._patterns.pop(text) and not self._initial:
                 self._complete.remove(pattern, None)
         self._has_removed = True
+        self._reset_handover()
         covered = self._index.of
         if all(pattern.is_exact for pattern in found.values()):
             self._mirror.forget([pattern.key for pattern in found.values() if not covered(pattern.key)])
         else:
             self._mirror.forget([key for key in self._mirror if not covered(key)])
-        self._missed = [item for item in self._missed if isinstance(item, Change) and self._covers(item.path)]
+        self._missed = [item for item in self._missed if isinstance(item, Change) and self.covers(item.path)]
         self._number += 1
         if self._is_open:
             self._session.send(Follow(self._id, self._number, (), 0, tuple(found)))
 
-    def _covers(self, path: Sequence[str | int]) -> bool:
+    def covers(self, path: Sequence[str | int]) -> bool:
+        """Return True if a pattern matches the path."""
         return bool(self._index.of(path_key(tuple(path))))
+
+    def hand(self, row: p.EventRow) -> bool:
+        """Take an event from a sender in this process, unless the reader is too far behind."""
+        has_room = len(self._inbox) < self._window
+        if has_room:
+            self._put([event_of(row)], 0, 0)
+        return has_room
+
+    def _reset_handover(self) -> None:
+        if self._handover is not None:
+            self._handover.reset()
 
     def _add(self, patterns: Patterns) -> tuple[str, ...]:
         added = patterns_of(patterns)
@@ -152,6 +168,8 @@ class FollowStream(Stream[FollowItem]):
     def request(self) -> p.Message:
         """Build the request for changes not yet seen."""
         self._is_open = True
+        if self._handover is not None:
+            self._handover.streams.setdefault(self, {})
         context, mirrored = self._mirror.request()
         return Follow(
             self._id,
@@ -165,16 +183,23 @@ class FollowStream(Stream[FollowItem]):
             mirrored=mirrored and all(self._patterns.values()),
             wait_ms=self._wait_ms,
             batch_ms=self._batch_ms,
+            tag=self.tag,
         )
 
     def broken(self) -> None:
         """Handle a lost connection. Events are missed until the client reconnects."""
         super().broken()
+        self._reset_handover()
         self._drop_part()
         self._lent = 0
         if self._is_open and self._events:
             self._put([EventsLost("the connection broke")], 0, 0)
         self._is_open = False
+
+    def _end(self, err: KvError | None, *, cancel: bool) -> None:
+        super()._end(err, cancel=cancel)
+        if self._handover is not None:
+            self._handover.streams.pop(self, None)
 
     def _message(self, message: p.Answer, size: int) -> None:
         match message:
@@ -184,7 +209,9 @@ class FollowStream(Stream[FollowItem]):
                 if lost:
                     self._put([EventsLost("the reader was too slow", lost)], 0, 0)
                 if self._has_removed:
-                    events = tuple([row for row in events if self._covers(row.path)])
+                    events = tuple([row for row in events if self.covers(row.path)])
+                if self._handover is not None:
+                    self._handover.heard(self, events)
                 self._put([event_of(row) for row in events], len(message.events), size)
             case p.Begin():
                 self._begin(message)
@@ -192,7 +219,8 @@ class FollowStream(Stream[FollowItem]):
                 self._marker(message)
 
     def _begin(self, message: p.Begin) -> None:
-        """Begin a full pass."""
+        """Begin a full pass, as the node does whenever the client's rights change."""
+        self._reset_handover()
         self._drop_part()
         self._resync = False
         gaps = self._mirror.begin(message)

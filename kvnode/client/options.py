@@ -24,3 +24,5 @@ class Options:
     """If the node's store is failing, apply a write with ``ack="disk"`` anyway, so that it reaches watchers and peers.
     The call then raises AckTimeout instead of StoreUnavailable. This suits readings, which cannot be repeated later.
     """
+    hands_over: str = ""
+    """A first path element. Clients in one event loop that set this pass its events to each other directly."""

@@ -30,6 +30,7 @@ from kvnode.transport.wakeups import clock as loop_clock
 
 from .calls import Call, Calls, result_of, unexpected
 from .errors import NOT_DONE, UNKNOWN, Closed, KvError, ProtocolError, StoreUnavailable, error, unavailable
+from .handover import Handover
 from .options import Options
 
 READS_AT_ONCE: Final = 32
@@ -90,6 +91,8 @@ class Session:
         self._next_check = 0.0
         self._heard = 0.0
         self._pinged: float | None = None
+        self.handover: Final = Handover(self, self.options.hands_over) if self.options.hands_over else None
+        self.event_streams: Final[set[int]] = set()
 
     # -- lifecycle -------------------------------------------------------------------------------------------
 
@@ -115,6 +118,8 @@ class Session:
 
     def close(self) -> None:
         """Close the session, failing all calls and streams."""
+        if self.handover is not None and self._closed is None:
+            self.handover.peers.remove(self.handover)
         self._closed = Closed("closed", "the client is closed")
         self.closing.set()
         self._signal_link_change()
@@ -246,6 +251,8 @@ class Session:
         calls = self._calls.by_id
         if len(calls) >= self._max_calls:
             raise unavailable(f"{self._max_calls} calls are already in flight")
+        if self.handover is not None:
+            request = self.handover.sends(request)
         try:
             frame = framed(request)
         except FrameError as err:
@@ -305,7 +312,7 @@ class Session:
         if len(self._posted) >= MOST_POSTED:
             self._posted.popitem(last=False)
         self._posted[event.id] = refused
-        return connection.queue(framed(event))
+        return connection.queue(framed(event if self.handover is None else self.handover.sends(event)))
 
     async def send_late(self) -> None:
         """Send the messages that were deferred by a full queue, until cancelled."""
@@ -343,6 +350,8 @@ class Session:
 
     def _ask(self, id: int, stream: Fed) -> None:
         request = stream.request()
+        if isinstance(request, p.Events):
+            self.event_streams.add(id)
         if (why := self._too_old(needs_of(request))) is None:
             self.send(request)
         else:
@@ -358,6 +367,7 @@ class Session:
 
     def forget(self, id: int, *, cancel: bool) -> None:
         """Remove a finished stream. Pass `cancel` if the node does not know that it has ended."""
+        self.event_streams.discard(id)
         if self._streams.pop(id, None) is not None and cancel:
             self.send(p.Cancel(id))
 

@@ -40,7 +40,8 @@ _requests: Final[msgspec.msgpack.Decoder[AnyRequest]] = msgspec.msgpack.Decoder(
 LAST_REQUEST: Final = max(kind.__struct_config__.tag for kind in get_args(AnyRequest))
 """The highest tag of a request, for the node's hello."""
 LEASES: Final = "leases"
-FEATURES: Final = (LEASES,)
+HANDOVER: Final = "handover"
+FEATURES: Final = (LEASES, HANDOVER)
 """Request fields that are unsafe to ignore, advertised in the node's hello.
 
 An older node skips unknown fields, and would turn a thirty-second lease into a permanent value.

@@ -168,13 +168,17 @@ class Watch(Message, frozen=True, array_like=True, tag=69):
 
 
 class SendEvent(Message, frozen=True, array_like=True, tag=70):
-    """Send an unstored message to listeners on all nodes. Answer: Done; with `quiet`, only a failure."""
+    """Send an unstored message to listeners on all nodes. Answer: Done; with `quiet`, only a failure.
+
+    `served` has the tags of the follow streams to which the sender has handed the event itself.
+    """
 
     id: int
     path: Elements
     value: bytes
     author: str | None = None
     quiet: bool = False
+    served: tuple[int, ...] = ()
 
 
 class Events(Message, frozen=True, array_like=True, tag=71):

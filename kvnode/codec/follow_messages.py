@@ -41,7 +41,8 @@ class Follow(Message, frozen=True, array_like=True, tag=107):
 
     `events` includes matching events, except those sent on this connection. With the id of an open stream, `add` and
     `remove` change its patterns and the rest is ignored. `number` increases with each request on a stream and is echoed
-    by a marker. The other fields are those of :class:`.client_messages.Watch`.
+    by a marker. Events that list `tag` as served are left out. The other fields are those of
+    :class:`.client_messages.Watch`.
 
     Answer: Begin, Rows, Marker, then Rows, EventRows and Markers.
     """
@@ -58,6 +59,7 @@ class Follow(Message, frozen=True, array_like=True, tag=107):
     mirrored: bool = False
     wait_ms: int = 10_000
     batch_ms: int = 0
+    tag: int = 0
 
 
 class Changes(Message, frozen=True, array_like=True, tag=108):

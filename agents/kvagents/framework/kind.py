@@ -66,6 +66,8 @@ class AgentKind(ABC, Generic[Spec]):
     """The name of the schema of its entries, such as ``agent-onewire``."""
     reads: ClassVar[Sequence[str]] = ()
     """Patterns of other entries that :meth:`plan` needs. It finds them in :attr:`~.planning.config.Config.tree`."""
+    hands_over: ClassVar[str] = ""
+    """For the ``mqtt`` agent, which shares a process with the broker; see :mod:`kvnode.client.handover`."""
 
     devices: ClassVar[Sequence[str]] = ()
     """Devices of the machine that its service may open: ``serial``, ``gpio`` (:data:`kvnode.service.unit.DEVICES`)."""

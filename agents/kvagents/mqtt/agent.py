@@ -60,6 +60,7 @@ class Mqtt(AgentKind[Spec]):
     summary: ClassVar[str] = "values in MQTT messages, and bridges to other brokers"
     role = Role.DRIVER
     tie = Tie.DIALS
+    hands_over = EXACT
     may_read = ("@.mqtt.parts.#",)
     may_write = ("@.mqtt.bridges.#", "@.mqtt.discovered.{name}.#")
     schema: ClassVar[str] = "agent-mqtt"

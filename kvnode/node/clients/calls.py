@@ -16,6 +16,7 @@ from kvnode.node.driver import Driver
 from kvnode.node.errors import NodeError, RefusedError, Stopping
 
 from .admin import Answer, Inspector
+from .follow import Sender
 from .limits import ClientLimits
 from .load import take_in
 from .validation import RequestError, check_value, checked_path, failure
@@ -36,7 +37,7 @@ class ClientCalls:
         send: Callable[[p.Message], object],
         author: Callable[[str | None], str],
         limits: ClientLimits,
-        senders: dict[int, object],
+        senders: dict[int, Sender],
         principal: str | None = None,
     ) -> None:
         self._principal: Final = principal
@@ -85,7 +86,7 @@ class ClientCalls:
         if isinstance(event, Refused):
             self._send(failure(request.id, RefusedError(event)))
             return
-        self._senders[event.seq] = self
+        self._senders[event.seq] = Sender(self, request.served)
         if not request.quiet:
             self._send(p.Done(request.id))
 

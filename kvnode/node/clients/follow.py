@@ -14,7 +14,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Iterable, Iterator
-from typing import Final
+from typing import Final, NamedTuple
 
 from kvnode.codec.client import cost_of
 from kvnode.codec.client_messages import FULL, GAP, MORE, Begin, EventRow, EventRows, Marker
@@ -34,6 +34,13 @@ from .watch import MAX_QUEUE, MAX_ROUTES, REFRESH_AFTER
 
 MOST_ADDED: Final = 1_000
 """The maximum number of queued requests to add patterns. Beyond it, the stream starts a full pass instead."""
+
+
+class Sender(NamedTuple):
+    """The client that has sent an event, and the tags of the streams to which it has handed that itself."""
+
+    owner: object
+    served: tuple[int, ...] = ()
 
 
 class Added:
@@ -61,6 +68,7 @@ class FollowStream(Stream):
         latest: bool = False,
         events: bool = True,
         owner: object = None,
+        tag: int = 0,
         view: View | None = None,
         max_queue: int = MAX_QUEUE,
         refresh_after: int = REFRESH_AFTER,
@@ -68,6 +76,7 @@ class FollowStream(Stream):
         super().__init__(id, credits)
         self.events: Final = events
         self.owner: Final = owner
+        self.tag: Final = tag or None
         self._view: Final = view
         self._index: Final = index
         self._replica: Final = replica
@@ -356,12 +365,13 @@ class Followers:
             stream.end_turn()
             (stream.hold or stream.wake)()
 
-    def deliver(self, row: EventRow, sender: object = None) -> None:
+    def deliver(self, row: EventRow, sender: Sender | None = None) -> None:
         """Dispatch an event that `sender` sent to this node."""
         key = path_key(row.path)
         streams = self._current_routes().get(key)
         for stream in self._route(key) if streams is None else streams:
-            if stream.events and (sender is None or stream.owner is not sender):
+            has_it = sender is not None and (stream.owner is sender.owner or stream.tag in sender.served)
+            if stream.events and not has_it:
                 stream.deliver(row)
                 stream.wake()
 

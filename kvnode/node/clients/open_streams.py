@@ -235,6 +235,7 @@ class OpenStreams:
             latest=request.latest,
             events=request.events,
             owner=self._owner,
+            tag=request.tag,
             view=self._gate.view,
         )
         self._open(stream)

@@ -18,7 +18,7 @@ from kvnode.transport.base import Connection
 from kvnode.transport.frame_reader import Frames
 
 from .admin import Inspector
-from .follow import Followers
+from .follow import Followers, Sender
 from .limits import ClientLimits
 from .recent_events import RecentEvents
 from .rows import RowEncoder
@@ -50,7 +50,7 @@ class ClientServer:
         self.followers: Final = Followers()
         self.events: Final[dict[EventStream, None]] = {}
         self._recent: Final = RecentEvents()
-        self._senders: Final[dict[int, object]] = {}
+        self._senders: Final[dict[int, Sender]] = {}
         """The local senders of undelivered events, by sequence number."""
         self.inspector: Final = inspector or Inspector(driver)
         self._membership: Final = membership or Membership(None, driver.replica.name, None)

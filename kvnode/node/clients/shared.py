@@ -9,7 +9,7 @@ from kvnode.node.driver import Driver
 from kvnode.node.membership import Membership
 
 from .admin import Inspector
-from .follow import Followers
+from .follow import Followers, Sender
 from .limits import ClientLimits
 from .recent_events import RecentEvents
 from .rows import RowEncoder
@@ -28,7 +28,7 @@ class Shared(NamedTuple):
     watches: WatchIndex
     followers: Followers
     events: dict[EventStream, None]
-    senders: dict[int, object]
+    senders: dict[int, Sender]
     """The local senders of undelivered events, by sequence number."""
     status: Callable[[], dict[str, Any]]
     inspector: Inspector

@@ -69,7 +69,7 @@ async def serve(
     agent: Agent[Any] | None = None
     author = f"{kind.kind}/{name}"
     try:
-        options = Options(write_without_disk=True)
+        options = Options(write_without_disk=True, hands_over=kind.hands_over)
         async with connect(addresses, author=author, patient=True, identity=identity, options=options) as kv:
             here = partial(_name_of_node, addresses[0], author, identity)
             agent = Agent(kind, name, kv, overrides=overrides, machine=machine, process=process, here=here)

@@ -19,6 +19,7 @@ from kvagents.framework import CannotServe, report_health
 from kvagents.mqtt.passwords import PasswordFileError
 from kvagents.mqtt.session import Broker, Limits, Message
 from kvagents.mqtt.tree import TreeUpstream, TreeView, TypedValues
+from kvagents.mqtt.tree.paths import EXACT
 from kvnode.client import Address, Client, connect
 from kvnode.client import Options as ClientOptions
 from kvnode.client.identity import Identity, identity_in
@@ -131,7 +132,7 @@ async def serve(options: Options, *, task_status: TaskStatus[list[Address]] = an
         for listener in listeners:
             stack.push_async_callback(_shielded, listener.aclose)
         identity = await _identity(options.data)
-        writing = ClientOptions(write_without_disk=True)
+        writing = ClientOptions(write_without_disk=True, hands_over=EXACT)
         kv = await stack.enter_async_context(
             connect(options.nodes, author="mqtt", patient=True, identity=identity, options=writing)
         )
