@@ -1,7 +1,8 @@
 """A guard against slow creep: how many function calls an operation takes, which no load of the machine changes.
 
 Two linked nodes and their clients run in this process, on stores and a network in memory, and Python counts each call
-of a function, its own and those in C. Time is virtual, so the same timers fire in every run.
+of a function, its own and those in C. Time is virtual, so the same timers fire in every run. :mod:`bench.reaction`
+adds a house with a broker and a rule.
 
 ``python -m bench.guard`` prints the counts beside those on record in
 guard.json, with ``--write`` they go on record. A test (tests/unit/bench/test_guard.py) fails where a count is more than
@@ -23,6 +24,7 @@ from typing import Any, Final
 
 import anyio
 
+from bench import reaction
 from kvnode.cli.benchmark.kv import KvStore
 from kvnode.cli.benchmark.store import BATCH
 from kvnode.cli.benchmark.timing import in_flight
@@ -48,9 +50,10 @@ SETTLE_S: Final = 0.2
 
 
 class Calls:
-    """Counts function calls of this thread."""
+    """Counts function calls of this thread, those for which `is_wanted` returns True."""
 
-    def __init__(self) -> None:
+    def __init__(self, is_wanted: Callable[[], bool] = lambda: True) -> None:
+        self._is_wanted: Final = is_wanted
         self.count = 0
 
     @contextmanager
@@ -64,7 +67,7 @@ class Calls:
             sys.setprofile(before)
 
     def _called(self, frame: object, event: str, arg: object) -> None:
-        if event in ("call", "c_call"):
+        if event in ("call", "c_call") and self._is_wanted():
             self.count += 1
 
 
@@ -172,8 +175,9 @@ async def _counts() -> dict[str, float]:
 
 
 def counts() -> dict[str, float]:
-    """Calls for one operation, both nodes and both clients together."""
-    return anyio.run(_counts, backend_options={"loop_factory": VirtualLoop})
+    """Calls for one operation, of all nodes, clients and agents together."""
+    of_store = anyio.run(_counts, backend_options={"loop_factory": VirtualLoop})
+    return of_store | reaction.counts(Calls(reaction.is_of_a_program))
 
 
 def on_record() -> dict[str, float]:

@@ -17,6 +17,7 @@ from kvagents.mqtt.codec import Connect, Subscribe, Subscription, encode
 READINGS: Final = {"temperature": "°C", "humidity": "%", "power": "W"}
 MOTION: Final = "zigbee2mqtt/motion"
 LAMP: Final = "zigbee2mqtt/lamp"
+_STATES: Final = {True: b"ON", False: b"OFF"}
 
 
 @dataclass(frozen=True)
@@ -98,16 +99,23 @@ class Devices:
 
     async def react(self, *, moves: bool) -> float:
         """Report motion or its end, and return the seconds until the lamp is commanded. The lamp then confirms."""
-        wanted = b"ON" if moves else b"OFF"
-        self._client.last = b""
         began = time.perf_counter()
-        self._publish(MOTION, json.dumps({"occupancy": moves}).encode())
-        while self._client.last != wanted:
-            await self._client.until(messages=self._client.messages + 1)
+        await self.command(moves=moves)
         took = time.perf_counter() - began
-        await asyncio.sleep(0.01)
-        self._publish(LAMP, wanted)
+        await self.confirm(moves=moves)
         return took
+
+    async def command(self, *, moves: bool) -> None:
+        """Report motion or its end, and wait until the lamp is commanded."""
+        self._client.last = b""
+        self._publish(MOTION, json.dumps({"occupancy": moves}).encode())
+        while self._client.last != _STATES[moves]:
+            await self._client.until(messages=self._client.messages + 1)
+
+    async def confirm(self, *, moves: bool) -> None:
+        """Report the lamp's new state, a moment later."""
+        await asyncio.sleep(0.01)
+        self._publish(LAMP, _STATES[moves])
 
     def _publish(self, topic: str, payload: bytes) -> None:
         self._client.transport.write(publish(topic, payload, 0, 0))

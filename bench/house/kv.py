@@ -9,11 +9,26 @@ import sys
 import urllib.request
 from contextlib import AbstractAsyncContextManager
 from pathlib import Path
-from typing import Any, ClassVar
+from typing import Any, ClassVar, Final
 
 from bench.house.job import LAMP, MOTION, READINGS, Job, connected, topic_of
 from bench.house.system import Field, System
 from kvnode.testing.processes import environment, free_port
+
+RULES: Final = {"hall": {"in": "home.hall", "while": "motion", "do": {"lamp": True}, "else": {"lamp": False}}}
+
+
+def mqtt_values(job: Job) -> dict[str, Any]:
+    """Return the section ``values`` for the job's devices."""
+    values: dict[str, Any] = {
+        f"home.device{device}.{name}": {"kind": name, "mqtt": {"topic": topic_of(device), "field": name}}
+        for device in range(job.devices)
+        for name in READINGS
+    }
+    lamp = {"topic": LAMP, "command_topic": f"{LAMP}/set", "table": {"ON": True, "OFF": False}}
+    values["home.hall.motion"] = {"kind": "motion", "mqtt": {"topic": MOTION, "field": "occupancy"}}
+    values["home.hall.lamp"] = {"kind": "light", "set": True, "mqtt": lamp}
+    return values
 
 
 class Kv(System):
@@ -33,15 +48,7 @@ class Kv(System):
 
     def values(self) -> dict[str, Any]:
         """Return the values of the house."""
-        values: dict[str, Any] = {
-            f"home.device{device}.{name}": {"kind": name, "mqtt": {"topic": topic_of(device), "field": name}}
-            for device in range(self.job.devices)
-            for name in READINGS
-        }
-        lamp = {"topic": LAMP, "command_topic": f"{LAMP}/set", "table": {"ON": True, "OFF": False}}
-        values["home.hall.motion"] = {"kind": "motion", "mqtt": {"topic": MOTION, "field": "occupancy"}}
-        values["home.hall.lamp"] = {"kind": "light", "set": True, "mqtt": lamp}
-        return values
+        return mqtt_values(self.job)
 
     async def set_up(self) -> None:
         """Write the house file, found the cluster, and make a login for the devices."""
@@ -58,7 +65,7 @@ class Kv(System):
             "hosts": hosts,
             "agents": {"series": {"pattern": "home.#"}, **self.agents()},
             "values": self.values(),
-            "rules": {"hall": {"in": "home.hall", "while": "motion", "do": {"lamp": True}, "else": {"lamp": False}}},
+            "rules": RULES,
         }
         (self.folder / "house").mkdir()
         (self.folder / "house/house.yaml").write_text(json.dumps(house))
