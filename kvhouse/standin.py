@@ -29,7 +29,7 @@ from kvnode.data.literals import Domain
 from kvnode.data.sources import ACTION, Source
 from kvnode.data.units import conversion
 
-TYPICAL: Final = {"°C": 20, "V": 230, "Hz": 50, "hPa": 1013, "ppm": 450, "lx": 100}
+TYPICAL: Final = {"°C": 20, "V": 230, "Hz": 50, "hPa": 1013, "ppm": 450, "lx": 100, "EUR/kWh": 0.3}
 """First readings, by unit. Other numbers start at 0."""
 
 
@@ -81,6 +81,7 @@ class StandIn(AgentKind[Any]):
         flows = [replace(flow, converter=IDENTITY) for flow in self.flows(spec)]
         sources = sources_of("", self.flows(spec))
         first = {point: first_value(source) for point, source in sources.items()}
+        first.update(self._real.sample_readings(spec, link.wall().timestamp()))
         switches = {source.set for source in sources.values() if _is_switch(source)}
         feeds = [(flow, Feed(link, flow)) for flow in flows if isinstance(flow, Input)]
         link.up()

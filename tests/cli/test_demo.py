@@ -10,10 +10,11 @@ import subprocess
 import sys
 import urllib.request
 from pathlib import Path
+from tempfile import TemporaryDirectory
 
 import pytest
 
-from kvnode.testing.processes import environment, run_kv
+from kvnode.testing.processes import environment
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(200)]
 
@@ -146,9 +147,29 @@ def test_a_kept_demo_restarts_what_it_has_killed(tmp_path: Path) -> None:
         demo.communicate()
 
 
-@pytest.mark.proof
-def test_the_demo_of_the_calendar() -> None:
-    assert "bell and siren are off" in run_kv("demo", "--cal", "--limit", LIMIT_S).stdout
+SIMULATED = {
+    "cal": "Pills  acknowledged",
+    "dbus": "target = -1500",
+    "gpio": "water = 0 ",
+    "http": "home.tariff.buy: 48 h in steps of 60 min",
+    "inv": "192.0.2.3 camera",
+    "mqtt": "lamp = true",
+    "satellite": "temp = 20",
+    "wago": "water = 0 ",
+}
+
+
+@pytest.mark.parametrize(
+    "name", [name if name == "mqtt" else pytest.param(name, marks=pytest.mark.proof) for name in SIMULATED]
+)
+def test_the_demo_of_an_agent_simulates_its_house(name: str) -> None:
+    with TemporaryDirectory() as folder:  # short enough for the path of a socket
+        demo = _demo(Path(folder), f"--{name}")
+        out, err = demo.communicate()
+        assert (demo.returncode, err) == (0, ""), out
+        assert SIMULATED[name] in out
+        assert os.listdir(folder) == []
+        assert _children(folder) == []
 
 
 def test_too_little_time_is_one_line(tmp_path: Path) -> None:

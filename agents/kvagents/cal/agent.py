@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import replace
 from typing import ClassVar
 
 from kvagents.cal.config import Calendar, plan
@@ -46,6 +47,15 @@ class Cal(AgentKind[Calendar]):
             if step.state is not None:
                 yield Use(path, READS, step.state)
 
+    def simulated(self) -> Cal:
+        """All calendars are local."""
+        return _LocalCal()
+
     async def run(self, path: Path, spec: Calendar, link: Link) -> None:
         """Run one calendar."""
         await Runner(link, spec).run()
+
+
+class _LocalCal(Cal):
+    async def run(self, path: Path, spec: Calendar, link: Link) -> None:
+        await super().run(path, replace(spec, url=None, name=None), link)

@@ -1,6 +1,10 @@
-# The house of kv demo --dbus.
-hosts:
-  attic: {dbus.cerbo: {}}
+# A Victron GX device, whose set-point falls back to 0 when the cluster is lost.
 agents:
-  dbus.cerbo: {bus: "tcp:host=127.0.0.1,port=27596", dest: home.victron}
-  dbus.cerbo.grid: {item: vebus/276/Hub4/L1/AcPowerSetpoint, src: home.grid.set, fail_safe: 0, fail_safe_after: 1}
+  dbus: {bus: "mqtt:host=cerbo.lan"}
+values:
+  home.battery.soc: {kind: battery, dbus: {item: battery/512/Soc}}
+  home.grid.target: {kind: power, set: true, dbus: {item: vebus/276/Hub4/L1/AcPowerSetpoint, fail_safe: 0}}
+# $ kv wait home.battery.soc
+# $ kv set home.grid.target -- -1500
+# $ kv wait home.grid.target --equals=-1500
+# $ kv tree home

@@ -105,6 +105,10 @@ class AgentKind(ABC, Generic[Spec]):
         """The kind that runs in a simulation. With None, a stand-in provides its points."""
         return self if self.tie is Tie.NONE else None
 
+    def sample_readings(self, spec: Spec, now: float) -> Mapping[Path, Any]:
+        """The stand-in's first readings at a Unix time, for points whose kind and unit do not suggest one."""
+        return {}
+
     def value_attribute(self, attributes: Mapping[str, Any], *, takes_commands: bool) -> Literal["dest", "state"]:
         """The attribute that gets the path of a house file's value: ``state`` if the device has no reading.
 

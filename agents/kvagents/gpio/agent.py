@@ -63,6 +63,10 @@ class Gpio(AgentKind[Pin]):
         """The line's value, and a counter's rate."""
         return spec.input, spec.rate, spec.output
 
+    def sample_readings(self, spec: Pin, now: float) -> Mapping[Path, Any]:
+        """A counter and its rate are numbers."""
+        return {flow.dest: 0 for flow in (spec.input, spec.rate) if flow is not None and spec.mode == "count"}
+
     def connection(self, spec: Pin) -> Connection:
         """The chip, which is opened once."""
         return Connection(spec.chip_path, spec.chip)

@@ -1,11 +1,11 @@
-# The house of kv demo --gpio.
-hosts:
-  attic: {gpio.sensors: {}}
-  cellar: {node: {peer: "attic.lan:27590"}, gpio.pump: {}}
+# A pump's relay, which drops out when the cluster is lost, a float switch and a water meter.
 agents:
-  gpio.sensors: {chip: "sim:127.0.0.1:21617"}
-  gpio.pump: {chip: "sim:127.0.0.1:21617"}
+  gpio: {chip: pinctrl-rp1}
 values:
-  home.pump: {kind: switch, set: true, gpio.pump: {line: relay, mode: write, fail_safe: false, fail_safe_after: 2, restore: true}}
-  home.running: {kind: switch, gpio.sensors: {line: contact}}
-  home.water: {gpio.sensors: {line: meter, mode: count}}
+  home.pump: {kind: switch, set: true, gpio: {line: 17, mode: write, fail_safe: false}}
+  home.flooded: {kind: leak, gpio: {line: 27, bias: up, active_low: true}}
+  home.water: {gpio: {line: 22, mode: count}}
+# $ kv wait home.water
+# $ kv set home.pump on
+# $ kv wait home.pump --equals true
+# $ kv tree home

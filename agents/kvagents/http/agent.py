@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
-from typing import ClassVar
+from typing import Any, ClassVar
 
 from kvagents.framework import (
     AgentKind,
@@ -43,6 +43,19 @@ class Http(AgentKind[Resource]):
             yield value.input if value.selector.time is None else replace(value.input, kind=None)
             if value.current is not None:
                 yield replace(value.input, dest=value.current)
+
+    def sample_readings(self, spec: Resource, now: float) -> dict[Path, Any]:
+        """Forecasts are series."""
+        from kvagents.http.simulated import made_up_forecast
+
+        readings: dict[Path, Any] = {}
+        for value in spec.values:
+            if value.selector.time is not None:
+                forecast = made_up_forecast(value.input.unit, now)
+                readings[value.input.dest] = forecast.as_value()
+                if value.current is not None:
+                    readings[value.current] = forecast.at(now)
+        return readings
 
     async def run(self, path: Path, spec: Resource, link: Link) -> None:
         """Poll one resource."""

@@ -1,8 +1,10 @@
-# The house of kv demo --http.
+# Day-ahead prices and a forecast for the roof.
 hosts:
-  attic:
-    http.web: {allow: "127.0.0.1:8080"}
+  house: {http: {allow: [api.energy-charts.info, api.forecast.solar]}}
 agents:
-  http.web.prices: {service: energy-charts, url: "http://127.0.0.1:8080", market: DE-LU, offset: 0.2, dest: home.tariff.buy}
-  http.web.roof:
-    {service: forecast-solar, url: "http://127.0.0.1:8080", place: [50.1, 8.7], tilt: 30, azimuth: 180, peak: 9800, dest: home.forecast.pv}
+  http.house.prices: {service: energy-charts, market: DE-LU, offset: 0.2, dest: home.tariff.buy}
+  http.house.roof: {service: forecast-solar, place: [50.1, 8.7], tilt: 30, azimuth: 180, peak: 9800, dest: home.forecast.pv}
+# $ kv wait home.tariff.buy
+# $ kv http plot home.tariff.buy
+# $ kv wait home.forecast.pv
+# $ kv http plot home.forecast.pv

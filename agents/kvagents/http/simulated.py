@@ -12,6 +12,7 @@ from typing import Any, Final
 
 from kvagents.framework.cli.simulator import announce
 from kvagents.framework.testing.http_server import LocalServer, Request, Response
+from kvagents.http.forecast import Forecast
 from kvnode.data.clock import SYSTEM
 
 HOUR, DAY = 3600, 86_400
@@ -27,6 +28,19 @@ def price(at: float) -> float:
 def sunshine(at: float) -> float:
     """From 0 at night to 1 at noon UTC."""
     return max(0.0, -math.cos(at % DAY * 2 * math.pi / DAY))
+
+
+def made_up_forecast(unit: str | None, now: float) -> Forecast:
+    """Two days of hourly prices, sunshine or weather, as the unit suggests."""
+    start = int(now // HOUR * HOUR)
+    hours = range(start, start + 2 * DAY, HOUR)
+    if unit is not None and unit.endswith("/kWh"):
+        values = [0.2 + price(at) / 1000 for at in hours]
+    elif unit in ("W", "W/m²"):
+        values = [800 * sunshine(at) for at in hours]
+    else:
+        values = [4 + 10 * sunshine(at) for at in hours]
+    return Forecast(start, HOUR, tuple(round(value, 3) for value in values))
 
 
 def _iso(at: float, zone: timezone = UTC, timespec: str = "seconds") -> str:

@@ -1,6 +1,7 @@
-# The house of kv demo --inv.
-hosts:
-  attic: {}
-  cellar: {node: {peer: "attic.lan:27590"}}
+# A network, whose hosts get their addresses from the inventory.
 entries:
   inv.net.lan: {prefixes: [192.0.2.0/24], gateway: 1}
+# $ kv inv host add printer --net lan
+# $ kv inv host add camera --net lan
+# $ kv inv export hosts
+# $ kv inv check

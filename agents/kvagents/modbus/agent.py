@@ -98,6 +98,13 @@ class Modbus(AgentKind[Spec]):
             return [spec.contested, *(input for input, _ in spec.values)]
         return (spec.input, spec.output) if isinstance(spec, ModbusPoint) else ()
 
+    def sample_readings(self, spec: Spec, now: float) -> dict[Path, int]:
+        """A register is a number, even if nothing says what it means."""
+        if not isinstance(spec, ModbusPoint) or spec.register.table.has_bits or spec.register.bit is not None:
+            return {}
+        input = spec.input
+        return {} if input is None or input.kind or input.unit or input.converter.pairs else {input.dest: 0}
+
     def bus(self, spec: Spec) -> Path | None:
         """Return the line to claim. A served unit needs no claim, because its port is local."""
         if isinstance(spec, Served):

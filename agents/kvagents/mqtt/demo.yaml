@@ -1,4 +1,7 @@
-# The house of kv demo --mqtt.
-hosts:
-  attic: {broker: {listen: "127.0.0.1:1883"}}
-  cellar: {node: {peer: "attic.lan:27590"}, broker: {listen: "127.0.0.1:1884"}}
+# A lamp and a thermometer that speak MQTT.
+values:
+  home.hall.lamp: {kind: light, set: true, mqtt: {topic: lamp/state, command_topic: lamp/set}}
+  home.hall.temp: {kind: temperature, mqtt: {topic: zigbee2mqtt/hall, field: temperature}}
+# $ kv set home.hall.lamp on
+# $ kv wait home.hall.lamp --equals true
+# $ kv tree home

@@ -63,6 +63,11 @@ class Wago(AgentKind[WagoPoint]):
             return job.counting.total, job.counting.rate, job.counting.preset
         return (job.input,) if isinstance(job, LevelInput) else (job.input, job.output)
 
+    def sample_readings(self, spec: WagoPoint, now: float) -> dict[Path, int]:
+        """A counter and its rate are numbers."""
+        flows = self.flows(spec) if isinstance(spec.job, Metering) else ()
+        return {flow.dest: 0 for flow in flows if isinstance(flow, Input)}
+
     def bus(self, spec: WagoPoint) -> Path:
         """The controller, which one agent drives at a time."""
         return network_bus(spec.host.address.host, spec.host.address.port)

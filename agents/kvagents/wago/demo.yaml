@@ -1,8 +1,10 @@
-# The house of kv demo --wago.
-hosts:
-  shed: {wago.garden: {}}
+# A water meter, and a valve on a WAGO controller.
 agents:
-  wago.garden: {host: "127.0.0.1:21995"}
+  wago: {host: wago.lan}
 values:
-  garden.water: {wago.garden: {card: 1, channel: 8, mode: count}}
-  garden.valve: {kind: switch, set: true, wago.garden: {card: 2, channel: 1, mode: oneshot, t_on: 3}}
+  home.garden.water: {wago: {card: 1, channel: 8, mode: count}}
+  home.garden.valve: {kind: switch, set: true, wago: {card: 2, channel: 1, mode: write, fail_safe: false}}
+# $ kv wait home.garden.water
+# $ kv set home.garden.valve on
+# $ kv wait home.garden.valve --equals true
+# $ kv tree home

@@ -7,8 +7,10 @@ import sys
 import tempfile
 from collections.abc import Awaitable, Callable
 from contextlib import AsyncExitStack
+from functools import partial
 from importlib.util import find_spec
 from pathlib import Path as FilePath
+from types import ModuleType
 from typing import Final
 
 import anyio
@@ -21,6 +23,7 @@ from kvnode.cli.errors import CliError
 from kvnode.data.entry_points import DEMOS, installed
 
 from .demo_cluster import NOTE, ROOMS, TARGET, Follower, Story
+from .demo_simulation import simulate
 from .demo_stage import LIMIT_S, POLL_S, Stage
 
 __all__ = ["LIMIT_S", "NOTE", "POLL_S", "ROOMS", "TARGET", "AgentOption", "Follower", "Story", "demo"]
@@ -89,7 +92,9 @@ def _demo_of(name: str) -> Callable[..., Awaitable[None]]:
     """Import the demo. Any exception from its package becomes a CliError."""
     entry = next(entry for entry in installed(DEMOS) if entry.name == name)
     try:
-        found: Callable[..., Awaitable[None]] = entry.load()
+        found: ModuleType | Callable[..., Awaitable[None]] = entry.load()
     except Exception as exc:
         raise CliError(f"the demo {name!r} failed to load: {exc}") from exc
+    if isinstance(found, ModuleType):
+        return partial(simulate, file=FilePath(found.__path__[0], "demo.yaml"))
     return found

@@ -118,6 +118,7 @@ async def running(child: Child) -> AsyncIterator[Child]:
 def _environment() -> dict[str, str]:
     """Return our environment without other nodes' settings, extended so that these packages can be found."""
     env = {key: value for key, value in os.environ.items() if not key.startswith(("KVNODE_", "KV_"))}
+    env.pop("XDG_RUNTIME_DIR", None)  # other commands would find the demo's socket there
     folders = [str(Path(__file__).parents[3])]
     agents = find_spec("kvagents")
     if agents is not None and agents.submodule_search_locations:

@@ -18,7 +18,7 @@ from kvagents.dbus.venus_mqtt import MqttVenus
 from kvagents.framework.errors import Failed
 from kvagents.framework.supervision.connection import Lost
 from kvnode.testing.inprocess import eventually
-from kvnode.testing.processes import free_port, run_kv
+from kvnode.testing.processes import free_port
 from tests.agents.dbus.counterparts import PORTAL, mosquitto
 from tests.support.live_agent import live_agent, secured_node
 
@@ -242,8 +242,3 @@ async def test_a_large_installation(node, gx, count):
         live_agent(Dbus(), node, {"": {"bus": gx.bus, "dest": f"large.n{count}"}}) as agent,
     ):
         await agent.until(f"large.n{count}.tank.20.Cell.{count - 1}.Voltage", 3.3)
-
-
-@pytest.mark.proof
-def test_demo():
-    assert "back at 0" in run_kv("demo", "--dbus", "--limit", "100").stdout

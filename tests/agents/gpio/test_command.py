@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator
 import pytest
 
 from kvagents.gpio.simulated import NAMES
-from kvnode.testing.processes import environment, run_kv
+from kvnode.testing.processes import environment
 from tests.agents.gpio.counterparts import SimulatedBoard
 from tests.support.commands import Result
 
@@ -79,11 +79,6 @@ def test_watch_shows_levels_until_it_is_interrupted(board: SimulatedBoard):
         assert process.stdout.readline() == "contact  false\n"
         process.send_signal(2)
         assert process.wait(60) == 0
-
-
-@pytest.mark.proof
-def test_the_demo():
-    assert "the pump is running again" in run_kv("demo", "--gpio", "--limit", "150").stdout
 
 
 def test_a_simulator_needs_a_port(kv_here: Kv):

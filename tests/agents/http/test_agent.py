@@ -7,7 +7,6 @@ import pytest
 
 from kvagents.framework.testing.http_server import Response
 from kvagents.http.agent import Http
-from kvnode.testing.processes import run_kv
 from tests.support.live_agent import live_agent, secured_node
 
 pytestmark = [pytest.mark.anyio, pytest.mark.integration]
@@ -103,8 +102,3 @@ async def test_in_a_secured_cluster(tmp_path, server, options):
             await agent.until("home.buy", bool)
             await agent.until("@.sources.home.buy", bool)
             await agent.error("sell", "denied")
-
-
-@pytest.mark.proof
-def test_demo():
-    assert "home.forecast.pv has" in run_kv("demo", "--http", "--limit", "100").stdout

@@ -183,12 +183,6 @@ def test_taking_over_devices_and_mosquitto(
 
 
 @pytest.mark.integration
-def test_the_demo() -> None:
-    done = run_kv("demo", "--mqtt", "--limit", "150")
-    assert done.stdout.rstrip().endswith("the lamp is off")
-
-
-@pytest.mark.integration
 def test_adopt_with_a_prefix_of_several_levels(node: NodeProcess, capsys: pytest.CaptureFixture[str]) -> None:
     if not node.is_running:
         node.start()

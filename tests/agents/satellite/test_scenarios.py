@@ -9,7 +9,7 @@ from itertools import count
 
 import pytest
 
-from kvnode.testing.processes import free_port, run_kv
+from kvnode.testing.processes import free_port
 from tests.agents.satellite.boards import ON_MICROPYTHON, Site, eventually
 from tests.support.live_agent import secured_node
 
@@ -230,8 +230,3 @@ def test_console_and_restart_in_a_secured_cluster(tmp_path_factory, kv_here, pyt
         site.configure({"tank": {**TANK["tank"], "interval": 0.2}})
         console = site.start("--node", node.address, "satellite", "console", "attic", stdout=subprocess.PIPE)
         assert {console.stdout.readline() for _ in range(4)} == {b"plain\n", b"\\x1b[2J\n"}
-
-
-@pytest.mark.proof
-def test_the_demo():
-    assert "gone back" in run_kv("demo", "--satellite").stdout

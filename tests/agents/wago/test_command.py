@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
-from kvnode.testing.processes import environment, run_kv
+from kvnode.testing.processes import environment
 from tests.agents.wago.counterparts import Listening, listening
 from tests.support.commands import Result
 
@@ -70,8 +70,3 @@ def test_watch_covers_all_inputs(controller: Listening):
         change = process.stdout.readline()
         process.send_signal(signal.SIGINT)
     assert (first, change, process.returncode) == ({f"1:{n}  false\n" for n in range(1, 9)}, "1:5  true\n", 0)
-
-
-@pytest.mark.proof
-def test_the_demo():
-    assert "the valve has closed by itself" in run_kv("demo", "--wago", "--limit", "150").stdout

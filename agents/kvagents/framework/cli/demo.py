@@ -1,7 +1,10 @@
 """The interface for demos. ``kv demo --NAME`` runs the entry point NAME of the group ``kvnode.demos``.
 
-A demo is a coroutine function that receives a stage and narrates its steps there. However the demo ends,
-everything it started is stopped and its folder is removed::
+Usually it names a package, whose ``demo.yaml`` is a house file for ``kv up --simulate``. Each comment of the form
+``# $ kv ...`` in that file is a command that the demo runs.
+
+A demo that needs more, such as a power cut, is a coroutine function that receives a stage and narrates its steps
+there. However the demo ends, everything it started is stopped and its folder is removed::
 
     async def demo(stage: Stage) -> None:
         stage.step("A node, and a box with a lamp.")

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import subprocess
-import sys
 from contextlib import ExitStack
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -13,6 +12,7 @@ import pytest
 
 from kvagents.inv.agent import Inv
 from kvagents.inv.sightings import read_leases
+from kvnode.testing.processes import NodeProcess
 from tests.agents.inv.house import HOUSE, MAC
 from tests.agents.inv.proof.namespaces import cabled, eventually
 from tests.support.live_agent import live_agent, secured_node
@@ -79,10 +79,21 @@ def test_lldpd_reveals_a_wrong_cable(inv):
         assert "the cable leads to camera.eth0" in inv(f"check --lldp switch={folder}/json", 1).out
 
 
-def test_an_address_assigned_on_two_nodes_is_reported_and_fixed():
-    said = output(sys.executable, "-m", "kvnode", "demo", "--inv")
-    assert "assigned to both" in said
-    assert "192.0.2.2 printer, 192.0.2.3 camera; 0 conflicts" in said
+def test_an_address_assigned_on_two_nodes_is_reported_and_fixed(tmp_path):
+    with NodeProcess("attic", tmp_path) as attic, NodeProcess("cellar", tmp_path, peers=[attic.address]) as cellar:
+        attic.kv("inv", "net", "add", "lan", "192.0.2.0/24", "--gateway", "1")
+        cellar.kv("wait", "inv.net.lan")
+        cellar.kill()
+        attic.kv("inv", "host", "add", "printer", "--net", "lan")
+        attic.kill()
+        cellar.start()
+        cellar.kv("inv", "host", "add", "camera", "--net", "lan")
+        attic.start()
+        cellar.kv("wait", "inv.host.printer.eth0")
+        eventually(lambda: "assigned to both" in cellar.kv("inv", "check", check=False).stdout)
+        cellar.kv("inv", "port", "set", "camera.eth0", "--net", "lan")
+        assert cellar.kv("inv", "export", "hosts").stdout.splitlines() == ["192.0.2.2 printer", "192.0.2.3 camera"]
+        assert "assigned to both" not in cellar.kv("inv", "check").stdout
 
 
 @pytest.mark.anyio

@@ -1,0 +1,51 @@
+"""The demo of an agent: ``kv up --simulate`` on the ``demo.yaml`` of its package.
+
+Each comment of the form ``# $ kv ...`` in that file is a command that the demo then runs.
+"""
+
+from __future__ import annotations
+
+import re
+import shlex
+import sys
+from pathlib import Path
+from typing import Final
+
+import anyio
+
+from .demo_parts import Child, DemoError, running
+from .demo_stage import Stage
+
+KV: Final = (sys.executable, "-m", "kvnode")
+_COMMAND: Final = re.compile(r"^# \$ kv (.*)\n", re.MULTILINE)
+_READY: Final = re.compile(r"kvnode \S+ up: node (?P<node>\S+) .* web (?P<url>\S+)")
+
+
+async def simulate(stage: Stage, file: Path) -> None:
+    """Show a house file, run it without devices, and try its commands. Raises DemoError."""
+    text = await anyio.Path(file).read_text(encoding="utf-8")
+    house = _COMMAND.sub("", text)
+    stage.step("A house file.")
+    for line in house.splitlines():
+        stage.done(line)
+
+    stage.step("kv up --simulate runs it, with stand-ins for its devices.")
+    folder = anyio.Path(stage.folder, "house")
+    await folder.mkdir()
+    await (folder / "house.yaml").write_text(house, encoding="utf-8")
+    up = await stage.stack.enter_async_context(running(Child("up", [*KV, "up", "house", "--simulate"], stage.folder)))
+    ready = _READY.fullmatch(await up.start(first_line=True))
+    if ready is None:
+        raise DemoError(f"the house did not start: {up.last_words()}")
+    stage.done(ready[0])
+
+    stage.step("Use it.")
+    for words in _COMMAND.findall(text):
+        stage.done(f"$ kv {words}")
+        done = await anyio.run_process([*KV, "--node", ready["node"], *shlex.split(words)], check=False)
+        if done.returncode:
+            raise DemoError(f"kv {words} failed: {done.stderr.decode().strip()}")
+        if not words.startswith("wait "):  # it would only repeat the value
+            for line in done.stdout.decode().splitlines():
+                stage.done(f"  {line}")
+    stage.hints += [ready["url"], f"kv watch home --node {ready['node']}"]
