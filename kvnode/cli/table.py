@@ -88,15 +88,14 @@ def print_rows(
 class Outline:
     """A tree of labels, built from paths that arrive in path order."""
 
-    def __init__(self, out: Output, base: int = 0) -> None:
+    def __init__(self, out: Output) -> None:
         self._out = out
-        self._base = base
         self._last: tuple[str, ...] = ()
         self._rows: list[tuple[int, str]] = []
         self._rich = out.terminal
 
     def add(self, elements: Sequence[str], text: str) -> None:
-        """Add a path, given as its formatted elements below the base. `text` follows the last element."""
+        """Add a path, given as its formatted elements. `text` follows the last element."""
         path = tuple(elements)
         shared = _shared(self._last, path)
         for depth in range(shared, len(path)):

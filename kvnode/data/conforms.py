@@ -1,20 +1,44 @@
-"""A fast check of whether a value conforms to a JSON Schema.
+"""Checks the configuration of nodes and agents against a JSON Schema.
 
 The real validator, :mod:`jsonschema`, takes longer to import than a node takes to read its configuration, and is needed
-only to explain errors. It is therefore used only when this check does not pass.
+only to explain errors. It is therefore used only when the fast check, :func:`conforms`, does not pass.
 """
 
 from __future__ import annotations
 
 import math
 import re
-from collections.abc import Callable, Mapping, Sequence
-from typing import Any, Final
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from typing import Any, Final, NamedTuple, cast
 
 Schema = Mapping[str, Any]
 _Check = Callable[[Any, Any, Schema], bool]
 
 _ANNOTATIONS: Final = frozenset({"$schema", "$id", "title", "description", "default"})
+
+
+class Mistake(NamedTuple):
+    """The value `found` at `key` breaks its `rule`. For an unknown key, `known` lists those that its map may have."""
+
+    key: tuple[str | int, ...]
+    found: Any
+    rule: Schema
+    known: Sequence[str] | None = None
+
+
+def mistakes(value: Any, schema: Schema) -> Iterator[Mistake]:
+    """Yield all that keeps `value` from conforming."""
+    if conforms(value, schema):
+        return
+    from jsonschema import Draft202012Validator
+
+    for error in Draft202012Validator(schema).iter_errors(value):
+        key, found, rule = tuple(error.absolute_path), cast("Any", error.instance), cast("Schema", error.schema)
+        if error.validator == "additionalProperties":
+            known = list(rule.get("properties", ()))
+            yield from (Mistake((*key, name), found[name], rule, known) for name in found if name not in known)
+        else:
+            yield Mistake(key, found, rule)
 
 
 def conforms(value: Any, schema: Schema) -> bool:

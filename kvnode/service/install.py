@@ -97,12 +97,12 @@ def is_below_home(program: str, code: Sequence[FilePath]) -> bool:
     return any(path.is_relative_to(home) for path in (FilePath(program), *code) for home in HOMES)
 
 
-def check_readable(config: FilePath | None, needed: Sequence[FilePath] | None = None) -> None:
+def check_readable(config: FilePath | None) -> None:
     """Raise ServiceError if a system service, which runs as another user, could not read this program or file."""
     if config is not None and (why := barrier([config])):
         message = f"the service could not read {config}, because {why}; copy it to {SYSTEM_CONFIGS}"
         raise ServiceError(message, USAGE)
-    if why := barrier(code() if needed is None else needed):
+    if why := barrier(code()):
         install = f"sudo python3 -m venv /opt/kvnode && sudo /opt/kvnode/bin/pip install {shlex.quote(source())}"
         way_out = f"install it for all users: {install}; then use sudo /opt/kvnode/bin/kv"
         raise ServiceError(f"the service could not start, because {why}; {way_out}, or add --user", USAGE)

@@ -13,11 +13,14 @@ from __future__ import annotations
 
 import errno
 from collections.abc import Iterable, Mapping, Sequence
-from typing import BinaryIO, ClassVar, Final, Protocol
+from typing import BinaryIO, ClassVar, Final, Protocol, TypeVar
 
 from kvnode.core.effects import Loaded, Persist
 from kvnode.core.history import Past
 from kvnode.core.ticks import Incarnation, Ticks
+
+K = TypeVar("K")
+V = TypeVar("V")
 
 
 class Store(Protocol):
@@ -275,3 +278,12 @@ def last_of_each(past: Sequence[Past]) -> tuple[Past, ...]:
             left[item.path_key] -= 1
             kept.append(item)
     return tuple(reversed(kept))
+
+
+def update(into: dict[K, V], changes: Mapping[K, V | None]) -> None:
+    """Apply changes, in which None removes a key."""
+    for key, value in changes.items():
+        if value is None:
+            into.pop(key, None)
+        else:
+            into[key] = value

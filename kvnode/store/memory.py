@@ -10,22 +10,19 @@ import os
 import sqlite3
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import BinaryIO, Final, TypeVar
+from typing import BinaryIO, Final
 
 from kvnode.core.effects import Loaded, Persist
 from kvnode.core.history import Past, parts_of, row_key
 from kvnode.core.ticks import Incarnation, Ticks
 
 from . import files
-from .base import Batch, StoreError, StoreLocked
+from .base import Batch, StoreError, StoreLocked, update
 from .checksums import Tally
 from .scan import encode_plain
 from .sqlite import put_batch
 from .sqlite_errors import reported
 from .tables import DOUBTS_KEY, META
-
-K = TypeVar("K")
-V = TypeVar("V")
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,9 +85,9 @@ class MemoryDisk:
         batch = Batch(batches)
         if not batch:
             return
-        _update(self.rows, batch.rows)
-        _update(self.known, batch.known)
-        _update(self.quarantine, batch.quarantine)
+        update(self.rows, batch.rows)
+        update(self.known, batch.known)
+        update(self.quarantine, batch.quarantine)
         self.meta.update(batch.meta)
         for past in batch.past:
             self._keep(past)
@@ -103,14 +100,6 @@ class MemoryDisk:
             del rows[place]
         for place in [place for place in rows if place < past.oldest]:
             del rows[place]
-
-
-def _update(into: dict[K, V], changes: Mapping[K, V | None]) -> None:
-    for key, value in changes.items():
-        if value is None:
-            into.pop(key, None)
-        else:
-            into[key] = value
 
 
 class MemoryStore:

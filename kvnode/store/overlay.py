@@ -12,7 +12,7 @@ from typing import Final, TypeVar
 from kvnode.core.effects import Loaded
 from kvnode.core.history import Past
 
-from .base import Batch, last_of_each
+from .base import Batch, last_of_each, update
 from .checkpoint import LOG_KEY, Checkpoint
 from .checksums import Tally
 from .segments import Segment, changed_rows, places_in
@@ -27,8 +27,6 @@ _AT_LEAST: Final = 16
 
 B = TypeVar("B")
 A = TypeVar("A")
-K = TypeVar("K")
-V = TypeVar("V")
 
 
 def overlaid(below: Iterable[tuple[bytes, B]], above: Iterable[tuple[bytes, A]]) -> Iterator[tuple[bytes, B | A]]:
@@ -103,18 +101,10 @@ def loaded_over(loaded: Loaded, segments: Sequence[Segment], rows: Iterable[tupl
     """Overlay the segments on the state loaded from the snapshot. `rows` are the merged rows."""
     known, meta, quarantine = dict(loaded.known), dict(loaded.meta), dict(loaded.quarantine)
     for segment in segments:
-        _update(known, segment.known)
-        _update(quarantine, segment.quarantine)
+        update(known, segment.known)
+        update(quarantine, segment.quarantine)
         meta.update(segment.meta)
     return replace(loaded, rows=rows, known=known, meta=meta, quarantine=quarantine)
-
-
-def _update(into: dict[K, V], changes: dict[K, V | None]) -> None:
-    for key, value in changes.items():
-        if value is None:
-            into.pop(key, None)
-        else:
-            into[key] = value
 
 
 def apply(

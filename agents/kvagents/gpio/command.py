@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import asyncclick as click
 
-from kvagents.framework.cli.console import AgentGroup, Console, DurationParam, Unreachable, parameters
+from kvagents.framework.cli.console import AgentGroup, Console, DurationParam, failures_as, parameters
 
 if TYPE_CHECKING:
     from kvagents.gpio.chip import Chip, Edge, GpioLine, LineInfo, LineSettings
@@ -32,21 +32,13 @@ gpio: Final = AgentGroup(
 @asynccontextmanager
 async def _opened(name: str) -> AsyncGenerator[Chip]:
     """Open a chip, turning failures into command errors."""
-    from kvagents.framework import Failed, Lost, first_error
+    from kvagents.framework import Lost
     from kvagents.gpio.backends import open_chip
     from kvagents.gpio.chip import translating_errors
 
-    try:
-        with translating_errors(name):
-            async with open_chip(name) as chip:
-                yield chip
-    except (Failed, ExceptionGroup) as error:
-        found = first_error(error)
-        if isinstance(found, Lost):
-            raise Unreachable(found.message) from None
-        if isinstance(found, (Failed, click.ClickException)):
-            raise click.ClickException(str(found)) from None
-        raise
+    with failures_as(click.ClickException, unreachable=(Lost,)), translating_errors(name):
+        async with open_chip(name) as chip:
+            yield chip
 
 
 @asynccontextmanager

@@ -19,6 +19,7 @@ from kvagents.framework.cli.console import (
     PathParam,
     Unreachable,
     ValueParam,
+    failures_as,
     parameters,
     usage_errors,
 )
@@ -54,7 +55,6 @@ knx: Final = AgentGroup(
 
 @asynccontextmanager
 async def _bus(host: str | None) -> AsyncIterator[KnxConnection]:
-    from kvagents.framework import Failed, first_error
     from kvagents.knx.bus import connected
     from kvagents.knx.config import Bus, parse_host
 
@@ -66,11 +66,9 @@ async def _bus(host: str | None) -> AsyncIterator[KnxConnection]:
         host = f"{found[0].ip_addr}:{found[0].port}"
     with usage_errors("--host"):
         place, port = parse_host(host)
-    try:
+    with failures_as(Unreachable):
         async with connected(Bus(place, port), {}) as connection:
             yield connection
-    except* Failed as errors:
-        raise Unreachable(str(first_error(errors))) from None
 
 
 async def _gateways() -> list[Any]:

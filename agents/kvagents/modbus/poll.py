@@ -10,7 +10,7 @@ from typing import Any, Final
 
 import anyio
 
-from kvagents.framework import DEFAULT_POLICY, Failed, Feed, Input, Link, RetryPolicy, Schedule
+from kvagents.framework import Failed, Feed, Input, Link, Schedule
 from kvagents.modbus.bus import Master, NoAnswer, Refused
 from kvagents.modbus.config import ModbusPoint
 from kvagents.modbus.flash import FlashBudget
@@ -112,9 +112,9 @@ def value_of(point: ModbusPoint, words: dict[Register, Sequence[int]]) -> Any:
 class Poller:
     """Reads points by their schedule, and sets them."""
 
-    def __init__(self, master: Master, *, random: Callable[[], float], policy: RetryPolicy = DEFAULT_POLICY) -> None:
+    def __init__(self, master: Master, *, random: Callable[[], float]) -> None:
         self._master: Final = master
-        self._schedule: Final = Schedule[Path](anyio.current_time(), random=random, policy=policy)
+        self._schedule: Final = Schedule[Path](anyio.current_time(), random=random)
         self._reads: Final = Reads()
         self._readers: Final[dict[Path, Reader]] = {}
         self._units: Final[dict[int, Unit]] = {}

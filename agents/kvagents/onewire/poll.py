@@ -22,7 +22,7 @@ from collections.abc import Callable, Container, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
-from kvagents.framework import DEFAULT_POLICY, RetryPolicy, Schedule
+from kvagents.framework import Schedule
 from kvagents.onewire.bindings import Polled
 from kvagents.onewire.config import DevicePlan, Key
 from kvagents.onewire.model import CONVERSION_S, FAMILIES, ReadingError, Rom, is_power_on_value, parse_value
@@ -112,9 +112,7 @@ Outcome = PollResult  # its former name
 class Poller:
     """The state of polling one server. Times are seconds of a monotonic clock."""
 
-    def __init__(
-        self, polled: Polled, now: float, random: Callable[[], float], policy: RetryPolicy = DEFAULT_POLICY
-    ) -> None:
+    def __init__(self, polled: Polled, now: float, random: Callable[[], float]) -> None:
         self.devices: dict[Key, PolledDevice] = {}
         self.where: Mapping[Rom, str] = {}
         """The bus of each device that the last search found."""
@@ -125,7 +123,7 @@ class Poller:
         self.fresh: set[Rom] = set()
         """The devices that have not been set up yet."""
         self._polled: Final = polled
-        self._schedule: Final = Schedule[Key](now, random=random, policy=policy)
+        self._schedule: Final = Schedule[Key](now, random=random)
         self._search_due = now
         self._alarm_due = math.inf if polled.alarm_s is None else now
 

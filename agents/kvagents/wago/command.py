@@ -17,7 +17,7 @@ from kvagents.framework.cli.console import (
     Console,
     DurationParam,
     ParsedParam,
-    Unreachable,
+    failures_as,
     parameters,
     usage_errors,
 )
@@ -42,11 +42,9 @@ async def _connected(console: Console, host: str, poll_s: float | None = None) -
 
     with usage_errors():
         address = parse_host(host)
-    try:
+    with failures_as(click.ClickException, unreachable=(Lost,)):
         async with connect(str(address), poll_s=poll_s, timeout_s=console.timeout_s) as controller:
             yield controller
-    except Failed as error:
-        raise (Unreachable if isinstance(error, Lost) else click.ClickException)(error.message) from None
 
 
 def _card_row(card: Card) -> tuple[tuple[str, ...], dict[str, Any]]:

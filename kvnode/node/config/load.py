@@ -9,17 +9,17 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, fields, is_dataclass
 from difflib import get_close_matches
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, cast
+from typing import TYPE_CHECKING, Any, Final
 
 import msgspec
 
 from kvnode.core.path import PathError
-from kvnode.data.conforms import conforms
+from kvnode.data.conforms import Mistake, mistakes
 from kvnode.data.scalars import ScalarError, plain_scalar
 from kvnode.data.schemas import read_schema
 from kvnode.transport.address import AddressError, parse_address, parse_peer
@@ -28,8 +28,6 @@ from .model import NodeConfig
 from .view import expand_view
 
 if TYPE_CHECKING:
-    from jsonschema import ValidationError
-
     from .yaml import Key
 
 ENV_PREFIX: Final = "KVNODE_"
@@ -160,37 +158,22 @@ def _unknown_variables(env: Mapping[str, str]) -> list[str]:
 
 
 def _schema_errors(source: _Source) -> list[str]:
-    schema = read_schema("node")
-    if conforms(source.document, schema):
-        return []
-    from jsonschema import Draft202012Validator  # takes 0.03 to 0.15 s, so import it only to explain errors
-
-    found = Draft202012Validator(schema).iter_errors(source.document)
-    lines = [line for error in found for line in _describe(source, error)]
+    lines = [_describe(source, mistake) for mistake in mistakes(source.document, read_schema("node"))]
     return [text for _, text in sorted(lines)]
 
 
-def _describe(source: _Source, error: ValidationError) -> Iterator[tuple[int, str]]:
-    """Yield the messages for one error, each with its line number for sorting."""
-    key: Key = tuple(error.absolute_path)
-    schema: Any = error.schema
-    if error.validator == "additionalProperties":
-        known = list(schema["properties"])
-        for name in cast("dict[str, Any]", error.instance):
-            if name not in known:
-                yield _line(source, (*key, name), _instead_of(str(name), known))
-        return
-    expected = schema.get("x-expected", error.message)
-    yield _line(source, key, f"expected {expected}, found {_shown(error.instance)}")
-
-
-def _line(source: _Source, key: Key, text: str) -> tuple[int, str]:
-    place = source.place(key)
-    parts = [part for part in (place, _dotted(key), text) if part]
+def _describe(source: _Source, mistake: Mistake) -> tuple[int, str]:
+    """Return the message for a mistake, with its line number for sorting."""
+    key = mistake.key
+    if mistake.known is not None:
+        text = _instead_of(str(key[-1]), mistake.known)
+    else:
+        text = f"expected {mistake.rule.get('x-expected', 'something else')}, found {_shown(mistake.found)}"
+    parts = [part for part in (source.place(key), _dotted(key), text) if part]
     return source.lines.get(key, 0), ": ".join(parts)
 
 
-def _instead_of(name: str, known: list[str]) -> str:
+def _instead_of(name: str, known: Sequence[str]) -> str:
     close = get_close_matches(name, known, n=1)
     hint = f"did you mean {close[0]}?" if close else f"one of {', '.join(known)}"
     return f"expected a known key; {hint}"

@@ -12,10 +12,10 @@ Keep = Callable[[SimReport], bool]
 """A predicate that is true if a run still shows the behaviour of interest."""
 
 
-def shrink(report: SimReport, *, keep: Keep | None = None, budget: int = 400) -> SimReport:
-    """Find a smaller plan that breaks one of the same laws, or that satisfies `keep`, in about `budget` runs."""
+def shrink(report: SimReport, *, budget: int = 400) -> SimReport:
+    """Find a smaller plan that breaks one of the same laws, in about `budget` runs."""
     laws = {b.law for b in report.broken}
-    search = _Search(report, keep or (lambda got: bool({b.law for b in got.broken} & laws)), budget)
+    search = _Search(report, lambda got: bool({b.law for b in got.broken} & laws), budget)
     search.drop_steps()
     search.drop_hosts()
     return search.best

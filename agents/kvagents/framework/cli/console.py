@@ -29,6 +29,7 @@ from kvnode.cli.command import command as command
 from kvnode.cli.command import parameters as parameters
 from kvnode.cli.console import Console as Console
 from kvnode.cli.console import console_of as console_of
+from kvnode.cli.errors import unwrap
 from kvnode.cli.session import CommandSession
 from kvnode.client import Address, parse_address
 from kvnode.core.path import Path
@@ -93,12 +94,18 @@ def usage_errors(subject: str = "") -> Iterator[None]:
 
 
 @contextmanager
-def failures_as(sort: type[click.ClickException]) -> Iterator[None]:
-    """Turn a :class:`Failed` into an error of the command, whose `sort` chooses the exit code."""
+def failures_as(sort: type[click.ClickException], *, unreachable: tuple[type[Failed], ...] = ()) -> Iterator[None]:
+    """Turn a :class:`Failed`, also that of a task, into an error of the command, whose `sort` chooses the exit code.
+
+    The failures listed as `unreachable` become :class:`Unreachable` instead.
+    """
     try:
         yield
-    except Failed as error:
-        raise sort(error.message) from None
+    except (Failed, ExceptionGroup) as error:
+        failure = unwrap(error)
+        if not isinstance(failure, Failed):
+            raise
+        raise (Unreachable if isinstance(failure, unreachable) else sort)(failure.message) from None
 
 
 def address_option(option: str, text: str, port: int | None) -> Address:

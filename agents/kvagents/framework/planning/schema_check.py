@@ -9,20 +9,17 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterable, Mapping
-from functools import cache, cached_property
-from typing import TYPE_CHECKING, Any, Final
+from functools import cache
+from typing import Any, Final
 
 from kvagents.framework.errors import shown
 from kvagents.framework.planning.config import Config, Problem
 from kvnode.core.path import Path
-from kvnode.data.conforms import conforms, without_annotations
+from kvnode.data.conforms import conforms, mistakes, without_annotations
 from kvnode.data.kinds import kind as find_kind
 from kvnode.data.literals import Domain, Misfit, word_of
 from kvnode.data.schemas import read_schema
 from kvnode.data.spelling import did_you_mean
-
-if TYPE_CHECKING:
-    from jsonschema.protocols import Validator
 
 _SCALARS: Final = frozenset({str, int, float, bool})
 _LENGTH_RULES: Final = frozenset({"type", "minLength", "maxLength"})
@@ -36,12 +33,6 @@ class Checker:
         self._rules = {key: without_annotations(found) for key, found in self._schema["properties"].items()}
         self._free_texts = {key for key, rule in self._rules.items() if rule.keys() <= _LENGTH_RULES}
         """The attributes for which only the length of a text matters."""
-
-    @cached_property
-    def _validator(self) -> Validator:
-        from jsonschema import Draft202012Validator  # costs time and memory, and most valid entries never need it
-
-        return Draft202012Validator(self._schema)
 
     def reworded(self, entry: Mapping[str, Any]) -> dict[str, Any]:
         """Return the attributes whose text stands for a boolean or a number, such as ``no`` or ``10s``, as those."""
@@ -88,7 +79,7 @@ class Checker:
         plain = {key: _plain(item) for key, item in value.items() if key in properties}
         if all(conforms(item, self._rules[key]) for key, item in plain.items()):
             return  # the common case, twenty times as fast as the validator
-        wrong = {str(error.absolute_path[0]) for error in self._validator.iter_errors(plain) if error.absolute_path}
+        wrong = {str(mistake.key[0]) for mistake in mistakes(plain, self._schema) if mistake.key}
         # JSON has no NaN or infinity, so JSON Schema does not reject them.
         wrong |= {key for key, item in plain.items() if isinstance(item, float) and not math.isfinite(item)}
         for key in sorted(wrong):

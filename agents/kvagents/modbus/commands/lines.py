@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import asyncclick as click
 
-from kvagents.framework.cli.console import Unreachable
+from kvagents.framework.cli.console import failures_as
 from kvnode.core.path import Path
 
 if TYPE_CHECKING:
@@ -125,13 +125,9 @@ def line_of(address: str, given: Mapping[str, Any]) -> ModbusLine:
 @asynccontextmanager
 async def connected(line: ModbusLine) -> AsyncGenerator[Master]:
     """Connect to the units, turning failures into command errors."""
-    from kvagents.framework import Failed, Lost
+    from kvagents.framework import Lost
     from kvagents.modbus.bus import NoAnswer, open_master
 
-    try:
+    with failures_as(click.ClickException, unreachable=(Lost, NoAnswer)):
         async with open_master(line) as master:
             yield master
-    except (Lost, NoAnswer) as error:
-        raise Unreachable(error.message) from None
-    except Failed as error:
-        raise click.ClickException(error.message) from None
