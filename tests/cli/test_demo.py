@@ -136,21 +136,12 @@ def test_the_story_of_the_house_which_goes_on_until_ctrl_c(tmp_path: Path) -> No
     assert _children(str(tmp_path)) == []
 
 
-@pytest.mark.proof
-def test_a_kept_demo_restarts_what_it_has_killed(tmp_path: Path) -> None:
-    with _demo(tmp_path, "--energy", "--keep") as demo:
-        try:
-            assert _until_it_keeps_running(demo).endswith("ems why home\n")
-            assert any("agent run ems home" in line for line in _children(str(tmp_path)))
-        finally:
-            demo.send_signal(signal.SIGINT)
-        demo.communicate()
-
-
 SIMULATED = {
     "cal": "Pills  acknowledged",
     "dbus": "target = -1500",
+    "energy": "charge 5000 W",
     "gpio": "water = 0 ",
+    "heat": ", stops at 55.0",
     "http": "home.tariff.buy: 48 h in steps of 60 min",
     "inv": "192.0.2.3 camera",
     "mqtt": "lamp = true",

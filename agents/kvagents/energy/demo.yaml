@@ -1,11 +1,5 @@
-# The house of kv demo --energy.
-hosts:
-  cellar:
-    modbus.inverter: {}
-    schedule.home: {}
-    ems.home: {}
+# A home with PV and a battery. schedule plans two days against hourly prices, and ems follows the plan.
 agents:
-  modbus.inverter: {host: "127.0.0.1:21502", device: sunspec-hybrid, dest: home, src: home, turn: home.battery.turn}
   schedule.home: {place: [50.1, 8.7], buy: home.tariff.buy, sell: home.tariff.sell, clearness: home.forecast.clearness}
   ems.home: {dest: home.energy, zone: Europe/Berlin}
   ems.home.grid: {type: grid, at: home.grid, import_max: 17000, feed_max: 10000}
@@ -15,3 +9,9 @@ values:  # the simulator writes these
   home.tariff.buy: {}
   home.tariff.sell: {}
   home.forecast.clearness: {}
+# $ python -m kvagents.energy.simulated home &
+# $ kv wait home.energy.plan
+# $ kv ems plan home
+# $ kv ems mode home charge
+# $ kv wait home.battery.power --equals=-5000
+# $ kv ems why home

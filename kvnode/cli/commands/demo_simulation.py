@@ -1,6 +1,7 @@
 """The demo of an agent: ``kv up --simulate`` on the ``demo.yaml`` of its package.
 
-Each comment of the form ``# $ kv ...`` in that file is a command that the demo then runs.
+Each comment of the form ``# $ kv ...`` in that file is a command that the demo then runs, and
+``# $ python -m MODULE ... &`` starts a simulator for the rest of the demo. Both are given ``--node``.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ from .demo_parts import Child, DemoError, running
 from .demo_stage import Stage
 
 KV: Final = (sys.executable, "-m", "kvnode")
-_COMMAND: Final = re.compile(r"^# \$ kv (.*)\n", re.MULTILINE)
+_COMMAND: Final = re.compile(r"^# \$ (.*)\n", re.MULTILINE)
 _READY: Final = re.compile(r"kvnode \S+ up: node (?P<node>\S+) .* web (?P<url>\S+)")
 
 
@@ -40,12 +41,24 @@ async def simulate(stage: Stage, file: Path) -> None:
     stage.done(ready[0])
 
     stage.step("Use it.")
-    for words in _COMMAND.findall(text):
-        stage.done(f"$ kv {words}")
-        done = await anyio.run_process([*KV, "--node", ready["node"], *shlex.split(words)], check=False)
-        if done.returncode:
-            raise DemoError(f"kv {words} failed: {done.stderr.decode().strip()}")
-        if not words.startswith("wait "):  # it would only repeat the value
-            for line in done.stdout.decode().splitlines():
-                stage.done(f"  {line}")
+    for line in _COMMAND.findall(text):
+        stage.done(f"$ {line}")
+        stage.place = f"step 3, {line}"
+        await _run(stage, line, ready["node"])
     stage.hints += [ready["url"], f"kv watch home --node {ready['node']}"]
+
+
+async def _run(stage: Stage, line: str, node: str) -> None:
+    match shlex.split(line):
+        case ["python", "-m", module, *words, "&"]:
+            data = str(stage.folder / module)
+            await stage.run(module, [sys.executable, "-m", module, *words, "--node", node, "--data", data])
+        case ["kv", *words]:
+            done = await anyio.run_process([*KV, "--node", node, *words], check=False)
+            if done.returncode:
+                raise DemoError(f"{line} failed: {done.stderr.decode().strip()}")
+            if words[0] != "wait":  # it would only repeat the value
+                for printed in done.stdout.decode().splitlines():
+                    stage.done(f"  {printed}")
+        case _:
+            raise DemoError(f"a demo cannot run {line!r}")

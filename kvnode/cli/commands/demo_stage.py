@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
 POLL_S: Final = 0.05
 LIMIT_S: Final = 240.0
-"""Only a hang should reach this. The energy demo starts six processes, and waits 30 s for a lease to expire."""
+"""Only a hang should reach this. The web demo starts some twenty processes."""
 
 
 class StageNode:

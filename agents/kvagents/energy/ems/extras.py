@@ -5,7 +5,7 @@ from typing import Final
 
 import asyncclick as click
 
-LIBRARIES: Final = {"schedule": "highspy", "modbus": "pymodbus"}
+LIBRARIES: Final = {"schedule": "highspy"}
 
 
 def require(*extras: str) -> None:

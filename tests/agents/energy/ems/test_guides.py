@@ -1,4 +1,4 @@
-"""The entries of the two guides, and the whole chain over real Modbus TCP and a real D-Bus."""
+"""The entries of the two guides, and the whole chain over a real D-Bus."""
 
 import json
 import re
@@ -36,14 +36,6 @@ def test_the_house_passes_the_check(guide, tmp_path, kv_here):
     (tmp_path / "house.yaml").write_text(json.dumps(house_of(guide)))
     result = kv_here("plan", str(tmp_path), "--node", f"unix:{tmp_path}/none.sock")
     assert "has no mistakes" in result.err
-
-
-@pytest.mark.proof
-@pytest.mark.timeout(300)
-def test_the_demo_drives_the_plant_over_modbus(kv_here):
-    result = kv_here("demo", "--energy")
-    assert "charge 5000 W" in result.out
-    assert "the inverter is back to its own self-consumption" in result.out
 
 
 @pytest.mark.proof

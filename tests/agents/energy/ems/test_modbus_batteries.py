@@ -42,6 +42,33 @@ def test_sunspec_storage_is_charged_held_and_released(device):
     assert states[-1] == released
 
 
+def test_a_hybrid_inverter_charges_and_is_released_after_a_crash(device):
+    device.words |= {40069: 203, 40253: 160, 40261: 4, 40343: 124, 40345: 10_000, 40351: 62}
+    play("""
+        hosts cellar
+        entry agent.modbus.home {host: 127.0.0.1}
+        entry agent.modbus.home.inverter {device: sunspec-hybrid, dest: home, src: home, turn: home.battery.turn}
+        entry agent.ems.home {dest: energy}
+        entry agent.ems.home.grid {type: grid, at: home.grid}
+        entry agent.ems.home.battery {type: battery, at: home.battery, capacity: 10}
+        agent modbus home on cellar
+        agent ems home on cellar
+        entry energy.mode charge
+        within 30 s expect home.battery.set.power = -5000
+        run 10 s
+        kill ems/home
+        run 40 s
+        kill modbus/home
+    """)
+    registers, states = {}, []
+    for _, address, values in device.writes:
+        registers.update(enumerate(values, address))
+        if address == 40348:
+            states.append((registers[40348], registers[40355], registers[40356]))
+    assert (3, 0x10000 - 50, 50) in states
+    assert states[-1] == (0, 100, 100)
+
+
 def test_the_limits_of_a_seplos_bms_reach_the_inverter_s_setpoints(device):
     device.words |= {0x1000: 5000, 0x1005: 620, 0x100F: 60, 0x1010: 20}
     play(f"""{SITE}

@@ -8,7 +8,6 @@ import pytest
 from kvagents.energy.heat.report import verdict
 from kvagents.energy.heat.simulated.house import home_entries
 from kvnode.client import Change, Put, connect
-from kvnode.testing.processes import run_kv
 from tests.agents.energy.heat.rigs import DIRECT, Desk
 
 pytestmark = pytest.mark.integration
@@ -94,8 +93,3 @@ def test_a_source_with_only_an_outlet_sensor_must_warm_up_to_pass():
     for seconds, out, expected in ((60, 40, None), (600, 41, "failed, the outlet did not warm up"), (10, 42, "good")):
         desk.read["gas"]["out"] = out
         assert verdict(desk.run(seconds).why() | desk.why("gas"), 0) == expected
-
-
-@pytest.mark.proof
-def test_the_demo():
-    assert "52.0, stops at 55.0" in run_kv("demo", "--heat", "--limit", "150").stdout

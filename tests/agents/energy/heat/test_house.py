@@ -4,8 +4,10 @@ import math
 
 import pytest
 
-from kvagents.energy.heat.demo import winter_day
-from kvagents.energy.heat.simulated.winter import DAYS
+from kvagents.energy.heat.simulated.house import home_entries, plant_of
+from kvagents.energy.heat.simulated.run import Simulation
+from kvagents.energy.heat.simulated.winter import DAYS, Winter
+from kvagents.energy.heat.why import explain
 from tests.agents.energy.heat.rigs import DAY, DIRECT, HOUR, TRANSITIONS, Trial
 
 COLD_DAY = 76
@@ -32,10 +34,18 @@ def test_a_crash_in_each_state(name):
     assert trial.coldest > 19
 
 
-def test_the_demo_day_stays_warm_although_the_heat_pump_fails():
-    text = "\n".join(winter_day())
+def test_a_day_stays_warm_although_the_heat_pump_fails():
+    simulation = Simulation(plant_of(home_entries()), Winter(1), 73)
+    simulation.run(DAY)
+    controller, summaries = simulation.controller, []
+    for second in range(0, DAY, 10):
+        if second % (2 * HOUR) == 0 or any(one.failed == controller.now for one in controller.sources):
+            summaries.append(explain(controller, simulation.inputs, simulation.setpoints, controller.local)["summary"])
+        simulation.house.heaters["pump"].is_blocked = second >= 17 * HOUR
+        simulation.run(10)
+    text = "\n".join(summaries)
     assert text.index("pump runs") < text.index("no flow") < text.rindex("pellet runs")
-    assert text.endswith("below target: 0 h")
+    assert simulation.result().cold_room_h == 0
 
 
 @pytest.mark.proof
