@@ -27,16 +27,19 @@ class BindingState:
         self.value = value
         self.on_deposed: Callable[[Any], None] = lambda value: None
         """Called with the state of a deposed instance, before this one's is written over it."""
+        self._overruled: list[Any] = []
 
     def overrule(self, item: WatchItem) -> None:
         """Keep the next instance from loading a deposed one's state."""
         if not isinstance(item, Change) or not self._link.roams or self.value is None:
             return
         foreign = [one.value for one in item.siblings if one.node != self._link.node and one.value != self.value]
+        if not foreign or foreign == self._overruled:  # two leads that are about to meet must not take turns
+            return
+        self._overruled = foreign
         for value in foreign:
             self.on_deposed(value)
-        if foreign:
-            self._link.tell(self.path, self.value)
+        self._link.tell(self.path, self.value)
 
     def save(self, value: Any) -> None:
         """Write it in the background, if it has changed."""
