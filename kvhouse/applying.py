@@ -21,7 +21,7 @@ from kvhouse.folder import merge, read_texts
 from kvhouse.tree import HISTORY, Tree, rows_below
 from kvhouse.watcher import is_by_its_agent
 from kvnode.cli.admin import Admin, is_admin, load_admin
-from kvnode.cli.errors import CliError, Exit
+from kvnode.cli.errors import CliError, Exit, usage
 from kvnode.cli.session import WRITE_GRACE_S, CommandSession
 from kvnode.client import ABSENT, AckTimeout, CasFailed, Del, Put, Refused
 from kvnode.codec.values import pack
@@ -180,6 +180,12 @@ def refuse_drift(plan: ApplyPlan) -> None:
         more = f" and {len(drifted) - 1} more" if len(drifted) > 1 else ""
         how = "make the files agree with the tree, or add --force"
         raise CliError(f"nothing was applied: {drifted[0]}{more} changed outside the files too; {how}", Exit.REFUSED)
+
+
+def refuse_rename(house: House, name: str) -> None:
+    """Raise CliError if the files lack a host that runs. Its key and its data belong to its name."""
+    if name not in house.hosts:
+        raise usage(f"this host is named {name}, and cannot be renamed; list {name} under hosts in the house's file")
 
 
 def entry_writes(plan: ApplyPlan, *, again: bool = False) -> list[Put | Del]:

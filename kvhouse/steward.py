@@ -132,7 +132,9 @@ class Steward:
 
     def _host_in(self, house: House, name: str | None) -> Host:
         if not self._request.simulate:
-            return choose_host(house, self._request.host or (name if name in house.hosts else None))
+            if name is not None and self._request.host is None:
+                applying.refuse_rename(house, name)
+            return choose_host(house, self._request.host or name)
         name = choose_host(house, name).name if self._request.host else next(iter(house.hosts))
         return Host(name, agents=dict.fromkeys(house.agents))
 

@@ -224,3 +224,17 @@ def test_a_second_host_joins_by_invitation_and_its_counter_survives_a_rename(roo
                     attic.kv("get", "home.pulses", code=1)
         finally:
             chip.terminate()
+
+
+def test_a_host_that_is_renamed_in_the_file_keeps_its_house(root: Path) -> None:
+    machine, house = Machine(root / "a", "house"), root / "house"
+    house.mkdir()
+    file = house / "house.yaml"
+    file.write_text("values: {home.note: {}}\n")
+    with machine.up(house, "--free-ports"):
+        machine.kv("set", "home.note", "kept")
+        file.write_text("hosts: {attic: {}}\nvalues: {home.note: {}}\n")
+        machine.kv("apply", house, "--yes", code=2)
+    with machine.up(house, "--free-ports"):
+        assert machine.kv("get", "home.note") == "kept"
+        assert "list house under hosts" in machine.kv("errors", "list", code=None)
