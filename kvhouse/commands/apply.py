@@ -11,7 +11,7 @@ from kvhouse.commands.shared import ask_first, folder_argument, planning, show_p
 from kvnode.cli.command import command
 from kvnode.cli.console import Console
 from kvnode.cli.durations import DURATION
-from kvnode.cli.errors import Exit, usage
+from kvnode.cli.errors import Exit, complain, usage
 from kvnode.cli.text import printable
 
 MAX_SINCE_S: Final = 3660 * 86_400
@@ -42,22 +42,29 @@ async def plan(console: Console, folder: FilePath, since: float | None) -> Exit:
     return Exit.NOT_FOUND if found.size or found.kept else Exit.OK
 
 
-@command("apply", examples=("kv apply house", "kv apply house --yes --force"))
+@command("apply", examples=("kv apply house", "kv apply house --yes --force", "kv apply house --invite cellar"))
 @folder_argument
 @yes_option
 @click.option("--force", is_flag=True, help="Also overwrite entries that were changed outside the files.")
-async def apply(console: Console, folder: FilePath, yes: bool, force: bool) -> None:
+@click.option("--invite", metavar="HOST", help="Then write the file HOST.invitation for a new host of the house.")
+async def apply(console: Console, folder: FilePath, yes: bool, force: bool, invite: str | None = None) -> None:
     """Put the changes of the house in DIR into effect, in one atomic batch. Agents start and stop as needed.
 
     Entries that were removed from the files are deleted, with the values and commands of their bindings. Edits outside
     the files, as on the page, are kept. If an entry was changed in both places, nothing is applied.
     """
     from kvhouse import applying, readiness
+    from kvnode.cli.admin import administering
+    from kvnode.cli.admission import invite_host
 
     async with planning(console, folder, force=force) as (link, found):
+        if invite is not None and invite not in found.checked.house.hosts:
+            raise usage(f"--invite: add {invite} to hosts in the house's file first")
         show_plan(console.output(), found)
         if not force:
             applying.refuse_drift(found)
+            if link.client.node in (found.tree.placement or {}):
+                applying.refuse_rename(found.checked.house, link.client.node)
         if found.size:
             ask_first("apply these changes?", yes=yes)
         with link.limit():
@@ -65,3 +72,8 @@ async def apply(console: Console, folder: FilePath, yes: bool, force: bool) -> N
         await applying.apply(link, found, again=before is not None)
         if before is not None:
             await readiness.wait_for_host(link.client, before)
+    if invite is not None:
+        file = FilePath(f"{invite}.invitation")
+        async with administering(console) as (link, admin):
+            await invite_host(link, admin, invite, file)
+        complain(f"copy {file} and the house's folder to {invite}, and run kv up there with --invitation {file}")

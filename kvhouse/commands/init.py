@@ -45,7 +45,7 @@ async def init(
     With --from, the house is converted from Home Assistant's knx, modbus and mqtt sections, and its helpers, scenes and
     automations. import-report.txt lists what is left to do, and what was left out. No node is needed.
 
-    Also writes a JSON Schema, which gives editors completion, and a .gitignore that keeps secrets.yaml out of git.
+    Also writes a JSON Schema, which gives editors completion, and a .gitignore that keeps secrets out of git.
     """
     _check_options(folder, source, zone, only_schema=only_schema)
     texts: dict[str, str] = {}
@@ -99,7 +99,7 @@ def _write(folder: FilePath, house: Mapping[str, str]) -> list[FilePath]:
 
     texts = {**house, SCHEMA_FILE: json.dumps(house_schema(), indent=1, ensure_ascii=False) + "\n"}
     if house and not (folder / ".gitignore").exists():
-        texts[".gitignore"] = f"{SECRETS}\n"
+        texts[".gitignore"] = f"{SECRETS}\n*.invitation\n"
     folder.mkdir(parents=True, exist_ok=True)
     with TemporaryDirectory(dir=folder, prefix=".") as scratch:
         for name, text in texts.items():

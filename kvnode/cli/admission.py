@@ -112,6 +112,13 @@ async def write_invitation(admin: Admin, kind: str, name: str, file: Path, end: 
         out.write(invitation(key, await admin.admit(kind, name, key.public)) + end)
 
 
+async def invite_host(link: CommandSession, admin: Admin, name: str, file: Path) -> None:
+    """Write the invitation for a host that is not a member."""
+    if admin.trust.value(NODE, name) is not None:
+        raise CliError(f"{name} has already joined; run kv cluster remove {name} first", Exit.REFUSED)
+    await write_invitation(admin, NODE, name, file, (await enclosures_for(link, name)).lines())
+
+
 async def enclosures_for(link: CommandSession, name: str) -> Enclosures:
     """Collect the addresses of the other members, and the certificate that this host's page has made for itself."""
     async with link.client.tree("@.nodes") as rows:

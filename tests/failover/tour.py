@@ -68,10 +68,15 @@ class Tour:
 
     def build(self) -> None:
         founder, *others = self.hosts
+        file = founder.card / "house/house.yaml"
+        lines = file.read_text().splitlines(keepends=True)
+        file.write_text("".join(lines[:2] + lines[1 + len(self.hosts) :]))
         assert founder.up(), founder.log
         self.code = (founder.card / "kvnode/admin/recovery-code").read_text()
-        for host in others:
-            self.invite(host)
+        for count, host in enumerate(others, 2):  # each new host is one more line, and one command on either side
+            file.write_text("".join(lines[: 1 + count] + lines[1 + len(self.hosts) :]))
+            founder.kv("apply", "house", "--yes", "--invite", host.name)
+            assert host.up("--invitation", founder.card / f"{host.name}.invitation"), host.log
         founder.kv("user", "add", "zigbee")
         for mode in ("read", "write"):
             founder.kv("grant", "zigbee", mode, "mqtt.zigbee2mqtt.#", "mqtt.homeassistant.#")

@@ -135,8 +135,7 @@ async def invite(console: Console, names: tuple[str, ...], file: Path | None) ->
     --file writes an invitation instead of waiting. Put it in the host's data folder under the name invitation, and the
     node joins when it starts. Keep the file safe: anyone who has it can join as that host.
     """
-    from kvnode.cli.admission import enclosures_for, wait_for, write_invitation
-    from kvnode.security.statements import NODE
+    from kvnode.cli.admission import invite_host, wait_for
 
     check_names(names)
     if file is not None and len(names) != 1:
@@ -146,10 +145,8 @@ async def invite(console: Console, names: tuple[str, ...], file: Path | None) ->
             raise usage(f"{link.client.node} is this node; name the host to invite")
         if file is None:
             await wait_for(link, admin, list(dict.fromkeys(names)), "kv node join CODE")
-        elif admin.trust.value(NODE, names[0]) is not None:
-            raise CliError(f"{names[0]} has already joined; run kv cluster remove {names[0]} first", Exit.REFUSED)
         else:
-            await write_invitation(admin, NODE, names[0], file, (await enclosures_for(link, names[0])).lines())
+            await invite_host(link, admin, names[0], file)
             console.output().one({"file": str(file)}, lambda: f"wrote the invitation for {names[0]} to {file}")
 
 

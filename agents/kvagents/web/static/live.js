@@ -9,7 +9,7 @@
 
 /** The entries that every page needs: statuses, errors and types. */
 const HOUSE = { patterns: ["@.status.#", "@.errors.#", "@.acknowledged.#", "@.types.#"] };
-const AGAIN_MS = [200, 500, 1000, 2000, 5000];
+const AGAIN_MS = [200, 300, 300, 500, 1000, 1000, 2000, 2000, 5000];
 const pause = (/** @type {number} */ failures) => AGAIN_MS[Math.min(failures, AGAIN_MS.length - 1)];
 /** Two missed heartbeats. A pulled cable does not close the socket. */
 const SILENCE_MS = 45_000;
