@@ -16,7 +16,7 @@ from kvnode.core.path import Path
 from kvnode.data.about import ABOUT
 from kvnode.data.clock import STEP_S, SYSTEM
 from kvnode.data.points import Point
-from kvnode.data.quality import LONGEST_VERDICT
+from kvnode.data.quality import LONGEST_VERDICT, Verdict
 from kvnode.data.sources import Quality, Source
 from kvnode.data.units import conversion
 from kvnode.data.wakeup import Wakeup
@@ -53,6 +53,17 @@ class _Redated(NamedTuple):
     until: datetime | None
 
 
+class _Judged(NamedTuple):
+    """A verdict on a value that was `written` then. It holds from `since` to `until`, unless its `basis` changes."""
+
+    verdict: Verdict
+    written: datetime | None
+    since: datetime
+    until: datetime
+    basis: tuple[Change | None, int, float]
+    """The value, the revision of the entries that describe it, and the steps of the clock."""
+
+
 class Inputs:
     """Follows the named `paths` and judges their values.
 
@@ -70,6 +81,7 @@ class Inputs:
         self._followed: Final = FollowedPoints(follower, config=config, changed=self._changed.set)
         self._held: Final[dict[Path, Change]] = {}
         self._arrived: Final[dict[Path, _Arrival]] = {}
+        self._judged: Final[dict[Path, _Judged]] = {}
 
     async def __aenter__(self) -> Self:
         """Start following, and wait for the initial snapshot."""
@@ -101,8 +113,8 @@ class Inputs:
 
     def now(self) -> dict[str, Known]:
         """Return all inputs, by name."""
-        now = self._wall()
-        return {name: self._known(path, now) for name, path in self._paths.items()}
+        now, stepped = self._wall(), SYSTEM.stepped()
+        return {name: self._known(path, now, stepped) for name, path in self._paths.items()}
 
     def image(
         self, max_age_s: Mapping[str, float] | None = None, units: Mapping[str, str | None] | None = None
@@ -129,30 +141,38 @@ class Inputs:
 
     def next_change(self) -> datetime:
         """Return the time before which no quality changes, unless an entry does or the clock is stepped."""
-        now, points = self._wall(), self._followed.points
-        written = {path: self._dated(held, now) for path, held in self._held.items()}
-        times = (points.next_change(path, written.get(path), now) for path in self._paths.values())
+        now, stepped = self._wall(), SYSTEM.stepped()
+        times = (self._judge(path, now, stepped).until for path in self._paths.values())
         return min(times, default=now + LONGEST_VERDICT)
 
     def wake(self) -> None:
         """Make :meth:`changed` return."""
         self._changed.set()
 
-    def _known(self, path: Path, now: datetime) -> Known:
-        points, held = self._followed.points, self._held.get(path)
-        written = held and self._dated(held, now)
-        verdict, source = points.judge(path, written, now), points.sources.get(path)
+    def _known(self, path: Path, now: datetime, stepped: float) -> Known:
+        verdict, written, *_ = self._judge(path, now, stepped)
+        held, source = self._held.get(path), self._followed.points.sources.get(path)
         if held is None or written is None or verdict.quality is Quality.MISSING:
             return Known(None, None, verdict.quality, None, source, verdict.reason)
-        return Known(held.value, (now - written.time).total_seconds(), verdict.quality, held, source, verdict.reason)
+        return Known(held.value, (now - written).total_seconds(), verdict.quality, held, source, verdict.reason)
 
-    def _dated(self, held: Change, now: datetime) -> Change | _Redated:
+    def _judge(self, path: Path, now: datetime, stepped: float) -> _Judged:
+        """Judge a value, unless the last verdict still holds."""
+        points, held, last = self._followed.points, self._held.get(path), self._judged.get(path)
+        basis = held, self._followed.revision, stepped
+        if last is None or last.basis != basis or not last.since <= now < last.until:
+            written = held and self._dated(held, now, stepped)
+            verdict, until = points.judge(path, written, now), points.next_change(path, written, now)
+            last = self._judged[path] = _Judged(verdict, None if written is None else written.time, now, until, basis)
+        return last
+
+    def _dated(self, held: Change, now: datetime, stepped: float) -> Change | _Redated:
         """Correct the time of a value that arrived before a step of the clock.
 
         Its writer's clock agreed either with our old time or with the new one. The smaller possible age is right.
         """
         arrival = self._arrived[held.path]
-        step_s = SYSTEM.stepped() - arrival.stepped
+        step_s = stepped - arrival.stepped
         if not step_s:
             return held
         here_s, age_s = SYSTEM.steady() - arrival.steady, (now - held.time).total_seconds()

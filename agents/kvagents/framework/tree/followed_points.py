@@ -26,6 +26,8 @@ class FollowedPoints:
         self._paths: Final[set[Path]] = set()
         self._entries: Final[set[Path]] = set()
         self._unsubscribers: Final[list[Callable[[], None]]] = []
+        self.revision = 0
+        """Counts the changes of `points`."""
         self._loading = 0
         self._progress = anyio.Event()
 
@@ -75,6 +77,7 @@ class FollowedPoints:
             self.add_entry(entry, below=below)
 
     def _take(self, change: Change) -> None:
+        self.revision += 1
         described = self.points.take(change.path, change.value)
         if described is not None:
             self._complete(described)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from datetime import timedelta
 from typing import Any
+from unittest.mock import patch
 
 import anyio
 import pytest
@@ -14,6 +15,7 @@ from kvagents.framework.readings.inputs import Inputs, Known
 from kvagents.framework.running.agent import AgentKind
 from kvnode.core.path import Path
 from kvnode.data.errors import ErrorBook
+from kvnode.data.points import Points
 from kvnode.data.sources import Freshness, Source, freshness, is_troubled
 from tests.support.virtual_node import T0, VirtualNode, on_trio
 from tests.unit.kvagents.toy import running
@@ -99,3 +101,15 @@ def test_the_rule():
     assert freshness(T0, None, None, later, expired=True) is Freshness.STALE
     assert is_troubled(CONFIG, {Path.parse("agent.meter.house")})
     assert not is_troubled(CONFIG, {Path.parse("agent.meter.house.solar")})
+
+
+async def test_a_value_is_judged_when_it_changes_and_not_when_it_is_read():
+    kv, kind = VirtualNode({"agent.control.t": {}, "grid": 500}), Controller()
+    async with running(kv, kind):
+        await anyio.sleep(1)
+        kind.now("grid")
+        with patch.object(Points, "judge", autospec=True, side_effect=Points.judge) as judge:
+            kv.put("grid", 600)
+            await anyio.sleep(1)
+            assert [kind.now("grid").value for _ in range(3)] == [600] * 3
+        assert judge.call_count == 1
