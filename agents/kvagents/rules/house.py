@@ -219,8 +219,8 @@ class House:
         if change is None or self._members[rule.path].rule is not rule:
             return
         for version in change.siblings:
-            state = State.from_value(version.value)
-            if state is None or version.value.get("by") == self._session:
+            is_own = isinstance(version.value, dict) and version.value.get("by") == self._session
+            if is_own or (state := State.from_value(version.value)) is None:
                 continue
             if link.roams:
                 self._engine.overrule(rule.path, state, self._now(link))

@@ -50,6 +50,8 @@ class Pending:
     writes: dict[Path, Any] = field(default_factory=dict)
     origins: dict[Path, _Origin] = field(default_factory=dict)
     """The author and time of each command in `writes`."""
+    may_lead: bool = False
+    """True if the commands in `writes` go first, in a batch without the state."""
     events: list[_Event] = field(default_factory=list)
     holds: dict[Path, Any] = field(default_factory=dict)
     refusal: Trouble | None = None
@@ -82,6 +84,7 @@ class Outbox:
         pending = self._rules[act.rule.path]
         now = loop_time()
         self._last_writer.update(dict.fromkeys(act.writes, act.rule.path))
+        pending.may_lead = act.may_lead and (pending.may_lead or not pending.writes)
         pending.writes |= act.writes
         pending.origins |= {path: _Origin(author, now) for path, author in act.authors.items()}
         pending.events += [_Event(path, value, now) for path, value in act.events]
@@ -98,7 +101,7 @@ class Outbox:
         self._wake.set()
 
     async def work(self) -> None:
-        """Send pending writes in one batch per rule, until cancelled."""
+        """Send pending writes rule by rule, until cancelled."""
         while True:
             self._wake.clear()
             self._is_node_away = False
@@ -136,7 +139,7 @@ class Outbox:
         for path in [path for path in writes if _is_late(pending, path)]:
             del writes[path]
             self._dropped(pending, f"the command to {path}", COMMAND_AGE_S)
-        for author, batch in _batches(pending, writes).items():
+        for author, batch in _batches(pending, writes):
             if self._is_node_away or not await self._write_batch(pending, batch, author):
                 pending.writes = batch | pending.writes
         while events and not self._is_node_away:
@@ -186,8 +189,8 @@ def _is_late(pending: Pending, path: Path) -> bool:
     return loop_time() - origin.given_at > COMMAND_AGE_S
 
 
-def _batches(pending: Pending, writes: dict[Path, Any]) -> dict[str, dict[Path, Any]]:
-    """Group writes by their author. The state comes last."""
+def _batches(pending: Pending, writes: dict[Path, Any]) -> list[tuple[str, dict[Path, Any]]]:
+    """Group writes by their author. The state comes last; with its trace, it takes far longer than a command."""
     rule = pending.rule
     state = state_of(rule.path)
     batches: dict[str, dict[Path, Any]] = {}
@@ -195,7 +198,9 @@ def _batches(pending: Pending, writes: dict[Path, Any]) -> dict[str, dict[Path, 
         if path != state:
             author = pending.origins[path].author if path in pending.origins else rule.author
             batches.setdefault(author, {})[path] = value
+    if state in writes and pending.may_lead:
+        return [*batches.items(), (rule.author, {state: writes[state]})]
     if state in writes:
         last_author = next(reversed(batches), rule.author)
         batches.setdefault(last_author, {})[state] = writes[state]
-    return batches
+    return list(batches.items())

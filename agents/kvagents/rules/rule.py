@@ -159,6 +159,16 @@ class Rule:
         return tuple(act for step in (*self.do, *self.otherwise) for act in step.acts if isinstance(act, Write))
 
     @cached_property
+    def is_idempotent(self) -> bool:
+        """True if taking an edge twice does no harm: the rule only sets constant levels, at once."""
+        steps = (*self.do, *self.otherwise)
+        is_at_once = all(step == Step(acts=step.acts) for step in steps)
+        acts = [act for step in steps for act in step.acts]
+        are_levels = all(isinstance(act, Write) and not act.is_action for act in acts)
+        are_constant = all(isinstance(act.value, (int, float, str)) for act in acts)
+        return self.is_state and not self.is_safety and is_at_once and are_levels and are_constant
+
+    @cached_property
     def expressions(self) -> tuple[Expression, ...]:
         """The expressions in the rule's conditions and actions."""
         values = [act.value for step in (*self.do, *self.otherwise) for act in step.acts]

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
-from functools import cached_property
+from functools import cached_property, lru_cache
 from typing import Any, Final, Self
 
 from kvagents.rules.facts import Fact
@@ -19,6 +19,7 @@ STATES: Final = Path(("@", "rules"))
 MAX_RUNS: Final = 10
 
 
+@lru_cache(maxsize=4096)
 def state_of(rule: Path) -> Path:
     """Return the path of a rule's persistent state."""
     return STATES / rule[2:]

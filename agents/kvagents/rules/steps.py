@@ -28,13 +28,15 @@ _RIVAL_PARTS: Final = ("colour", "colour_temp")
 
 @dataclass(slots=True)
 class Act:
-    """The commands and events that one rule produced. Write its state in the same batch."""
+    """The commands and events that one rule produced. Write its state in the same batch, unless it `may_lead`."""
 
     rule: Rule
     writes: dict[Path, Any] = field(default_factory=dict)
     events: list[tuple[Path, Any]] = field(default_factory=list)
     authors: dict[Path, str] = field(default_factory=dict)
     """The author of each write, which marks the wishes."""
+    may_lead: bool = False
+    """True if the writes may be stored before the state. If that is lost, the next instance makes the same wishes."""
 
 
 class Steps:
@@ -50,6 +52,10 @@ class Steps:
         acts, self._acts = self._acts, {}
         for running, act in acts.items():
             act.authors = {command: self._outputs.author_of(running, command) for command in act.writes}
+            rule = running.rule
+            is_sole_writer = all(len(self._outputs.writers(write.path)) == 1 for write in rule.writes)
+            are_wishes = rule.author not in act.authors.values()
+            act.may_lead = rule.is_idempotent and is_sole_writer and are_wishes
         return list(acts.values())
 
     def commands(self, running: Running) -> dict[Path, Any]:

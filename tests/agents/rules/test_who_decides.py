@@ -11,6 +11,7 @@ import pytest
 
 from kvagents.rules.agent import Rules
 from kvnode.client import ABSENT
+from kvnode.core.path import Path
 from tests.support.virtual_node import VirtualNode, anyio_backend, running
 from tests.unit.kvagents.framework.driving.test_outcomes import Planned
 
@@ -275,3 +276,44 @@ async def test_a_command_by_a_clock_that_is_behind_is_not_taken_for_an_old_one()
         tree.wall = wall
         await anyio.sleep(1)
     assert blind.done == [1, 2]
+
+
+@pytest.mark.parametrize(
+    ("rules", "leads"),
+    [
+        ({"shade": SHADE}, True),
+        ({"shade": SHADE, "storm": STORM}, False),
+        ({"shade": SHADE | {"do": {"blind": {"expr": "blind + 10"}}}}, False),
+        ({"shade": SHADE | {"do": [{"blind": 80}, "1 min", {"blind": 10}]}}, False),
+        ({"shade": {"in": "home", "when": "sunny", "do": {"blind": 80}}}, False),
+    ],
+)
+async def test_a_command_leaves_before_the_state_only_if_a_second_one_would_do_no_harm(rules: Any, leads: bool):
+    tree = house()
+    tree.put("agent.rules.house.storm", ABSENT)
+    for name, rule in rules.items():
+        tree.put(f"agent.rules.house.{name}", rule)
+    async with running(Blind(), tree), running(Rules(), tree):
+        await anyio.sleep(20)
+        tree.refuses.add(Path.parse("@.rules.house.shade"))
+        tree.writes.clear()
+        await say(tree, "home.sunny", True)
+        assert tree.written(SRC) == [80] * leads
+
+
+@pytest.mark.parametrize(("is_sunny", "position"), [(True, 80), (False, 10)])
+async def test_a_rule_that_has_lost_the_state_of_its_last_command_ends_up_right(is_sunny: bool, position: int):
+    tree, blind = house(), Blind()
+    tree.put("agent.rules.house.storm", ABSENT)
+    async with running(blind, tree):
+        async with running(Rules(), tree, crash=True):
+            await say(tree, "home.sunny", True)
+            await say(tree, "home.sunny", False)
+            tree.refuses.add(Path.parse("@.rules.house.shade"))
+            await say(tree, "home.sunny", True)
+            assert blind.raw == 80
+        tree.refuses.clear()
+        await say(tree, "home.sunny", is_sunny)
+        async with running(Rules(), tree):
+            await anyio.sleep(60)
+            assert blind.raw == position

@@ -136,18 +136,19 @@ class Driver:
         link, machine = self._link, self._machine
         machine.tick(SYSTEM.steady(), link.wall())
         returned = event(machine, self._part, *args, **more)
-        for effect in machine.effects():
+        effects = machine.effects()
+        for key, part in machine.parts.items():  # first, so that a command leaves before its record
+            driver = self._drivers.get(key)
+            if driver is not None and driver._wake_at != (deadline := machine.deadline(part)):
+                driver._wake_at = deadline
+                driver._wake.set()
+        for effect in effects:
             if isinstance(effect, Save):
                 link.outputs.save(effect.src, effect.record)
             elif effect.code is None:
                 link.works(effect.part / (COMMAND,))
             else:
                 link.failed(effect.part / (COMMAND,), effect.code, effect.message, effect.severity)
-        for key, part in machine.parts.items():
-            driver = self._drivers.get(key)
-            if driver is not None and driver._wake_at != (deadline := machine.deadline(part)):
-                driver._wake_at = deadline
-                driver._wake.set()
         return returned
 
     def reported(self, value: Any, delta: float = 0.0) -> bool:

@@ -19,6 +19,7 @@ from itertools import islice
 from typing import Any, Final, NamedTuple
 
 import anyio
+import anyio.lowlevel
 
 from kvagents.framework.tree.kv import Kv
 from kvagents.framework.tree.unsynced import Unsynced
@@ -112,6 +113,8 @@ class Writer:
                     await anyio.sleep(RETRY_S)
             elif not self._pending:
                 await self._wake.wait()
+                if not all(one.is_lazy for one in self._pending.values()):
+                    await anyio.lowlevel.checkpoint()  # a command goes to its device before its record is packed
 
     def _post(self, batch: dict[Path, _Pending]) -> bool:
         """Send these values without waiting, if all are readings and the node keeps up."""
