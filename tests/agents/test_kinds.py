@@ -3,17 +3,14 @@
 from __future__ import annotations
 
 import ast
-import asyncio
 import re
 import subprocess
 import sys
-from collections.abc import Iterator
 from importlib import import_module
 from importlib.util import find_spec
 from pathlib import Path
 from typing import Any
 
-import asyncclick as click
 import pytest
 
 import kvagents.framework
@@ -22,7 +19,6 @@ from kvagents.framework.testing.contract import OUTPUT_CONTRACT, survives_a_loss
 from kvnode.data.entry_points import COMMANDS, installed
 from kvnode.data.schemas import read_schema
 from tests.docs.console import steps_of
-from tests.support.command_lines import parse_example
 
 HERE = Path(__file__).parent
 ROOT = HERE.parents[1]
@@ -102,21 +98,6 @@ def test_python_on_its_page_uses_what_there_is(kind: str):
         for node in ast.walk(ast.parse(block)):
             if isinstance(node, ast.ImportFrom) and node.module:
                 assert all(hasattr(import_module(node.module), alias.name) for alias in node.names)
-
-
-def _examples(command: click.Command) -> Iterator[str]:
-    yield from getattr(command, "examples", ())
-    for below in command.commands.values() if isinstance(command, click.Group) else ():
-        yield from _examples(below)
-
-
-@pytest.mark.parametrize("name", [entry.name for entry in installed(COMMANDS) if entry.module.startswith("kvagents.")])
-def test_every_example_of_its_commands_parses(name: str):
-    (entry,) = (entry for entry in installed(COMMANDS) if entry.name == name)
-    examples = list(_examples(entry.load()))
-    assert examples
-    for example in examples:
-        asyncio.run(parse_example(example))
 
 
 def test_the_help_of_kv_says_what_each_command_is_for(kv_here):

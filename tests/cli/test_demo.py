@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 import re
+import shutil
 import signal
 import subprocess
 import sys
@@ -14,6 +15,7 @@ from tempfile import TemporaryDirectory
 
 import pytest
 
+from kvnode.data.entry_points import DEMOS, installed
 from kvnode.testing.processes import environment
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(200)]
@@ -161,6 +163,13 @@ def test_the_demo_of_an_agent_simulates_its_house(name: str) -> None:
         assert SIMULATED[name] in out
         assert os.listdir(folder) == []
         assert _children(folder) == []
+
+
+@pytest.mark.parametrize("name", [entry.name for entry in installed(DEMOS) if entry.attr is None])
+def test_the_house_of_a_demo_has_no_mistakes(name: str, tmp_path: Path, kv_here) -> None:
+    (entry,) = (entry for entry in installed(DEMOS) if entry.name == name)
+    shutil.copy(Path(entry.load().__path__[0], "demo.yaml"), tmp_path)
+    assert "has no mistakes" in kv_here("plan", str(tmp_path), "--node", f"unix:{tmp_path}/none.sock").err
 
 
 def test_too_little_time_is_one_line(tmp_path: Path) -> None:
