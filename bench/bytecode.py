@@ -8,10 +8,12 @@ from __future__ import annotations
 
 import compileall
 
+import kvagents
+import kvhouse
 import kvnode
 
 
 def compile_kvnode() -> None:
     """Compile what has changed since the last time; the bytecode stays beside the modules."""
-    for folder in kvnode.__path__:
+    for folder in (*kvnode.__path__, *kvagents.__path__, *kvhouse.__path__):
         compileall.compile_dir(folder, quiet=1)

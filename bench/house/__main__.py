@@ -36,7 +36,8 @@ ROWS: Final[dict[str, Callable[[Figures], float | None]]] = {
     "CPU for each message, ms": lambda one: 1000 * sum(one.load.cpu_s.values()) / one.messages,
     "motion to command, median, ms": lambda one: 1000 * statistics.median(one.reactions_s),
     "motion to command, 99th percentile, ms": lambda one: 1000 * statistics.quantiles(one.reactions_s, n=100)[-1],
-    "bytes to disk for each message": lambda one: one.load.disk_bytes / one.messages,
+    "bytes to disk for each message": lambda one: one.checkpointed_bytes / one.messages,
+    "the same without the checkpoint": lambda one: one.load.disk_bytes / one.messages,
     "CPU at rest, % of a core": lambda one: 100 * sum(one.rest.cpu_s.values()) / one.rest_s,
     "memory (PSS), MB": lambda one: one.memory_mb,
     "start to first reaction, s": lambda one: one.start_s,
@@ -48,7 +49,7 @@ def main() -> int:
     """Measure, and print the tables."""
     parser = argparse.ArgumentParser(prog="python -m bench.house", description="Run one house on several systems.")
     parser.add_argument("--systems", nargs="+", choices=list(SYSTEMS), metavar="SYSTEM", help=", ".join(SYSTEMS))
-    parser.add_argument("--seconds", type=float, default=180, help="the length of the first phase (default 180)")
+    parser.add_argument("--seconds", type=float, default=180, help="the length of the readings (default 180)")
     parser.add_argument("--times", type=int, default=1, help="multiply the devices and the messages by this")
     options = parser.parse_args()
     job = Job(Job.devices * options.times, Job.per_second * options.times)

@@ -13,12 +13,15 @@ from typing import Final
 
 from bench.house.job import Job
 from bench.house.system import Field, System
-from bench.house.usage import Usage, memory_mb, usage
+from bench.house.usage import Usage, memory_mb, reaped_disk_bytes, usage
 
 PATIENCE_S: Final = 300.0
 SETTLE_S: Final = 20.0
 MOTION_EVERY_S: Final = 0.237
 """Not a multiple of the interval between readings, so that motion meets them at every offset."""
+STATISTICS_EVERY_S: Final = 300.0
+STATISTICS_S: Final = 20.0
+"""Home Assistant compiles statistics ten seconds after every fifth minute, and is done by this time."""
 
 
 @dataclass
@@ -28,6 +31,8 @@ class Figures:
     start_s: float = 0.0
     messages: int = 0
     load: Usage = field(default_factory=lambda: Usage({}, 0))
+    checkpointed_bytes: int = 0
+    """The bytes written to disk under that load, and by the clean stop that follows it."""
     reactions_s: list[float] = field(default_factory=list)
     memory_mb: float = 0.0
     rest: Usage = field(default_factory=lambda: Usage({}, 0))
@@ -38,7 +43,7 @@ class Figures:
 async def measure(
     systems: Mapping[str, System], job: Job, seconds: float, say: Callable[[str], None]
 ) -> dict[str, Figures]:
-    """Run `seconds` of readings, half as long with motion too, and half as long at rest."""
+    """Run readings with motion, then a rest, each for half of `seconds`, and then `seconds` of readings alone."""
     figures = {name: Figures() for name in systems}
     async with AsyncExitStack() as stack:
         for name, system in systems.items():
@@ -58,30 +63,50 @@ async def measure(
 
         say("every device reports once")
         await _report(fields, job, job.devices / job.per_second + SETTLE_S)
-        os.sync()  # the kernel counts a page as written when it becomes dirty
-
-        say(f"readings, for {seconds:g} s")
-        before = {name: usage(system.pids) for name, system in systems.items()}
-        messages = await _report(fields, job, seconds)
-        for name, system in systems.items():
-            figures[name].messages = messages
-            figures[name].load = usage(system.pids).since(before[name])
-            figures[name].memory_mb = memory_mb(system.pids)
 
         say(f"readings and motion, for {seconds / 2:g} s")
+        await _avoid_statistics(systems, seconds / 2)
         async with asyncio.timeout(seconds + PATIENCE_S), asyncio.TaskGroup() as tasks:
             tasks.create_task(_report(fields, job, seconds / 2))
             await _move(fields, [one.reactions_s for one in figures.values()], seconds / 2)
 
         say(f"at rest, for {seconds / 2:g} s")
         await asyncio.sleep(SETTLE_S)
+        await _avoid_statistics(systems, seconds / 2)
         before = {name: usage(system.pids) for name, system in systems.items()}
         await asyncio.sleep(seconds / 2)
         for name, system in systems.items():
             figures[name].rest, figures[name].rest_s = usage(system.pids).since(before[name]), seconds / 2
+
+        say(f"readings, for {seconds:g} s")
+        await _avoid_statistics(systems, seconds)
+        os.sync()  # the kernel counts a page as written when it becomes dirty
+        before = {name: usage(system.pids) for name, system in systems.items()}
+        messages = await _report(fields, job, seconds)
+        for name, system in systems.items():
+            figures[name].messages = messages
+            figures[name].load = usage(system.pids).since(before[name])
+            figures[name].memory_mb = memory_mb(system.pids)
         for name, system in systems.items():
             figures[name].recorded = await system.recorded()
+            figures[name].checkpointed_bytes = _stop(system) - before[name].disk_bytes
     return figures
+
+
+def _stop(system: System) -> int:
+    """Stop a system, which checkpoints all its stores. Returns the bytes that it has written since its start."""
+    before = reaped_disk_bytes()
+    system.stop()
+    return reaped_disk_bytes() - before
+
+
+async def _avoid_statistics(systems: Mapping[str, System], seconds: float) -> None:
+    """Wait until a phase fits between two of the times at which a system compiles statistics, if it can."""
+    since_mark_s = time.time() % STATISTICS_EVERY_S
+    fits = seconds <= STATISTICS_EVERY_S - STATISTICS_S
+    is_clear = STATISTICS_S <= since_mark_s <= STATISTICS_EVERY_S - seconds
+    if fits and not is_clear and any(system.compiles_statistics for system in systems.values()):
+        await asyncio.sleep((STATISTICS_S - since_mark_s) % STATISTICS_EVERY_S)
 
 
 async def _first_reaction(devices: Field) -> None:

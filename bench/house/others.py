@@ -57,6 +57,8 @@ class _BehindMosquitto(System):
 class HomeAssistant(_BehindMosquitto):
     """Home Assistant with MQTT, recorder, history and one automation."""
 
+    compiles_statistics = True
+
     def __init__(self, job: Job, folder: Path) -> None:
         super().__init__(job, folder)
         if not RELEASE.is_installed:

@@ -7,7 +7,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
 from pathlib import Path
-from typing import Protocol
+from typing import ClassVar, Protocol
 
 from bench.house.job import Job
 
@@ -24,6 +24,8 @@ class Field(Protocol):
 
 class System(ABC):
     """A system that runs the house, with all its files in `folder`."""
+
+    compiles_statistics: ClassVar[bool] = False
 
     def __init__(self, job: Job, folder: Path) -> None:
         self.job = job

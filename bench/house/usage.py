@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import time
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
@@ -39,6 +40,11 @@ def usage(pids: Iterable[int]) -> Usage:
         cpu_s[name] += time.clock_gettime((~pid << 3) | 2)  # the id that clock_getcpuclockid(3) returns
         disk_bytes += _field(pid, "io", "write_bytes")
     return Usage(dict(cpu_s), disk_bytes)
+
+
+def reaped_disk_bytes() -> int:
+    """Return the bytes sent to the disk by this process, and by all descendants that have been waited for."""
+    return _field(os.getpid(), "io", "write_bytes")
 
 
 def memory_mb(pids: Iterable[int]) -> float:

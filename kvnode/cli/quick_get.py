@@ -18,7 +18,8 @@ from kvnode.client.items import Reading, Undecodable, reading_of
 from kvnode.codec.client_messages import PROTOCOL_MAX, PROTOCOL_MIN, ClientHello, Get, Got, Message, ServerHello
 from kvnode.codec.framing import FrameDecoder, frame
 from kvnode.core.path import Path
-from kvnode.data.points import Points
+from kvnode.data.quality import AgentStatus, judge
+from kvnode.data.sources import SOURCES, STATUS, Source, Withdrawn, agent_path
 from kvnode.data.value_text import to_data
 from kvnode.transport.address import parse_address
 
@@ -82,22 +83,21 @@ def _trusted(node: str, path: Path) -> Reading | None:
         hello = _ask(connection, ClientHello(PROTOCOL_MIN, PROTOCOL_MAX, "kvnode-python", "kv"), ServerHello)
         if hello.protocol != PROTOCOL_MAX:
             return None
-        points, numbers = Points(), count(1)
+        numbers = count(1)
 
-        def get(entry: Path) -> Reading | None:
-            row = _ask(connection, Get(next(numbers), entry.key), Got).row
+        def get(where: Path) -> Reading | None:
+            row = _ask(connection, Get(next(numbers), where.key), Got).row
             return None if row is None else reading_of(row)
 
-        needs = () if path[:1] == ("@",) else points.needs(path)
-        for entry, is_subtree in needs:
-            if is_subtree:
-                return None
-            if (found := get(entry)) is not None:
-                points.take(entry, found.value)
+        declared = None if path[:1] == ("@",) else get(SOURCES / path)
+        entry = None if declared is None else declared.value
+        source = Source.from_value(entry) or Withdrawn.from_value(entry)
+        reported = get(STATUS / agent_path(source.agent)) if isinstance(source, Source) else None
         reading = get(path)
-    if reading is None or reading.expired or not points.judge(path, reading, datetime.now(UTC)).is_fresh:
-        return None
-    return reading
+    status = None if reported is None else AgentStatus.from_value(reported.value)
+    if reading is None or reading.expired or (status is not None and status.down is None):
+        return None  # the last is an agent of release 0.2, whose error records count too
+    return reading if judge(source, reading, status, datetime.now(UTC)).is_fresh else None
 
 
 def _ask(connection: socket.socket, request: Message, answer: type[_Answer]) -> _Answer:
