@@ -126,7 +126,8 @@ def test_entities_are_values_and_automations_use_them(tmp_path: Path) -> None:
     assert "zone: Europe/Oslo" in found.texts["house.yaml"]
     assert list(values_of(found, "unconnected.yaml")) == ["home.light.hue"]
     assert list(values_of(found, "helpers.yaml")) == ["home.input_boolean.away", "home.scene.dark"]
-    assert [line.split(": ")[:2][-1][:10] for line in found.left] == ["lock.door", "the action"]
+    assert [line.split(": ")[:2][-1][:10] for line in found.left] == ["lock.door"]
+    assert any("kv agent run hass --allow" in line for line in found.to_do)
     assert not any("sesame" in text for text in found.texts.values())
 
 
@@ -270,7 +271,7 @@ def test_any_text_is_read_back_as_it_was_written(value: dict, title: str) -> Non
 @pytest.mark.timeout(400)
 def test_an_imported_house_runs_in_a_simulation(root: Path) -> None:
     machine, house = Machine(root / "a", "house"), root / "house"
-    assert "automations: 2" in machine.kv("init", house, "--from", sample(root / "config"))
+    assert "automations: 3" in machine.kv("init", house, "--from", sample(root / "config"))
     with machine.up(house, "--simulate", "--free-ports"), sync.connect(machine.env["KV_NODE"]) as client:
         machine.until("home.binary_sensor.hall_motion", "false")
         machine.until("home.sensor.power", "0")

@@ -37,7 +37,9 @@ TWO_STATES = {
 }
 OTHERS = ("sensor", "number", "input_number", "select", "input_select", "input_text", "climate", "media_player")
 OTHERS += ("vacuum", "alarm_control_panel", "weather", "water_heater", "lawn_mower")
-KNOWN = (*TWO_STATES, *OTHERS, "counter", "group", "sun", "timer")
+KNOWN = (*TWO_STATES, *OTHERS, "counter", "group", "input_datetime", "sun", "timer")
+REAL = ("input_number.real", "input_select.real")
+"""Helpers that Home Assistant runs itself, rather than a stand-in."""
 FIXED = {
     "turn_on": ("", True), "turn_off": ("", False), "lock": ("", True), "unlock": ("", False), "press": ("", True),
     "open_valve": ("", True), "close_valve": ("", False), "open_cover": ("", 100), "close_cover": ("", 0),
@@ -133,7 +135,7 @@ def _states_in(config: Mapping[str, Any]) -> dict[str, list[Any]]:
     services = set(re.findall(r'"(?:action|service)": "([\w.]+)', text))
     entities = sorted(set(re.findall(rf"\b(?:{'|'.join([*TWO_STATES, *OTHERS])})\.\w+", text)) - services)
     entities += [one for one in re.findall(r"states\('(\w+\.\w+)", text) if one.partition(".")[0] not in KNOWN]
-    found: dict[str, list[Any]] = {name: [] for name in entities if not name.startswith("input_number.real")}
+    found: dict[str, list[Any]] = {name: [] for name in entities if not name.startswith(REAL)}
     for block in _blocks(config):
         for entity in re.findall(r"\w+\.\w+", str(block.get("entity_id")).lower()):
             if entity in found:
@@ -198,6 +200,8 @@ def _commands(log: list[Any]) -> Iterator[tuple[float, str, Any]]:
             for target in listed(data.get("entity_id", service if service.startswith("notify.") else "notify.notify")):
                 fields = {key: data[key] for key in ("title", "message", "data") if data.get(key)}
                 yield from ((time_s, f"{target}{one}", fields) for one in _endings(data.get("target")))
+        elif service.startswith("rest_command."):
+            yield time_s, f"hass.call.{service}", data
         elif entity is not None:
             if fixed := FIXED.get(service) or FIXED.get(service.partition(".")[2]):
                 yield time_s, entity + fixed[0], fixed[1]
@@ -311,7 +315,7 @@ def in_rules(day: Day, titles: Mapping[str, str] = {}) -> list[Command]:
     return _settled(
         ((done.time - day.start).total_seconds(), *_as_commanded(done.path, done.value))
         for done in house.done
-        if (done.path[1] not in ("automation", "script", "timer") and done.path[-1] != "status")
+        if (done.path[1] not in ("automation", "script", "timer") and done.path[-1] not in ("status", "real_mood"))
         or done.path[0] == "mqtt"
     )
 

@@ -13,6 +13,7 @@ from hypothesis import strategies as st
 
 from kvagents.rules.files import read_document
 from kvagents.rules.home_assistant import Entities, translate
+from kvagents.rules.home_assistant.entities import EntityPoint, TreeFacts
 from kvnode.core.path import Path
 from kvnode.data.sources import Source
 from tests.agents.rules.house import ROOT, House, plan
@@ -23,6 +24,7 @@ DATA = FilePath(__file__).parent / "home_assistant"
 AUTOMATIONS = json.dumps(read_document((DATA / "automations.yaml").read_bytes(), "automations.yaml"))
 IMPORT = ("rules", "import", str(DATA / "automations.yaml"), "--zone", "Europe/Berlin", "--place", "52.5,13.4")
 ON = {"action": "light.turn_on", "target": {"entity_id": "light.hall_lamp"}}
+REFRESH = {"action": "homeassistant.update_entity", "entity_id": "sensor.a"}
 SIMPLE = {
     "alias": "Hall",
     "triggers": {"trigger": "state", "entity_id": "binary_sensor.pir", "to": "on"},
@@ -192,12 +194,42 @@ def test_an_outage_triggers_nothing(kv: Kv, fake: FakeClient, tmp_path: FilePath
     assert home.log() == ["03:00:00 home.light.hall_lamp = True"]
 
 
-def test_other_services_are_called_only_if_an_agent_allows_them(kv: Kv, fake: FakeClient, tmp_path: FilePath):
+def test_other_services_have_a_warning_until_an_agent_allows_them(kv: Kv, fake: FakeClient, tmp_path: FilePath):
     automation = SIMPLE | {"actions": {"action": "vacuum.locate", "target": {"entity_id": "vacuum.a"}}}
-    assert "--allow vacuum.locate" in imported(kv, tmp_path, automation).out
-    fake.put(reading("@.status.agent.hass.house", {"allows": ["vacuum.*"]}))
-    imported(kv, tmp_path, automation)
+    assert "nothing carries it out: kv agent run hass --allow vacuum.locate" in imported(kv, tmp_path, automation).out
     assert rule(fake)["do"] == {"event": {"home.hass.call.vacuum.locate": {"entity_id": "vacuum.a"}}}
+    fake.put(reading("@.status.agent.hass.house", {"allows": ["vacuum.*"]}))
+    assert "--allow" not in imported(kv, tmp_path, automation).out
+
+
+@pytest.mark.parametrize(
+    "action",
+    [
+        {"action": "alarm_control_panel.alarm_trigger"},
+        {"action": "homeassistant.restart"},
+        {"action": "template.reload"},
+        {"action": "knx.send"},
+        {"action": "safe.open", "data": {"code": 1234}},
+        {"action": "cover.toggle", "entity_id": "cover.den"},
+    ],
+)
+def test_some_services_need_the_permission_first(action: dict[str, Any]):
+    blind = Path.parse("home.blind")
+    tree = TreeFacts({blind: Source("knx/house", ROOT)}, {"cover.den": {"state": EntityPoint(blind)}})
+    (found,) = translate([SIMPLE | {"actions": action}], Entities({}, (), tree))
+    assert found.problem.endswith(f"--allow {action['action']}")
+    tree.allows = ["*"]
+    assert translate([SIMPLE | {"actions": action}], Entities({}, (), tree))[0].rules
+
+
+def test_an_automation_that_another_one_turns_off_is_left_out():
+    holiday = SIMPLE | {
+        "alias": "Away",
+        "actions": {"action": "automation.turn_off", "entity_id": "automation.hall"},
+    }
+    found = translate([SIMPLE, SIMPLE | {"alias": "Hall 2"}, holiday], Entities({}))
+    assert [bool(one.rules) for one in found] == [False, True, False]
+    assert "turns it off" in found[0].problem
 
 
 def test_a_bad_part_of_a_file_costs_only_its_automation(kv: Kv, fake: FakeClient, tmp_path: FilePath):
@@ -262,7 +294,7 @@ def test_entities_are_mapped_or_found_by_name(kv: Kv, fake: FakeClient, tmp_path
         ({"triggers": {"trigger": "time", "at": "07:00"}}, "it needs --zone"),
         ({"triggers": SIMPLE["triggers"] | {"from": "unavailable"}}, "has no equivalent"),
         ({"actions": ON | {"target": {"area_id": "hall"}}}, "the area hall, but no such light is adopted"),
-        ({"actions": ON | {"data": {"flash": "short"}}}, "flash in light.turn_on"),
+        ({"actions": ON | {"data": {"color_temp": "{{ 1 + states('sensor.a') | int }}"}}}, "a computed color_temp"),
         ({"actions": [ON, {"repeat": {"while": "{{ x }}"}}]}, "while in repeat"),
         ({"triggers": {"trigger": "homeassistant", "event": "shutdown"}}, "do not stop with Home Assistant"),
         ({"triggers": {"trigger": "mqtt", "topic": "a/+"}}, "the topic 'a/+' is not supported"),
@@ -278,6 +310,12 @@ def test_entities_are_mapped_or_found_by_name(kv: Kv, fake: FakeClient, tmp_path
         ({"triggers": SIMPLE["triggers"] | {"to": "On"}}, "the state On of binary_sensor.pir has no equivalent"),
         ({"triggers": {"trigger": "state", "entity_id": "sun.sun", "not_to": "above_horizon"}}, "needs a state"),
         ({"actions": [{"delay": 3}, ON], "mode": "queued"}, "mode queued"),
+        ({"actions": [REFRESH, {"if": "{{ is_state('sensor.a', 'b') }}", "then": ON}]}, "right after a service"),
+        ({"actions": {"repeat": {"until": "{{ repeat.index > 99 }}", "sequence": ON}}}, "counts its rounds"),
+        (
+            {"triggers": {"trigger": "template", "value_template": "{{ state_attr('a.b', 'c') == none }}"}},
+            "unavailable",
+        ),
     ],
 )
 def test_what_does_not_fit_is_reported(kv: Kv, fake: FakeClient, tmp_path: FilePath, change: Any, reason: str):

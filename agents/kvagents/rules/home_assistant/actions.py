@@ -39,6 +39,7 @@ from kvagents.rules.home_assistant.waits import wait_steps
 SCRIPTS: Final = HOME / ("script",)
 """An event below this path starts a script."""
 MAX_REPEATS: Final = 50
+MAX_COUNTED: Final = 20
 MIN_ROUND_S: Final = 0.2
 """The rules agent takes faster rounds for a runaway loop."""
 
@@ -115,7 +116,7 @@ def sequence(actions: Any, scope: Scope, *, is_last: bool = False) -> list[Item]
             items += new_steps
             scope = _after_wait(scope, completed, has_trigger="wait_for_trigger" in block)
             if "timeout" in block and not is_on(block.get("continue_on_timeout", True)):
-                if scope.depth:
+                if scope.is_nested:
                     raise Unsupported("continue_on_timeout: false is not supported inside a script")
                 items.append(Branch(((completed, ()), (unless(completed, scope.entities), (Stop(),)))))
             continue
@@ -164,7 +165,7 @@ def _action(block: Mapping[str, Any], scope: Scope, is_last: bool) -> Sequence[I
         return items
     if "repeat" in block:
         return _repeat(mapping(block["repeat"]), scope)
-    if "stop" in block and not scope.depth:
+    if "stop" in block and not scope.is_nested:
         return [Stop()]
     if "scene" in block:
         return steps_of("scene.turn_on", {"entity_id": block["scene"]}, scope)
@@ -216,6 +217,8 @@ def _repeat(block: Mapping[str, Any], scope: Scope) -> list[Item]:
 def _loop(block: Mapping[str, Any], scope: Scope) -> list[Item]:
     key = "while" if "while" in block else "until"
     only(block, "repeat", key, "sequence")
+    if "repeat.index" in str(block[key]):
+        return _counted(block, key, scope, 1)
     later = scope.after_delay()
     later = replace(later, variables={name: one for name, one in later.variables.items() if name[:7] != "repeat."})
     body, test = sequence(block.get("sequence"), later), all_hold(block[key], later)
@@ -224,6 +227,26 @@ def _loop(block: Mapping[str, Any], scope: Scope) -> list[Item]:
     if key == "while":
         return [Loop(((test, tuple(body)), (unless(test, scope.entities), ())))]
     return [*body, Loop(((unless(test, scope.entities), tuple(body)), (test, ())))]
+
+
+def _counted(block: Mapping[str, Any], key: str, scope: Scope, index: int) -> list[Item]:
+    """Unroll a loop whose condition limits the number of its rounds, from this round on."""
+    if index > MAX_COUNTED:
+        raise Unsupported(f"a loop that counts its rounds can have {MAX_COUNTED} of them")
+    own = {name: one for name, one in scope.variables.items() if not name.startswith("repeat.")}
+    scope = replace(scope, variables={**own, "repeat.index": index, "repeat.first": index == 1})
+    before = all_hold(block[key], scope) if key == "while" else TRUE
+    if before == FALSE:
+        return []
+    body = sequence(block.get("sequence"), scope)
+    later = scope.after_delay() if waits(body) else scope
+    again = TRUE if key == "while" else unless(all_hold(block[key], later), scope.entities)
+    rest = [] if again == FALSE else _counted(block, key, later, index + 1)
+    return _only_if(before, [*body, *_only_if(again, rest, scope)], scope)
+
+
+def _only_if(test: str, items: list[Item], scope: Scope) -> list[Item]:
+    return items if test == TRUE or not items else [Branch(((test, tuple(items)), (unless(test, scope.entities), ())))]
 
 
 def _is_long(delay: str) -> bool:
@@ -242,7 +265,7 @@ def _call(block: Mapping[str, Any], scope: Scope, is_last: bool) -> Sequence[Ite
         names = targets(constant({key: value for key, value in data.items() if key != "variables"}, scope))
         return [item for name in names for item in _script(name, variables, scope, may_detach=True, may_wait=False)]
     except Unsupported:
-        if not is_allowed(service, scope) or not (is_last or service == "script.turn_on"):
+        if not is_allowed(service, scope.entities) or not (is_last or service == "script.turn_on"):
             raise  # a rule cannot wait for the end of a script that runs elsewhere
         return [remote_call(service, data, scope)]
 
@@ -267,7 +290,7 @@ def _script(name: str, variables: Any, scope: Scope, *, may_detach: bool, may_wa
         raise Unsupported(f"{name} calls itself")
     script = script_definition(name, scope.entities)
     given = with_variables(variables, scope).variables
-    scope = replace(scope, owner=slug(name))
+    scope = replace(scope, owner=slug(name), is_nested=scope.is_nested or not (may_detach and may_wait))
     inner = replace(scope, variables={key: given[key] for key in mapping(variables)}, depth=scope.depth + 1, assumed={})
     defaults = {key: one for key, one in mapping(script.get("variables")).items() if key not in inner.variables}
     items = sequence(script["sequence"], with_variables(defaults, inner))
@@ -287,6 +310,8 @@ def _time_taken(script: Sequence[Item], mode: str) -> list[str] | None:
     """Return the delays that keep a caller in this mode busy while a script runs, or None if they are not fixed."""
     if mode == "parallel":
         return []
+    if Stop() in flattened(script):
+        return None
     delays = [item for item in script if isinstance(item, str)]
     branches = [item for item in script if isinstance(item, Branch)]
     return None if waits(branches) or any("until" in delay or is_template(delay) for delay in delays) else delays

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import groupby, islice, takewhile
@@ -23,10 +24,10 @@ from kvagents.rules.home_assistant.actions import (
 )
 from kvagents.rules.home_assistant.blueprints import blueprint_path, expanded
 from kvagents.rules.home_assistant.conditions import all_hold
-from kvagents.rules.home_assistant.definitions import sections
+from kvagents.rules.home_assistant.definitions import object_id, sections
 from kvagents.rules.home_assistant.entities import Entities, entity_ids, slug, words_in
 from kvagents.rules.home_assistant.logic import FALSE, TRUE, all_of, words_of
-from kvagents.rules.home_assistant.scope import RELAYS, Computed, Extras, Scope
+from kvagents.rules.home_assistant.scope import CALLS, RELAYS, Computed, Extras, Scope
 from kvagents.rules.home_assistant.syntax import (
     Unreadable,
     Unsupported,
@@ -49,6 +50,7 @@ MAX_NAME: Final = 60
 LEAD_S: Final = 1.0
 _RICH: Final = ("climate", "device_tracker", "fan", "light", "media_player", "person", "vacuum", "weather")
 """Domains whose attributes often change while the state stays."""
+_TURN_OFF: Final = ("automation.turn_off", "automation.toggle", "homeassistant.turn_off", "homeassistant.toggle")
 _MOTION_LIGHT: Final = "automation/homeassistant/motion_light.yaml"
 _KEYS: Final = (
     *("trigger", "triggers", "condition", "conditions", "action", "actions", "use_blueprint", "variables"),
@@ -99,6 +101,7 @@ def translate(automations: Sequence[Any], entities: Entities) -> list[Translatio
     found = []
     names: dict[str, int] = {}
     held: set[str] = set()
+    switched = set(_switched_off([*automations, entities.definitions.scripts]))
     for number, given in enumerate(automations, 1):
         block = given if isinstance(given, dict) else {}
         title = " ".join(str(block.get("alias") or f"automation {block.get('id', number)}").split())
@@ -109,6 +112,8 @@ def translate(automations: Sequence[Any], entities: Entities) -> list[Translatio
             require_readable(given)
             if str(block.get("id")) in entities.definitions.turned_off:
                 raise Unsupported("it is turned off in Home Assistant; --turned-off imports it anyway")
+            if f"automation.{object_id(block.get('alias'))}" in switched:
+                raise Unsupported("an automation or script turns it off at times, which its rules would ignore")
             path = blueprint_path("automation", block)
             if path != _MOTION_LIGHT or path in entities.definitions.blueprints:
                 block = expanded("automation", block, entities.definitions)
@@ -127,6 +132,14 @@ def translate(automations: Sequence[Any], entities: Entities) -> list[Translatio
             ]
             found.append(Translation(title, rules, None, scope.extras.values, (*scope.extras.notes, *units)))
     return found
+
+
+def _switched_off(node: Any) -> Iterator[str]:
+    """Yield the automations that any action turns off."""
+    if isinstance(node, dict) and node.get("service", node.get("action")) in _TURN_OFF:
+        yield from re.findall(r"\bautomation\.\w+", str(node))
+    for item in node.values() if isinstance(node, dict) else node if isinstance(node, list) else ():
+        yield from _switched_off(item)
 
 
 def _unique(base: str, counts: dict[str, int]) -> str:
@@ -290,12 +303,20 @@ class _Automation:
             return [items]
         plain = [item for item in items if not isinstance(item, Branch)]
         parts: list[Sequence[Item]] = [plain, *([item] for item in items if isinstance(item, Branch))]
-        writes = [_written(part) for part in parts]
+        writes = [_written(part) | self._called(part) for part in parts]
         for index, part in enumerate(parts):
             others = set[str]().union(*writes[:index], *writes[index + 1 :])
             if others & (writes[index] | self._read(list(flattened(part)))):
                 return [items]
         return parts
+
+    def _called(self, items: Sequence[Item]) -> set[str]:
+        """Return the paths of the entities that these steps have Home Assistant act on."""
+        events = [item.get("event", {}) for item in flattened(items) if isinstance(item, dict)]
+        calls = [data for event in events for path, data in event.items() if path.startswith(f"{CALLS}.")]
+        named = tuple(f"{one}." for data in calls for one in re.findall(r"\w+\.\w+", str(data.get("entity_id"))))
+        paths = self._scope.entities.paths.items() if named else ()
+        return {str(path) for entity, path in paths if f"{entity}.".startswith(named)}
 
     def _is_press(self, path: str) -> bool:
         source = self._scope.entities.tree.sources.get(Path.parse(path))
@@ -315,6 +336,8 @@ class _Automation:
             since_delay = list(takewhile(lambda one: not isinstance(one, str), reversed(done)))
             if read and (stale := read & _written(since_delay)):
                 raise Unsupported(f"it reads {min(stale)} right after setting it")
+            if read and (stale := read & self._called(since_delay)):
+                raise Unsupported(f"it reads {min(stale)} right after a service of Home Assistant has changed it")
             for path in filter(self._is_press, _written([item]) if isinstance(item, dict) else ()):
                 if path in _written(since_delay):  # the second write would replace the first
                     raise Unsupported(f"it presses {path} twice without a delay")

@@ -68,6 +68,8 @@ def _turned_on(entity: str, data: dict[str, Any], entities: Entities) -> dict[st
                 values[".brightness"] = min(max(round(level * 100 / full), 1), 100)
             else:
                 return {"": False}
+        elif key in ("rgb_color", "color_temp") and any(isinstance(one, Computed) for one in listed(value)):
+            raise Unsupported(f"a computed {key} is not supported")
         elif key == "rgb_color" and len(listed(value)) == 3:
             values[".rgb_color"] = dict(zip(("red", "green", "blue"), map(number, value), strict=True))
         elif key == "effect":

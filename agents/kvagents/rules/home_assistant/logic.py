@@ -68,7 +68,7 @@ def unless(text: str, entities: Entities) -> str:
 def subjects(block: Mapping[str, Any]) -> list[str]:
     """The entities, or their attributes, that a trigger or condition looks at."""
     attribute = block.get("attribute")
-    if attribute in ("brightness", "volume_level"):
+    if attribute == "volume_level" or (attribute == "brightness" and "light." in str(block.get("entity_id")).lower()):
         raise Unsupported(f"{attribute} is a percentage in the tree, but not in Home Assistant")
     return [entity if attribute is None else f"{entity}.{attribute}" for entity in entity_ids(block.get("entity_id"))]
 
@@ -130,7 +130,7 @@ def detailed(entity: str, states: Iterable[Any], entities: Entities) -> str:
 
 def strict(test: str) -> str:
     """Return a test that has no result while an input is missing, so that an outage triggers nothing."""
-    if re.search(r"not (holds\()?known\(", test):
+    if re.search(r"not (holds\()?known\(|holds\(\w+ != ''\)", test):
         raise Unsupported("an entity that becomes unavailable cannot trigger a rule")
     return re.sub(r"\bknown\((\w+)\)", r"(\1 == \1)", re.sub(r"\bholds\(", "(", test))
 

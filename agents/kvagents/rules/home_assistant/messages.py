@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from fnmatch import fnmatchcase
 from typing import Any, Final
 
 from kvagents.rules.home_assistant.definitions import HELPERS
-from kvagents.rules.home_assistant.entities import HOME, entity_ids
+from kvagents.rules.home_assistant.entities import HOME, Entities, entity_ids
 from kvagents.rules.home_assistant.scope import CALLS, Scope, Step
 from kvagents.rules.home_assistant.syntax import RECIPIENTS, Secret, Unsupported, is_on, listed, only
 from kvagents.rules.home_assistant.templates import constant, rendered
@@ -16,14 +17,41 @@ from kvnode.core.path import Path, PathError
 
 NOTIFY: Final = HOME / ("notify",)
 TELEGRAM: Final = "telegram_bot.send_message"
+_SERVICE: Final = re.compile(r"[a-z0-9_]+\.[a-z0-9_]+")
 _PHONE_COMMANDS: Final = ("clear_notification", "clear_badge", "TTS", "request_location_update", "command_*")
 _IMPORTED: Final = ("automation", *HELPERS)
 """Domains whose entities in Home Assistant are not those that the rules use."""
+_ONLY_IF_ALLOWED: Final = (
+    *("alarm_control_panel", "alarmo", "lock"),  # they guard the house, and must not wait for a permission
+    *("knx", "modbus", "mqtt", "group", "scene", "script"),  # the tree takes their place
+    *("backup", "cloud", "frontend", "hassio", "homeassistant", "logger", "recorder", "update"),  # its own upkeep
+)
+REFRESH: Final = "homeassistant.update_entity"
 
 
-def is_allowed(service: str, scope: Scope) -> bool:
+class NeedsHomeAssistant(Unsupported):
+    """The tree has nothing like this service."""
+
+    def __init__(self, service: str, what: str = "") -> None:
+        what = what or f"the action {service}"
+        super().__init__(f"{what} needs Home Assistant: kv agent run hass --allow {service}")
+
+
+def is_allowed(service: str, entities: Entities) -> bool:
     """Return True if a hass agent would call this service."""
-    return service.count(".") == 1 and any(fnmatchcase(service, pattern) for pattern in scope.entities.tree.allows)
+    return service.count(".") == 1 and any(fnmatchcase(service, pattern) for pattern in entities.tree.allows)
+
+
+def stays_there(service: str, data: Mapping[str, Any], scope: Scope) -> bool:
+    """Return True if a rule may leave a service to Home Assistant before any hass agent allows it."""
+    domain, _, name = service.partition(".")
+    if not _SERVICE.fullmatch(service) or name.startswith("reload") or "code" in data:
+        return False
+    tree = scope.entities.tree
+    parts = [tree.adopted.get(str(one), {}) for one in listed(constant(data.get("entity_id"), scope))]
+    agents = [tree.sources[one.path].agent for own in parts for one in own.values() if one.path in tree.sources]
+    has_moved = any(not agent.startswith(("hass/", "mqtt/")) for agent in agents)
+    return not has_moved and (service == REFRESH or domain not in _ONLY_IF_ALLOWED)
 
 
 def remote_call(service: str, data: Mapping[str, Any], scope: Scope) -> Step:
@@ -33,6 +61,7 @@ def remote_call(service: str, data: Mapping[str, Any], scope: Scope) -> Step:
             continue  # a helper with a date stays in Home Assistant
         if name.partition(".")[0] in _IMPORTED and (name == service or not scope.entities.is_bound(name)):
             raise Unsupported(f"the action {service} is not supported")
+    scope.extras.notes[f"Home Assistant carries out {service}, and the rule does not wait for the result"] = None
     return {"event": {str(CALLS / tuple(service.split("."))): as_data(rendered(data, scope), scope.entities)}}
 
 
@@ -43,7 +72,7 @@ def notification(service: str, data: dict[str, Any], scope: Scope) -> list[Step]
     targets = [name for key in RECIPIENTS for one in listed(data.get(key)) for name in _recipients(one, scope)]
     texts = {key: as_text(rendered(data.get(key, ""), scope), scope.entities) for key in ("title", "message")}
     if any(fnmatchcase(str(texts["message"]), command) for command in _PHONE_COMMANDS):
-        raise Unsupported(f"{texts['message']} needs Home Assistant: kv agent run hass --allow {service}")
+        raise NeedsHomeAssistant(service, texts["message"])
     event = {key: text for key, text in texts.items() if text or key == "message"}
     if data.get("data"):
         event["data"] = as_data(rendered(data["data"], scope), scope.entities)

@@ -10,8 +10,8 @@ from typing import Any, Self
 from kvagents.rules.home_assistant.automation import Translation
 from kvagents.rules.home_assistant.definitions import HELPERS
 from kvagents.rules.home_assistant.entities import Entities
-from kvagents.rules.home_assistant.messages import NOTIFY
-from kvagents.rules.home_assistant.scope import EVENTS, RELAYS, TRIGGERS
+from kvagents.rules.home_assistant.messages import NOTIFY, is_allowed
+from kvagents.rules.home_assistant.scope import CALLS, EVENTS, RELAYS, TRIGGERS
 from kvagents.rules.home_assistant.syntax import listed
 from kvagents.rules.rule import Rule, Send
 from kvnode.core.path import Path, PathError, Pattern
@@ -79,18 +79,27 @@ def needs_of(
     for path in sorted(usage.read - usage.fed, key=str):
         if path.is_below(RELAYS) and path[-1] == "finished":
             needs.unconnected[path] = "no rule starts this timer"
+    needs.unconnected |= _lost_events(usage, entities, agents)
+    return needs
+
+
+def _lost_events(usage: Usage, entities: Entities, agents: Mapping[Path, Any]) -> dict[Path, str]:
+    """Return advice for the events that no agent sends, delivers or carries out."""
+    advice: dict[Path, str] = {}
     forwarded = {str(one) for given in _values_of("hass", "events", agents) for one in listed(given)}
     for path in sorted(usage.read, key=str):
         if path[:-1] == EVENTS and path[-1] not in forwarded:
-            needs.unconnected[path] = f"nothing sends it: kv hass adopt --event {path[-1]}"
+            advice[path] = f"nothing sends it: kv hass adopt --event {path[-1]}"
         elif path.is_below(TRIGGERS) and len(path) > len(TRIGGERS) + 1:
             device = path[len(TRIGGERS)]
-            needs.unconnected[path] = f"nothing sends it: kv hass adopt --device {device}, and import again"
+            advice[path] = f"nothing sends it: kv hass adopt --device {device}, and import again"
     delivered = list(_patterns(_values_of("notify", "events", agents)))
     for path in sorted(usage.sent, key=str):
         if path != NOTIFY and path.is_below(NOTIFY) and not any(pattern.matches(path) for pattern in delivered):
-            needs.unconnected[path] = "no channel delivers it; add it to the events of a notify channel"
-    return needs
+            advice[path] = "no channel delivers it; add it to the events of a notify channel"
+        elif path[:-2] == CALLS and not is_allowed(service := f"{path[-2]}.{path[-1]}", entities):
+            advice[path] = f"nothing carries it out: kv agent run hass --allow {service}"
+    return advice
 
 
 def _values_of(kind: str, key: str, agents: Mapping[Path, Any]) -> list[Any]:

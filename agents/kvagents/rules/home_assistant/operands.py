@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import Any, Final
 
 from kvagents.framework.planning.expression import Expression
@@ -10,19 +11,51 @@ from kvagents.rules.home_assistant.scope import Computed
 from kvagents.rules.home_assistant.syntax import is_number, number
 
 UNDEFINED: Final = object()
+NOW: Final = Computed(type="now")
+MAX_TEXT: Final = 10_000
 
 
 class TooComplex(Exception):
     """The template does more than an expression can."""
 
 
+def leaves(value: Any) -> Iterator[Any]:
+    """Yield a value, or those in its lists and maps."""
+    if isinstance(value, dict | list):
+        for item in value.values() if isinstance(value, dict) else value:
+            yield from leaves(item)
+    else:
+        yield value
+
+
+def constant_of(value: Any) -> Any:
+    """Return a value that is known now, and of a modest size."""
+    if any(isinstance(one, Computed) for one in leaves(value)) or len(str(value)) > MAX_TEXT:
+        raise TooComplex
+    return value
+
+
+def text_of(value: Any) -> str:
+    """Return a constant as text."""
+    return str(constant_of(value))
+
+
+def as_test(value: Any) -> str:
+    """Return the test that a value counts as true."""
+    if not isinstance(value, Computed):
+        return TRUE if value else FALSE
+    if value.type not in ("boolean", "trigger"):
+        raise TooComplex
+    return value.expression
+
+
 def item_of(container: Any, key: Any) -> Any:
     """Return an item of a constant, or :data:`UNDEFINED` if it is missing."""
-    if not isinstance(container, list | dict | str) or not isinstance(key, int | str):
+    if not isinstance(container, list | dict | str) or not isinstance(key, int | str | slice):
         raise TooComplex
     try:
         return container[key]  # type: ignore[index]  # a key of the wrong type is caught
-    except (LookupError, TypeError):
+    except (LookupError, TypeError, ValueError):
         return UNDEFINED
 
 

@@ -32,6 +32,7 @@ class Computed:
     Beside ``number``, ``boolean`` and ``text``, the types are ``field`` for a field of an event, ``template`` for text
     with expressions in it, and ``previous`` for the old state of the entity that `expression` names. A
     ``moment`` is the last change at the path `expression`, and an ``age`` is the time from then until ``now``.
+    ``today`` is a time of day in hours, and ``alarm`` the path of one.
     ``wait.trigger`` has the type ``trigger``, and `expression` is true if there is one.
     """
 
@@ -76,6 +77,8 @@ class Scope:
     lead_s: float = 0.0
     depth: int = 0
     """The number of scripts that are being expanded."""
+    is_nested: bool = False
+    """True in a script after which its caller goes on, so that it cannot end the run."""
     mode: str = "single"
     """That of the automation."""
     owner: str = ""
@@ -105,11 +108,11 @@ class Scope:
         self.extras.rules[name] = {**cause, "do": {str(path): True}, "else": {str(path): False}}
         return self.boolean(path)
 
-    def recent(self, path: str, length_s: float) -> str:
-        """Add a value that is true for some time after each change or event at a path, and return its name."""
-        name = f"{slug(path.rpartition('.')[2])}_recent_{digest([path, length_s])}"
+    def pulse(self, path: str, cause: str, length_s: float) -> str:
+        """Add a value that is true for some time after ``when`` or ``at`` with this path, and return its name."""
+        name = f"{slug(path.rpartition('.')[2])}_{'recent' if cause == 'when' else 'due'}_{digest([path, length_s])}"
         flag = RELAYS / (name,)
-        self.extras.rules[name] = {"when": path, "do": [{str(flag): True}, duration(length_s), {str(flag): False}]}
+        self.extras.rules[name] = {cause: path, "do": [{str(flag): True}, duration(length_s), {str(flag): False}]}
         return self.boolean(flag)
 
     def boolean(self, path: Path) -> str:

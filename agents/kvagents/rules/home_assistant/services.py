@@ -8,7 +8,15 @@ from typing import Any, Final
 from kvagents.rules.home_assistant.entities import Entities, entity_ids
 from kvagents.rules.home_assistant.lights import light_values
 from kvagents.rules.home_assistant.logic import is_group, members
-from kvagents.rules.home_assistant.messages import TELEGRAM, is_allowed, notification, publication, remote_call
+from kvagents.rules.home_assistant.messages import (
+    TELEGRAM,
+    NeedsHomeAssistant,
+    is_allowed,
+    notification,
+    publication,
+    remote_call,
+    stays_there,
+)
 from kvagents.rules.home_assistant.scope import Scope, Step
 from kvagents.rules.home_assistant.settings import setting
 from kvagents.rules.home_assistant.syntax import (
@@ -58,6 +66,9 @@ _SETTERS: Final = {
 """For each key of the data, the attribute of the entity that it sets."""
 _UNSETTABLE: Final = ("preset_mode", "humidity", "rgbw_color", "rgbww_color")
 """Attributes that a scene restores, and that no step can set."""
+_EFFECTS: Final = {"flash", "profile", "hs_color", "xy_color", "rgbw_color", "rgbww_color", "white"}
+"""Options of a light that has no part for them."""
+_CYCLES: Final = ("input_select.select_next", "input_select.select_previous")
 _STEPPERS: Final = {f"{domain}.{way}" for domain in ("counter", "input_number") for way in ("increment", "decrement")}
 _PRESSES: Final = ("button.press", "input_button.press")
 _SET_TIME: Final = "input_datetime.set_datetime"
@@ -80,12 +91,13 @@ def steps_of(service: str, data: Mapping[str, Any], scope: Scope) -> list[Step]:
     is_notification = service.startswith(("notify.", TELEGRAM)) and service not in scope.entities.given
     is_adopted = any(scope.entities.is_bound(str(entity)) for entity in listed(data.get("entity_id")))
     is_elsewhere = service.startswith(("media_player.", "vacuum.", "remote.")) and not is_adopted
-    if (is_notification or is_elsewhere) and is_allowed(service, scope):
+    if (is_notification or is_elsewhere) and is_allowed(service, scope.entities):
         return [remote_call(service, data, scope)]
     try:
         return _steps(service, dict(data), scope)
-    except Unsupported:
-        if not is_allowed(service, scope):
+    except Unsupported as error:
+        is_foreign = isinstance(error, NeedsHomeAssistant) and stays_there(service, data, scope)
+        if not (is_foreign or is_allowed(service, scope.entities)):
             raise
         return [remote_call(service, data, scope)]
 
@@ -98,14 +110,16 @@ def _steps(service: str, data: dict[str, Any], scope: Scope) -> list[Step]:
         return []
     if service == "mqtt.publish":
         return [publication(data, scope)]
-    is_known = service in (*_FIXED, *_SETTERS, *_STEPPERS, *_PRESSES, *_OTHERS)
+    is_known = service in (*_FIXED, *_SETTERS, *_STEPPERS, *_CYCLES, *_PRESSES, *_OTHERS)
     if not is_known and service.startswith(("automation.", "timer.")):
         raise Unsupported(f"the action {service} is not supported")
-    if service.startswith("automation.") or not (is_known or service.endswith((".turn_on", ".turn_off", ".toggle"))):
-        raise _needs_home_assistant(service)
+    if not (is_known or service.endswith((".turn_on", ".turn_off", ".toggle"))):
+        raise NeedsHomeAssistant(service)
     domain = service.partition(".")[0]
     target = {key: data.pop(key) for key in list(data) if key.endswith("_id")}
-    named, data = addressed(service, constant(target, scope), scope), rendered(data, scope)
+    if (target := constant(target, scope)) == {"entity_id": []}:  # as an optional input of a blueprint leaves it
+        return []
+    named, data = addressed(service, target, scope), rendered(data, scope)
     is_relative = service.endswith(".toggle") or any(key.startswith("brightness_step") for key in data)
     if is_relative and any(is_group(one, scope.entities) and one[:6] != "group." for one in named):
         raise Unsupported("toggling or dimming a group is not supported")
@@ -116,15 +130,11 @@ def _steps(service: str, data: dict[str, Any], scope: Scope) -> list[Step]:
     return [_step(service, one, data, scope) for one in own]
 
 
-def _needs_home_assistant(service: str) -> Unsupported:
-    if service.startswith("automation."):
-        return Unsupported(f"the action {service} is not supported; kv rules pause suspends a rule")
-    return Unsupported(f"the action {service} needs Home Assistant: kv agent run hass --allow {service}")
-
-
 def _step(service: str, entity: str, data: Mapping[str, Any], scope: Scope) -> Step:
     entities, domain = scope.entities, entity.partition(".")[0]
     service = f"{domain}.{service.partition('.')[2]}"
+    if domain == "automation":
+        raise Unsupported(f"the action {service} is not supported; kv rules pause suspends a rule")
     if service == "scene.turn_on":
         only(data, service, "transition")
         return _scene(entity, data, scope)
@@ -135,6 +145,8 @@ def _step(service: str, entity: str, data: Mapping[str, Any], scope: Scope) -> S
         path = entities.path(entity)
         return {str(path): True} if path in entities.tree.sources else {"event": {str(path): True}}
     if domain == "light":
+        if foreign := sorted(data.keys() & _EFFECTS):
+            raise NeedsHomeAssistant(service, f"{foreign[0]} in {service}")
         values = light_values(service, entity, data, scope)
     else:
         values = _values(service, entity, data, entities)
@@ -163,15 +175,15 @@ def _values(service: str, entity: str, data: Mapping[str, Any], entities: Entiti
             if isinstance(level, dict)
             else round(level * 100, 6)
         }
-    only(data, service)
+    only({key: value for key, value in data.items() if key != "cycle" or not is_on(value)}, service)
     if service in _MOVES and "state" not in entities.tree.adopted.get(entity, ("state",)):  # it has no position
         return {".move": _MOVES[service]}
     if service in _FIXED:
         return _FIXED[service]
-    if service in _STEPPERS or service == "counter.reset":
+    if service in (*_STEPPERS, *_CYCLES, "counter.reset"):
         return {"": _stepped(service, entity, entities)}
     if entity.partition(".")[0] not in _SWITCHES:
-        raise _needs_home_assistant(service)
+        raise NeedsHomeAssistant(service)
     if service.endswith(".toggle"):
         return {"": {"expr": f"not {entities.name(entity)}"}}
     return {"": service.endswith(".turn_on")}
@@ -181,6 +193,10 @@ def _stepped(service: str, entity: str, entities: Entities) -> Any:
     given = entities.definitions.helpers.get(entity)
     if given is None:
         raise Unsupported(f"{service} needs the definition of {entity}")
+    if service in _CYCLES:
+        options = [repr(str(one)) for one in listed(given.get("options"))]
+        ordered = options if service.endswith("next") else reversed(options)
+        return {"expr": f"next({', '.join([entities.name(entity), *ordered])})"}
     if service == "counter.reset":
         return number(given.get("initial") or 0)
     text = f"{entities.name(entity)} {'+' if service.endswith('increment') else '-'} {number(given.get('step', 1))}"
@@ -193,8 +209,8 @@ def _stepped(service: str, entity: str, entities: Entities) -> Any:
 def _scene(scene: str, options: Mapping[str, Any], scope: Scope) -> Step:
     entities = scope.entities
     if entities.is_bound(scene) or scene not in entities.definitions.scenes:
-        if options and is_allowed("scene.turn_on", scope):
-            raise _needs_home_assistant("scene.turn_on")
+        if options and is_allowed("scene.turn_on", scope.entities):
+            raise NeedsHomeAssistant("scene.turn_on")
         if options:
             scope.extras.notes[f"{scene} changes without its transition; --allow scene.turn_on keeps it"] = None
         return {str(entities.path(scene)): True}

@@ -12,6 +12,8 @@ counter:
   visits: {initial: 1, step: 2, maximum: 9}
 input_number:
   real_level: {min: 0, max: 2, step: 0.5, initial: 1}
+input_select:
+  real_mood: {options: [calm, warm, storm]}
 input_datetime:
   wake: {has_time: true, initial: "06:40"}
 timer:
@@ -23,6 +25,11 @@ scene:
       light.hob: "off"
       switch.radio: "on"
 script:
+  careful:
+    sequence:
+      - {if: {condition: state, entity_id: binary_sensor.flap, state: "on"}, then: {stop: the flap is open}}
+      - delay: 200
+      - {action: notify.desk, data: {message: went on}}
   tell:
     variables: {rooms: {a: Attic, b: Barn}}
     sequence:
@@ -384,3 +391,65 @@ automation:
     triggers: {trigger: event, event_type: remote, event_data: {args: {key: 1}}}
     conditions: "{{ trigger.event.data.args.level is defined }}"
     actions: *mark
+  - alias: rounds that are counted
+    triggers: {trigger: state, entity_id: binary_sensor.step, to: "on"}
+    actions:
+      - repeat:
+          while: ["{{ repeat.index <= 3 }}", {condition: state, entity_id: binary_sensor.step, state: "on"}]
+          sequence: [{action: notify.desk, data: {message: "round {{ repeat.index }}"}}, {delay: 100}]
+      - repeat:
+          until: "{{ repeat.index == 2 or is_state('binary_sensor.flap', 'on') }}"
+          sequence: [*mark, {delay: 50}]
+  - alias: a loop and choices inside text
+    triggers: {trigger: state, entity_id: switch.a, to: "on"}
+    actions:
+      action: notify.desk
+      data:
+        message: >-
+          Open:{% for one in ['binary_sensor.flap', 'binary_sensor.step'] %}{% if is_state(one, 'on') %} {{ loop.index }}
+          {{ one[14:] | title }} {% endif %}{% endfor %}of {{ [1, 2] | join('+') }}
+  - alias: a choice keeps its spaces inside text
+    triggers: {trigger: state, entity_id: switch.a, to: "on"}
+    actions:
+      action: notify.desk
+      data: {message: "It is{% if is_state('binary_sensor.flap', 'on') %} open {% else %} shut {% endif %}now"}
+  - alias: the time of day in a condition
+    triggers: {trigger: time_pattern, hours: /3}
+    conditions: "{{ today_at('06:00') < now() and now().strftime('%H:%M') <= '15:00' }}"
+    actions: *mark
+  - alias: the clock meets a helper
+    triggers:
+      - {trigger: template, value_template: "{{ now().strftime('%H:%M') == states('input_datetime.wake')[0:5] }}"}
+      - {trigger: template, value_template: "{{ now().strftime('%H:%M') == '09:15' }}"}
+    actions: [{action: light.turn_on, target: {entity_id: []}}, *mark]
+  - alias: words in a state
+    triggers: {trigger: state, entity_id: select.mood, to: [calm, storm, warm]}
+    conditions:
+      - {condition: state, entity_id: select.wish, state: [calm, warm]}
+      - "{{ 'rm' in states('select.mood') and states('select.mood') != states('select.wish') or states('select.mood') in {'calm': 1} }}"
+    actions: *mark
+  - alias: numbers, none and defaults
+    triggers: {trigger: event, event_type: remote}
+    conditions:
+      - "{{ is_number(states('sensor.depth')) and is_state('switch.a', 'on') == false }}"
+      - condition: template
+        value_template: "{{ state_attr('media_player.den', 'source') != none and states('sensor.depth') not in [none] }}"
+      - "{{ state_attr('media_player.den', 'shuffle') == none }}"
+    actions: {action: notify.desk, data: {message: "{{ trigger.event.data.level | default(7) }}"}}
+  - alias: the next and the previous option
+    triggers:
+      - {trigger: state, entity_id: binary_sensor.step, to: "on", id: next}
+      - {trigger: state, entity_id: binary_sensor.flap, to: "on", id: previous}
+    actions:
+      - {action: "input_select.select_{{ trigger.id }}", entity_id: input_select.real_mood}
+      - delay: 1
+      - {action: notify.desk, data: {message: "{{ states('input_select.real_mood') }}"}}
+  - alias: a last script that stops
+    triggers: {trigger: state, entity_id: binary_sensor.step, to: "on"}
+    actions: [*mark, {action: script.careful}]
+  - alias: a service that only Home Assistant has
+    triggers: {trigger: state, entity_id: binary_sensor.step, to: "on"}
+    actions:
+      - {action: rest_command.pump, data: {level: "{{ states('sensor.depth') | int + 1 }}", rooms: [a, b]}}
+      - delay: 20
+      - {action: rest_command.pump}
