@@ -290,7 +290,7 @@ def _script(name: str, variables: Any, scope: Scope, *, may_detach: bool, may_wa
         raise Unsupported(f"{name} calls itself")
     script = script_definition(name, scope.entities)
     given = with_variables(variables, scope).variables
-    scope = replace(scope, owner=slug(name), is_nested=scope.is_nested or not (may_detach and may_wait))
+    scope = replace(scope, owner=slug(name), is_nested=scope.is_nested or not (may_detach and may_wait), choices=[])
     inner = replace(scope, variables={key: given[key] for key in mapping(variables)}, depth=scope.depth + 1, assumed={})
     defaults = {key: one for key, one in mapping(script.get("variables")).items() if key not in inner.variables}
     items = sequence(script["sequence"], with_variables(defaults, inner))

@@ -26,7 +26,6 @@ _ONLY_IF_ALLOWED: Final = (
     *("knx", "modbus", "mqtt", "group", "scene", "script"),  # the tree takes their place
     *("backup", "cloud", "frontend", "hassio", "homeassistant", "logger", "recorder", "update"),  # its own upkeep
 )
-REFRESH: Final = "homeassistant.update_entity"
 
 
 class NeedsHomeAssistant(Unsupported):
@@ -51,7 +50,7 @@ def stays_there(service: str, data: Mapping[str, Any], scope: Scope) -> bool:
     parts = [tree.adopted.get(str(one), {}) for one in listed(constant(data.get("entity_id"), scope))]
     agents = [tree.sources[one.path].agent for own in parts for one in own.values() if one.path in tree.sources]
     has_moved = any(not agent.startswith(("hass/", "mqtt/")) for agent in agents)
-    return not has_moved and (service == REFRESH or domain not in _ONLY_IF_ALLOWED)
+    return not has_moved and (service == "homeassistant.update_entity" or domain not in _ONLY_IF_ALLOWED)
 
 
 def remote_call(service: str, data: Mapping[str, Any], scope: Scope) -> Step:
