@@ -41,8 +41,7 @@ nav:
       - Set up:
           - Keep a house in one file: how-to/house.md
           - Add or replace a host: how-to/add-a-host.md
-          - Set up three hosts: how-to/three-hosts.md
-          - Run a node as a service: how-to/service.md
+          - Use the store without a house: how-to/store.md
           - Secure a cluster: how-to/secure.md
           - Link nodes over a serial line: how-to/serial.md
           - Hold only part of the tree: how-to/partial-replica.md
@@ -50,7 +49,6 @@ nav:
           - Move from Home Assistant: how-to/move-from-home-assistant.md
           - Move from moat-kv: how-to/move-from-moat.md
           - Replace mosquitto: how-to/replace-mosquitto.md
-          - Import data: how-to/import.md
       - Devices and automation:
           - Try real hardware: how-to/real-hardware.md
           - Automate a house: how-to/automate.md
@@ -66,7 +64,6 @@ nav:
           - Check values: how-to/types.md
       - Maintain:
           - Check a cluster: how-to/check-a-cluster.md
-          - Add, move and retire nodes: how-to/grow-and-retire.md
           - Back up and restore: how-to/back-up.md
           - Recover a damaged store: how-to/recover-a-store.md
           - Upgrade and downgrade: how-to/upgrade.md
@@ -84,6 +81,7 @@ nav:
       - HTTP API: reference/http.md
       - Paths and patterns: reference/paths.md
       - Values on the command line: reference/values.md
+      - Formats of kv import: reference/import.md
       - The house file: reference/house.md
       - Configuration: reference/config.md
       - Metrics: reference/metrics.md

@@ -36,7 +36,7 @@ WAIT_S: Final = 40.0
 RETRY_S: Final = 0.2
 READS: Final = re.compile(
     r"^kv (get|list|tree|status|dump|gc|errors|why|holds|verify|diff"
-    r"|series (list|query)|ems (plan|why)|http plot|rules trace|conflicts list|(node|agent) status)\b"
+    r"|series (list|query)|ems (plan|why)|http plot|rules trace|conflicts list|mqtt clients|(node|agent) status)\b"
 )
 """Commands that are retried: nodes and agents that have just started need a moment."""
 FOREGROUND: Final = re.compile(
@@ -47,6 +47,7 @@ _FENCE: Final = re.compile(r"^( *)```console(?: +title=\"(?P<title>[^\"]*)\")? *
 _FILE: Final = re.compile(r"^( *)```(?!console)\w+ +title=\"(?P<title>[\w./-]+\.\w+)\" *$")
 _PLAIN: Final = re.compile(r"\w+( +([\w@%+=:,./-]+|'[^']*'))*( +#.*)?")
 """A command in which a shell would only split the words."""
+_EXPORT: Final = re.compile(r"export (\w+)=(.*)")
 _KILL: Final = re.compile(r"kill( %\d)+")
 _KNX_PORT: Final = "23671"
 _PORT: Final = re.compile(r"\b(275(80|9\d)|21502|21617|21883|21995|23671)\b")
@@ -223,6 +224,7 @@ class Session:
     programs: Mapping[str, Sequence[str]] = field(default_factory=dict)
     running: dict[str, Foreground] = field(default_factory=dict)
     ports: dict[str, str] = field(default_factory=dict)
+    exported: dict[str, str] = field(default_factory=dict)
 
     def run(self, step: Step) -> str | None:
         """Run one step. Return a description of the mismatch, or None if it behaves as documented."""
@@ -238,6 +240,10 @@ class Session:
         if program is not None:
             return "the program before still runs in this terminal: end it by ^C"
         command = self._with_ports(step.command)
+        if export := _EXPORT.fullmatch(command):
+            words = ["bash", "-ec", f'value={export[2]}; printf %s "$value"']
+            self.exported[export[1]] = subprocess.check_output(words, cwd=self.home, env=self._env(), text=True)
+            return None
         if _KILL.fullmatch(command):
             return self._kill(command.split()[1:])
         is_job = command.endswith(" &")
@@ -311,6 +317,7 @@ class Session:
     def _env(self) -> dict[str, str]:
         keep = {key: value for key, value in os.environ.items() if not key.startswith(("KV", "PYTEST", "XDG_"))}
         return keep | {
+            **self.exported,
             "HOME": str(self.home),
             "XDG_RUNTIME_DIR": str(self.home),
             # The default for nodes without --listen.

@@ -29,7 +29,7 @@ def test_nothing_to_type_is_left_out(name: str) -> None:
     """There, whatever stands in a block is a step: each block is a session or a file, and none is skipped."""
     text = (ROOT / name).read_text(encoding="utf-8")
     fences = re.findall(r"^ *```+(.*)$", text, re.MULTILINE)
-    assert all(fence.startswith(("console", "yaml title=")) for fence in fences[::2])
+    assert all(fence.startswith(("console", "yaml title=", "sh title=")) for fence in fences[::2])
     assert set(fences[1::2]) == {""}
     typed = [line.strip() for line in text.splitlines() if re.match(r" *(\$ |\^C)", line)]
     assert len([step for step in steps_of(ROOT / name) if step.command and step.terminal != "editor"]) == len(typed)

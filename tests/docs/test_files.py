@@ -7,7 +7,6 @@ import json
 import re
 import textwrap
 import tomllib
-from collections.abc import Iterator
 from typing import Any
 
 import pytest
@@ -18,7 +17,6 @@ from kvhouse.checks import check
 from kvhouse.compiling import compile_house
 from kvhouse.folder import merge
 from kvnode.core.path import Path
-from kvnode.data.schemas import read_schema
 from kvnode.data.yaml_text import native_documents
 from tests.agents.conftest import kv_here, node
 from tests.docs.sources import ROOT
@@ -66,6 +64,7 @@ def test_houses_that_no_page_runs_have_no_mistakes() -> None:
     houses = [
         (name, block)
         for name, text in PAGES.items()
+        if name != "docs/how-to/heating.md"  # its blocks are one house, which the tests of heat run
         for block in blocks(text, "yaml", titled=False)
         if re.search(r"^(agents|values):", block, re.MULTILINE)
     ]
@@ -91,25 +90,19 @@ def test_the_example_house_has_no_mistakes() -> None:
     assert check(load(ROOT / "kvhouse/example")).warnings == []
 
 
-def entries_in(text: str) -> Iterator[dict[str, Any]]:
-    """The maps of a guide's commands that configure an agent, each with the key ``agent`` for its kind."""
-    for kind, value in re.findall(r"kv set agent\.(\w+)\.\S+ '(\{.*?\})'", text, re.DOTALL):
-        yield json.loads(value) | {"agent": kind}
-    for kind, value in re.findall(r"^\| `agent\.(\w+)\.[^`]+` \| `(\{.*?\})` \|$", text, re.MULTILINE):
-        yield json.loads(value) | {"agent": kind}
+def test_values_that_pages_show_alone_have_no_mistakes() -> None:
+    connections = {"gpio": "{chip: pinctrl-rp1}", "wago": "{host: wago.lan}", "dbus": "{bus: system}"}
+    for kind, connection in connections.items():
+        values = [one for one in blocks(PAGES[f"docs/agents/{kind}.md"], "yaml") if one.startswith("home.")]
+        assert values
+        for block in values:
+            text = f"agents: {{{kind}: {connection}}}\nvalues:\n{textwrap.indent(block, '  ')}"
+            check(compile_house(merge({kind: text})), is_complete=False)
 
 
-def attributes_of(kind: str) -> set[str]:
-    schema = read_schema(f"agent-{kind}")
-    return {name for part in (schema, *schema.get("$defs", {}).values()) for name in part.get("properties", ())}
-
-
-def test_entries_have_only_attributes_that_their_agent_knows() -> None:
-    entries = [(name, entry) for name, text in PAGES.items() for entry in entries_in(text)]
-    entries = [(name, entry) for name, entry in entries if entry["agent"] not in ("dimmer", "akumuli")]
-    assert entries
-    unknown = [(name, set(entry) - {"agent"} - attributes_of(entry["agent"])) for name, entry in entries]
-    assert [(name, keys) for name, keys in unknown if keys] == []
+def test_only_the_page_on_the_store_configures_agents_without_a_house() -> None:
+    guides = [name for name in PAGES if name.startswith(("docs/agents", "docs/how-to"))]
+    assert [name for name in guides if re.search(r"kv set agent\.\S+ '", PAGES[name])] == ["docs/how-to/store.md"]
 
 
 def test_no_page_installs_the_project_from_an_index() -> None:

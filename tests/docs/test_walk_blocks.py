@@ -13,7 +13,6 @@ from anyio.from_thread import start_blocking_portal
 
 from kvagents.satellite.simulated import SimulatedBoard
 from kvnode.testing.processes import free_port
-from tests.agents.cal.servers import serving
 from tests.agents.hass.fake_api import TOKEN, FakeApi
 from tests.agents.modbus.counterparts import Server, Unit
 from tests.agents.modbus.test_import import EVCC, HASS
@@ -42,15 +41,8 @@ class Setting:
     files: dict[str, str] = field(default_factory=dict)
     prepare: Callable[[Walk, Host], None] | None = None
     """Starts a counterpart, or writes a file that the page shows."""
-    services: tuple[str, ...] = ()
-    """What to run in place of the commands that install services, in their order."""
     patient: tuple[str, ...] = ()
     """The beginnings of commands that are repeated until an agent that has just started is ready for them."""
-
-
-def calendar_server(walk: Walk, host: Host) -> None:
-    dav = walk.enter_context(serving("radicale", walk.folder))
-    walk.actual |= {"https://dav.lan/": dav.url, "dav.lan": dav.host, "YOUR-PASSWORD": "s3cret"}
 
 
 def home_assistant(walk: Walk, host: Host) -> None:
@@ -85,12 +77,6 @@ LAMP = """kv set agent.gpio.house.lamp '{"line": 2, "mode": "write", "state": "%
 GPIO_AGENT = "kv agent run gpio house --chip sim:127.0.0.1:{port}"
 KNX = "python -m kvagents.knx.simulated --port {udp}"
 ONEWIRE = "python -m kvagents.onewire.simulated --port {other}"
-BURNER = (
-    "kv watch flat.boiler.out -- sh -c"
-    " 'if [ ${KV_VALUE%.*} -lt 30 ] && [ $(kv get flat.boiler.on) = true ]; then"
-    " kv set --raw $KV_PATH $((30 + $(kv add warmth 3))); fi'"
-)
-"""Replaces each cold reading of the boiler's outlet by a rising one, while the relay is on."""
 NEIGHBOUR = {"name": "eth0", "chassis": [{"name": [{"value": "switch"}]}], "port": [{"id": [{"value": "p4"}]}]}
 CHANNELS = {
     "": {"port": "ttyATTIC", "dest": "home.attic"},
@@ -103,7 +89,6 @@ ANNOUNCEMENT = (
     ' "brightness_command_topic": "zigbee2mqtt/l/b", "device": {"name": "Hall lamp", "identifiers": ["l"]}}'
 )
 SETTINGS = {
-    "agents/cal": Setting(actual={"town.example": "127.0.0.1:{other}"}, prepare=calendar_server),
     "agents/gpio": Setting(
         (GPIO,),
         {
@@ -127,17 +112,13 @@ SETTINGS = {
         {"lldp.json": json.dumps({"lldp": [{"interface": [NEIGHBOUR]}]}), "dnsmasq.leases": ""},
     ),
     "agents/knx": Setting(
-        (KNX,),
-        {"gateway.lan": "127.0.0.1:{udp}", "house.knxproj": "house.csv"},
+        ("""kv set agent.knx.house '{"host": "127.0.0.1:{udp}", "dest": "home"}'""",),
+        {"house.knxproj": "house.csv"},
         {"house.csv": '"Group name";"Address";"DatapointType"\n"Lamp";"1/0/1";"DPST-1-1"\n'},
     ),
     "agents/modbus": Setting(
         (),
-        {
-            "rs485.lan": "127.0.0.1:{other}",
-            "/dev/": "$PWD/",
-            "192.0.2.5:1502": "127.0.0.1:0",
-        },
+        {},
         {"deye-hybrid-3p.yaml": EVCC, "configuration.yaml": HASS},
         modbus_device,
     ),
@@ -153,7 +134,6 @@ SETTINGS = {
             "0.0.0.0:1883": "127.0.0.1:0",
             "0.0.0.0:8883": "127.0.0.1:0 --name tls",
             "0.0.0.0:9001": "127.0.0.1:0 --name websocket",
-            "garden.lan:1883": "127.0.0.1:{port}",
         },
     ),
     "agents/onewire": Setting((ONEWIRE,), {"scan": "scan --server 127.0.0.1:{other}"}),
@@ -163,11 +143,11 @@ SETTINGS = {
         (
             "python -m kvagents.satellite.simulated ttyATTIC --name house.attic",
             *(f"kv set agent.satellite.house.attic{name} '{json.dumps(entry)}'" for name, entry in CHANNELS.items()),
+            "kv agent run satellite house",
         ),
         {
             "/dev/ttyUSB0": "ttyNEW",
             "192.168.1.10": "127.0.0.1:{port}",
-            "0.0.0.0": "127.0.0.1:{port}",
         },
         prepare=new_board,
         patient=("kv satellite push",),
@@ -184,16 +164,6 @@ SETTINGS = {
         },
         prepare=modbus_device,
     ),
-    "how-to/heating": Setting(
-        (GPIO, ONEWIRE, BURNER),
-        {'"line": 22': '"line": 5', '"line": 23': '"line": 6'},
-        services=(
-            "kv agent run gpio cellar --chip sim:127.0.0.1:{port}",
-            "kv agent run onewire cellar --server 127.0.0.1:{other}",
-            "kv agent run heat flat",
-        ),
-        patient=("kv list", "kv heat"),
-    ),
     "how-to/move-from-home-assistant": Setting(
         actual={"/srv/homeassistant": "."},
         files={"configuration.yaml": "homeassistant: {time_zone: UTC}\ninput_boolean: {guests: {name: Guests}}\n"},
@@ -209,18 +179,18 @@ SETTINGS = {
     "reference/points": Setting((GPIO, GPIO_AGENT), {": 22": ": 2", "kv set home": "kv wait home.lamp && kv set home"}),
 }
 GUIDES = (
-    "add-a-host automate back-up connect-an-esp32 describe-a-modbus-device house import move-from-moat partial-replica"
+    "add-a-host automate back-up connect-an-esp32 describe-a-modbus-device heating house move-from-moat partial-replica"
     " replace-mosquitto scripts serial types"
 )
 """test_walk_guides.py follows these how-tos, and fails if it leaves out a command."""
-CLUSTERS = "secure three-hosts"
+CLUSTERS = "secure store"
 """test_walk_cluster.py spreads the commands of these over several tests."""
 
 
 def test_every_page_with_commands_is_walked() -> None:
     names = [page[len("docs/") : -len(".md")] for page in PAGES if page.startswith("docs/")]
     written = [name for name in names if not name.startswith(("reference/agents", "reference/cli", "reference/config"))]
-    others = {f"how-to/{name}" for name in f"{GUIDES} {CLUSTERS}".split()}
+    others = {f"how-to/{name}" for name in f"{GUIDES} {CLUSTERS}".split()} | {"reference/import"}
     assert {name for name in written if to_run(name)} == SETTINGS.keys() | others
 
 
@@ -254,12 +224,7 @@ def test_blocks(page: str, tmp_path: Path) -> None:
             (host.home / name).write_text(text, encoding="utf-8")
         if setting.prepare is not None:
             setting.prepare(walk, host)
-        steps, services = list(setting.before), list(setting.services)
-        for command in commands_of(page):
-            if command in to_run(page):
-                steps.append(walk.adapt(command))
-            elif services:
-                steps.append(services.pop(0))
+        steps = [*setting.before, *map(walk.adapt, to_run(page))]
         programs = {}
         for command in map(with_ports, steps):
             assert not ELSEWHERE.search(command), command

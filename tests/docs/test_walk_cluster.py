@@ -209,7 +209,7 @@ def test_all_hosts_are_lost(house: House) -> None:
 
 def test_pull_a_cable(house: House) -> None:
     attic, garage = house.attic, house.garage
-    house.text = Walk("three-hosts", house.folder).text
+    house.text = Walk("store", house.folder).text
     garage.type("kv set home.hello 1 --ack all")
     assert house.cellar.type("kv get home.hello") == "1"
     assert "garage" in attic.type("kv cluster members")

@@ -57,6 +57,20 @@ def house_host(walk: Walk, name: str) -> Host:
     return host
 
 
+def running_house(walk: Walk) -> Host:
+    """Start an empty house, as the reader of a page has one."""
+    host = house_host(walk, "attic")
+    (host.home / "house").mkdir()
+    (host.home / "house/house.yaml").write_text("zone: Europe/Berlin\n")
+    host.spawn("kv up house --free-ports").find("( up: )")
+    return host
+
+
+def save(host: Host, name: str, block: str) -> None:
+    """Put a block of the page into a file of the house."""
+    (host.home / f"house/{name}.yaml").write_text(host.walk.adapt(block))
+
+
 def start_mosquitto(host: Host) -> int:
     """Start mosquitto with one retained message, and return its port."""
     port = free_port()
@@ -120,18 +134,50 @@ def test_back_up(open_page: Callable[[str], Walk]) -> None:
     assert spare.run("kv get home.note") == "kept"
 
 
-def test_automate(begin: Begin) -> None:
-    walk, host = begin("automate")
-    (host.home / "rules.yaml").write_text(
-        "\n".join([walk.adapt("zone: Europe/Berlin"), walk.adapt("place: [52.5, 13.4]"), *walk.blocks("yaml")])
-    )
-    host.type("kv rules import rules.yaml --name house")
-    host.start("kv agent run rules house")
+def test_automate(open_page: Callable[[str], Walk]) -> None:
+    walk = open_page("automate")
+    host = running_house(walk)
+    values = "values: {home.hall.lux: {}, home.hall.motion: {}, home.hall.lamp: {}}\n"
+    (host.home / "house/hall.yaml").write_text(f"{values}rules:\n{textwrap.indent(walk.blocks('yaml')[1], '  ')}")
+    host.type("kv apply house", "--yes")
     host.run("kv set home.hall.lux 5; kv set home.hall.motion true")
     host.until("kv get home.hall.lamp", "^true$")
     host.until(walk.adapt("kv why home.hall.lamp"), "motion")
     host.until(walk.adapt("kv rules trace hall"), "motion")
-    host.type("kv rules test rules.yaml --since 7d")
+    host.type("kv plan house --since 7d")
+
+
+BURNER = (
+    "kv watch flat.boiler.out -- sh -c"
+    " 'if [ ${KV_VALUE%.*} -lt 30 ] && [ $(kv get flat.boiler.on) = true ]; then"
+    " kv set --raw $KV_PATH $((30 + $(kv add warmth 3))); fi'"
+)
+"""Replaces each cold reading of the boiler's outlet by a rising one, while the relay is on."""
+
+
+def test_heating(open_page: Callable[[str], Walk]) -> None:
+    walk = open_page("heating")
+    host, chip, bus = running_house(walk), free_port(), free_port()
+    walk.actual |= {"pinctrl-rp1": f'"sim:127.0.0.1:{chip}"', "4304": str(bus), "line: 22": "line: 5", ": 23": ": 6"}
+    host.spawn(f"python -m kvagents.gpio.simulated --port {chip}").find("(simulated)")
+    host.spawn(f"python -m kvagents.onewire.simulated --port {bus}").find("(simulated)")
+    relays, thermometers, plant, room = walk.blocks("yaml")
+    save(host, "relays", relays)
+    save(host, "thermometers", thermometers)
+    host.type("kv apply house", "--yes")
+    host.until("kv get flat.radiators.pump flat.boiler.on", "^true\nfalse$")
+    host.spawn(BURNER)
+    save(host, "plant", plant)
+    host.type("kv set flat.heating.mode off --string")
+    host.type("kv apply house", "--yes")
+    host.until(f"{walk.adapt('kv heat test house boiler')} && echo succeeded || sleep 5", "(?m)^succeeded$")
+    host.type("kv heat status house")
+    program = ", ".join(room.splitlines())
+    (host.home / "house/plant.yaml").write_text(plant.replace("at: flat.radiators", f"at: flat.radiators, {program}"))
+    (host.home / "house/room.yaml").write_text("values: {flat.living.temp: {kind: temperature, initial: 19}}\n")
+    host.type("kv apply house", "--yes")
+    host.type("kv heat set house auto")
+    host.until(walk.adapt("kv heat why house"), r"room 19.0, target (21|18)")
 
 
 def test_scripts(begin: Begin) -> None:
@@ -212,25 +258,19 @@ def test_serial(open_page: Callable[[str], Walk]) -> None:
 
 
 @pytest.mark.needs("mosquitto", "mosquitto_pub")
-def test_replace_mosquitto(begin: Begin) -> None:
-    walk, host = begin("replace-mosquitto")
-    port = free_port()
-    walk.actual |= {"/etc/mosquitto/": "", "1883": str(start_mosquitto(host)), "1884": str(port)}
+def test_replace_mosquitto(open_page: Callable[[str], Walk]) -> None:
+    walk = open_page("replace-mosquitto")
+    host = running_house(walk)
+    walk.actual |= {"/etc/mosquitto/": "", "1883": str(start_mosquitto(host))}
     assert "kv mqtt serve" in host.type(*walk.commands("kv mqtt import"))
-    host.start(*walk.commands("kv mqtt serve"))
-    host.type(*walk.commands("kv set"))
-    host.start(*walk.commands("kv agent run"))
+    save(host, "move", *walk.blocks("yaml"))
+    host.type("kv apply house", "--yes")
     host.until(walk.adapt("kv tree mqtt"), "Online")
-    host.type(*walk.commands("kv delete"))
-    host.until(f"mosquitto_sub -h 127.0.0.1 -p {port} -t tele/plug/LWT -C 1 -W 5", "Online")
 
 
 @pytest.mark.needs("mosquitto", "mosquitto_pub")
-def test_import(begin: Begin) -> None:
-    walk, host = begin("import")
-    (host.home / "sensors.yaml").write_text("attic: {dest: home.attic.temp}\n")
-    host.type(*walk.commands("kv import yaml"))
-    assert "dest" in host.run("kv get agent.onewire.house.attic")
+def test_import_from_mosquitto(begin: Begin) -> None:
+    walk, host = begin("../reference/import")
     walk.actual["old.lan"] = f"127.0.0.1 -p {start_mosquitto(host)}"
     host.start(*walk.commands("mosquitto_sub")).process.wait(TIMEOUT_S)
     host.type(*walk.commands("kv import mosquitto"))
@@ -245,28 +285,22 @@ def test_move_from_moat(begin: Begin) -> None:
     assert host.run("kv get home.temp") == "21.5"
 
 
-def test_connect_an_esp32(begin: Begin) -> None:
-    walk, host = begin("connect-an-esp32")
+def test_connect_an_esp32(open_page: Callable[[str], Walk]) -> None:
+    walk = open_page("connect-an-esp32")
+    host = running_house(walk)
     walk.actual["/dev/ttyUSB0"] = str(host.home / "ttySIM")
     host.spawn("python -m kvagents.satellite.simulated ttySIM").find("(ttySIM)")
-    for command in (*walk.commands("kv satellite install"), *walk.commands("kv set agent.satellite")):
-        host.type(command)
-    agent = host.start("kv agent run satellite house")
+    host.type(*walk.commands("kv satellite install"))
+    board, tasmota = walk.blocks("yaml")
+    save(host, "board", board)
+    save(host, "tasmota", tasmota)
+    host.type("kv apply house", "--yes")
     host.until(walk.adapt("kv satellite show house.attic"), r"\brun\b")
-    host.type("kv set home.attic.pump.set true")
+    host.type("kv set home.attic.pump true")
     host.until("kv get home.attic.temp home.attic.pump", "^21.5\ntrue$")
     host.start("kv watch home.attic", "--initial").find("(21.5)")
-    agent.interrupt()
-    host.run("kv delete home.attic.temp")
-
-    # The page's alternative: a board that keeps Tasmota.
-    broker = f"127.0.0.1:{free_port()}"
-    host.spawn(f"kv mqtt serve --listen {broker}")
-    for command in walk.commands("kv set agent.mqtt"):
-        host.type(command)
-    host.start("kv agent run mqtt house")
-    publish = f"""kv mqtt pub --broker {broker} -t tele/attic/SENSOR -m '{{"DS18B20": {{"Temperature": 21.5}}}}'"""
-    host.until(f"{publish}; kv get home.attic.temp", "^21.5$")
+    host.run("""kv set mqtt.tele.attic.SENSOR --string '{"DS18B20": {"Temperature": 18.5}}'""")
+    host.until("kv get home.shed.temp", "^18.5$")
 
 
 PUMP = """

@@ -23,9 +23,7 @@ UNRUN: Final = {
         ("apt-get install owserver", "sudoedit /etc/owfs.conf", "systemctl restart owserver"), OWSERVER
     ),
     "agents/inv": {"install -d -o dnsmasq /etc/dnsmasq.kv": "needs root, and the user dnsmasq"},
-    "examples/kvnode-agent-dimmer/README": dict.fromkeys(
-        ("pip install --editable '.[test]'", "pytest", "kv agent run dimmer house --node 127.0.0.1:27590"), PLUG_IN
-    ),
+    "examples/kvnode-agent-dimmer/README": dict.fromkeys(("pip install --editable '.[test]'", "pytest"), PLUG_IN),
     "how-to/add-a-host": {
         "kv up house --install --invitation cellar.invitation": SERVICES,
         "kv up house --install --invitation attic.invitation": SERVICES,
@@ -41,20 +39,12 @@ UNRUN: Final = {
         "docker build --target house --tag kvnode-house .": HOUSE_IMAGE,
         "docker run --network host --volume ./house:/house:ro --volume kvnode:/var/lib/house kvnode-house": HOUSE_IMAGE,
     },
-    "how-to/heating": {
-        "kv agent install gpio cellar --chip pinctrl-rp1": SERVICES,
-        "kv agent install onewire cellar --server 127.0.0.1:4304": SERVICES,
-        "kv agent install heat flat": SERVICES,
-    },
     "how-to/secure": {"kv agent install modbus meters": SERVICES},
-    "how-to/service": {
-        "kv node install --name cellar --peer attic.lan:27590 --http 127.0.0.1:27591": SERVICES,
-        "kv agent install modbus meters --port /dev/ttyUSB0 --dest home.meters": SERVICES,
-    },
-    "how-to/three-hosts": {
+    "how-to/store": {
         "kv node install --name attic --secure --invite cellar --invite garage": SERVICES,
         "kv node install --name cellar --join 6PJ6GB-VXF8WV-5TSWJ8 --peer attic:27590": SERVICES,
         "kv node install --name garage --join 6PJ6GB-VXF8WV-5TSWJ8 --peer attic:27590": SERVICES,
+        "kv agent install modbus meters --port /dev/ttyUSB0 --dest home.meters": SERVICES,
     },
     "how-to/upgrade": {
         "kv cluster upgrade --run 'ssh root@$NODE apt-get install -y ./kvnode.deb'": "logs in to other hosts as root",
@@ -79,7 +69,6 @@ UNRUN: Final = {
         "ln -s /opt/kvnode/bin/kv /usr/local/bin/kv": PACKAGES,
         "pip install 'kvnode[all] @ git+file://localhost/srv/kvnode'": PACKAGES,
         "kv plugins add ./kvnode-agent-boiler": PACKAGES,
-        "kv agent install boiler house": SERVICES,
     },
     "internals/debug-a-seed": {"make sim SEEDS=1..5000": "takes too long; tests/sim runs the same simulator"},
 }

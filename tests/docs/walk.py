@@ -31,19 +31,19 @@ class Walk(ExitStack):
         self.text = (ROOT / f"docs/how-to/{page}.md").read_text(encoding="utf-8")
         self.folder = folder
         self.actual: dict[str, str] = {}
-        self._page = page
+        self._page = os.path.normpath(f"how-to/{page}")
         self._typed: set[str] = set()
 
     def left_out(self) -> list[str]:
         """Return the commands of the page that have not been used, and are not listed as exceptions."""
-        return [command for command in to_run(f"how-to/{self._page}") if command not in self._typed]
+        return [command for command in to_run(self._page) if command not in self._typed]
 
     def blocks(self, language: str) -> list[str]:
         return re.findall(rf"(?ms)^```{language}\n(.*?)^```", self.text)
 
     def commands(self, start: str) -> list[str]:
         """Return the commands of the page that begin with `start`."""
-        found = [command for command in to_run(f"how-to/{self._page}") if command.startswith(start)]
+        found = [command for command in to_run(self._page) if command.startswith(start)]
         assert found, f"not on the page: {start}"
         return found
 

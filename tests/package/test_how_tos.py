@@ -1,4 +1,4 @@
-"""A new user's way through three-hosts.md, secure.md and upgrade.md, under systemd in a Debian without a network.
+"""A new user's way through store.md, secure.md and upgrade.md, under systemd in a Debian without a network.
 
 The three nodes share one guest, so two of them listen on other ports.
 """
