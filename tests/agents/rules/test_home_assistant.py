@@ -196,7 +196,7 @@ def test_an_outage_triggers_nothing(kv: Kv, fake: FakeClient, tmp_path: FilePath
 
 def test_other_services_have_a_warning_until_an_agent_allows_them(kv: Kv, fake: FakeClient, tmp_path: FilePath):
     automation = SIMPLE | {"actions": {"action": "vacuum.locate", "target": {"entity_id": "vacuum.a"}}}
-    assert "nothing carries it out: kv agent run hass --allow vacuum.locate" in imported(kv, tmp_path, automation).out
+    assert "under hosts, add hass: {allow: vacuum.locate}" in imported(kv, tmp_path, automation).out
     assert rule(fake)["do"] == {"event": {"home.hass.call.vacuum.locate": {"entity_id": "vacuum.a"}}}
     fake.put(reading("@.status.agent.hass.house", {"allows": ["vacuum.*"]}))
     assert "--allow" not in imported(kv, tmp_path, automation).out

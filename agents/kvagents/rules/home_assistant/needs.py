@@ -98,7 +98,7 @@ def _lost_events(usage: Usage, entities: Entities, agents: Mapping[Path, Any]) -
         if path != NOTIFY and path.is_below(NOTIFY) and not any(pattern.matches(path) for pattern in delivered):
             advice[path] = "no channel delivers it; add it to the events of a notify channel"
         elif path[:-2] == CALLS and not is_allowed(service := f"{path[-2]}.{path[-1]}", entities):
-            advice[path] = f"nothing carries it out: kv agent run hass --allow {service}"
+            advice[path] = f"nothing carries it out: under hosts, add hass: {{allow: {service}}}"
     return advice
 
 
