@@ -33,7 +33,7 @@ class NeedsHomeAssistant(Unsupported):
 
     def __init__(self, service: str, what: str = "") -> None:
         what = what or f"the action {service}"
-        super().__init__(f"{what} needs Home Assistant: allow {service} for the hass agent")
+        super().__init__(f"{what} needs Home Assistant: run the hass agent with --allow {service}")
 
 
 def is_allowed(service: str, entities: Entities) -> bool:
