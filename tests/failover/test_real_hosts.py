@@ -11,14 +11,25 @@ import pytest
 from tests.support.zigbee2mqtt import NEEDS
 
 
+def run_apart(capfd: pytest.CaptureFixture[str], *words: str) -> None:
+    """Run a module in namespaces of its own, and show the steps that it reports."""
+    apart = ["unshare", "--net", "--pid", "--fork", "--mount-proc", "--kill-child"]
+    with capfd.disabled():
+        done = subprocess.run([*apart, sys.executable, "-m", *words], stderr=subprocess.PIPE, text=True, check=False)
+    assert done.returncode == 0, done.stderr
+
+
 @pytest.mark.proof
 @NEEDS
 @pytest.mark.needs("knxd", "knxtool", "unshare", "nsenter", "ip", "chromium")
 @pytest.mark.timeout(3600)
 @pytest.mark.parametrize("hosts", [2, 3])
 def test_any_one_host_can_die(hosts: int, capfd: pytest.CaptureFixture[str]) -> None:
-    apart = ["unshare", "--net", "--pid", "--fork", "--mount-proc", "--kill-child"]
-    command = [*apart, sys.executable, "-m", "tests.failover.tour", str(hosts), os.environ.get("RUNS", "5")]
-    with capfd.disabled():  # the tour reports each step
-        done = subprocess.run(command, stderr=subprocess.PIPE, text=True, check=False)
-    assert done.returncode == 0, done.stderr
+    run_apart(capfd, "tests.failover.tour", str(hosts), os.environ.get("RUNS", "5"))
+
+
+@pytest.mark.proof
+@pytest.mark.needs("knxd", "knxtool", "unshare", "nsenter", "ip")
+@pytest.mark.timeout(900)
+def test_a_running_house_is_upgraded_host_by_host(capfd: pytest.CaptureFixture[str]) -> None:
+    run_apart(capfd, "tests.failover.upgrade")
