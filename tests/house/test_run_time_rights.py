@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Iterator
 from contextlib import contextmanager
+from pathlib import Path
 
 import paho.mqtt.client as paho
 import pytest
@@ -80,7 +81,9 @@ def connected(house: RealHouse) -> Iterator[Devices]:
 def test_a_tasmota_and_a_shelly_are_asked_and_switched(real_house: RealHouse) -> None:
     house = real_house
     house.write("agents:\n  mqtt.house.all: {adopt: '#', dest: home}\n")
-    with house.up("--compact"), connected(house) as devices:
+    with house.up() as up, connected(house) as devices:
+        children = Path(f"/proc/{up.pid}/task/{up.pid}/children").read_text().split()
+        assert "mqtt/house" not in [Path(f"/proc/{pid}/comm").read_text().strip() for pid in children]
         for point in ("home.tank.pump", "home.shed.switch"):
             house.until(point, True)
             house.kv("set", point, "false")
