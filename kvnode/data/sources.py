@@ -51,10 +51,12 @@ class PartOf:
     name: str | None = None
     maker: str | None = None
     model: str | None = None
+    id: str | None = None
+    """The ``adopt_device`` of the entry that asks for it."""
 
     def value(self) -> dict[str, Any]:
         """Return the device as a part of an entry."""
-        texts = {"type": self.type, "name": self.name, "maker": self.maker, "model": self.model}
+        texts = {"type": self.type, "name": self.name, "maker": self.maker, "model": self.model, "id": self.id}
         return {"path": self.path} | {key: text for key, text in texts.items() if text is not None}
 
     @classmethod
@@ -62,7 +64,7 @@ class PartOf:
         """Parse the output of :meth:`value`. Return None for anything else."""
         if not isinstance(value, dict) or not isinstance(value.get("path"), Path):
             return None
-        return cls(value["path"], *(_field(value, key, str) for key in ("type", "name", "maker", "model")))
+        return cls(value["path"], *(_field(value, key, str) for key in ("type", "name", "maker", "model", "id")))
 
 
 @dataclass(frozen=True, slots=True)

@@ -198,6 +198,10 @@ class Link:
         self.works(self.path)
         self.outputs.away(self.path, None)
 
+    def away(self, output: Output, reason: str | None) -> None:
+        """Say, without an error, why one of the binding's outputs is out of reach; or, with None, that it is back."""
+        self.outputs.away(output.path, reason)
+
     def works(self, path: Path) -> None:
         """Report that the part configured at `path` works. Has no effect while the node refuses its values."""
         if not self.is_refused(path):

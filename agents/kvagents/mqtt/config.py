@@ -19,9 +19,10 @@ from kvagents.framework import (
     read_output,
     read_path,
 )
+from kvagents.framework.toolbox.adoption import device_of
 from kvagents.mqtt.adoption.gateways import DISCOVERY, is_address, questions
 from kvagents.mqtt.discovery import checksum, map_in, path_in
-from kvagents.mqtt.platforms import DEVICE_TYPES, STATE, AnnouncedPart, NotUnderstood, parts_of
+from kvagents.mqtt.platforms import STATE, AnnouncedPart, NotUnderstood, parts_of
 from kvagents.mqtt.platforms.availability import availability_readers
 from kvagents.mqtt.platforms.parts import EntitySettings, TopicReader
 from kvagents.mqtt.ports import PORT, TLS_PORT
@@ -278,18 +279,10 @@ def _flows(
 
 
 def _device(own: Mapping[str, Any], dest: Path | None, part: str) -> PartOf | None:
-    """Return a point's device. A light, cover, thermostat or fan is a device of its own, around its parts."""
-    given, type_ = own.get("device", {}), DEVICE_TYPES.get(own["entity"].get("platform"))
-    if dest is None:
-        return None
-    if type_ is not None and (part == STATE or (len(dest) > 1 and dest[-1] == part)):
-        path, name = dest if part == STATE else dest.parent, given.get("name")
-        if name and str(path[-1]) != own["entity"]["platform"]:
-            name = f"{name} {str(path[-1]).replace('_', ' ')}"
-        return PartOf(path, type_, name, given.get("maker"), given.get("model"))
-    if "path" not in given or not dest.is_below(path := attribute_path("device", given["path"])):
-        return None
-    return PartOf(path, None, given.get("name"), given.get("maker"), given.get("model"))
+    given = own.get("device", {})
+    path = attribute_path("device", given["path"]) if "path" in given else Path(())
+    whole = PartOf(path, None, given.get("name"), given.get("maker"), given.get("model"))
+    return device_of(whole, own["entity"].get("platform"), dest, "" if part == STATE else part) if dest else None
 
 
 def _request(config: Config, path: Path, own: Mapping[str, Any]) -> AdoptionRequest:

@@ -14,7 +14,8 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from kvagents.framework.planning.fade import FADE
-from kvagents.mqtt.platforms import STATE, AnnouncedPart, parts_of
+from kvagents.framework.toolbox.adoption import element_of, without_device
+from kvagents.mqtt.platforms import AnnouncedPart, parts_of
 from kvagents.mqtt.platforms import NotUnderstood as NotUnderstood
 from kvagents.mqtt.platforms.availability import availability_readers
 from kvagents.mqtt.platforms.parts import EntitySettings
@@ -57,8 +58,6 @@ _DIAGNOSTIC: Final = re.compile(r"link_?quality|\blqi\b|rssi|signal_strength|las
 _CATEGORIES: Final = {"diagnostic": "diagnostic", "config": "setting"}
 _NAMED_BY_CLASS: Final = ("contact", "water_leak")
 """Their classes, ``door`` and ``moisture``, say as much. And ``contact`` would be true for an open door."""
-_BETWEEN: Final = r"[\W_]+"
-_MISSED_WAKE_UPS: Final = 2.1
 
 
 @dataclass(frozen=True, slots=True)
@@ -112,7 +111,7 @@ def entity_of(topic: str, component: str, device: str, key: str, settings: Mappi
         name = f"{settings.get('type', '')} {settings.get('subtype', '')}".strip() or key
     else:
         name = str(settings.get("name") or _own_name(settings, device) or settings.get("object_id") or key)
-    name = _without(name, device) or component
+    name = without_device(name, device) or component
     if component == "binary_sensor" and settings.get("device_class") == "battery" and name.lower() == "battery":
         name = "battery low"
     return Entity(topic, component, device, name, settings, key)
@@ -121,21 +120,10 @@ def entity_of(topic: str, component: str, device: str, key: str, settings: Mappi
 def _own_name(settings: Mapping[str, Any], device: str) -> str | None:
     """Name an entity that has no name. Its id says more than its class: ``power_phase_b`` rather than ``power``."""
     full = str(settings.get("default_entity_id") or "").partition(".")[2] or str(settings.get("object_id") or "")
-    own = _without(full, device)
+    own = without_device(full, device)
     if own in ("", full, *_NAMED_BY_CLASS):
         return settings.get("device_class")
     return own
-
-
-def expiry_of_sleeper(period_s: object) -> int:
-    """Return the age at which a device has missed two wake-ups. A period that is not known counts as a day."""
-    return round(_MISSED_WAKE_UPS * (period_s if isinstance(period_s, int) and period_s > 0 else 86_400))
-
-
-def _without(name: str, device: str) -> str:
-    """Strip the device's name from the start of an entity's name."""
-    words = (re.escape(word) for word in re.split(_BETWEEN, device) if word)
-    return re.sub(f"(?i)^(?:{_BETWEEN})?{_BETWEEN.join(words)}(?:{_BETWEEN}|$)", "", name)
 
 
 def full_key(key: str) -> str:
@@ -186,16 +174,6 @@ def path_in(entry: Mapping[str, Any], key: str) -> Path | None:
 # -- bindings ------------------------------------------------------------------------------------------------------
 
 
-def place_of(entity: Entity) -> tuple[str, str]:
-    """Return the names of the device and the entity as path elements."""
-    return element_of(entity.device), element_of(entity.name)
-
-
-def element_of(text: str) -> str:
-    """Turn a name into a path element."""
-    return re.sub(r"[^\w]+", "_", text.strip().lower()[:80]).strip("_") or "value"
-
-
 def entity_id_of(entity: Entity) -> str:
     """Return the id that Home Assistant gives the entity."""
     settings = entity.settings
@@ -224,14 +202,8 @@ def parts_in(entity: Entity) -> dict[str, AnnouncedPart]:
     return parts_of(kept_settings(entity))
 
 
-def binding_of(entity: Entity, dest: Path, src: Path) -> dict[str, Any]:
-    """Return the entry that reads the entity's main value into `dest` and sets it from `src`. Raises NotUnderstood."""
-    parts = parts_in(entity)
-    return part_binding(entity, parts.get(STATE) or next(iter(parts.values())), dest, src)
-
-
 def part_binding(entity: Entity, part: AnnouncedPart, dest: Path, src: Path) -> dict[str, Any]:
-    """Like :func:`binding_of`, for one part."""
+    """Return the entry that reads a part into `dest`, and sets it from `src`."""
     settings = EntitySettings(entity.settings)
     binding = {
         "dest": str(dest),

@@ -99,7 +99,7 @@ def test_adopting_again_adds_the_parts_that_an_entity_has_gained():
 def test_a_fade_is_checked(value: Any):
     call = PARTS["light"]["fade"].call
     assert call({"seconds": 1, "brightness": 0}, EntityState("on")) == ("turn_off", {"transition": 1})
-    with pytest.raises(Failed, match=r"expected|must be"):
+    with pytest.raises(Failed, match=r"expected|must be|is not"):
         call(value, EntityState("on"))
 
 

@@ -16,6 +16,7 @@ import pytest
 from kvagents.framework import Config, Failed, value_at
 from kvagents.framework.running.agent import Agent
 from kvagents.framework.testing.contract import QUICK
+from kvagents.framework.toolbox.adoption import element_of
 from kvagents.mqtt.adoption.devices import devices_in
 from kvagents.mqtt.adoption.entries import Adoption
 from kvagents.mqtt.adoption.gateways import triggers
@@ -23,7 +24,6 @@ from kvagents.mqtt.adoption.lifecycle import Lifecycle, adopted_devices
 from kvagents.mqtt.adoption.shelly import Interviews
 from kvagents.mqtt.agent import Mqtt
 from kvagents.mqtt.config import requests_in
-from kvagents.mqtt.discovery import element_of
 from kvagents.mqtt.templates.renderer import Renderer
 from kvagents.mqtt.tree.large import split
 from kvagents.mqtt.tree.paths import path_of

@@ -9,12 +9,14 @@ from typing import Any
 import pytest
 
 from kvagents.framework.planning.config import Config
+from kvagents.framework.toolbox.adoption import element_of
 from kvagents.mqtt.agent import Mqtt
 from kvagents.mqtt.commands.adopt import _planned
 from kvagents.mqtt.config import read_exchange
-from kvagents.mqtt.discovery import NotUnderstood, binding_of, entities, is_meant, place_of
+from kvagents.mqtt.discovery import NotUnderstood, entities, is_meant, part_binding, parts_in
 from kvagents.mqtt.mosquitto_acl import Acl
 from kvagents.mqtt.mosquitto_conf import command_line, read_conf
+from kvagents.mqtt.platforms import STATE
 from kvnode.cli.main import main
 from kvnode.core.path import Path
 
@@ -27,11 +29,17 @@ Z2M = {
 }
 
 
+def binding_of(entity, dest: Path, src: Path) -> dict:
+    """The entry for the entity's main value."""
+    parts = parts_in(entity)
+    return part_binding(entity, parts.get(STATE) or next(iter(parts.values())), dest, src)
+
+
 def adopted(topic: str, said: dict[str, Any]) -> dict[str, dict[str, Any]]:
     """Entries by place; each is one that the agent takes."""
     found = {}
     for entity in entities(topic, json.dumps(said)):
-        device, name = place_of(entity)
+        device, name = element_of(entity.device), element_of(entity.name)
         entry = binding_of(entity, Path(("home", device, name)), Path(("home", device, "set", name)))
         root = Path(("agent", "mqtt", "house"))
         plan = Mqtt().plan(Config(root, {root / "x": entry}))

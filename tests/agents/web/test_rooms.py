@@ -159,3 +159,23 @@ def test_an_adopted_device_is_replaced_and_removed(tab, web):
     button(page, "Remove").click()
     button(page.get_by_role("dialog"), "Remove").click()
     web.wait_for(request, {"adopt_device": "new", "dest": "home.plug", "enabled": False})
+
+
+def test_the_devices_of_another_kind_are_adopted_and_replaced_in_the_same_way(tab, web):
+    request, porch = "agent.esphome.house.porch", {"adopt_device": "old", "dest": "home.porch_board"}
+    offers = {f"@.esphome.discovered.house.{id}": {"id": id, "name": id} for id in ("old", "new")}
+    offers["@.esphome.discovered.house.old"]["adopt"] = {"path": request, "value": porch}
+    web.write(offers)
+    page = tab.open("#/setup")
+    button(page, "Adopt old").click()
+    button(page.get_by_role("dialog"), "Adopt").click()
+    web.wait_for(request, porch)
+    entries = device("home.porch_board", {"relay": ("switch", True, "set")}, name="Porch")
+    entries["@.sources.home.porch_board.relay"]["device"]["id"] = "old"
+    entries["@.sources.home.porch_board.relay"]["config"] = {"$path": f"{request}.points.relay"}
+    web.write(entries)
+    page = tab.open("#/value/home.porch_board.relay")
+    button(page, "Replace").click()
+    page.get_by_label("New device").select_option(label="new")
+    button(page.get_by_role("dialog"), "Replace").click()
+    web.wait_for(request, porch | {"adopt_device": "new"})

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 import unicodedata
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from fnmatch import fnmatchcase
 from itertools import chain, count
@@ -12,6 +12,7 @@ from typing import Any, Final
 
 from kvagents.framework import Failed, as_path
 from kvagents.framework.planning.fade import FADE
+from kvagents.framework.toolbox.adoption import free_path
 from kvagents.hass.adopted.parts import PARTS, STATE, AdoptedPart, EntityState, is_numeric, to_unit, unit_of
 from kvagents.hass.adopted.states import is_exported
 from kvnode.core.path import Path
@@ -162,7 +163,7 @@ class Adoption:
             self.entries[entry / STATE] = {key: old[key] for key in old if key not in _SHARED}
             self.entries[entry] = {key: old[key] for key in old if key in _SHARED} | _identity(entity)
         for name, part in new.items():
-            self.entries[entry / name] = self._point(entity, name, part, _free(base / name, self._taken))
+            self.entries[entry / name] = self._point(entity, name, part, free_path(base, name, self._taken))
 
     def _point(self, entity: Entity, name: str, part: AdoptedPart, dest: Path) -> dict[str, Any]:
         self._taken.add(dest)
@@ -184,12 +185,12 @@ class Adoption:
             shared["device"] = {"path": str(path if type else place)} | {k: str(v) for k, v in about.items() if v}
         if category := _CATEGORIES.get(entity.registered.get("entity_category", "")):
             shared["category"] = category
-        entry = _free(self._root / tuple(entity.name.split(".")), self._old.keys())
+        entry = free_path(self._root / entity.domain, entity.name.partition(".")[2], self._old.keys())
         self.entries[entry] = shared
         self.entries[ABOUT / path] = {"name": entity.title}
         for name, part in parts.items():
             below = _MAIN_BELOW.get(entity.domain) if name == STATE else name
-            dest = path if below is None else _free(path / below, self._taken)
+            dest = path if below is None else free_path(path, below, self._taken)
             if len(parts) == 1:
                 shared |= self._point(entity, name, part, dest)
             else:
@@ -211,7 +212,7 @@ class Adoption:
         if device := _without(slug(entity.device_name), area):
             key = f"{area}/{entity.device['id']}"
             if key not in self._places:
-                self._places[key] = _free(place / (device,), self._device_paths)
+                self._places[key] = free_path(place, device, self._device_paths)
                 self._device_paths.add(self._places[key])
             place = self._places[key]
             self.entries.setdefault(ABOUT / place, {"name": entity.device_name})
@@ -219,7 +220,7 @@ class Adoption:
                 self._taken.add(place)
                 return place, place
             own = entity.domain if own == device else _without(own, device)
-        path = _free(place / (own if own != "set" else "set_",), self._taken)
+        path = free_path(place, own if own != "set" else "set_", self._taken)
         self._taken.add(path)
         return place, path
 
@@ -267,11 +268,6 @@ def trigger_entries(triggers: Iterable[tuple[str, Mapping[str, Any]]], old: Mapp
 
 def _without(name: str, prefix: str) -> str:
     return name.removeprefix(f"{prefix}_") if prefix else name
-
-
-def _free(path: Path, taken: Collection[Path]) -> Path:
-    numbered: Iterator[Path] = (path.parent / (f"{path[-1]}_{number}",) for number in count(2))
-    return path if path not in taken else next(one for one in numbered if one not in taken)
 
 
 def _has(entity: Entity, name: str, part: AdoptedPart) -> bool:

@@ -12,6 +12,7 @@ from typing import Any, Final
 
 from kvagents.framework import Failed, shown
 from kvagents.framework.planning.fade import FADE, Fade
+from kvagents.framework.toolbox.checks import CHANNELS, rgb_of, truth, within
 from kvnode.data.device_classes import spelled
 from kvnode.data.times import aware_time
 from kvnode.data.units import conversion
@@ -21,7 +22,6 @@ UNAVAILABLE: Final = "unavailable"
 UNKNOWN: Final = "unknown"
 UNCHANGED: Final = object()
 """The reading of a part that has nothing to report, such as a lock that is still turning."""
-CHANNELS: Final = ("red", "green", "blue")
 SET_POSITION: Final = 4
 """A bit of ``supported_features``, for covers and valves."""
 
@@ -159,23 +159,11 @@ def _position(state: EntityState) -> Any:
 # -- commands ------------------------------------------------------------------------------------------------------
 
 
-def _number(value: Any) -> float:
-    if type(value) not in (int, float):
-        raise Failed("bad_value", f"expected a number, not {shown(value)}")
-    number: float = value
-    return number
-
-
 def _either(if_true: str, if_false: str) -> Callable[[Any, EntityState], Call]:
-    def call(value: Any, state: EntityState) -> Call:
-        if value not in (True, False):
-            raise Failed("bad_value", f"expected true or false, not {shown(value)}")
-        return (if_true if value else if_false), {}
-
-    return call
+    return lambda value, state: (if_true if truth(value) else if_false, {})
 
 
-def _with(service: str, key: str, check: Callable[[Any], Any] = _number) -> Callable[[Any, EntityState], Call]:
+def _with(service: str, key: str, check: Callable[[Any], Any] = within) -> Callable[[Any, EntityState], Call]:
     return lambda value, state: (service, {key: check(value)})
 
 
@@ -184,13 +172,7 @@ def _plain(service: str) -> Callable[[Any, EntityState], Call]:
 
 
 def _whole(value: Any) -> int:
-    return round(_number(value))
-
-
-def _rgb(value: Any) -> list[int]:
-    if not isinstance(value, dict) or value.keys() != set(CHANNELS):
-        raise Failed("bad_value", f"expected a map of red, green and blue, not {shown(value)}")
-    return [_whole(value[channel]) for channel in CHANNELS]
+    return round(within(value))
 
 
 def _fade(value: Any, state: EntityState) -> Call:
@@ -262,7 +244,7 @@ PARTS: Final[Mapping[str, Mapping[str, AdoptedPart]]] = {
         **_STATUS,
         "power": AdoptedPart("switch", lambda state: state.text not in ("off", "standby"), _TURN, 128 | 256),
         "volume": AdoptedPart(
-            "percent", _volume, _with("volume_set", "volume_level", lambda value: _number(value) / 100), 4
+            "percent", _volume, _with("volume_set", "volume_level", lambda value: within(value) / 100), 4
         ),
         "source": _option("select_source", "source", 2048),
         "play": _action("media_play", 16384),
@@ -294,7 +276,7 @@ PARTS: Final[Mapping[str, Mapping[str, AdoptedPart]]] = {
             _with("turn_on", "color_temp_kelvin", _whole),
             attribute="color_temp_kelvin",
         ),
-        "colour": AdoptedPart(None, _colour, _with("turn_on", "rgb_color", _rgb), attribute="rgb_color"),
+        "colour": AdoptedPart(None, _colour, _with("turn_on", "rgb_color", rgb_of), attribute="rgb_color"),
         "effect": _option("turn_on", "effect", 4),
         FADE: AdoptedPart(None, None, _fade, 32, is_action=True),
     },

@@ -12,9 +12,10 @@ import anyio.lowlevel
 import anyio.to_thread
 
 from kvagents.framework import Config, Failed, Link, value_at, values_below
+from kvagents.framework.toolbox.adoption import MOST_LISTED, USUAL_DEST, element_of, tell_offers
 from kvagents.mqtt.adopted import Shared
 from kvagents.mqtt.config import AdoptionRequest, Discovery, requests_in
-from kvagents.mqtt.discovery import element_of, is_meant
+from kvagents.mqtt.discovery import is_meant
 from kvagents.mqtt.fields import message_of
 from kvagents.mqtt.tree.large import PARTS, is_head, joined
 from kvagents.mqtt.tree.paths import path_of, topic_of
@@ -34,9 +35,7 @@ SETTLE_S: Final = 1.0
 """A device announces its entities one by one. They are looked at this long after the first."""
 RETURN_S: Final = 3.0
 """The time that a deleted announcement gets to return. To rename a device, Zigbee2MQTT deletes them for two seconds."""
-MOST_LISTED: Final = 2_000
 MOST_REACTIONS: Final = 10_000
-USUAL_DEST: Final = Path(("home",))
 _Error = tuple[str, str, Severity]
 """A code, a message and a severity."""
 
@@ -218,9 +217,7 @@ class _Discoverer:
                 home = adoption.home(device)
                 request = {"adopt_device": device.id, "dest": str(adoption.dest(device, USUAL_DEST))}
                 listed[self._listed_at / home[-1:]] = {**device.row(), "adopt": {"path": str(home), "value": request}}
-        for path in listed.keys() | self._listed.keys():
-            if listed.get(path) != self._listed.get(path):
-                self._link.tell(path, listed.get(path, ABSENT))
+        tell_offers(self._link, self._listed, listed)
         return refused
 
     def _entries_for(

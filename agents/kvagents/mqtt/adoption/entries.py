@@ -7,14 +7,14 @@ thus finds an entry wherever the user has moved it, and renews its ``entity`` on
 from __future__ import annotations
 
 import re
-from collections.abc import Container, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from typing import Any, Final, NamedTuple
 
+from kvagents.framework.toolbox.adoption import element_of, free_path
 from kvagents.mqtt.discovery import (
     Entity,
     NotUnderstood,
     checksum,
-    element_of,
     entity_of,
     is_control,
     map_in,
@@ -45,15 +45,6 @@ class ProposedEntry(NamedTuple):
     path: Path
     entry: dict[str, Any] | None
     note: str = ""
-
-
-def free_path(parent: Path, name: str, taken: Container[Path]) -> Path:
-    """Return the path with this name below `parent`, with a number if it is taken."""
-    path, count = parent / name, 1
-    while path in taken:
-        count += 1
-        path = parent / f"{name}_{count}"
-    return path
 
 
 def main_path(entry: Mapping[str, Any]) -> Path | None:

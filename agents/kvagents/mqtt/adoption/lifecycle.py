@@ -20,12 +20,12 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any, Final
 
+from kvagents.framework.toolbox.adoption import element_of, free_path
 from kvagents.mqtt.config import AdoptionRequest
 from kvagents.mqtt.discovery import (
     Entity,
     NotUnderstood,
     checksum,
-    element_of,
     kept_settings,
     map_in,
     parts_in,
@@ -35,7 +35,7 @@ from kvnode.client import ABSENT
 from kvnode.core.path import Path
 
 from .devices import AnnouncedDevice
-from .entries import Adoption, free_path, main_path
+from .entries import Adoption, main_path
 from .gateways import is_address
 
 Writes = dict[Path, Any]

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
-from kvagents.mqtt.discovery import Entity, NotUnderstood, entity_of, expiry_of_sleeper, map_in
+from kvagents.framework.toolbox.adoption import expiry_of_sleeper
+from kvagents.mqtt.discovery import Entity, NotUnderstood, entity_of, map_in
 from kvagents.mqtt.platforms.parts import as_map
 
 PREFIX: Final = "tasmota/discovery"

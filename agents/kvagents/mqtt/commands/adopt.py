@@ -10,11 +10,11 @@ import anyio
 import asyncclick as click
 
 from kvagents.framework import values_below
+from kvagents.framework.cli.adoption import write_devices
 from kvagents.framework.cli.console import Console, PathParam, command, parameters, usage_errors
-from kvagents.framework.cli.into import INTO, section_text, write_new
+from kvagents.framework.cli.into import INTO
 from kvnode.core.path import Path
 from kvnode.data.about import ABOUT
-from kvnode.data.plural import counted
 
 if TYPE_CHECKING:
     from kvagents.mqtt.adoption.entries import ProposedEntry
@@ -186,10 +186,7 @@ def _write_file(
         labels = {} if is_address(device.get("name", "")) else {"name": device.get("name", str(path[-1]))}
         values[path] = {**labels, **entries.get(ABOUT / path, {}), f"mqtt.{agent}": request}
     filters = {path: entry for path, entry in entries.items() if "adopt" in entry}
-    if text := section_text("values", values) + section_text("entries", filters):
-        file = write_new(folder, f"mqtt-{agent}", text)
-        done = f"wrote {counted(len(values), 'device')} to {file}; next: kv plan {folder}"
-        console.answer({"file": str(file), "entries": len(values) + len(filters)}, done)
+    write_devices(console, folder, f"mqtt-{agent}", values, filters)
 
 
 async def _stored(kv: Client, rows: list[ProposedEntry], timeout_s: float) -> list[ProposedEntry]:

@@ -12,7 +12,7 @@ from typing import Any, Final
 from . import climate, covers, lights, simple
 from .parts import STATE, AnnouncedPart, Context, EntitySettings, NotUnderstood
 
-__all__ = ["DEVICE_TYPES", "STATE", "AnnouncedPart", "Context", "NotUnderstood", "left_out", "parts_of"]
+__all__ = ["STATE", "AnnouncedPart", "Context", "NotUnderstood", "left_out", "parts_of"]
 
 _PLATFORMS: Final[dict[str, Callable[[EntitySettings], Iterator[AnnouncedPart]]]] = {
     "binary_sensor": simple.binary_sensor,
@@ -37,14 +37,6 @@ _PLATFORMS: Final[dict[str, Callable[[EntitySettings], Iterator[AnnouncedPart]]]
     "valve": covers.valve,
     "water_heater": climate.climate,
 }
-DEVICE_TYPES: Final = {
-    "light": "light",
-    "cover": "cover",
-    "climate": "climate",
-    "water_heater": "climate",
-    "fan": "fan",
-}
-"""The platforms whose parts form a typed device of their own."""
 _LEFT_OUT: Final = {
     "json_attributes_topic": "its extra attributes",
     "available_tones": "its tones",

@@ -7,10 +7,11 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import Any, Final
 
+from kvagents.framework.toolbox.checks import within
 from kvnode.data.device_classes import meaning_of
 
 from .covers import span_of
-from .parts import STATE, UNKNOWN, AnnouncedPart, EntitySettings, choice, either, numbers, within, words, writer
+from .parts import STATE, UNKNOWN, AnnouncedPart, EntitySettings, choice, either, numbers, words, writer
 
 _MODES: Final = ("auto", "off", "cool", "heat", "dry", "fan_only")
 _HEATER_MODES: Final = ("eco", "electric", "gas", "heat_pump", "high_demand", "performance", "off")

@@ -3,30 +3,17 @@
 from __future__ import annotations
 
 import colorsys
-import re
 from collections.abc import Sequence
-from typing import Any, Final
+from typing import Final
 
 from kvagents.framework import Failed, shown
+from kvagents.framework.toolbox.checks import CHANNELS
 
-from .parts import within
-
-NAMES: Final = ("red", "green", "blue")
 MODES: Final = {"rgb": "rgb", "rgbw": "rgbw", "rgbww": "rgbcw", "hs": "hs", "xy": "xy"}
 """The colour modes in order of preference, each with the letters of its channels."""
 _TO_XYZ: Final = ((0.664511, 0.154324, 0.162028), (0.283881, 0.668433, 0.047685), (0.000088, 0.072310, 0.986039))
 _FROM_XYZ: Final = ((1.656492, -0.354851, -0.255038), (-0.707196, 1.655397, 0.036152), (0.051713, -0.121364, 1.011530))
 """Wide-gamut RGB with the white point D65, as Zigbee lamps use it."""
-
-
-def rgb_of(value: Any) -> list[int]:
-    """Check a command: a map, a list of three numbers, or ``#rrggbb``."""
-    if isinstance(value, str) and re.fullmatch("#[0-9a-fA-F]{6}", value):
-        return list(bytes.fromhex(value[1:]))
-    channels = [value.get(name) for name in NAMES] if isinstance(value, dict) else value
-    if not isinstance(channels, (list, tuple)) or len(channels) != len(NAMES):
-        raise Failed("bad_value", f"{shown(value)} is not a colour: give red, green and blue, or #rrggbb")
-    return [round(within(channel, 0, 255)) for channel in channels]
 
 
 def to_mode(mode: str, rgb: Sequence[int]) -> Sequence[float]:
@@ -54,7 +41,7 @@ def from_mode(mode: str, channels: Sequence[float]) -> dict[str, int]:
         rgb = [int(share / max(1.0, *shares) * 255) for share in shares]
     else:
         rgb = scaled([channel + max(channels[3:], default=0) for channel in channels[:3]], max(channels))
-    return dict(zip(NAMES, rgb, strict=True))
+    return dict(zip(CHANNELS, rgb, strict=True))
 
 
 def scaled(channels: Sequence[float], top: float) -> list[int]:

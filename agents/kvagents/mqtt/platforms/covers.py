@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from typing import Any, Final, NamedTuple
 
 from kvagents.framework import Failed
+from kvagents.framework.toolbox.checks import truth, within
 from kvagents.mqtt.fields import NOTHING
 
 from .parts import (
@@ -22,8 +23,6 @@ from .parts import (
     in_field,
     numbers,
     presser,
-    truth,
-    within,
     words,
     writer,
 )

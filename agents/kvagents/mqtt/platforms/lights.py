@@ -13,9 +13,10 @@ from typing import Any, Final
 
 from kvagents.framework.planning.fade import FADE, Fade
 from kvagents.framework.planning.habits import MAIN
+from kvagents.framework.toolbox.checks import CHANNELS, one_of, rgb_of, truth, within
 from kvagents.mqtt.fields import NOTHING
 
-from .colours import MODES, NAMES, from_mode, rgb_of, scaled, to_mode
+from .colours import MODES, from_mode, scaled, to_mode
 from .parts import (
     STATE,
     UNKNOWN,
@@ -32,19 +33,16 @@ from .parts import (
     compact,
     in_field,
     numbers,
-    one_of,
     remembered,
-    truth,
-    within,
     words,
 )
 
 FULL: Final = 255
 _MIRED: Final = 1_000_000
 _VARIABLES: Final = {
-    "rgb": NAMES,
-    "rgbw": (*NAMES, "white"),
-    "rgbww": (*NAMES, "cold_white", "warm_white"),
+    "rgb": CHANNELS,
+    "rgbw": (*CHANNELS, "white"),
+    "rgbww": (*CHANNELS, "cold_white", "warm_white"),
     "hs": ("hue", "sat"),
     "xy": ("x", "y"),
 }
@@ -228,7 +226,7 @@ def _template(settings: EntitySettings, send: Sender) -> _Schema:
         return turn_on(None, context, state=True, **features)
 
     def colour(payload: str, context: Context) -> Any:
-        texts = [context.render(settings.text(f"{name}_template"), {}, payload) for name in NAMES]
+        texts = [context.render(settings.text(f"{name}_template"), {}, payload) for name in CHANNELS]
         if "" in texts or UNKNOWN in texts:
             return NOTHING
         return from_mode("rgb", scaled([as_number(text) for text in texts], FULL))
@@ -239,7 +237,7 @@ def _template(settings: EntitySettings, send: Sender) -> _Schema:
     schema.readers[STATE] = states if settings.has("state_template") else ()
     if settings.has("color_temp_template"):
         schema.readers["colour_temp"] = settings.readers("state_topic", "color_temp_template", _kelvin(settings))
-    if all(settings.has(f"{name}_template") for name in NAMES):
+    if all(settings.has(f"{name}_template") for name in CHANNELS):
         schema.readers["colour"] = tuple(TopicReader(topic, colour) for topic in settings.filters("state_topic"))
     if settings.has("brightness_template"):
         schema.readers["brightness"] = settings.readers("state_topic", "brightness_template", _percent(FULL))

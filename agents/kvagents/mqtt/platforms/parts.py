@@ -9,10 +9,10 @@ from dataclasses import dataclass, field
 from typing import Any, Final, NamedTuple
 
 from kvagents.framework import Failed, shown
+from kvagents.framework.toolbox.checks import one_of, truth
 from kvagents.mqtt.fields import NOTHING
 from kvagents.mqtt.session.topics import parse_filter
 from kvagents.mqtt.tree.paths import TYPED, path_of
-from kvnode.data.scalars import plain_scalar
 
 STATE: Final = "state"
 """The name of the part that stands for the entity as a whole."""
@@ -236,37 +236,9 @@ def in_field(name: str, parse: Parse, *, or_whole: bool = True) -> Parse:
 # -- to the device ---------------------------------------------------------------------------------------------------
 
 
-def truth(value: Any) -> bool:
-    """Check a command that is true or false."""
-    if value not in (True, False):
-        raise Failed("bad_value", f"{shown(value)} is neither true nor false")
-    return bool(value)
-
-
 def either(true: str, false: str) -> Callable[[Any], str]:
     """Return a converter from true and false to these words."""
     return lambda value: true if truth(value) else false
-
-
-def within(value: Any, low: float, high: float) -> float:
-    """Check a numeric command."""
-    if isinstance(value, bool) or not isinstance(value, (int, float)):
-        raise Failed("bad_value", f"{shown(value)} is not a number")
-    if not low <= value <= high:
-        raise Failed("out_of_range", f"{value:g} is not between {low:g} and {high:g}")
-    return value
-
-
-def one_of(options: tuple[str, ...]) -> Callable[[Any], str]:
-    """Return a check for a choice. It also takes the number that an option spells."""
-
-    def check(value: Any) -> str:
-        for option in options:
-            if value == option or (not isinstance(value, str) and plain_scalar(option) == value):
-                return option
-        raise Failed("bad_value", f"{shown(value)} is not one of {', '.join(options)}")
-
-    return check
 
 
 def choice(

@@ -8,6 +8,7 @@ from datetime import datetime
 from typing import Any
 
 from kvagents.framework import Failed, shown
+from kvagents.framework.toolbox.checks import truth, within
 from kvagents.mqtt.fields import NOTHING
 from kvnode.data.device_classes import BINARY_KINDS, meaning_of
 
@@ -27,8 +28,6 @@ from .parts import (
     in_field,
     numbers,
     presser,
-    truth,
-    within,
     words,
     writer,
 )

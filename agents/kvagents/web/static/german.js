@@ -102,7 +102,7 @@ export const GERMAN = {
   "All is well": "Alles in Ordnung", "No conflicts and no new errors.": "Keine Konflikte und keine neuen Fehler.", "Errors": "Fehler", "Acknowledge": "Quittieren",
   "Keep this": "Behalten", "Write another value": "Anderen Wert schreiben", "shown until you decide": "gilt bis zur Entscheidung",
   "New devices": "Neue Geräte", "Adopt": "Übernehmen", "Adopt {name}": "{name} übernehmen", "Adopted {name}.": "{name} wurde übernommen.",
-  "Devices that announce themselves over MQTT appear here.": "Geräte, die sich über MQTT melden, erscheinen hier.",
+  "Devices that announce themselves appear here.": "Geräte, die sich melden, erscheinen hier.",
   "Batteries and silent devices": "Batterien und stumme Geräte", "No device is silent, and none reports a battery.": "Kein Gerät ist stumm, und keines meldet eine Batterie.",
   "People": "Personen", "operator": "Betreiber", "Invite": "Einladen", "Invite {name}": "{name} einladen",
   "Address of this page, as the phone reaches it": "Adresse, unter der das Telefon diese Seite erreicht", "Show QR code": "QR-Code zeigen", "QR code": "QR-Code",

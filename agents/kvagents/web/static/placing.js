@@ -58,10 +58,10 @@ export async function placeAll(devices) {
   }
 }
 
-/** The MQTT agent of an adopted device, if the user may configure it. @param {Device} device */
+/** The agent of an adopted device, if the user may configure it. @param {Device} device */
 export function adopterOf({ main: { source } }) {
   const top = split(source?.config ?? "").slice(0, 3);
-  return source?.device && top[1] === "mqtt" && may("write", source.config) ? top.join(".") : undefined;
+  return source?.device && (source.device.id || top[1] === "mqtt") && may("write", source.config) ? top.join(".") : undefined;
 }
 
 /**
@@ -71,7 +71,7 @@ export function adopterOf({ main: { source } }) {
  */
 function requestOf(device, rows) {
   const config = device.main.source?.config ?? "";
-  const { id, path: dest } = rows.find((row) => row.path === config)?.value?.device ?? {};
+  const { id, path: dest } = rows.find((row) => row.path === config)?.value?.device ?? device.main.source?.device ?? {};
   if (!id) return void say(t("This device was configured by hand. Change it on the Agents page."));
   const path = rows.find((row) => row.value?.adopt_device === id)?.path ?? parent(config) ?? config;
   const row = rows.find((one) => one.path === path);
@@ -81,7 +81,7 @@ function requestOf(device, rows) {
 /** Hand a device's paths, and so its rules and history, to another device. @param {Device} device */
 export async function replaceDevice(device) {
   const agent = adopterOf(device) ?? "";
-  const [rows, discovered] = (await attempt(() => Promise.all([rowsBelow(agent), rowsBelow(`@.mqtt.discovered.${split(agent)[2]}`)]))) ?? [];
+  const [rows, discovered] = (await attempt(() => Promise.all([rowsBelow(agent), rowsBelow(`@.${split(agent)[1]}.discovered.${split(agent)[2]}`)]))) ?? [];
   const request = rows && requestOf(device, rows);
   if (!request || !discovered) return;
   const announced = [...discovered.map((row) => row.value), ...rows.filter((row) => row.value?.announced && !row.value.announced.withdrawn).map((row) => row.value.device)];

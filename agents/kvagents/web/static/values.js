@@ -13,7 +13,7 @@ import { locale, numberOf, t } from "./words.js";
  * @typedef {{title: string, type: string, record: string, unit?: string, digits?: number, min?: number, max?: number,
  *   states?: [string, string], part_of?: string}} Kind
  * @typedef {{agent: string, config: string, stale_after: number | null, kind?: string, unit?: string, set?: string, accepts?: string,
- *   min?: number, max?: number, options?: string[], category?: string, device_class?: string, device?: {path: any, type?: string, name?: string, model?: string}}} Source
+ *   min?: number, max?: number, options?: string[], category?: string, device_class?: string, device?: {path: any, type?: string, name?: string, model?: string, id?: string}}} Source
  * @typedef {{name: string, area: string, title: string, subtitle: string, kind: Kind | null, kindName: string, unit: string, digits: number | null,
  *   options: string[], source: Source | null, writes: string | null, min?: number, max?: number}} About
  * @typedef {"fresh" | "stale" | "fault" | "lost" | "missing" | "unknown"} Quality

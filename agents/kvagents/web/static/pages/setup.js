@@ -49,7 +49,7 @@ export default function setup(kv) {
     </div>`;
     return html`<section class="card">
       <h2>${t("New devices")}</h2>
-      ${found.length ? found.slice(0, LISTED).map(item) : html`<p class="quiet">${t("Devices that announce themselves over MQTT appear here.")}</p>`} ${more(found)}
+      ${found.length ? found.slice(0, LISTED).map(item) : html`<p class="quiet">${t("Devices that announce themselves appear here.")}</p>`} ${more(found)}
     </section>`;
   }
 
@@ -146,7 +146,7 @@ export default function setup(kv) {
   return {
     open() {
       house ??= new House();
-      discovered ??= live.watch({ patterns: ["@.mqtt.discovered.#"] });
+      discovered ??= live.watch({ patterns: ["@.+.discovered.#"] });
       stop();
       if (!kv.session.rules) stop = kv.poll(look, LOOK_MS);
     },
