@@ -81,7 +81,7 @@ def test_a_simulated_device_runs_as_a_program(kind: str):
 @pytest.mark.parametrize("kind", WITH_DEVICE)
 def test_a_command_finds_the_devices_that_there_are(kind: str):
     (entry,) = (entry for entry in installed(COMMANDS) if entry.name == kind)
-    assert entry.load().commands.keys() & {"scan", "list"}
+    assert entry.load().commands.keys() & {"scan", "list", "discovered"}
 
 
 @pytest.mark.parametrize("kind", WITH_DEVICE)

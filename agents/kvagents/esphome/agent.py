@@ -1,0 +1,49 @@
+"""The ``esphome`` agent: boards that run ESPHome, through their native API."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+import anyio
+
+from kvagents.esphome.bus import BoardConnection
+from kvagents.esphome.config import KNOWN, SCHEMA, Board, Search, read_plan
+from kvagents.esphome.search import search
+from kvagents.framework import AgentKind, Config, Input, Link, Output, Plan, Role, Tie
+from kvnode.client import ABSENT
+from kvnode.core.path import Path
+
+
+class Esphome(AgentKind[Board | Search]):
+    """Agent kind ``esphome``. Boards take several clients, so it claims no bus."""
+
+    kind = "esphome"
+    summary = "boards that run ESPHome"
+    role = Role.DRIVER
+    tie = Tie.DIALS
+    may_write = ("@.esphome.discovered.{name}.#",)
+    schema = SCHEMA
+
+    def __init__(self) -> None:
+        self._found: dict[str, dict[str, Any]] = {}
+
+    def plan(self, config: Config) -> Plan[Board | Search]:
+        """Turn the configuration entries into bindings."""
+        return read_plan(config)
+
+    def flows(self, spec: Board | Search) -> list[Input | Output | None]:
+        """The points of a board."""
+        return [flow for one in spec.channels for flow in (one.input, one.output)] if isinstance(spec, Board) else []
+
+    def decisions(self, root: Path, entries: Mapping[Path, Any]) -> Mapping[Path, Any]:
+        """Leave out what the boards have said about themselves."""
+        return {path: entry for path, entry in entries.items() if KNOWN not in path}
+
+    async def run(self, path: Path, spec: Board | Search, link: Link) -> None:
+        """Serve one board, or the search."""
+        if isinstance(spec, Board):
+            return await BoardConnection(spec, link).run()
+        for description in spec.unused:
+            link.tell(description, ABSENT)
+        await (search(spec, link, self._found) if spec.is_enabled else anyio.sleep_forever())

@@ -1,0 +1,189 @@
+"""The connection to one board. aioesphomeapi reconnects by itself, and at once when a board announces itself."""
+
+from __future__ import annotations
+
+import logging
+from collections import deque
+from functools import partial
+from typing import Any, Final
+
+import aioesphomeapi as api
+import anyio
+
+from kvagents.esphome.config import Board
+from kvagents.esphome.entities import Listed, describe, period_of
+from kvagents.esphome.parts import UNCHANGED
+from kvagents.esphome.search import mdns
+from kvagents.framework import Failed, Feed, Link
+from kvagents.framework.driving.drive import ANSWER_S, drive
+
+CONNECT_S: Final = 8.0
+"""The time that a board gets at the start, before it counts as away."""
+KEEPALIVE_S: Final = 10.0
+"""The library gives up a connection that does not answer a ping for 4.5 times this long."""
+GOODBYE_S: Final = 2.0
+_KEY_ERRORS: Final[dict[type[Exception], str]] = {
+    api.RequiresEncryptionAPIError: "needs its encryption key",
+    api.InvalidEncryptionKeyAPIError: "does not accept the key",
+    api.EncryptionPlaintextAPIError: "has no encryption, so remove its key",
+    api.InvalidAuthAPIError: "does not accept the password",
+}
+
+
+class BoardConnection:
+    """Feeds and drives the points of a board."""
+
+    def __init__(self, board: Board, link: Link) -> None:
+        self._board: Final = board
+        self._link: Final = link
+        self._label: Final = board.attributes.get("adopt_device") or board.attributes["host"]
+        self._sleeps: Final = bool(board.announced.get("sleeps"))
+        secrets = link.machine.secret(self._label)
+        self._client: Final = api.APIClient(
+            board.attributes["host"],
+            board.attributes["port"],
+            str(secrets.get("password") or ""),
+            noise_psk=str(secrets.get("key") or ""),
+            expected_name=board.attributes.get("adopt_device"),
+            client_info="kvnode",
+            keepalive=KEEPALIVE_S,
+            zeroconf_instance=mdns() if board.attributes.get("discovery", True) else None,
+            timezone=board.attributes.get("zone"),
+        )
+        self._feeds: Final = [(one.name, one.input, Feed(link, one.input)) for one in board.channels if one.input]
+        self._outputs: Final = [(one, one.output) for one in board.channels if one.output]
+        self._parts: dict[str, Listed] = {}
+        self._readers: dict[object, list[tuple[Listed, Feed]]] = {}
+        self._states: Final[dict[object, api.EntityState]] = {}
+        self._absence: str | None = f"{self._label} does not answer"
+        self._was_tried: Final = anyio.Event()
+        self._seen_at = anyio.current_time()
+        self._goodbyes: Final[deque[float]] = deque(maxlen=3)
+        self._is_over = False
+
+    async def run(self) -> None:
+        """Run until cancelled."""
+        logging.getLogger("aioesphomeapi.reconnect_logic").setLevel(logging.CRITICAL)  # its failures become errors
+        reconnecting = api.ReconnectLogic(
+            client=self._client,
+            on_connect=self._connected,
+            on_disconnect=self._disconnected,
+            on_connect_error=self._refused,
+            name=self._board.attributes.get("adopt_device"),
+            zeroconf_wake=self._board.attributes.get("discovery", True),
+        )
+        reconnecting.deep_sleep = self._sleeps
+        try:
+            await reconnecting.start()
+            with anyio.move_on_after(CONNECT_S):
+                await self._was_tried.wait()
+            if not self._was_tried.is_set():
+                self._away("offline", "does not answer")
+            async with anyio.create_task_group() as tasks:
+                for channel, output in self._outputs:
+                    apply, answer_s = partial(self._apply, channel.name), ANSWER_S if channel.input else 0.0
+                    tasks.start_soon(partial(drive, self._link, output, apply, answer_s=answer_s, tells_absence=True))
+                if self._sleeps and self._board.attributes["stale_after"]:
+                    await self._watch_sleep(self._board.attributes["stale_after"])
+                await anyio.sleep_forever()
+        finally:
+            self._is_over = True
+            with anyio.CancelScope(shield=True):
+                with anyio.move_on_after(GOODBYE_S):  # its answer shows that it has read the fail-safe values
+                    await self._client.disconnect()
+                self._client.force_disconnect()
+                await reconnecting.stop()
+
+    async def _connected(self) -> None:
+        try:
+            device, infos, _ = await self._client.device_info_and_list_entities()
+            self._client.subscribe_states(self._hear)
+        except api.APIConnectionError:
+            return self._client.force_disconnect()
+        announced, self._parts = describe(device, infos, self._board.announced)
+        if announced != self._board.announced:  # the new plan starts this binding again
+            return self._link.tell(self._board.memory, {"announced": announced})
+        self._link.up()
+        self._link.online()
+        self._note_absence(None)
+        for name, input, feed in self._feeds:
+            if listed := self._parts.get(name):
+                self._readers.setdefault(listed.key, []).append((listed, feed))
+            else:
+                self._link.failed(input.path, "no_entity", f"{self._label} has no {name}")
+        if left_out := ", ".join(announced["left_out"]):
+            logging.getLogger(__name__).warning("%s has entities that are not supported: %s", self._label, left_out)
+
+    async def _disconnected(self, is_expected: bool) -> None:
+        if self._sleeps and self._absence is None and not self._is_over:
+            self._renew()
+            self._goodbyes.append(self._seen_at)
+            known_s = self._board.announced.get("period")
+            if is_expected and (period_s := period_of(list(self._goodbyes), known_s)) != known_s:
+                self._link.tell(self._board.memory, {"announced": {**self._board.announced, "period": period_s}})
+        self._states.clear()
+        self._readers.clear()
+        self._away("offline", f"has {'closed' if is_expected else 'lost'} the connection")
+
+    async def _refused(self, error: Exception) -> None:
+        if trouble := next((text for sort, text in _KEY_ERRORS.items() if isinstance(error, sort)), None):
+            self._away("key", f"{trouble}; see secrets.yaml")
+        elif isinstance(error, api.BadNameAPIError):
+            self._away("wrong_board", f"is not at {self._client.address}, where {error.received_name} answers")
+        else:
+            self._away("offline", f"does not answer: {error}")
+
+    def _away(self, code: str, trouble: str) -> None:
+        if self._is_over:
+            return
+        is_asleep = self._sleeps and code == "offline"
+        self._note_absence(f"{self._label} {'is asleep' if is_asleep else trouble}")
+        if not is_asleep:
+            self._link.offline(code, f"{self._label} {trouble}")
+
+    def _note_absence(self, reason: str | None) -> None:
+        self._absence = reason
+        self._was_tried.set()
+        for _, output in self._outputs:
+            self._link.away(output, reason)
+
+    async def _watch_sleep(self, most_s: float) -> None:
+        """Keep the values of a sleeper fresh while it is awake, and open one error when it is overdue."""
+        while True:
+            if self._absence is None:
+                self._renew()
+            left_s = self._seen_at + most_s - anyio.current_time()
+            if left_s <= 0:
+                self._link.offline("silent", f"{self._label} has not woken up for {most_s:g} s")
+            await anyio.sleep(left_s if 0 < left_s < most_s / 2 else most_s / 2)
+
+    def _renew(self) -> None:
+        self._seen_at = anyio.current_time()
+        for state in list(self._states.values()):
+            self._hear(state)
+
+    def _hear(self, state: api.EntityState) -> None:
+        key = (type(state), state.device_id, state.key)
+        for listed, feed in self._readers.get(key, ()):
+            if listed.platform != "event":
+                self._states[key] = state
+            value = listed.read(state)
+            if value is None and not self._sleeps:  # after each wake-up, a sleeper has none until it has measured
+                feed.unavailable()
+            elif value is not None and value is not UNCHANGED:
+                feed.tell(value)
+
+    async def _apply(self, name: str, value: Any) -> Any:
+        """Send a command. The board does not answer one that changes nothing, so its last state confirms that."""
+        listed = self._parts.get(name)
+        if self._absence is not None:
+            raise Failed("offline", self._absence)
+        if listed is None or listed.part.write is None:
+            raise Failed("bad_value", f"{self._label} has no {name} that takes commands")
+        send = getattr(self._client, f"{listed.platform}_command")
+        try:
+            if listed.part.kind != "button" or value is not False:  # the release of a press
+                send(listed.info.key, device_id=listed.info.device_id, **listed.part.write(value))
+        except api.APIConnectionError as error:
+            raise Failed("offline", f"{self._label} does not answer: {error}") from None
+        return value if listed.key in self._states and listed.read(self._states[listed.key]) == value else None

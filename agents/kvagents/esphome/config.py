@@ -1,0 +1,118 @@
+"""Parses the entries: boards, single points below them, and the descriptions that the agent keeps of boards. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import replace
+from typing import Any, Final, NamedTuple
+
+from kvagents.framework import (
+    AttributeProblem,
+    Config,
+    Details,
+    Input,
+    Output,
+    Plan,
+    attribute_path,
+    checker_for,
+    plan_bindings,
+    read_input,
+    read_output,
+)
+from kvagents.framework.toolbox.adoption import device_of, element_of, expiry_of_sleeper
+from kvnode.core.path import Path
+from kvnode.data.sources import PartOf
+
+SCHEMA: Final = "agent-esphome"
+PORT: Final = 6053
+DISCOVERED: Final = Path(("@", "esphome", "discovered"))
+KNOWN: Final = "known boards"
+
+
+class Channel(NamedTuple):
+    """The flows of the point that the board's description calls `name`."""
+
+    name: str
+    input: Input | None
+    output: Output | None
+
+
+class Board(NamedTuple):
+    """A board, with its effective `attributes`. Its description, `announced`, is stored at `memory`."""
+
+    attributes: Mapping[str, Any]
+    memory: Path
+    announced: Mapping[str, Any]
+    channels: tuple[Channel, ...]
+
+
+class Search(NamedTuple):
+    """Lists the boards that the `entries` do not adopt, and deletes the `unused` descriptions."""
+
+    root: Path
+    entries: Mapping[Path, Any]
+    unused: tuple[Path, ...]
+    is_enabled: bool
+
+
+def read_plan(config: Config) -> Plan[Board | Search]:
+    """Plan a binding for each board, and one for the search."""
+    plan = plan_bindings(config, checker_for(SCHEMA), _read, '{"adopt_device": "porch"}')
+    entries = {path: config.own(path) for path in config if KNOWN not in path}
+    used = {board.memory for board in plan.bindings.values()}
+    unused = tuple(path for path in config if KNOWN in path and path not in used and not plan.problems)
+    is_enabled = bool(entries) and all(config.own(config.root).get(key, True) for key in ("discovery", "enabled"))
+    search = {config.root / "discovering devices": Search(config.root, entries, unused, is_enabled)}
+    return Plan({**plan.bindings, **(search if unused or is_enabled else {})}, plan.problems)
+
+
+def _board_of(config: Config, path: Path) -> Path | None:
+    return next((at for at in reversed(config.chain(path)) if config.own(at).keys() & {"host", "adopt_device"}), None)
+
+
+def _read(config: Config, path: Path) -> Board | None:
+    own, board = config.own(path), _board_of(config, path)
+    if "entity" in own and "dest" not in own:
+        raise AttributeProblem("entity", "a dest is required")
+    if "dest" in own and board != path and (board is None or "entity" not in own):
+        raise AttributeProblem("dest", "give the adopt_device or host of a board, or an entity of the board above")
+    if board != path:
+        return None
+    shared = {"host": f"{own.get('adopt_device')}.local", "port": PORT} | config.inherited(path)
+    memory = config.root / (KNOWN, f"{shared['host']} {shared['port']}")
+    announced = config.own(memory).get("announced", {})
+    if announced.get("sleeps"):  # each wake-up must renew the values
+        shared = {"stale_after": expiry_of_sleeper(announced.get("period")), "heartbeat": 0} | shared
+    return Board(shared, memory, announced, tuple(_channels(config, path, announced, shared)))
+
+
+def _channels(config: Config, board: Path, announced: Mapping[str, Any], shared: dict[str, Any]) -> Iterator[Channel]:
+    """Yield the points that have entries. If the board has a dest, yield its other points too."""
+    own, points, by_hand = config.own(board), announced.get("points", {}), set()
+    dest = attribute_path("dest", own["dest"]) if "dest" in own and "entity" not in own else None
+    device = None if dest is None else PartOf(dest, id=own.get("adopt_device"), **announced.get("device", {}))
+    for path in (board, *config.below(board)):
+        given = config.own(path)
+        if {"entity", "dest"} <= given.keys() and _board_of(config, path) == board:
+            by_hand.add(name := ".".join(map(element_of, given["entity"].split("."))))
+            if given.get("enabled", True):
+                yield _channel(path, name, points.get(name, {}) | shared | {"src": False, **given}, device)
+    for name in points:
+        if dest is not None and name not in by_hand:
+            attributes = points[name] | shared | {"dest": dest / name.split(".")}
+            yield _channel(board / ("points", name.replace(".", "-")), name, attributes, device)
+
+
+def _channel(path: Path, name: str, attributes: dict[str, Any], board: PartOf | None) -> Channel:
+    platform = attributes.get("platform")
+    if attributes.get("options"):
+        attributes.setdefault("table", {option: option for option in attributes["options"]})
+    config = Config(path, {path: attributes | ({"stale_after": None} if platform == "event" else {})})
+    input, output = read_input(config, path, speaks=True), read_output(config, path)
+    assert input is not None
+    device = board and device_of(board, platform, input.dest, name.partition(".")[2])
+    device_class = "lock" if platform == "lock" else attributes.get("device_class")
+    details = Details(attributes.get("min"), attributes.get("max"), device, attributes.get("category"), device_class)
+    if attributes.get("action"):
+        return Channel(name, None, output and replace(output, state=input.dest, details=details))
+    return Channel(name, replace(input, is_event=platform == "event", details=details), output)

@@ -1,0 +1,82 @@
+"""Names the entities that a board lists, and describes it as the attribute ``announced``. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Any, Final, NamedTuple
+
+import aioesphomeapi as api
+
+from kvagents.esphome.parts import PLATFORMS, Part
+from kvagents.framework import read_meaning
+from kvagents.framework.toolbox.adoption import element_of, expiry_of_sleeper, free_path, without_device
+from kvnode.core.path import ROOT
+
+JITTER: Final = 0.25
+"""Times between wake-ups count as equal if they differ by at most this fraction."""
+_PLATFORM_OF: Final = {info: platform for platform, info in api.COMPONENT_TYPE_TO_INFO.items()}
+
+
+class Listed(NamedTuple):
+    """A part of an entity in the running firmware."""
+
+    platform: str
+    info: api.EntityInfo
+    part: Part
+
+    @property
+    def key(self) -> tuple[type | None, int, int]:
+        """Identifies its states. An entity's key alone is only a hash of its name, and may change with the firmware."""
+        return PLATFORMS[self.platform][0], self.info.device_id, self.info.key
+
+    def read(self, state: Any) -> Any:
+        """Return the part's value, None if the board has none, or ``UNCHANGED``."""
+        return None if self.part.read is None or getattr(state, "missing_state", False) else self.part.read(state)
+
+    def announced(self) -> dict[str, Any]:
+        """Return the attributes of its point, and the other facts that its declaration needs."""
+        part, info = self.part, self.info
+        found = {"platform": self.platform, "kind": part.kind, "min": part.min, "max": part.max}
+        found["unit"] = read_meaning({"kind": part.kind, "unit": part.unit})[1]
+        found["device_class"] = getattr(info, "device_class", "") if self.platform == "cover" else None
+        if info.entity_category or info.disabled_by_default:
+            found["category"] = "setting" if part.write else "diagnostic"
+        flows = {"src": part.write is not None, "action": part.read is None, "options": list(part.options)}
+        return {key: value for key, value in found.items() if value not in (None, "")} | flows
+
+
+def describe(
+    device: api.DeviceInfo, infos: Sequence[api.EntityInfo], before: Mapping[str, Any]
+) -> tuple[dict[str, Any], dict[str, Listed]]:
+    """Return a board's description, and its parts by names such as ``lamp.colour``.
+
+    An entity keeps the name that it had `before`, so a namesake in new firmware never gets its commands.
+    """
+    title, sub_devices = device.friendly_name or device.name, {sub.device_id: sub.name for sub in device.devices}
+    names, parts, left_out = dict(before.get("names", {})), {}, []
+    for info in infos:
+        platform, sub_device = _PLATFORM_OF.get(type(info), ""), sub_devices.get(info.device_id, "")
+        if platform not in PLATFORMS:
+            left_out.append(f"{platform} {info.name}")
+            continue
+        identity = f"{platform}/{sub_device}/{info.name}"
+        if identity not in names:
+            wanted = element_of(f"{sub_device} {without_device(info.name, sub_device or title) or platform}")
+            names[identity] = free_path(ROOT, wanted, {(name,) for name in names.values()})[-1]
+        for part in PLATFORMS[platform][1](info):
+            parts[f"{names[identity]}.{part.name}".rstrip(".")] = Listed(platform, info, part)
+    about = {"name": title, "maker": device.manufacturer, "model": device.project_name or device.model}
+    points = {name: listed.announced() for name, listed in parts.items()}
+    found = {"device": about, "sleeps": device.has_deep_sleep, "names": names, "points": points, "left_out": left_out}
+    return {**before, **found}, parts
+
+
+def period_of(goodbyes: Sequence[float], known_s: int | None) -> int | None:
+    """Return the period of a sleeper, which the API does not give, from the last times at which it fell asleep.
+
+    It takes two equal gaps in a row, because a board that a pin wakes has no period.
+    """
+    gaps = [later - earlier for earlier, later in zip(goodbyes, goodbyes[1:], strict=False)][-2:]
+    if len(gaps) == 2 and max(gaps) <= min(gaps) * (1 + JITTER):
+        return known_s if known_s and abs(max(gaps) - known_s) <= known_s * JITTER else round(max(gaps))
+    return None if gaps and gaps[-1] > expiry_of_sleeper(known_s) else known_s

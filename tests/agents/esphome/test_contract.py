@@ -1,0 +1,45 @@
+"""The contract of agents, with a board that is bound by hand."""
+
+from __future__ import annotations
+
+from contextlib import ExitStack
+
+from kvagents.esphome.agent import Esphome
+from kvagents.framework.testing.contract import CONTRACT, OUTPUT_CONTRACT, of_two_agents_on_one_bus_one_drives
+from kvnode.core.path import Path
+from tests.agents.esphome.fake_board import FakeBoard
+from tests.support.agents import AgentBench, AgentContract
+
+
+class EsphomeBench(AgentBench):
+    bad_key = "port"
+    commands = (40, 60)
+
+    def open(self, stack: ExitStack) -> None:
+        self._board = FakeBoard()
+        self._board.start()
+        stack.callback(self._board.stop)
+        self.kind = Esphome()
+        self.reading = Path((self.name, "level"))
+        self.good = {"host": "127.0.0.1", "port": self._board.port, "discovery": False}
+        self.good |= {"entity": "level", "dest": str(self.reading)}
+        self.bad = {**self.good, "port": "api"}
+        self.output = {"src": f"{self.reading}.set"}
+
+    def change(self) -> float:
+        return self._board.set(self._board.level + 1)
+
+    def lose_bus(self) -> None:
+        self._board.stop()
+
+    def restore_bus(self) -> None:
+        self._board.start()
+
+    def obeyed(self) -> float:
+        return self._board.level
+
+
+class TestContract(AgentContract):
+    bench_type = EsphomeBench
+    backend = ("asyncio", {})
+    checks = (*(check for check in CONTRACT if check is not of_two_agents_on_one_bus_one_drives), *OUTPUT_CONTRACT)
