@@ -107,6 +107,10 @@ class Inputs:
             self._follow(path)
         self._paths[name] = path
 
+    async def loaded(self) -> None:
+        """Wait for the snapshots of the inputs that were added."""
+        await self._followed.loaded()
+
     def point(self, name: str) -> Point:
         """Describe an input: its kind, its unit, and where its commands go."""
         return self._followed.points.point(self._paths[name])
