@@ -20,7 +20,7 @@ from bench.cluster import Cluster, running
 from bench.stages import Stage
 from kvnode.cli.benchmark.measures import Sizes
 from kvnode.cli.benchmark.timing import Sample
-from kvnode.data.versions import software
+from kvnode.data.system.versions import software
 
 Say = Callable[[str], None]
 

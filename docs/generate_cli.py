@@ -21,8 +21,8 @@ from kvnode.cli.commands.demo import AgentOption
 from kvnode.cli.errors import EXIT_MEANING
 from kvnode.cli.main import COMMANDS, HOUSE_COMMANDS, root
 from kvnode.cli.settings import GlobalOptions
-from kvnode.data.entry_points import COMMANDS as PLUGINS
-from kvnode.data.entry_points import installed
+from kvnode.data.system.entry_points import COMMANDS as PLUGINS
+from kvnode.data.system.entry_points import installed
 
 FRAMEWORK: Final = "agent"
 """The only plug-in command on this page. Agents have reference pages of their own; see docs/make_agents.py."""

@@ -33,7 +33,7 @@ from typing import Any, Final
 from kvhouse.hosts import SOCKETS, Layout
 from kvnode.cli.errors import complain, usage
 from kvnode.cli.key_files import admin_folder
-from kvnode.data.private_files import make_private_folder, new_file, sync_directory
+from kvnode.data.system.private_files import make_private_folder, new_file, sync_directory
 from kvnode.store.backup import restore
 from kvnode.store.fsck import check
 from kvnode.store.sqlite import FILE_NAME

@@ -29,7 +29,7 @@ from kvhouse.launching import BadOption, launch_of, node_settings
 from kvhouse.lineup import BROKER, NODE, Description, decoded
 from kvhouse.supervisor import next_pause_s, reporting
 from kvnode.cli.errors import CliError, Exit, complain, unwrap
-from kvnode.data.logs import LOGGERS, JsonFormatter, TextFormatter, set_up_logging
+from kvnode.data.system.logs import LOGGERS, JsonFormatter, TextFormatter, set_up_logging
 from kvnode.node.descriptors import have_descriptors
 from kvnode.node.errors import StartError
 

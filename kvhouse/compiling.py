@@ -31,7 +31,7 @@ from kvnode.data.kinds import kind as find_kind
 from kvnode.data.literals import Domain, Misfit, word_of
 from kvnode.data.points import describe
 from kvnode.data.schemas import read_schema
-from kvnode.data.spelling import did_you_mean
+from kvnode.data.text.spelling import did_you_mean
 from kvnode.data.units import conversion
 
 DEFAULT_NAME: Final = "house"

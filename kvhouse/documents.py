@@ -1,6 +1,6 @@
 """Parses a YAML file into plain values whose maps remember where their keys are. Pure.
 
-Scalars mean the same as in :mod:`kvnode.data.yaml_text`, except that keys and times are always text. That module's
+Scalars mean the same as in :mod:`kvnode.data.text.yaml_text`, except that keys and times are always text. That module's
 parser takes ten seconds for a large house, so this one builds on the events of libyaml.
 """
 
@@ -12,8 +12,8 @@ from typing import Any, Final
 import yaml
 
 from kvhouse.errors import Invalid, Where
-from kvnode.data.encodings import encoding_of
-from kvnode.data.scalars import ScalarError, plain_scalar
+from kvnode.data.text.encodings import encoding_of
+from kvnode.data.text.scalars import ScalarError, plain_scalar
 
 MAX_BYTES: Final = 16 << 20
 MAX_DEPTH: Final = 40

@@ -17,8 +17,8 @@ from kvhouse.renaming import Edit, edited
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
 from kvnode.data.about import ABOUT
-from kvnode.data.value_text import to_data
-from kvnode.data.yamlout import to_flow
+from kvnode.data.text.value_text import to_data
+from kvnode.data.text.yamlout import to_flow
 
 _RULES: Final = Path(("agent", "rules", DEFAULT_NAME))
 _LABELS: Final = frozenset({"name", "area", "options", "hass", "id", "kind", "unit"})

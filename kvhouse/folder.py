@@ -10,9 +10,9 @@ from typing import Any, Final, NamedTuple
 from kvhouse.documents import MAX_BYTES, Map, decoded, parse
 from kvhouse.errors import Invalid, Where
 from kvnode.cli.errors import usage
-from kvnode.data.encodings import encoding_of
-from kvnode.data.private_files import rewrite
-from kvnode.data.spelling import did_you_mean
+from kvnode.data.system.private_files import rewrite
+from kvnode.data.text.encodings import encoding_of
+from kvnode.data.text.spelling import did_you_mean
 
 SECTIONS: Final = ("hosts", "agents", "values", "rules", "entries")
 ZONE: Final = "zone"

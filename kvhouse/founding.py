@@ -24,7 +24,7 @@ from kvnode.cli.admission import issue_key, new_cluster
 from kvnode.cli.errors import CliError, Exit, complain, usage
 from kvnode.cli.key_files import admin_folder
 from kvnode.core.path import Path
-from kvnode.data.private_files import make_private_folder, write_private
+from kvnode.data.system.private_files import make_private_folder, write_private
 from kvnode.security.codes import RECOVERY_BYTES, written
 from kvnode.security.identity import INVITATION, KEY, Identity, read_invitation
 from kvnode.security.logins import new_token

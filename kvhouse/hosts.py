@@ -18,8 +18,8 @@ from kvnode.cli.address import SERVICE_DIR
 from kvnode.cli.errors import usage
 from kvnode.client import Address, parse_address
 from kvnode.core.path import Path
-from kvnode.data.host_port import join_host
-from kvnode.data.spelling import did_you_mean
+from kvnode.data.text.host_port import join_host
+from kvnode.data.text.spelling import did_you_mean
 from kvnode.node.config.model import EACH_AGENT
 from kvnode.service.install import Places
 

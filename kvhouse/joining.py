@@ -13,7 +13,7 @@ import msgspec
 from kvhouse.hosts import PORTS, Layout, Settings
 from kvhouse.lineup import NODE
 from kvnode.cli.errors import CliError, Exit, complain
-from kvnode.data.private_files import make_private_folder, write_private
+from kvnode.data.system.private_files import make_private_folder, write_private
 from kvnode.security.identity import KEY, enclosures_of
 
 PEERS_FILE: Final = "invited-by"

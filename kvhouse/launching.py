@@ -10,7 +10,7 @@ import asyncclick as click
 
 from kvhouse.lineup import ADDRESS, NODE, WATCHER, Description
 from kvnode.cli.errors import CliError
-from kvnode.data.spelling import did_you_mean
+from kvnode.data.text.spelling import did_you_mean
 
 if TYPE_CHECKING:
     from kvagents.framework.running.server import Launch

@@ -27,9 +27,9 @@ from kvnode.cli.writing import successor
 from kvnode.client import ABSENT, Del, Put, Reading
 from kvnode.core.path import Path, Pattern
 from kvnode.data.about import ABOUT
-from kvnode.data.private_files import rewrite
 from kvnode.data.roles import Role
 from kvnode.data.sources import SOURCES
+from kvnode.data.system.private_files import rewrite
 from kvnode.security.statements import GRANT
 
 SETTLE_S: Final = 1.0

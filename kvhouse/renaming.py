@@ -18,7 +18,7 @@ from kvagents.rules.values import PLACEHOLDER
 from kvhouse.documents import LOADER
 from kvnode.core.path import Path, PathError, Pattern
 from kvnode.data.about import ABOUT
-from kvnode.data.scalars import plain_scalar
+from kvnode.data.text.scalars import plain_scalar
 
 _NOT_PATHS: Final = frozenset({
     "hosts", "zone", "name", "title", "area", "id", "kind", "unit", "options", "host", "server", "url", "topic",

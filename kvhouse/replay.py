@@ -18,8 +18,8 @@ from kvhouse.checks import RULES
 from kvnode.cli.progress import Progress
 from kvnode.cli.session import CommandSession
 from kvnode.core.path import Path
-from kvnode.data.plural import counted
-from kvnode.data.value_text import to_data
+from kvnode.data.text.plural import counted
+from kvnode.data.text.value_text import to_data
 
 MOST_LINES: Final = 100
 """People get this many differences; machine formats get all."""

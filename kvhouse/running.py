@@ -19,7 +19,7 @@ from kvhouse.steward import PATIENCE_S, Start, Steward
 from kvnode.cli.address import is_served
 from kvnode.cli.errors import CliError, Exit, complain
 from kvnode.cli.key_files import admin_folder
-from kvnode.data.private_files import write_private
+from kvnode.data.system.private_files import write_private
 
 POLL_S: Final = 0.05
 

@@ -52,7 +52,7 @@ from kvnode.client import Put
 from kvnode.client.points import visible
 from kvnode.core.path import Path
 from kvnode.data.applied import RECORD
-from kvnode.data.private_files import write_private
+from kvnode.data.system.private_files import write_private
 from kvnode.security.statements import USER
 from kvnode.service.install import Places
 from kvnode.store.sqlite import FILE_NAME

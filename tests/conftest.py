@@ -16,7 +16,7 @@ import pytest
 import trio
 from hypothesis import HealthCheck, settings
 
-from kvnode.data.versions import software
+from kvnode.data.system.versions import software
 from tests.support.fork_server import ForkServer
 from tests.support.logs import logging_restored
 from tests.support.programs import pytest_configure

@@ -18,7 +18,7 @@ from typing import Any, Final
 
 from kvhouse.supervisor import Program, Supervisor, external, kv
 from kvnode.cli.errors import CliError
-from kvnode.data.private_files import write_private
+from kvnode.data.system.private_files import write_private
 
 KV: Final = (sys.executable, "-m", "kvnode")
 DATA: Final = Path("/data")

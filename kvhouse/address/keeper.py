@@ -24,7 +24,7 @@ from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM, until_next
 from kvnode.data.errors import ErrorBook
 from kvnode.data.hosts import CLAIMS, HOSTS
-from kvnode.data.wakeup import Wakeup
+from kvnode.data.system.wakeup import Wakeup
 
 NAME: Final = f"{ADDRESS}/house"
 RENEW_S: Final = 1.0

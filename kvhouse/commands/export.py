@@ -29,7 +29,7 @@ async def export(console: Console, folder: FilePath) -> None:
     from kvnode.core.path import Path
     from kvnode.data.about import ABOUT
     from kvnode.data.applied import without_state
-    from kvnode.data.yamlout import to_flow
+    from kvnode.data.text.yamlout import to_flow
 
     texts = read_texts(folder) if files_in(folder) else {}
     house = compile_house(merge(texts)) if texts else House()

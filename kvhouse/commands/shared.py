@@ -17,7 +17,7 @@ from kvnode.cli.session import CommandSession, open_session
 from kvnode.cli.settings import GlobalOptions
 from kvnode.cli.text import printable
 from kvnode.core.path import Path
-from kvnode.data.prompts import confirm
+from kvnode.data.system.prompts import confirm
 
 if TYPE_CHECKING:
     from kvhouse.applying import ApplyPlan

@@ -13,8 +13,8 @@ from kvagents.modbus.importing.draft import flag, number, require_known
 from kvagents.rules.home_assistant.syntax import listed, mapping
 from kvhouse.importing.draft import STATE, Draft, Part
 from kvnode.data.device_classes import BINARY_KINDS, meaning_of
-from kvnode.data.host_port import join_host
 from kvnode.data.kinds import kinds
+from kvnode.data.text.host_port import join_host
 
 NO_GATEWAY: Final = "knx.invalid"
 _COSMETIC: Final = {

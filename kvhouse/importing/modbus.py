@@ -18,7 +18,7 @@ from kvagents.rules.home_assistant.definitions import object_id, sections
 from kvagents.rules.home_assistant.syntax import Unreadable, listed
 from kvhouse.importing.draft import STATE, Draft, Part
 from kvnode.data.device_classes import BINARY_KINDS
-from kvnode.data.host_port import join_host
+from kvnode.data.text.host_port import join_host
 
 _TIMEOUT_S: Final = 3
 """Home Assistant's default."""

@@ -6,7 +6,7 @@ import re
 from collections.abc import Hashable, Mapping
 from typing import Any, Final
 
-from kvnode.data.yamlout import to_flow
+from kvnode.data.text.yamlout import to_flow
 
 WIDTH: Final = 120
 

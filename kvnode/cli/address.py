@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Final
 
-from kvnode.data.host_port import split_host
+from kvnode.data.text.host_port import split_host
 
 from .errors import CliError, Exit, usage
 

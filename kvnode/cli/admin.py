@@ -13,9 +13,9 @@ from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
 from typing import TYPE_CHECKING, Any, Final
 
-from kvnode.data.folder_lock import FolderLock
-from kvnode.data.private_files import make_private_folder
-from kvnode.data.prompts import ask_secret
+from kvnode.data.system.folder_lock import FolderLock
+from kvnode.data.system.private_files import make_private_folder
+from kvnode.data.system.prompts import ask_secret
 
 from .errors import CliError, Exit
 from .key_files import admin_folder

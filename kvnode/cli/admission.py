@@ -14,8 +14,8 @@ from typing import Any, Final
 import anyio
 import asyncclick as click
 
-from kvnode.data.private_files import new_file
-from kvnode.data.prompts import ask
+from kvnode.data.system.private_files import new_file
+from kvnode.data.system.prompts import ask
 from kvnode.security.agent_rights import agent_rules
 from kvnode.security.certificates import dialler
 from kvnode.security.codes import JOIN_BYTES, RECOVERY_BYTES, CodeError, read, written

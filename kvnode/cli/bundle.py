@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any, Final
 
-from kvnode.data.redact import Redactor
+from kvnode.data.system.redact import Redactor
 
 FILE_MODE: Final = 0o600
 

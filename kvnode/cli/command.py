@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar, overload
 import asyncclick as click
 from asyncclick.parser import _OptionParser, _ParsingState
 
-from kvnode.data.after_loop import AfterLoop as AfterLoop
+from kvnode.data.system.after_loop import AfterLoop as AfterLoop
 
 from .console import console_of
 from .elsewhere import NAMES

@@ -67,7 +67,7 @@ class Console(GlobalOptions):
 
     def show(self, headings: Sequence[str], rows: Iterable[tuple[Sequence[str], Any]], *, empty: str = "") -> None:
         """Print rows as table cells or machine-readable values. `empty` replaces an empty table."""
-        from kvnode.data.value_text import to_data
+        from kvnode.data.text.value_text import to_data
 
         from .table import print_rows
 
@@ -76,7 +76,7 @@ class Console(GlobalOptions):
 
     def answer(self, value: Any, text: str) -> None:
         """Print a single result: `text`, which may have several lines, or `value` in a machine format."""
-        from kvnode.data.value_text import to_data
+        from kvnode.data.text.value_text import to_data
 
         from .text import printable
 
@@ -84,7 +84,7 @@ class Console(GlobalOptions):
 
     def record(self, value: Any, text: str) -> None:
         """Print the next result of an endless stream immediately. Ctrl-C then counts as a normal exit."""
-        from kvnode.data.value_text import to_data
+        from kvnode.data.text.value_text import to_data
 
         self.endless = True
         self.output().record(to_data(value), lambda: text)

@@ -6,7 +6,7 @@ from typing import Any, Final
 
 import asyncclick as click
 
-from kvnode.data.times import DurationError, parse_duration
+from kvnode.data.text.times import DurationError, parse_duration
 
 
 class DurationType(click.ParamType[float]):

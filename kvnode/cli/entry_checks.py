@@ -12,10 +12,10 @@ from kvnode.core.history import Keep
 from kvnode.core.path import ROOT, Path, Pattern
 from kvnode.core.policy import KINDS, Policy
 from kvnode.data.about import About
-from kvnode.data.entry_points import AGENTS, declared_kinds, installed
 from kvnode.data.kinds import kind
 from kvnode.data.sources import STATUS
-from kvnode.data.spelling import did_you_mean
+from kvnode.data.system.entry_points import AGENTS, declared_kinds, installed
+from kvnode.data.text.spelling import did_you_mean
 
 if TYPE_CHECKING:
     from kvnode.cli.session import CommandSession

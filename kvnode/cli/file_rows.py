@@ -12,7 +12,7 @@ import re
 from collections.abc import AsyncIterator, Iterator
 from typing import Any, Final
 
-from kvnode.data import json_text
+from kvnode.data.text import json_text
 
 from .errors import CliError, usage
 from .stdin import Drained, read_lines
@@ -124,7 +124,7 @@ def _rows_in(text: str) -> Iterator[Any]:
 
 def _yaml_rows(text: str) -> Iterator[Any]:
     """Parse only rows and maps of paths, since almost any text is valid YAML."""
-    from kvnode.data.yaml_text import documents
+    from kvnode.data.text.yaml_text import documents
 
     try:
         for value in documents(text):

@@ -178,7 +178,7 @@ class _Plugin:
         try:
             found = self._entry.load()
         except Exception as exc:
-            from kvnode.data.entry_points import complaint
+            from kvnode.data.system.entry_points import complaint
 
             why = complaint(self._entry, exc)
             raise CliError(f"the command {self._entry.name!r} of {self.dist_name} failed to load: {why}") from exc
@@ -209,8 +209,8 @@ def _program(name: str, program: Callable[[list[str]], int]) -> click.Command:
 
 
 def _plugins() -> dict[str, _Plugin]:
-    from kvnode.data.entry_points import COMMANDS as GROUP
-    from kvnode.data.entry_points import installed
+    from kvnode.data.system.entry_points import COMMANDS as GROUP
+    from kvnode.data.system.entry_points import installed
 
     return {entry.name: _Plugin(entry) for entry in installed(GROUP)}
 
@@ -218,7 +218,7 @@ def _plugins() -> dict[str, _Plugin]:
 def _print_version(ctx: click.Context, param: click.Parameter, value: bool) -> None:
     if not value or ctx.resilient_parsing:
         return
-    from kvnode.data.versions import software
+    from kvnode.data.system.versions import software
 
     click.echo(f"kvnode {software()}")
     raise click.exceptions.Exit(0)

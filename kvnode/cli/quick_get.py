@@ -20,7 +20,7 @@ from kvnode.codec.framing import FrameDecoder, frame
 from kvnode.core.path import Path
 from kvnode.data.quality import AgentStatus, judge
 from kvnode.data.sources import SOURCES, STATUS, Source, Withdrawn, agent_path
-from kvnode.data.value_text import to_data
+from kvnode.data.text.value_text import to_data
 from kvnode.transport.address import parse_address
 
 from .address import node_address

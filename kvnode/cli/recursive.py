@@ -6,8 +6,8 @@ import sys
 from typing import TYPE_CHECKING, Final
 
 from kvnode.core.path import Path
-from kvnode.data.plural import counted
-from kvnode.data.prompts import confirm
+from kvnode.data.system.prompts import confirm
+from kvnode.data.text.plural import counted
 
 from .errors import CliError, Exit, usage
 from .progress import Progress

@@ -13,8 +13,8 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import Any, TextIO
 
-from kvnode.data.value_text import ValueTextError, parse_value, to_data
-from kvnode.data.yamlout import item_of_list, to_yaml
+from kvnode.data.text.value_text import ValueTextError, parse_value, to_data
+from kvnode.data.text.yamlout import item_of_list, to_yaml
 
 from .text import ANY_CONTROL, printable
 

@@ -13,8 +13,8 @@ import asyncclick as click
 from kvnode.codec.values import MAX_JSON_CHARS
 from kvnode.core.path import Path, PathError, Pattern, typed
 from kvnode.core.ticks import Dot, check_name, is_incarnation
-from kvnode.data.times import age
-from kvnode.data.value_text import ValueTextError, parse_text, parse_value
+from kvnode.data.text.times import age
+from kvnode.data.text.value_text import ValueTextError, parse_text, parse_value
 
 from .errors import usage
 from .settings import settings_of

@@ -13,7 +13,7 @@ import threading
 from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import Final
 
-from kvnode.data.encodings import LONGEST_MARK, encoding_of
+from kvnode.data.text.encodings import LONGEST_MARK, encoding_of
 
 from .errors import usage
 

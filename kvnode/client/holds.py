@@ -15,8 +15,8 @@ from kvnode.data.holds import HOLDS, MANUAL, MAX_HOLD_S, Decision, Intent, Mark,
 from kvnode.data.outcomes import COMMANDS, Outcome, Result, unmarked
 from kvnode.data.points import Points
 from kvnode.data.sources import ACTION, SOURCES
-from kvnode.data.times import rfc3339
-from kvnode.data.value_text import to_data
+from kvnode.data.text.times import rfc3339
+from kvnode.data.text.value_text import to_data
 
 from .entries import Entries
 from .errors import Refused, refused

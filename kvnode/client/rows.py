@@ -7,8 +7,8 @@ from typing import Any
 from kvnode.core.path import Path
 from kvnode.core.ticks import Dot, is_incarnation
 from kvnode.data.holds import SafetyHold
-from kvnode.data.times import rfc3339
-from kvnode.data.value_text import to_data
+from kvnode.data.text.times import rfc3339
+from kvnode.data.text.value_text import to_data
 
 from .errors import refused
 from .history import Recorded

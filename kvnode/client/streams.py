@@ -19,7 +19,7 @@ from kvnode.codec.client import cost_of, known_of
 from kvnode.core.entry import Version, decode_record
 from kvnode.core.path import Path, path_key
 from kvnode.core.ticks import Known
-from kvnode.data.wakeup import Wakeup
+from kvnode.data.system.wakeup import Wakeup
 
 from .errors import Closed, KvError, ProtocolError, error, unavailable
 from .inbox import Inbox, NewestInbox, Waiting

@@ -1,5 +1,8 @@
 """Values and their meaning, shared by nodes, clients and agents.
 
+The model of a point and the entries below ``@`` are at the top. The rest is in the packages ``text``, ``checking``,
+``system`` and ``importing``.
+
 Plug-ins and other programs should need only these modules:
 
 =========== ====================================================================

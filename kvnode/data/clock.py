@@ -29,7 +29,7 @@ from weakref import WeakKeyDictionary
 
 import anyio
 
-from kvnode.data.wakeup import Wakeup
+from kvnode.data.system.wakeup import Wakeup
 
 SET_SINCE_S: Final = 1_735_689_600
 """2025-01-01. A wall clock that shows an earlier date was never set."""

@@ -15,11 +15,12 @@ from dataclasses import dataclass
 from datetime import time
 from typing import Any, Final, Self
 
-from .bounded_schema import shown as summary
+from kvnode.data.checking.bounded_schema import shown as summary
+from kvnode.data.text.spelling import did_you_mean
+from kvnode.data.text.times import DurationError, parse_duration
+
 from .kinds import Kind
 from .points import Point
-from .spelling import did_you_mean
-from .times import DurationError, parse_duration
 from .units import conversion
 
 WORDS: Final = {"true": True, "on": True, "yes": True, "false": False, "off": False, "no": False}

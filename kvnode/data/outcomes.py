@@ -12,10 +12,10 @@ from enum import StrEnum
 from typing import Any, Final, Protocol, Self
 
 from kvnode.core.path import Path
+from kvnode.data.text.value_text import to_data
 
 from .quality import Verdict
 from .sources import Quality, Source, agent_path
-from .value_text import to_data
 
 COMMANDS: Final = Path(("@", "commands"))
 

@@ -17,6 +17,7 @@ from datetime import datetime
 from typing import Any, Final, TypeVar
 
 from kvnode.core.path import Path, PathError, Pattern
+from kvnode.data.text.spelling import did_you_mean
 
 from .about import ABOUT, About
 from .errors import ERRORS, ErrorRecord
@@ -24,7 +25,6 @@ from .kinds import DeviceType, Kind, device_types, kinds
 from .outcomes import COMMANDS, Command, Last, Result, record_of, result_of, unmarked
 from .quality import AgentStatus, Verdict, Version, down_of, judge, next_change
 from .sources import SOURCES, STATUS, Source, Withdrawn, agent_path, number_in, state_of
-from .spelling import did_you_mean
 from .units import unit_in_force
 
 K = TypeVar("K")

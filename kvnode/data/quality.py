@@ -13,10 +13,10 @@ from datetime import datetime, timedelta
 from typing import Any, Final, Protocol, Self
 
 from kvnode.core.path import Path
+from kvnode.data.text.times import rfc3339
 
 from .errors import ErrorRecord, Severity
 from .sources import MISSED, Quality, Source, Withdrawn, state_of
-from .times import rfc3339
 
 STARTING: Final = timedelta(seconds=10)
 """An agent has this long after its start to confirm the values that an earlier run left."""

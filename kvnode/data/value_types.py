@@ -12,9 +12,9 @@ import msgspec
 from kvnode.codec.values import pack, to_json
 from kvnode.core.path import Path, Pattern
 from kvnode.core.pattern_index import PatternIndex
+from kvnode.data.checking.bounded_schema import Schema, shown
+from kvnode.data.checking.budget import Budget, OverBudget
 
-from .bounded_schema import Schema, shown
-from .budget import Budget, OverBudget
 from .kinds import kind
 from .points import TYPES as TYPES
 

@@ -9,7 +9,7 @@ from typing import Final
 
 import anyio
 
-from kvnode.data.wakeup import Wakeup
+from kvnode.data.system.wakeup import Wakeup
 from kvnode.security.rights import rights_of
 from kvnode.security.statements import USER
 from kvnode.transport.address import Address

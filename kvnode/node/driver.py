@@ -21,7 +21,7 @@ from kvnode.core.messages import Ack, Event, Hello, PeerMessage
 from kvnode.core.replica import Replica
 from kvnode.core.ticks import Known
 from kvnode.data.clock import SYSTEM
-from kvnode.data.logs import dropped_lines
+from kvnode.data.system.logs import dropped_lines
 from kvnode.transport.callbacks import Callback, callback
 
 from . import acks

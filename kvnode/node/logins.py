@@ -16,8 +16,8 @@ from typing import Any, Final
 import anyio
 import anyio.to_thread
 
-from kvnode.data.backoff import backoff_s
 from kvnode.data.clock import SYSTEM, Clock
+from kvnode.data.system.backoff import backoff_s
 from kvnode.security.logins import find_password, find_token, logins_of
 from kvnode.security.trustset import TrustSet
 

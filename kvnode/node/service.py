@@ -26,8 +26,8 @@ from anyio.abc import TaskGroup, TaskStatus
 from kvnode.core.effects import Now, Report
 from kvnode.core.replica import Replica
 from kvnode.data.clock import SYSTEM, Clock
-from kvnode.data.line_writer import writer_to
-from kvnode.data.logs import FLUSH_TIMEOUT_S, RecentLines, set_up_logging
+from kvnode.data.system.line_writer import writer_to
+from kvnode.data.system.logs import FLUSH_TIMEOUT_S, RecentLines, set_up_logging
 from kvnode.node.agent_sockets import serve_each_agent
 from kvnode.node.clients.admin import Inspector
 from kvnode.node.clients.limits import ClientLimits

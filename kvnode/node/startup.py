@@ -19,7 +19,7 @@ from kvnode.core.limits import Limits
 from kvnode.core.path import Path as TreePath
 from kvnode.core.replica import Replica
 from kvnode.data.clock import SYSTEM, Clock
-from kvnode.data.versions import installed_version
+from kvnode.data.system.versions import installed_version
 from kvnode.node.config.model import EACH_AGENT, SERVICE_SOCKET_DIR, NodeConfig
 from kvnode.node.config.view import expand_view
 from kvnode.security.identity import Identity, IdentityError

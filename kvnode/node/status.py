@@ -9,7 +9,7 @@ from typing import Any, Final
 from kvnode.core.policy import is_undecided
 from kvnode.core.replica import Replica
 from kvnode.core.ticks import Known, is_volatile
-from kvnode.data.versions import is_compiled
+from kvnode.data.system.versions import is_compiled
 
 from .lead.entries import standings_in
 from .reports import Reports

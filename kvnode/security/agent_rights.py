@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Any
 
 from kvnode.core.path import Path, Pattern
-from kvnode.data.entry_points import declared_kinds
 from kvnode.data.roles import Role
+from kvnode.data.system.entry_points import declared_kinds
 
 from .rights import PROGRAM, READ, WRITE
 

@@ -17,7 +17,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final, NamedTuple, Self
 
-from kvnode.data.private_files import make_private_folder, sync_directory, write_private
+from kvnode.data.system.private_files import make_private_folder, sync_directory, write_private
 
 from .keys import PrivateKey
 from .statements import OWNER, Statement, StatementError, decode_all, encode_all

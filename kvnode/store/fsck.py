@@ -23,7 +23,7 @@ from kvnode.core.path import Path, PathError
 from kvnode.core.quarantine import Quarantine
 from kvnode.core.restore import DOUBTED_META, MARKS_META
 from kvnode.core.ticks import Incarnation, Known, is_incarnation
-from kvnode.data.plural import counted
+from kvnode.data.text.plural import counted
 
 from . import files
 from .base import NoStore

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from ipaddress import ip_address
 from typing import Final, Literal, NamedTuple
 
-from kvnode.data.host_port import join_host
+from kvnode.data.text.host_port import join_host
 
 DEFAULT_PORT: Final = 27590
 MIN_BAUD: Final = 1_200

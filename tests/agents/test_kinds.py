@@ -16,8 +16,8 @@ import pytest
 import kvagents.framework
 from kvagents.framework.running import registry
 from kvagents.framework.testing.contract import OUTPUT_CONTRACT, survives_a_loss_of_its_bus
-from kvnode.data.entry_points import COMMANDS, installed
 from kvnode.data.schemas import read_schema
+from kvnode.data.system.entry_points import COMMANDS, installed
 from tests.docs.console import steps_of
 
 HERE = Path(__file__).parent

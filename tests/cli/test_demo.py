@@ -15,7 +15,7 @@ from tempfile import TemporaryDirectory
 
 import pytest
 
-from kvnode.data.entry_points import DEMOS, installed
+from kvnode.data.system.entry_points import DEMOS, installed
 from kvnode.testing.processes import environment
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(200)]

@@ -25,7 +25,7 @@ from kvnode.cli.session import CommandSession
 from kvnode.client import Change, Put, connect, sync
 from kvnode.client.sync import SyncClient
 from kvnode.core.path import Path
-from kvnode.data.value_text import parse_value
+from kvnode.data.text.value_text import parse_value
 from kvnode.testing.inprocess import WAIT_S, eventually
 from kvnode.testing.processes import environment
 from kvnode.testing.served import served_client

@@ -16,7 +16,7 @@ import cbor2
 import pytest
 
 from kvnode.cli.commands import util
-from kvnode.data.until import Fields
+from kvnode.data.text.until import Fields
 from kvnode.testing.processes import environment
 from tests.cli.conftest import Result
 

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from kvnode.data.entry_points import AGENTS, COMMANDS, installed
+from kvnode.data.system.entry_points import AGENTS, COMMANDS, installed
 
 ROOT = Path(__file__).parents[2]
 PAGES = sorted((ROOT / "docs/agents").glob("*.md"))

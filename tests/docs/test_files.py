@@ -17,7 +17,7 @@ from kvhouse.checks import check
 from kvhouse.compiling import compile_house
 from kvhouse.folder import merge
 from kvnode.core.path import Path
-from kvnode.data.yaml_text import native_documents
+from kvnode.data.text.yaml_text import native_documents
 from tests.agents.conftest import kv_here, node
 from tests.docs.sources import ROOT
 

@@ -12,7 +12,7 @@ import trio.testing
 
 from kvagents.framework.running.server import Launch
 from kvhouse.compact import Guests, log_apart
-from kvnode.data.logs import set_up_logging
+from kvnode.data.system.logs import set_up_logging
 
 log = logging.getLogger("kvagents.guest")
 

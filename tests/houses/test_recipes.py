@@ -17,7 +17,7 @@ import pytest
 
 from kvhouse.compiling import compile_house
 from kvhouse.folder import merge
-from kvnode.data.yaml_text import documents
+from kvnode.data.text.yaml_text import documents
 from kvnode.testing.house import play
 
 RECIPES = Path(__file__).parent / "recipes"

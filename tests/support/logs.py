@@ -6,7 +6,7 @@ import logging
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from kvnode.data.logs import LOGGERS
+from kvnode.data.system.logs import LOGGERS
 
 
 @contextmanager

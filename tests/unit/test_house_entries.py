@@ -34,7 +34,7 @@ from kvnode.data.holds import Decision, Intent, Mark, SafetyHold
 from kvnode.data.hosts import Standing
 from kvnode.data.points import Points
 from kvnode.data.sources import PartOf, Quality, Source
-from kvnode.data.value_text import parse_json
+from kvnode.data.text.value_text import parse_json
 from kvnode.testing.processes import NodeProcess
 from tests.agents.rules.house import House
 

@@ -27,8 +27,8 @@ from kvagents.framework.toolbox.steps import Ack, Record
 from kvagents.framework.toolbox.text import printable
 from kvnode.client import Del, Put
 from kvnode.core.path import Path
-from kvnode.data.prompts import ask_secret
-from kvnode.data.value_text import to_data
+from kvnode.data.system.prompts import ask_secret
+from kvnode.data.text.value_text import to_data
 
 
 async def _calendars(session: ConsoleSession, name: str | None = None) -> dict[str, Calendar]:

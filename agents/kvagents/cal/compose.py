@@ -9,7 +9,7 @@ import icalendar
 
 from kvagents.cal.events import DAY
 from kvagents.framework import shown
-from kvnode.data.typed_times import typed_time
+from kvnode.data.text.typed_times import typed_time
 
 
 def parse_start(text: str, now: datetime) -> date:

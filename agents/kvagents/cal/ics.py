@@ -15,7 +15,7 @@ from typing import Final
 from zoneinfo import available_timezones
 
 from kvagents.framework import Failed
-from kvnode.data.encodings import decode_export, encoding_of
+from kvnode.data.text.encodings import decode_export, encoding_of
 
 MAX_BYTES: Final = 32 << 20
 MAX_EVENTS: Final = 20_000

@@ -20,7 +20,7 @@ from kvagents.framework.driving.drive import drive
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
 from kvnode.data.sources import SOURCES, Source
-from kvnode.data.versions import software
+from kvnode.data.system.versions import software
 
 SETTINGS: Final = f"{VICTRON}.settings"
 FRESHNESS_CHECK_S: Final = 1.0

@@ -6,7 +6,7 @@ from datetime import UTC, datetime, time, timedelta, tzinfo
 from typing import Final
 
 from kvagents.framework.control import finite
-from kvnode.data.times import aware_time
+from kvnode.data.text.times import aware_time
 
 QUARTER_S: Final = 900
 HOUR_S: Final = 3600

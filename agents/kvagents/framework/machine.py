@@ -60,7 +60,7 @@ def default_data(kind: str, name: str, environ: Mapping[str, str] = os.environ) 
 
 
 def _parsed(path: Path, data: bytes) -> Mapping[str, Any]:
-    from kvnode.data import yaml_text
+    from kvnode.data.text import yaml_text
 
     if len(data) > MAX_SECRETS_BYTES:
         raise Failed("secrets", f"the secrets file {path} is larger than {MAX_SECRETS_BYTES} bytes")

@@ -15,7 +15,7 @@ from anyio.abc import ByteStream
 from anyio.streams.buffered import BufferedByteReceiveStream
 
 from kvagents.gpio.chip import Edge, LineInfo, LineSettings
-from kvnode.data.host_port import split_host
+from kvnode.data.text.host_port import split_host
 
 MAX_LINE: Final = 1 << 20
 CONNECT_S: Final = 5.0

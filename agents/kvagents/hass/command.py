@@ -21,8 +21,8 @@ from kvnode.client import ABSENT, Client, Del, Put
 from kvnode.core.path import Path, Pattern
 from kvnode.data.about import ABOUT, About
 from kvnode.data.kinds import kind, kinds
-from kvnode.data.plural import counted
 from kvnode.data.sources import STATUS, Source, source_of, state_of
+from kvnode.data.text.plural import counted
 
 HOUSE: Final = "house"
 PATH: Final = PathParam()

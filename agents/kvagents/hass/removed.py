@@ -15,7 +15,7 @@ from typing import Any, Final, Self
 from kvagents.hass.components import Config
 from kvagents.hass.messages import DiscoveryMessage, entity_key
 from kvnode.core.path import Path
-from kvnode.data.times import aware_time
+from kvnode.data.text.times import aware_time
 
 KEPT: Final = timedelta(days=30)
 Sent = tuple[str, str]

@@ -20,10 +20,10 @@ from kvagents.http.fields import select
 from kvagents.http.forecast import Forecast
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
-from kvnode.data.backoff import backoff_s
 from kvnode.data.clock import CLOCK, SYSTEM
 from kvnode.data.errors import Severity
-from kvnode.data.private_files import rewrite
+from kvnode.data.system.backoff import backoff_s
+from kvnode.data.system.private_files import rewrite
 
 log = logging.getLogger(__name__)
 

@@ -18,7 +18,7 @@ from kvagents.inv.fields import InventoryError, Port
 from kvagents.inv.formats import ansible, dhcp, dnsmasq, dot, hosts, lldp, netbox
 from kvagents.inv.formats.merge import Merge, decode, merge_into
 from kvagents.inv.model import size_of
-from kvnode.data.plural import counted
+from kvnode.data.text.plural import counted
 
 MAX_FILE_MIB: Final = 8
 READERS: Final = {"netbox": netbox.read, "hosts": hosts.read, "dnsmasq": dnsmasq.read}

@@ -17,8 +17,8 @@ from kvagents.job.record import RECORDS, Record
 from kvnode.client import Client
 from kvnode.core.path import Element, Path
 from kvnode.data.sources import STATUS, state_of
-from kvnode.data.times import age
-from kvnode.data.value_text import to_data
+from kvnode.data.text.times import age
+from kvnode.data.text.value_text import to_data
 
 JOBS: Final = Path(("agent", "job"))
 JOB: Final = click.Argument(["name"], metavar="JOB")

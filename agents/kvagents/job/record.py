@@ -10,7 +10,7 @@ import msgspec
 
 from kvagents.job.config import Spec
 from kvnode.core.path import Path
-from kvnode.data.backoff import backoff_s
+from kvnode.data.system.backoff import backoff_s
 
 RECORDS: Final = Path(("@", "jobs"))
 FIRST_RETRY_S: Final = 1.0

@@ -23,7 +23,7 @@ from kvnode.client import ABSENT, Change, EventItem, Uptodate
 from kvnode.core.path import Path
 from kvnode.data.clock import CLOCK, SYSTEM
 from kvnode.data.errors import Severity
-from kvnode.data.value_text import ValueTextError, parse_value, to_data
+from kvnode.data.text.value_text import ValueTextError, parse_value, to_data
 
 CHECK_S: Final = 30.0
 """How often the clock is checked, in case it has been set, and the record, in case another host has overwritten it."""

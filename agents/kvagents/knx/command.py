@@ -26,7 +26,7 @@ from kvagents.framework.cli.console import (
 from kvagents.framework.cli.into import INTO, write_into
 from kvnode.client import Put
 from kvnode.core.path import Path
-from kvnode.data.encodings import decode_export
+from kvnode.data.text.encodings import decode_export
 
 if TYPE_CHECKING:
     from kvagents.knx.bus import Heard, KnxConnection

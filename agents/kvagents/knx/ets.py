@@ -18,8 +18,8 @@ from kvagents.knx.ets_group import Function, Linked
 from kvagents.knx.ets_group import Group as Group
 from kvagents.knx.ets_house import with_states as with_states
 from kvagents.knx.ets_purpose import USUAL_SUBTYPES
-from kvnode.data import csv_text
-from kvnode.data.encodings import decode_export
+from kvnode.data.text import csv_text
+from kvnode.data.text.encodings import decode_export
 
 MAX_BYTES: Final = 256 * 1024 * 1024
 MAX_ADDRESSES: Final = 65_536

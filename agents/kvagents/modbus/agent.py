@@ -44,7 +44,7 @@ from kvagents.modbus.served_config import Served
 from kvagents.modbus.shared import SharedLines
 from kvagents.modbus.upkeep import Upkeep, keep_up
 from kvnode.core.path import Path
-from kvnode.data.host_port import split_host
+from kvnode.data.text.host_port import split_host
 
 LISTEN_PORT: Final = 1502
 

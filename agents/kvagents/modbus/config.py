@@ -17,7 +17,7 @@ from kvagents.modbus.reads import DEFAULT_GAP, MAX_REGISTERS, Limits
 from kvagents.modbus.registers import LAST_ADDRESS, Register, Table
 from kvagents.modbus.sunspec import BASES, Name, parse_names
 from kvnode.core.path import Path
-from kvnode.data.host_port import join_host, split_host
+from kvnode.data.text.host_port import join_host, split_host
 
 DEFAULT_PORT: Final = 502
 DEFAULT_TLS_PORT: Final = 802

@@ -103,7 +103,7 @@ def named(name: str) -> Description:
 
 def read_yaml(text: str, name: str) -> Any:
     """Parse a YAML file. Raises :class:`DescriptionError`."""
-    from kvnode.data import yaml_text
+    from kvnode.data.text import yaml_text
 
     try:
         return yaml_text.load(text)

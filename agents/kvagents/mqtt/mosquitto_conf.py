@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from kvagents.mqtt.ports import PORT
-from kvnode.data.encodings import encoding_of
+from kvnode.data.text.encodings import encoding_of
 from kvnode.transport.address import Address
 
 NOT_NEEDED: Final = frozenset(

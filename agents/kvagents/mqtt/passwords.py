@@ -16,7 +16,7 @@ from hashlib import pbkdf2_hmac, sha512
 from hmac import compare_digest
 from typing import Final
 
-from kvnode.data.encodings import encoding_of
+from kvnode.data.text.encodings import encoding_of
 
 ITERATIONS: Final = 100_000
 """The iteration count for new hashes."""

@@ -14,8 +14,8 @@ from kvagents.notify.message import DEFAULT_EVENTS, METHODS, PRIORITIES, STATES
 from kvnode.client import Client
 from kvnode.core.path import Path
 from kvnode.data.sources import STATUS, state_of
-from kvnode.data.times import age
-from kvnode.data.value_text import to_data
+from kvnode.data.text.times import age
+from kvnode.data.text.value_text import to_data
 
 CHANNELS: Final = Path(("agent", "notify"))
 TEST_S: Final = 40.0

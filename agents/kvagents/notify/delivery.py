@@ -12,7 +12,7 @@ from kvagents.notify import services
 from kvagents.notify.config import Mail, Ntfy, PushService, Target, Webhook
 from kvagents.notify.mail import send_mail
 from kvagents.notify.message import Notification, Rejected
-from kvnode.data.times import rfc3339
+from kvnode.data.text.times import rfc3339
 
 _BAD_MESSAGE: Final = (400, 413, 422)
 

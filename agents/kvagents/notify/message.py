@@ -10,7 +10,7 @@ from typing import Any, Final, Self
 from kvagents.framework import Failed
 from kvagents.framework.toolbox.text import one_line
 from kvnode.core.path import Path
-from kvnode.data.value_text import to_data
+from kvnode.data.text.value_text import to_data
 
 STATES: Final = Path(("@", "notify"))
 DEFAULT_EVENTS: Final = Path(("home", "notify"))

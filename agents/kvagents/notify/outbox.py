@@ -18,7 +18,7 @@ from kvagents.notify.config import Channel
 from kvagents.notify.message import PRIORITIES, Notification, shortened
 from kvagents.notify.troubles import Trouble
 from kvnode.data.errors import Severity
-from kvnode.data.plural import counted
+from kvnode.data.text.plural import counted
 
 MAX_QUEUE: Final = 100
 MAX_SINGLE: Final = 3

@@ -22,7 +22,7 @@ from kvagents.ocpp.limiter import Limiter
 from kvagents.ocpp.messages import Load
 from kvnode.data.clock import CLOCK, SYSTEM, until_next
 from kvnode.data.errors import Severity
-from kvnode.data.wakeup import Wakeup
+from kvnode.data.system.wakeup import Wakeup
 
 BOOT_S: Final = 2.0
 """The wait for a BootNotification. A box that has only lost its connection sends none."""

@@ -28,7 +28,7 @@ from kvagents.ocpp.messages import (
 )
 from kvagents.ocpp.rpc import Payload, Peer, Socket
 from kvnode.data.clock import SYSTEM
-from kvnode.data.wakeup import Wakeup
+from kvnode.data.system.wakeup import Wakeup
 
 HEARTBEAT_S: Final = 60
 SAMPLE_S: Final = 10

@@ -25,7 +25,7 @@ from kvagents.ocpp.config import PORT
 from kvagents.ocpp.messages import SUBPROTOCOL, VOLTAGE, default_use, lasting_profile, time_text
 from kvagents.ocpp.rpc import NoAnswer, Payload, Peer
 from kvnode.data.clock import SYSTEM
-from kvnode.data.private_files import write_private
+from kvnode.data.system.private_files import write_private
 
 RATED_A: Final = 16.0
 TOP_LEVEL: Final = 8

@@ -33,7 +33,7 @@ from pyownet import protocol
 
 from kvagents.framework import Failed
 from kvagents.onewire.model import Rom, RomError, family_of
-from kvnode.data.host_port import join_host
+from kvnode.data.text.host_port import join_host
 from kvnode.transport.names import resolve
 
 log = logging.getLogger(__name__)

@@ -15,7 +15,7 @@ from kvnode.data.about import ABOUT
 from kvnode.data.kinds import device_types, kind
 from kvnode.data.points import Point, Points
 from kvnode.data.sources import ACTION, SOURCES
-from kvnode.data.spelling import did_you_mean
+from kvnode.data.text.spelling import did_you_mean
 
 _KIND_IN_PLACE: Final = re.compile(r"(?P<kind>\w+) in (?P<place>.+)")
 _PARTS: Final = frozenset({FADE, *(part for device in device_types().values() for part in device.parts)})

@@ -17,9 +17,9 @@ from kvagents.rules.overview import RuleView, find, read_rules
 from kvagents.rules.replay_command import test
 from kvagents.rules.state import TracedRun
 from kvnode.client import Client
-from kvnode.data.times import age
-from kvnode.data.value_text import to_data
-from kvnode.data.yamlout import to_yaml
+from kvnode.data.text.times import age
+from kvnode.data.text.value_text import to_data
+from kvnode.data.text.yamlout import to_yaml
 
 ASK_S: Final = 3.0
 RULE: Final = click.Argument(["rule"], metavar="RULE")

@@ -16,7 +16,7 @@ from kvagents.rules.steps import Steps
 from kvnode.client import ABSENT
 from kvnode.data.clock import CLOCK
 from kvnode.data.literals import MISFIT, Misfit, time_of_day
-from kvnode.data.times import aware_time
+from kvnode.data.text.times import aware_time
 
 UNKNOWN_FOR: Final = timedelta(minutes=1)
 """The minimum time for which a rule stays active after its inputs become unknown."""

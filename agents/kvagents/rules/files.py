@@ -14,8 +14,8 @@ from typing import Any, Final
 from kvagents.framework import Failed, as_path
 from kvagents.rules.overview import RULES
 from kvnode.core.path import Path, PathError
-from kvnode.data.encodings import LONGEST_MARK, encoding_of
-from kvnode.data.yaml_text import load_all
+from kvnode.data.text.encodings import LONGEST_MARK, encoding_of
+from kvnode.data.text.yaml_text import load_all
 
 MAX_BYTES: Final = 4 << 20
 

@@ -32,7 +32,7 @@ from kvnode.data.clock import SYSTEM, loop_time, until_next
 from kvnode.data.holds import HOLDS
 from kvnode.data.outcomes import COMMANDS
 from kvnode.data.sources import Quality
-from kvnode.data.wakeup import Wakeup
+from kvnode.data.system.wakeup import Wakeup
 
 log = logging.getLogger(__name__)
 

@@ -29,10 +29,10 @@ from kvagents.rules.overview import RULES
 from kvnode.client import ABSENT, Client, Put, Refused
 from kvnode.client.points import visible
 from kvnode.core.path import Path, PathError
-from kvnode.data.plural import counted
 from kvnode.data.sources import SOURCES, STATUS, Source
-from kvnode.data.value_text import to_data
-from kvnode.data.yamlout import to_yaml
+from kvnode.data.text.plural import counted
+from kvnode.data.text.value_text import to_data
+from kvnode.data.text.yamlout import to_yaml
 
 BATCH: Final = 10_000
 """The most entries of one import, which is written whole or not at all."""

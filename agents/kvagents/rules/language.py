@@ -35,7 +35,7 @@ from kvagents.rules.rule import Send as Send
 from kvagents.rules.times import MAX_SPREAD_S, FromValue, scattered_moment, scattered_span
 from kvnode.core.path import Path
 from kvnode.data.literals import ANYTHING, Domain
-from kvnode.data.times import aware_time
+from kvnode.data.text.times import aware_time
 
 FRESH_S: Final = 60.0
 """A change that is older than this when it arrives triggers nothing, unless the rule sets ``late``."""

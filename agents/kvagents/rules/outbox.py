@@ -17,7 +17,7 @@ from kvagents.rules.steps import Act
 from kvnode.client import KvError
 from kvnode.core.path import Path
 from kvnode.data.clock import loop_time
-from kvnode.data.wakeup import Wakeup
+from kvnode.data.system.wakeup import Wakeup
 
 log = logging.getLogger(__name__)
 

@@ -13,7 +13,7 @@ from kvagents.rules.language import CAUSES, is_rule
 from kvagents.rules.state import STATES, State
 from kvnode.core.path import Path
 from kvnode.data.sources import STATUS, state_of
-from kvnode.data.times import aware_time
+from kvnode.data.text.times import aware_time
 
 RULES: Final = Path(("agent", "rules"))
 

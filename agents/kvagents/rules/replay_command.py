@@ -25,7 +25,7 @@ from kvagents.rules.rule import Rule
 from kvnode.client import Client
 from kvnode.core.path import Path
 from kvnode.data.literals import MISFIT
-from kvnode.data.value_text import to_data
+from kvnode.data.text.value_text import to_data
 
 MAX_SINCE_S: Final = 3660 * 86_400
 

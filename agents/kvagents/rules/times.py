@@ -10,7 +10,7 @@ from typing import Any, Final
 from kvagents.framework.planning.moments import Clock, Moment, Place, Span
 from kvnode.core.path import Path
 from kvnode.data.literals import time_of_day
-from kvnode.data.times import aware_time
+from kvnode.data.text.times import aware_time
 
 MAX_SPREAD_S: Final = 6 * 3600
 

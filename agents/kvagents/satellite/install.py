@@ -15,7 +15,7 @@ from ruamel.yaml import YAML
 
 from kvagents.framework import Failed
 from kvagents.satellite.image import installation
-from kvnode.data.private_files import rewrite
+from kvnode.data.system.private_files import rewrite
 from kvnode.transport.address import LineSettings
 from kvnode.transport.serial_port import PortError, SerialPort
 

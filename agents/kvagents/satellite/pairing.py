@@ -23,7 +23,7 @@ from kvagents.satellite.install import install, store_key
 from kvagents.satellite.listener import host_and_port
 from kvagents.satellite.places import ENTRIES
 from kvnode.core.path import Path
-from kvnode.data.prompts import ask_secret
+from kvnode.data.system.prompts import ask_secret
 
 PASSWORD_VARIABLE: Final = "KV_WIFI_PASSWORD"
 

@@ -11,7 +11,7 @@ from pathlib import Path as FilePath
 
 from kvagents.series.log import SUFFIX
 from kvagents.series.store import FILE
-from kvnode.data.private_files import sync_directory
+from kvnode.data.system.private_files import sync_directory
 
 
 def copy_store(folder: FilePath, target: FilePath) -> None:

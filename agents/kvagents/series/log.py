@@ -17,7 +17,7 @@ from typing import Any, BinaryIO, Final
 
 import msgspec
 
-from kvnode.data.private_files import sync_directory
+from kvnode.data.system.private_files import sync_directory
 
 SUFFIX: Final = ".log"
 MAX_FRAME_BYTES: Final = 64 << 20

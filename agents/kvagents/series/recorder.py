@@ -21,7 +21,7 @@ from kvnode.client.follow import FollowStream
 from kvnode.core.path import Path, Pattern
 from kvnode.data.clock import SYSTEM, until_next
 from kvnode.data.sources import SOURCES
-from kvnode.data.wakeup import Wakeup
+from kvnode.data.system.wakeup import Wakeup
 
 log = logging.getLogger(__name__)
 

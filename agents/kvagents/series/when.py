@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import datetime
 
 from kvagents.series.formats import EPOCH
-from kvnode.data.typed_times import before, typed_time
+from kvnode.data.text.typed_times import before, typed_time
 
 __all__ = ["before", "moment"]
 

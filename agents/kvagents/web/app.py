@@ -165,7 +165,7 @@ async def _openapi(request: web.Request) -> web.Response:
 @cache
 def description() -> Any:
     """Return the OpenAPI 3.1 description of the API."""
-    from kvnode.data import yaml_text
+    from kvnode.data.text import yaml_text
 
     return yaml_text.load(schema_file("http.yaml").read_text(encoding="utf-8"))
 

@@ -16,9 +16,9 @@ from kvagents.web.problem import Problem
 from kvnode.client import ABSENT, Expect, KvError, Reading
 from kvnode.client.rows import dot_of
 from kvnode.core.path import Path, PathError, typed
-from kvnode.data.times import DurationError, parse_duration
-from kvnode.data.typed_times import typed_time
-from kvnode.data.value_text import ValueTextError, parse_json
+from kvnode.data.text.times import DurationError, parse_duration
+from kvnode.data.text.typed_times import typed_time
+from kvnode.data.text.value_text import ValueTextError, parse_json
 
 MAX_BODY_BYTES: Final = 4 << 20
 MAX_ITEMS: Final = 250_000

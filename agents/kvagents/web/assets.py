@@ -23,8 +23,8 @@ from typing import Any, Final
 from aiohttp import web
 
 from kvagents.framework.cli.page import MODULE, Page
-from kvnode.data.entry_points import PAGES, complaint, installed
 from kvnode.data.kinds import catalogue
+from kvnode.data.system.entry_points import PAGES, complaint, installed
 
 log: Final = logging.getLogger(__name__)
 

@@ -15,8 +15,8 @@ from kvagents.web.arguments import object_in, value_from
 from kvagents.web.problem import Problem, answer
 from kvagents.web.visitors import Visitor
 from kvnode.client import Client
-from kvnode.data.entry_points import PAGES, installed
-from kvnode.data.value_text import to_data
+from kvnode.data.system.entry_points import PAGES, installed
+from kvnode.data.text.value_text import to_data
 
 PageCall = Callable[[Client, dict[str, Any]], Awaitable[dict[str, Any]]]
 

@@ -91,7 +91,7 @@ def _is_out_of_date(file: Path, clock: Clock) -> bool:
 
 def _make(file: Path) -> None:
     """Write a new key and a self-signed certificate, which is valid at any date, to a private file."""
-    from kvnode.data.private_files import write_private
+    from kvnode.data.system.private_files import write_private
     from kvnode.security.certificates import for_this_host
 
     key, certificate = for_this_host()

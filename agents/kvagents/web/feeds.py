@@ -19,8 +19,8 @@ from anyio.abc import TaskGroup
 from kvagents.web.problem import Problem, problem_of
 from kvnode.client import MISSING, Change, Client, FollowStream, Gap, KvError, Uptodate, WatchStream
 from kvnode.core.path import Path, Pattern
-from kvnode.data.times import rfc3339
-from kvnode.data.value_text import to_data
+from kvnode.data.text.times import rfc3339
+from kvnode.data.text.value_text import to_data
 
 log: Final = logging.getLogger(__name__)
 

@@ -19,7 +19,7 @@ import msgspec
 from kvnode.client import Client, KvError, NotFound
 from kvnode.core.path import Path as TreePath
 from kvnode.data.clock import SET_SINCE_S, SYSTEM, Clock
-from kvnode.data.private_files import write_private
+from kvnode.data.system.private_files import write_private
 
 if TYPE_CHECKING:
     from cryptography.hazmat.primitives.ciphers.aead import AESGCM

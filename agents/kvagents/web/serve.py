@@ -31,7 +31,7 @@ from kvagents.web.visitors import AUTHOR, Visitors
 from kvnode.client import Address, Client, connect
 from kvnode.client.identity import Identity, identity_in
 from kvnode.data.clock import until_next
-from kvnode.data.host_port import join_host
+from kvnode.data.text.host_port import join_host
 
 KIND: Final = "web"
 CLOSING_S: Final = 1.0

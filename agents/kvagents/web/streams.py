@@ -17,7 +17,7 @@ from kvagents.web.problem import Problem
 from kvagents.web.visitors import Visitor
 from kvnode.core.path import ROOT, Path, PathError, Pattern, typed
 from kvnode.data.clock import SYSTEM
-from kvnode.data.times import rfc3339
+from kvnode.data.text.times import rfc3339
 
 MAX_WATCHES: Final = 16
 """Maximum number of watches per stream."""

@@ -24,7 +24,7 @@ from kvnode.cli.errors import CliError, Exit, usage
 from kvnode.cli.key_files import admin_folder
 from kvnode.cli.render import Output
 from kvnode.cli.table import print_rows
-from kvnode.data.value_text import to_data
+from kvnode.data.text.value_text import to_data
 
 if TYPE_CHECKING:
     from kvnode.security.keys import PrivateKey
@@ -172,7 +172,7 @@ async def passphrase(console: Console) -> None:
 
     An empty passphrase removes the protection.
     """
-    from kvnode.data.private_files import write_private
+    from kvnode.data.system.private_files import write_private
 
     identity = load_admin()
     text = read_secret("new passphrase", confirm=True)

@@ -22,8 +22,8 @@ from kvnode.cli.session import CommandSession, open_session
 from kvnode.cli.settings import GlobalOptions
 from kvnode.core.path import Pattern, typed
 from kvnode.core.ticks import check_name
-from kvnode.data.folder_lock import FolderLock
-from kvnode.data.private_files import write_private
+from kvnode.data.system.folder_lock import FolderLock
+from kvnode.data.system.private_files import write_private
 from kvnode.security.agent_rights import agent_rules
 from kvnode.security.codes import RECOVERY_BYTES, written
 from kvnode.security.identity import KEY, TRUST, Identity

@@ -16,7 +16,7 @@ from kvnode.cli.session import CommandSession
 from kvnode.cli.table import Table
 from kvnode.cli.writing import write_limit
 from kvnode.core.path import Path
-from kvnode.data.times import age
+from kvnode.data.text.times import age
 
 if TYPE_CHECKING:
     from kvnode.client import Reading, Sibling, Written

@@ -20,7 +20,7 @@ from kvnode.cli.command import command
 from kvnode.cli.console import Console
 from kvnode.cli.ending import in_order
 from kvnode.cli.errors import CliError
-from kvnode.data.entry_points import DEMOS, installed
+from kvnode.data.system.entry_points import DEMOS, installed
 
 from .demo_cluster import NOTE, ROOMS, TARGET, Follower, Story
 from .demo_simulation import simulate

@@ -17,7 +17,7 @@ from kvnode.cli.render import Output, short_value
 from kvnode.cli.rows import below_argument
 from kvnode.cli.table import Table
 from kvnode.core.path import Path
-from kvnode.data.times import age
+from kvnode.data.text.times import age
 
 if TYPE_CHECKING:
     from kvnode.client import Client, Sibling

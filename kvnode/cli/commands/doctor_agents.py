@@ -8,13 +8,13 @@ from typing import TYPE_CHECKING, Any, Final
 
 from kvnode.cli.entry_checks import KEYS, system_mistakes
 from kvnode.core.path import Path
-from kvnode.data.entry_points import AGENTS, installed
 from kvnode.data.errors import ERRORS, ErrorRecord, Severity
 from kvnode.data.holds import Decision, far_rules
 from kvnode.data.outcomes import COMMANDS
-from kvnode.data.plural import counted
 from kvnode.data.sources import STATUS, is_device_status, state_of
-from kvnode.data.spelling import did_you_mean
+from kvnode.data.system.entry_points import AGENTS, installed
+from kvnode.data.text.plural import counted
+from kvnode.data.text.spelling import did_you_mean
 
 if TYPE_CHECKING:
     from kvnode.client import Client

@@ -34,7 +34,7 @@ from kvnode.codec.values import ValueCodecError, unpack
 from kvnode.core.entry import Siblings, Version, decode_record
 from kvnode.core.path import Path
 from kvnode.core.ticks import Known
-from kvnode.data.value_text import to_data
+from kvnode.data.text.value_text import to_data
 
 _SPOOL_BYTES: Final = 8 << 20
 

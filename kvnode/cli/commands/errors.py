@@ -19,7 +19,7 @@ from kvnode.cli.session import AUTHOR, WRITE_GRACE_S, CommandSession
 from kvnode.cli.table import Table
 from kvnode.core.path import Path
 from kvnode.data.errors import ACKNOWLEDGED, ERRORS, Acknowledgement, ErrorRecord, Severity, acknowledgement_of
-from kvnode.data.times import age, rfc3339
+from kvnode.data.text.times import age, rfc3339
 
 
 @click.pass_context

@@ -14,7 +14,7 @@ from kvnode.cli.render import Output, short_value
 from kvnode.cli.rows import below_argument, path_argument, pattern_option, string_option, value_of
 from kvnode.cli.stdout import while_read
 from kvnode.core.path import Path, Pattern
-from kvnode.data.value_text import to_data
+from kvnode.data.text.value_text import to_data
 
 if TYPE_CHECKING:
     from kvnode.client import EventItem

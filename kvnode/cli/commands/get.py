@@ -16,8 +16,8 @@ from kvnode.cli.rows import PATH, lease_text
 from kvnode.cli.session import CommandSession
 from kvnode.cli.template import FIELDS, template_option, values_output
 from kvnode.core.path import Path
-from kvnode.data.times import age, rfc3339
-from kvnode.data.value_text import to_data
+from kvnode.data.text.times import age, rfc3339
+from kvnode.data.text.value_text import to_data
 
 if TYPE_CHECKING:
     from kvnode.client import Reading, Verdict

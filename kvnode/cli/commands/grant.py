@@ -13,7 +13,7 @@ from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit, complain, usage
 from kvnode.cli.rows import PATH, check_names
 from kvnode.core.path import Path, PathError, Pattern, typed
-from kvnode.data.plural import counted
+from kvnode.data.text.plural import counted
 
 if TYPE_CHECKING:
     from kvnode.security.trustset import TrustSet

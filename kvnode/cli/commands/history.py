@@ -13,8 +13,8 @@ from kvnode.cli.render import Output, short_value
 from kvnode.cli.rows import path_argument
 from kvnode.cli.table import Table
 from kvnode.core.path import Path
-from kvnode.data.times import age
-from kvnode.data.typed_times import typed_time
+from kvnode.data.text.times import age
+from kvnode.data.text.typed_times import typed_time
 
 if TYPE_CHECKING:
     from kvnode.client import History, Recorded

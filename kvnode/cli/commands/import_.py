@@ -12,8 +12,8 @@ from kvnode.cli.console import Console
 from kvnode.cli.errors import usage
 from kvnode.cli.rows import ack_option
 from kvnode.core.path import Path, PathError
-from kvnode.data.moat import MoatError, MoatState, Skipped, read_state
-from kvnode.data.plural import counted
+from kvnode.data.importing.moat import MoatError, MoatState, Skipped, read_state
+from kvnode.data.text.plural import counted
 
 from .import_shared import below_option, dry_run_option, first_lines, write_values
 from .load import Counts

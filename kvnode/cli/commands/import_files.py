@@ -17,8 +17,8 @@ from kvnode.cli.stdin import read_chunk
 from kvnode.data.importing import stores, table, trees
 from kvnode.data.importing.mosquitto import read_mosquitto
 from kvnode.data.importing.result import Imported, Options
-from kvnode.data.plural import counted
-from kvnode.data.value_text import to_data
+from kvnode.data.text.plural import counted
+from kvnode.data.text.value_text import to_data
 
 from .import_shared import below_option, dry_run_option, first_lines, write_values
 from .load import Counts

@@ -6,10 +6,10 @@ from typing import Any
 
 from kvnode.cli.text import printable
 from kvnode.core.path import Path
-from kvnode.data.entry_points import AGENTS, complaint, installed
 from kvnode.data.importing.moat_agents import convert
 from kvnode.data.importing.moat_conversion import Conversion
-from kvnode.data.plural import counted
+from kvnode.data.system.entry_points import AGENTS, complaint, installed
+from kvnode.data.text.plural import counted
 
 
 def add_agents(values: dict[Path, Any]) -> dict[str, Any]:

@@ -14,7 +14,7 @@ from kvnode.cli.rows import PATH
 from kvnode.cli.text import printable
 from kvnode.codec.values import pack
 from kvnode.core.path import ROOT, Path
-from kvnode.data.moat import Skipped
+from kvnode.data.importing.moat import Skipped
 
 from .load import Counts, write_items
 

@@ -14,7 +14,7 @@ from kvnode.cli.rows import below_argument, depth_option, keys_option, pattern_o
 from kvnode.cli.table import Table
 from kvnode.cli.template import FIELDS, KEY_FIELDS, template_option, values_output
 from kvnode.core.path import Path, Pattern
-from kvnode.data.times import age
+from kvnode.data.text.times import age
 
 if TYPE_CHECKING:
     from kvnode.client import Reading, Verdict

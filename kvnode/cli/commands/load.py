@@ -26,7 +26,7 @@ from kvnode.cli.rows import ack_option
 from kvnode.cli.session import WRITE_GRACE_S, CommandSession
 from kvnode.codec.values import ValueCodecError, pack
 from kvnode.core.path import Path
-from kvnode.data.plural import counted
+from kvnode.data.text.plural import counted
 
 if TYPE_CHECKING:
     from kvnode.client import Put

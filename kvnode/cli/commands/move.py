@@ -15,7 +15,7 @@ from kvnode.cli.session import WRITE_GRACE_S
 from kvnode.cli.writing import print_unacked, successor
 from kvnode.codec.values import ValueCodecError, pack
 from kvnode.core.path import Path, PathError
-from kvnode.data.plural import counted
+from kvnode.data.text.plural import counted
 
 if TYPE_CHECKING:
     from kvnode.client import Del, Put

@@ -14,7 +14,7 @@ from kvnode.cli.errors import CliError, Exit
 from kvnode.cli.session import CommandSession
 from kvnode.cli.table import Table
 from kvnode.core.path import Path
-from kvnode.data.times import age, rfc3339
+from kvnode.data.text.times import age, rfc3339
 
 from .why import REASONS
 

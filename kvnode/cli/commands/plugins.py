@@ -9,8 +9,8 @@ import asyncclick as click
 from kvnode.cli.command import KvGroup, Lazy
 from kvnode.cli.console import Console, console_of
 from kvnode.cli.errors import Exit, usage
-from kvnode.data import entry_points
-from kvnode.data.entry_points import AGENTS, COMMANDS, DEMOS, PAGES
+from kvnode.data.system import entry_points
+from kvnode.data.system.entry_points import AGENTS, COMMANDS, DEMOS, PAGES
 
 KINDS: Final = {COMMANDS: "command", AGENTS: "agent", DEMOS: "demo", PAGES: "page"}
 """The display name of each entry point group."""

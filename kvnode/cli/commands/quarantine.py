@@ -15,7 +15,7 @@ from kvnode.cli.rows import ack_option
 from kvnode.cli.session import WRITE_GRACE_S
 from kvnode.cli.table import print_rows
 from kvnode.cli.text import printable
-from kvnode.data.times import age, rfc3339
+from kvnode.data.text.times import age, rfc3339
 
 if TYPE_CHECKING:
     from kvnode.client.inspection import SetAside

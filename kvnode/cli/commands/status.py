@@ -10,8 +10,8 @@ from kvnode.cli.console import Console
 from kvnode.cli.render import Output
 from kvnode.cli.table import Table
 from kvnode.cli.text import printable
-from kvnode.data.plural import counted
-from kvnode.data.times import age
+from kvnode.data.text.plural import counted
+from kvnode.data.text.times import age
 
 _COUNTS: Final = {
     "entries": ("entry", "entries"),

@@ -21,7 +21,7 @@ from kvnode.cli.progress import Progress
 from kvnode.cli.render import Output
 from kvnode.cli.table import Table
 from kvnode.cli.text import printable
-from kvnode.data.plural import counted
+from kvnode.data.text.plural import counted
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -197,7 +197,7 @@ def _members_in(data: str) -> bytes:
 
 def _save_members(target: str, statements: bytes) -> None:
     """Save the cluster's membership, if the cluster is secured."""
-    from kvnode.data.private_files import write_private
+    from kvnode.data.system.private_files import write_private
 
     if statements:
         write_private(FilePath(f"{target}.trust"), statements)

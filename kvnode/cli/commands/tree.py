@@ -13,8 +13,8 @@ from kvnode.cli.render import Output
 from kvnode.cli.rows import below_argument, depth_option, pattern_option
 from kvnode.cli.table import Outline
 from kvnode.core.path import Path, Pattern
-from kvnode.data.times import age
-from kvnode.data.value_text import to_data
+from kvnode.data.text.times import age
+from kvnode.data.text.value_text import to_data
 
 if TYPE_CHECKING:
     from kvnode.client import Reading

@@ -23,9 +23,9 @@ from kvnode.cli.text import printable
 from kvnode.cli.writing import write_one
 from kvnode.codec.values import ValueCodecError, pack
 from kvnode.core.path import Path, Pattern
-from kvnode.data.budget import Budget
-from kvnode.data.plural import counted
-from kvnode.data.value_text import parse_json, to_data
+from kvnode.data.checking.budget import Budget
+from kvnode.data.text.plural import counted
+from kvnode.data.text.value_text import parse_json, to_data
 from kvnode.data.value_types import MAX_STEPS, TYPES, TypeIndex, ValueType, name_of, steps_for
 
 if TYPE_CHECKING:
@@ -91,7 +91,7 @@ async def set_(console: Console, /, name: Path, pattern: Pattern, ack: str, **gi
 
 async def _schema(text: str) -> Any:
     """Parse the schema in `text`, or in the file of that name. Raises ValueError and CliError."""
-    from kvnode.data.yaml_text import documents
+    from kvnode.data.text.yaml_text import documents
 
     if not text.lstrip().startswith("{"):
         with opened(text) as (fd, name):

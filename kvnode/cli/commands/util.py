@@ -19,7 +19,7 @@ from kvnode.cli.stdin import read_bytes
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-    from kvnode.data.until import Fields
+    from kvnode.data.text.until import Fields
 
 group: Final = KvGroup(
     "util",
@@ -65,7 +65,7 @@ async def until(
     WHEN is any of: a time (9:30), a date (2026-12-24, tomorrow), a weekday (fri), and numbers with a unit: s min h d wk
     mo yr. 2 fri is the second Friday of a month, -1 d its last day. If the present time matches, that is printed.
     """
-    from kvnode.data.until import UntilError, parse
+    from kvnode.data.text.until import UntilError, parse
 
     if sleep and backwards:
         raise usage("--sleep and --backwards cannot be combined")
@@ -89,7 +89,7 @@ def next_time(fields: Fields, now: datetime, *, inverted: bool, backwards: bool)
 
     A time skipped by daylight saving is passed over; in a repeated hour, the upcoming occurrence is used.
     """
-    from kvnode.data.until import until as search
+    from kvnode.data.text.until import until as search
 
     def wall(time: datetime) -> datetime:
         return time.astimezone().replace(tzinfo=None, fold=0)
@@ -180,9 +180,9 @@ async def convert(console: Console, file: str, source: str | None, target: str, 
     Input and output are streams of values. Formats are json, jsonl, yaml, msgpack (as kvnode stores values), cbor and
     python (literals only; no code is run). Without --from, the file extension decides.
     """
-    from kvnode.data.convert import FORMS as forms
-    from kvnode.data.convert import ConvertError, Lengthen, Shorten
-    from kvnode.data.convert import convert as convert_values
+    from kvnode.data.text.convert import FORMS as forms
+    from kvnode.data.text.convert import ConvertError, Lengthen, Shorten
+    from kvnode.data.text.convert import convert as convert_values
 
     ending = file.rpartition(".")[2]
     source = source or _ENDINGS.get(ending, ending)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from kvnode.cli.command import command
 from kvnode.cli.console import Console
-from kvnode.data.versions import installed_version, is_compiled, software
+from kvnode.data.system.versions import installed_version, is_compiled, software
 
 
 @command("version", local=True, examples=("kv version", "kv version --format json"))

@@ -14,7 +14,7 @@ from kvnode.cli.errors import CliError, Exit, complain, usage
 from kvnode.cli.render import full_value, short_value
 from kvnode.cli.rows import path_argument, string_option, value_of
 from kvnode.core.path import Path
-from kvnode.data.value_text import to_data
+from kvnode.data.text.value_text import to_data
 
 if TYPE_CHECKING:
     from kvnode.client import Client

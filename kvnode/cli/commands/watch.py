@@ -19,7 +19,7 @@ from kvnode.cli.rows import below_argument, depth_option, keys_option, lease_tex
 from kvnode.cli.stdout import while_read
 from kvnode.cli.template import template_option, values_output
 from kvnode.core.path import Path, Pattern
-from kvnode.data.plural import counted
+from kvnode.data.text.plural import counted
 
 if TYPE_CHECKING:
     from kvnode.client import Change, Gap, Uptodate

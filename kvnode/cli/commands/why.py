@@ -14,8 +14,8 @@ from kvnode.cli.render import short_value
 from kvnode.cli.rows import lease_text, path_argument
 from kvnode.core.path import Path
 from kvnode.data.holds import DEVICE
-from kvnode.data.times import age, rfc3339
-from kvnode.data.value_text import to_data
+from kvnode.data.text.times import age, rfc3339
+from kvnode.data.text.value_text import to_data
 
 from .history import SinceType, no_past, shown
 from .why_cause import cause_of

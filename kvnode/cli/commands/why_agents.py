@@ -15,7 +15,7 @@ from kvnode.client.points import visible
 from kvnode.core.path import Path, PathError
 from kvnode.data.questions import ANSWER, ANYBODY, ASK, CAUSE
 from kvnode.data.sources import STATUS, agent_path, state_of
-from kvnode.data.times import rfc3339
+from kvnode.data.text.times import rfc3339
 
 if TYPE_CHECKING:
     from kvnode.client import Client

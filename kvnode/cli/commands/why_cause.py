@@ -13,8 +13,8 @@ from kvnode.cli.render import short_value
 from kvnode.core.path import Path, PathError, Pattern
 from kvnode.data.holds import DEVICE
 from kvnode.data.outcomes import unmarked
-from kvnode.data.times import age, rfc3339
-from kvnode.data.value_text import to_data
+from kvnode.data.text.times import age, rfc3339
+from kvnode.data.text.value_text import to_data
 
 if TYPE_CHECKING:
     from kvnode.client import Client, Reading, Result, Verdict

@@ -7,10 +7,10 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import Any, Final
 
 from kvnode.core.path import Path
-from kvnode.data.host_port import join_host
+from kvnode.data.importing.moat import AGENT_TREES, Skipped
 from kvnode.data.importing.moat_conversion import Attributes, Conversion, Key
 from kvnode.data.importing.moat_inventory import convert_inventory, label
-from kvnode.data.moat import AGENT_TREES, Skipped
+from kvnode.data.text.host_port import join_host
 
 _EDGES: Final = {True: "rising", False: "falling", None: "both"}
 _MODES: Final = {"input": ("read", "count", "button"), "output": ("write", "oneshot", "pulse")}

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from kvnode.core.path import Path
-from kvnode.data.moat import Skipped
+from kvnode.data.importing.moat import Skipped
 
 Key = tuple[Any, ...]
 Attributes = dict[str, Any]

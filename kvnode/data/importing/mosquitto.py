@@ -10,8 +10,8 @@ from dataclasses import replace
 from typing import Any, Final
 
 from kvnode.core.path import Path
+from kvnode.data.importing.moat import Skipped
 from kvnode.data.importing.result import TEMPORARY, Imported, json_records
-from kvnode.data.moat import Skipped
 
 RETAINED: Final = Path(("mqtt",))
 """Where the broker keeps retained messages, with topics and payloads unchanged."""

@@ -11,9 +11,9 @@ from typing import Any, Final
 
 from kvnode.codec.values import pack
 from kvnode.core.path import ROOT, Path, typed
-from kvnode.data import json_text
-from kvnode.data.encodings import encoding_of
-from kvnode.data.moat import Skipped
+from kvnode.data.importing.moat import Skipped
+from kvnode.data.text import json_text
+from kvnode.data.text.encodings import encoding_of
 
 TEMPORARY: Final = "it is temporary, and would never expire here"
 

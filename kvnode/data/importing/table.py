@@ -10,10 +10,10 @@ from contextlib import suppress
 from typing import Any, Final, NamedTuple
 
 from kvnode.core.path import Path
-from kvnode.data import csv_text
 from kvnode.data.importing.result import Imported
-from kvnode.data.scalars import plain_scalar
-from kvnode.data.value_text import parse_json
+from kvnode.data.text import csv_text
+from kvnode.data.text.scalars import plain_scalar
+from kvnode.data.text.value_text import parse_json
 
 _HEADLESS_DELIMITERS: Final = "\t;,|"
 """In order of preference: in ``a.b;1,5``, the comma is a decimal mark."""

@@ -18,7 +18,7 @@ def read_json(data: bytes, into: Imported) -> None:
 
 def read_yaml(data: bytes, into: Imported) -> None:
     """Read a YAML tree, from one document or several. It may have the tags of MoaT."""
-    from kvnode.data.yaml_text import native_documents
+    from kvnode.data.text.yaml_text import native_documents
 
     _read(native_documents(into.decode(data), TAGS), into)
 

@@ -11,7 +11,7 @@ from kvnode.codec import client_messages as p
 from kvnode.codec.client import choose_protocol, framed
 from kvnode.core.effects import Notify
 from kvnode.core.messages import Event
-from kvnode.data.plural import counted
+from kvnode.data.text.plural import counted
 from kvnode.node.driver import Driver
 from kvnode.node.membership import OPERATOR, Caller, Membership
 from kvnode.transport.base import Connection

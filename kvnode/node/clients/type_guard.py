@@ -12,7 +12,7 @@ from kvnode.core.entry import Siblings
 from kvnode.core.path import Path
 from kvnode.core.state import State
 from kvnode.data import value_types as types
-from kvnode.data.budget import Budget
+from kvnode.data.checking.budget import Budget
 
 
 class TypeGuard:

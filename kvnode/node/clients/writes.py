@@ -10,10 +10,10 @@ import anyio
 from kvnode.codec import client_messages as p
 from kvnode.core.effects import Change
 from kvnode.core.path import Path
-from kvnode.data.budget import Budget
+from kvnode.data.checking.budget import Budget
 from kvnode.data.clock import until_next
+from kvnode.data.system.wakeup import Wakeup
 from kvnode.data.value_types import MAX_STEPS
-from kvnode.data.wakeup import Wakeup
 from kvnode.node.acks import LAZY, MEMORY, parse_ack
 from kvnode.node.driver import Driver
 from kvnode.node.errors import RefusedError

@@ -19,9 +19,9 @@ from typing import TYPE_CHECKING, Any, Final
 import msgspec
 
 from kvnode.core.path import PathError
-from kvnode.data.conforms import Mistake, mistakes
-from kvnode.data.scalars import ScalarError, plain_scalar
+from kvnode.data.checking.conforms import Mistake, mistakes
 from kvnode.data.schemas import read_schema
+from kvnode.data.text.scalars import ScalarError, plain_scalar
 from kvnode.transport.address import AddressError, parse_address, parse_peer
 
 from .model import NodeConfig

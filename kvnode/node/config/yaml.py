@@ -13,8 +13,8 @@ from typing import Any, Final
 
 from ruamel.yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
-from kvnode.data.scalars import ScalarError, plain_scalar
-from kvnode.data.yaml_text import YamlTextError, compose
+from kvnode.data.text.scalars import ScalarError, plain_scalar
+from kvnode.data.text.yaml_text import YamlTextError, compose
 
 MAX_FILE_BYTES: Final = 1 << 20
 MAX_DEPTH: Final = 16

@@ -14,9 +14,9 @@ from typing import Any, Final
 import anyio
 import anyio.to_thread
 
-from kvnode.data.redact import Redactor, is_secret_name, secret_keys
 from kvnode.data.schemas import read_schema
-from kvnode.data.versions import installed_version, is_compiled
+from kvnode.data.system.redact import Redactor, is_secret_name, secret_keys
+from kvnode.data.system.versions import installed_version, is_compiled
 from kvnode.node.config.load import Settings
 from kvnode.node.config.model import NodeConfig
 from kvnode.node.driver import Driver, system_wall_ms

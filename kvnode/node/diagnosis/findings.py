@@ -12,7 +12,7 @@ from typing import Any, Final, Literal, NamedTuple
 
 from kvnode.core.handshake import ITSELF
 from kvnode.data.clock import SET_SINCE_S
-from kvnode.data.plural import counted
+from kvnode.data.text.plural import counted
 
 Severity = Literal["error", "warning"]
 

@@ -23,7 +23,7 @@ from kvnode.core.messages import Event
 from kvnode.core.path import Path
 from kvnode.core.ticks import name_of
 from kvnode.data.hosts import ANNOUNCE_EVERY_S, CLAIMS, HOST_DOWN, HOSTS, INSTANCE, Standing
-from kvnode.data.wakeup import Wakeup
+from kvnode.data.system.wakeup import Wakeup
 from kvnode.node.driver import Driver
 from kvnode.node.peers.manager import Peers
 

@@ -17,7 +17,7 @@ import anyio
 
 from kvnode.core.history import Recorder, parts_of, place_at
 from kvnode.core.path import Path
-from kvnode.data.plural import counted
+from kvnode.data.text.plural import counted
 from kvnode.node.driver import Driver
 from kvnode.node.errors import Stopping
 from kvnode.store.base import StoreError

@@ -15,8 +15,8 @@ from kvnode.core.effects import Change, Notify
 from kvnode.core.path import Path
 from kvnode.core.policy import read
 from kvnode.core.ticks import is_volatile
+from kvnode.data.system.versions import installed_version
 from kvnode.data.upgrade import CLAIM, UpgradeState
-from kvnode.data.versions import installed_version
 from kvnode.node import acks
 from kvnode.node.driver import Driver
 from kvnode.node.errors import NodeError

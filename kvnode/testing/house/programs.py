@@ -21,7 +21,7 @@ from kvagents.framework.machine import Machine
 from kvagents.framework.running.run import serve
 from kvnode.core.replica import Replica
 from kvnode.data.clock import Clock, running_on
-from kvnode.data.private_files import write_private
+from kvnode.data.system.private_files import write_private
 from kvnode.node.clock import NodeClock
 from kvnode.node.config.model import NodeConfig
 from kvnode.node.service import Node

@@ -17,8 +17,8 @@ from kvagents.framework.kind import AgentKind
 from kvnode.client import Client, EventItem, KvError
 from kvnode.client.points import visible
 from kvnode.core.path import Path
-from kvnode.data.times import parse_duration
-from kvnode.data.yaml_text import native_documents
+from kvnode.data.text.times import parse_duration
+from kvnode.data.text.yaml_text import native_documents
 
 from . import device_laws, failover_laws
 from .controller import Controller

@@ -9,7 +9,7 @@ import anyio
 import pytest
 
 from kvagents.framework.running.recent_log import MAX_LINES, recent_log
-from kvnode.data.redact import REDACTED
+from kvnode.data.system.redact import REDACTED
 
 log = logging.getLogger("kvagents.example")
 

@@ -8,7 +8,7 @@ import pytest
 
 from kvnode.core.path import ROOT, Path, Pattern
 from kvnode.data.sources import PartOf, Source, freshness
-from kvnode.data.value_text import to_data
+from kvnode.data.text.value_text import to_data
 from kvnode.security.rights import Rights, Rule
 from kvnode.testing.processes import NodeProcess
 from tests.agents.web.house import HOUSE, MARKUP, button, fill

@@ -10,8 +10,8 @@ from hypothesis import strategies as st
 
 from kvnode.cli.render import Output, full_value, printable, short_value
 from kvnode.cli.table import Outline, Table
-from kvnode.data.times import age, rfc3339
-from kvnode.data.value_text import parse_value
+from kvnode.data.text.times import age, rfc3339
+from kvnode.data.text.value_text import parse_value
 
 NOW = datetime(2026, 5, 1, 12, tzinfo=UTC)
 

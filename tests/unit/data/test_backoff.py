@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from kvnode.data.backoff import backoff_s
+from kvnode.data.system.backoff import backoff_s
 
 
 def test_delays_double_up_to_the_longest_and_never_overflow():

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from jsonschema import Draft202012Validator
 
 from kvagents.framework.planning.schema_check import resolved
-from kvnode.data.conforms import conforms
+from kvnode.data.checking.conforms import conforms
 from kvnode.data.schemas import read_schema
 
 NODE = read_schema("node")

@@ -16,8 +16,8 @@ from hypothesis import strategies as st
 
 from kvnode.codec.values import pack
 from kvnode.core.path import Path
-from kvnode.data.convert import FORMS, ConvertError, Lengthen, Shorten, convert
-from kvnode.data.value_text import ValueTextError, parse_value
+from kvnode.data.text.convert import FORMS, ConvertError, Lengthen, Shorten, convert
+from kvnode.data.text.value_text import ValueTextError, parse_value
 
 _texts = st.text(
     st.characters(exclude_categories=["Cs", "Cc"], exclude_characters="\x7f\ufeff\u2028\u2029"), max_size=8

@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kvnode.data import csv_text
+from kvnode.data.text import csv_text
 
 CELLS = st.text('ab,;"\n|', min_size=1).map(lambda text: f"<{text}>")
 

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from kvnode.cli.main import HOUSE_COMMANDS
-from kvnode.data.entry_points import AGENTS, COMMANDS, DEMOS, PAGES, complaint, installed
+from kvnode.data.system.entry_points import AGENTS, COMMANDS, DEMOS, PAGES, complaint, installed
 
 ROOT = Path(__file__).parents[3]
 

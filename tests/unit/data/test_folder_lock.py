@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from kvnode.data import folder_lock
-from kvnode.data.folder_lock import FolderLock
+from kvnode.data.system import folder_lock
+from kvnode.data.system.folder_lock import FolderLock
 
 pytestmark = pytest.mark.anyio
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from kvnode.data.host_port import join_host, split_host
+from kvnode.data.text.host_port import join_host, split_host
 
 
 @pytest.mark.parametrize("host", ["meter.lan", "192.0.2.1", "::1", "fe80::1%eth0"])

@@ -6,8 +6,8 @@ import logging
 import os
 from pathlib import Path
 
-from kvnode.data.line_writer import MAX_WAITING_LINES, LineWriter
-from kvnode.data.logs import dropped_lines, set_up_logging
+from kvnode.data.system.line_writer import MAX_WAITING_LINES, LineWriter
+from kvnode.data.system.logs import dropped_lines, set_up_logging
 
 LONG = "x" * 100_000
 """More than a pipe holds."""

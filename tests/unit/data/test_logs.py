@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from kvnode.data.logs import LOGGERS, MAX_FIELD_CHARS, set_up_logging
+from kvnode.data.system.logs import LOGGERS, MAX_FIELD_CHARS, set_up_logging
 from tests.support.logs import logging_restored
 
 log = logging.getLogger("kvnode.node.test")

@@ -13,7 +13,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from kvnode.core.path import Path
-from kvnode.data.moat import MoatError, MoatState, read_state
+from kvnode.data.importing.moat import MoatError, MoatState, read_state
 from tests.support.moat import MoatFile, MoatPath, packed
 
 

@@ -15,7 +15,7 @@ from kvagents.inv.fields import Port
 from kvagents.inv.model import Inventory
 from kvnode.cli.commands.import_moat_agents import add_agents
 from kvnode.core.path import Path
-from kvnode.data.moat import read_state
+from kvnode.data.importing.moat import read_state
 from tests.support.moat import MoatFile, MoatPath
 
 A, B, C = (MoatPath(("home", name)) for name in "abc")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from kvnode.data.plural import counted
+from kvnode.data.text.plural import counted
 
 
 @pytest.mark.parametrize(

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from kvnode.data.private_files import rewrite, write_private
+from kvnode.data.system.private_files import rewrite, write_private
 
 
 @pytest.mark.parametrize(("keep_mode", "mode"), [(False, 0o600), (True, 0o640)])

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from kvnode.data.redact import REDACTED, Redactor, secret_keys
+from kvnode.data.system.redact import REDACTED, Redactor, secret_keys
 
 redact, redact_text = Redactor().data, Redactor().text
 HEX = "9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08"

@@ -6,7 +6,7 @@ from datetime import UTC, datetime
 
 import pytest
 
-from kvnode.data.times import DurationError, aware_time, parse_duration
+from kvnode.data.text.times import DurationError, aware_time, parse_duration
 
 
 @pytest.mark.parametrize(

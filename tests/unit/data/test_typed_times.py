@@ -7,7 +7,7 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from kvnode.data.typed_times import typed_time
+from kvnode.data.text.typed_times import typed_time
 
 BERLIN = ZoneInfo("Europe/Berlin")
 NOW = datetime(2027, 3, 27, 12, 0, 30, tzinfo=BERLIN)  # the clocks go forward in the coming night

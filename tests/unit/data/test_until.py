@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kvnode.data.until import Fields, UntilError, parse, until
+from kvnode.data.text.until import Fields, UntilError, parse, until
 
 NOW = datetime.fromisoformat("2026-11-22T13:37:42")
 """A Sunday."""

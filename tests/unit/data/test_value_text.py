@@ -11,7 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from kvnode.core.path import Path
-from kvnode.data.value_text import ValueTextError, parse_text, parse_value
+from kvnode.data.text.value_text import ValueTextError, parse_text, parse_value
 
 DOC = FilePath(__file__).parents[3] / "docs/reference/values.md"
 

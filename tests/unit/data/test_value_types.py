@@ -10,9 +10,9 @@ from typing import Any
 import pytest
 from jsonschema import Draft202012Validator
 
-from kvnode.data.bounded_regex import Regex
-from kvnode.data.bounded_schema import Schema
-from kvnode.data.budget import Budget
+from kvnode.data.checking.bounded_regex import Regex
+from kvnode.data.checking.bounded_schema import Schema
+from kvnode.data.checking.budget import Budget
 from kvnode.data.value_types import MAX_STEPS, TOO_COSTLY, ValueType, steps_for
 
 VALUES: list[Any] = [None, True, False, 0, 1, 1.0, 1.5, 2, -3, "", "a", "ab", "1", [], [1], [1, 1.0], [1, True], {}]

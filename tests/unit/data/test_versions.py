@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from kvnode.data import versions
-from kvnode.data.versions import installed_version
+from kvnode.data.system import versions
+from kvnode.data.system.versions import installed_version
 
 asked = installed_version.__wrapped__
 
@@ -27,7 +27,7 @@ def test_the_folder_that_comes_first_counts(tmp_path: Path, monkeypatch: pytest.
 
 
 def test_without_a_folder_the_metadata_say_it(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("kvnode.data.versions._named", lambda: iter(()))
+    monkeypatch.setattr("kvnode.data.system.versions._named", lambda: iter(()))
     assert asked() == version("kvnode")
 
 

@@ -3,7 +3,7 @@
 import anyio
 import pytest
 
-from kvnode.data.wakeup import Wakeup
+from kvnode.data.system.wakeup import Wakeup
 
 
 @pytest.mark.parametrize("backend", ["asyncio", "trio"])

@@ -10,7 +10,7 @@ from typing import Any, Final, NamedTuple
 
 from kvagents.energy.ems.accounts import Key, as_map
 from kvagents.framework.control import finite
-from kvnode.data.csv_text import inert
+from kvnode.data.text.csv_text import inert
 
 Row = dict[str, Any]
 Entries = Mapping[tuple[Any, ...], Mapping[str, Any]]

@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from kvagents.energy.heat.config import LAYERS
 from kvagents.energy.heat.why import figure
-from kvnode.data.plural import counted
+from kvnode.data.text.plural import counted
 
 Row = Mapping[str, Any]
 WARM_UP: Final = timedelta(minutes=10)

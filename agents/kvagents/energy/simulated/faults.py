@@ -9,7 +9,7 @@ from collections.abc import Collection, Iterable, Mapping
 from typing import Any, Final, NamedTuple, Self
 
 from kvnode.client import ABSENT
-from kvnode.data.times import parse_duration
+from kvnode.data.text.times import parse_duration
 
 KINDS: Final = ("frozen", "stuck", "dropped", "inverted")
 _FORM: Final = re.compile(r"home\.(?P<name>[\w.]+)=(?P<kind>[^@]+)(@(?P<start>[^+]+)(\+(?P<length>.+))?)?")

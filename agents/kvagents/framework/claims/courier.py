@@ -22,7 +22,7 @@ from kvnode.client import EventItem, KvError
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM
 from kvnode.data.hosts import CLAIMS, SILENCE_S
-from kvnode.data.wakeup import Wakeup
+from kvnode.data.system.wakeup import Wakeup
 
 log = logging.getLogger(__name__)
 

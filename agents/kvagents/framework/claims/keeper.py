@@ -22,7 +22,7 @@ from kvagents.framework.tree.kv import Kv, WatchItem
 from kvnode.client import ABSENT, AckTimeout, CasFailed, Change, Expect, KvError, NotFound, Reading, Written
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM
-from kvnode.data.wakeup import Wakeup
+from kvnode.data.system.wakeup import Wakeup
 
 log = logging.getLogger(__name__)
 

@@ -21,7 +21,7 @@ from kvagents.framework.tree.kv import FullKv
 from kvnode.client import Change, KvError, Refused, Uptodate
 from kvnode.data.clock import SYSTEM, until_next
 from kvnode.data.hosts import ANNOUNCE_EVERY_S, CLAIMS, HOSTS, INSTANCE, SILENCE_S, Standing
-from kvnode.data.wakeup import Wakeup
+from kvnode.data.system.wakeup import Wakeup
 
 log = logging.getLogger(__name__)
 

@@ -15,7 +15,7 @@ from kvagents.framework.toolbox.adoption import dests_in, element_of, free_path
 from kvagents.framework.tree.reads import values_below
 from kvnode.client import Put
 from kvnode.core.path import Path
-from kvnode.data.plural import counted
+from kvnode.data.text.plural import counted
 
 Entries = Mapping[Path, Any]
 

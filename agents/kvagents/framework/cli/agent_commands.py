@@ -25,9 +25,9 @@ from kvagents.framework.tree.reads import values_below
 from kvnode.core.path import ROOT as TREE
 from kvnode.core.path import Path, Pattern
 from kvnode.data.about import ABOUT
-from kvnode.data.after_loop import AfterLoop
-from kvnode.data.plural import counted
 from kvnode.data.sources import SOURCES
+from kvnode.data.system.after_loop import AfterLoop
+from kvnode.data.text.plural import counted
 
 
 def _run_command(kind: AgentKind[Any]) -> click.Command:

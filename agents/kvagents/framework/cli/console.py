@@ -33,8 +33,8 @@ from kvnode.cli.errors import unwrap
 from kvnode.cli.session import CommandSession
 from kvnode.client import Address, parse_address
 from kvnode.core.path import Path
-from kvnode.data.times import parse_duration
-from kvnode.data.value_text import parse_value
+from kvnode.data.text.times import parse_duration
+from kvnode.data.text.value_text import parse_value
 
 if TYPE_CHECKING:
     from kvagents.framework.kind import AgentKind

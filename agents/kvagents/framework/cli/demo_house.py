@@ -19,7 +19,7 @@ import asyncclick as click
 
 from kvagents.framework.cli.demo import KV, Node, Process, Stage, until_value
 from kvnode.data.applied import RECORD
-from kvnode.data.yaml_text import documents
+from kvnode.data.text.yaml_text import documents
 
 _SERVERS: Final = {"broker": ("mqtt", "serve"), "web": ("web",)}
 

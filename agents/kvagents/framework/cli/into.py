@@ -11,9 +11,9 @@ import asyncclick as click
 
 from kvagents.framework.cli.console import Console
 from kvnode.core.path import Path
-from kvnode.data.plural import counted
-from kvnode.data.value_text import to_data
-from kvnode.data.yamlout import to_flow
+from kvnode.data.text.plural import counted
+from kvnode.data.text.value_text import to_data
+from kvnode.data.text.yamlout import to_flow
 
 INTO: Final = click.Option(
     ["--into"],

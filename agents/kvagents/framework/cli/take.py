@@ -12,7 +12,7 @@ from kvagents.framework.running.agent import ROOT
 from kvagents.framework.running.config_watch import override
 from kvagents.framework.tree.reads import reading_at
 from kvnode.client import ABSENT
-from kvnode.data.prompts import confirm
+from kvnode.data.system.prompts import confirm
 
 
 @command(

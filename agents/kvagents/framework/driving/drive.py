@@ -31,7 +31,7 @@ from kvnode.client import ABSENT, Change, Uptodate
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM
 from kvnode.data.holds import HOLDS, Mark, SafetyHold, is_automatic
-from kvnode.data.wakeup import Wakeup
+from kvnode.data.system.wakeup import Wakeup
 
 if TYPE_CHECKING:
     from kvagents.framework.link import Link

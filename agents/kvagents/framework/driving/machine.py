@@ -35,10 +35,10 @@ from kvagents.framework.planning.habits import MAIN, STOP, TRAVEL_S, difference
 from kvagents.framework.planning.output_rules import NOTHING
 from kvagents.framework.supervision.retry import DEFAULT_POLICY, RetryPolicy
 from kvnode.core.path import Path
-from kvnode.data.backoff import backoff_s
 from kvnode.data.errors import Severity
 from kvnode.data.holds import DEVICE, MAX_HOLD_S, Decision, Intent, SafetyHold
 from kvnode.data.outcomes import ON_ITS_WAY, Last, Outcome, Result, unmarked
+from kvnode.data.system.backoff import backoff_s
 
 SETTLE_S: Final = 5.0
 """For this long after a write or a return, a change at the device is not taken for a person's."""

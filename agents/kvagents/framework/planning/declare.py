@@ -12,7 +12,7 @@ from kvnode.core.path import Path
 from kvnode.data.kinds import kinds
 from kvnode.data.literals import MISFIT, Domain, Misfit
 from kvnode.data.sources import ACTION, LEVEL, Source
-from kvnode.data.spelling import did_you_mean
+from kvnode.data.text.spelling import did_you_mean
 
 
 def sources_of(agent: str, flows: Iterable[Input | Output | None]) -> dict[Path, Source]:

@@ -8,7 +8,7 @@ from zoneinfo import ZoneInfo
 
 from kvagents.framework.planning.convert import AttributeProblem, attribute_errors
 from kvagents.framework.planning.moments import Moment, Place, Span
-from kvnode.data.times import parse_duration
+from kvnode.data.text.times import parse_duration
 
 MAX_DURATION_S: Final = 366 * 86_400
 

@@ -18,8 +18,8 @@ from kvnode.data.clock import STEP_S, SYSTEM
 from kvnode.data.points import Point
 from kvnode.data.quality import LONGEST_VERDICT, Verdict
 from kvnode.data.sources import Quality, Source
+from kvnode.data.system.wakeup import Wakeup
 from kvnode.data.units import conversion
-from kvnode.data.wakeup import Wakeup
 
 
 @dataclass(frozen=True, slots=True)

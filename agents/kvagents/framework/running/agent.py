@@ -55,7 +55,7 @@ from kvnode.client import Client, KvError
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM
 from kvnode.data.holds import as_program
-from kvnode.data.wakeup import Wakeup
+from kvnode.data.system.wakeup import Wakeup
 
 log = logging.getLogger(__name__)
 

@@ -9,7 +9,7 @@ from contextvars import ContextVar
 from typing import Any, Final
 
 from kvagents.framework.tree.questions import Answer, Question
-from kvnode.data.logs import RecentLines
+from kvnode.data.system.logs import RecentLines
 
 LOG_CALL: Final = "log"
 MAX_LINES: Final = 100

@@ -13,7 +13,7 @@ from importlib.metadata import EntryPoint
 from typing import Any, Final
 
 from kvagents.framework.running.agent import AgentKind
-from kvnode.data.entry_points import AGENTS, complaint, installed
+from kvnode.data.system.entry_points import AGENTS, complaint, installed
 
 GROUP: Final = AGENTS
 

@@ -18,7 +18,7 @@ from kvagents.framework.running.config_watch import Configuration
 from kvagents.framework.tree.kv import Kv
 from kvnode.client import Address, KvError, parse_address
 from kvnode.core.path import Path
-from kvnode.data.wakeup import Wakeup
+from kvnode.data.system.wakeup import Wakeup
 
 log = logging.getLogger(__name__)
 

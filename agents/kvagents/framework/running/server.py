@@ -16,7 +16,7 @@ from kvagents.framework.tree.reporter import Reporter
 from kvnode.client import Client, KvError
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM
-from kvnode.data.logs import set_up_logging
+from kvnode.data.system.logs import set_up_logging
 
 log: Final = logging.getLogger(__name__)
 

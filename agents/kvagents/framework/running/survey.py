@@ -21,7 +21,7 @@ from kvagents.framework.running.bindings import Planned
 from kvagents.framework.running.bindings import planned as planned
 from kvnode.core.path import Path, PathError, Pattern
 from kvnode.data.sources import SOURCES, Source
-from kvnode.data.spelling import did_you_mean
+from kvnode.data.text.spelling import did_you_mean
 
 BOARDS: Final = Path(("web", "board"))
 MOST_HINTS: Final = 20

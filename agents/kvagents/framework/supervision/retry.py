@@ -10,7 +10,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 from typing import Final
 
-from kvnode.data.backoff import backoff_s
+from kvnode.data.system.backoff import backoff_s
 
 
 @dataclass(frozen=True, slots=True)

@@ -26,7 +26,7 @@ from kvnode.client import ABSENT, KvError
 from kvnode.core.path import Path
 from kvnode.data.clock import CLOCK, SYSTEM
 from kvnode.data.errors import Severity
-from kvnode.data.times import rfc3339
+from kvnode.data.text.times import rfc3339
 
 ALL: Final = "all"
 """A write to ``BASE.ack.all`` acknowledges everything that is due by then."""

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import Any, Final
 
 from kvagents.framework.errors import Failed, shown
-from kvnode.data.scalars import plain_scalar
+from kvnode.data.text.scalars import plain_scalar
 
 CHANNELS: Final = ("red", "green", "blue")
 

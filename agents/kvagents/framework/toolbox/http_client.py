@@ -44,7 +44,7 @@ from kvagents.framework.toolbox.origins import parse_allowed as parse_allowed
 from kvagents.framework.toolbox.text import one_line
 from kvagents.framework.toolbox.tls import client_context
 from kvnode.data.clock import SYSTEM
-from kvnode.data.versions import software
+from kvnode.data.system.versions import software
 
 TIMEOUT_S: Final = 30.0
 """The time limit for a whole request, including redirects and the body."""

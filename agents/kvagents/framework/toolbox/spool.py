@@ -24,7 +24,7 @@ from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Final
 
-from kvnode.data.private_files import sync_directory
+from kvnode.data.system.private_files import sync_directory
 
 SEGMENT_BYTES: Final = 1 << 20
 MAX_RECORD_BYTES: Final = 16 << 20

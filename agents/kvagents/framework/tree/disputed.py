@@ -21,7 +21,7 @@ from kvnode.data.clock import SYSTEM
 from kvnode.data.hosts import HOSTS, agent_of
 from kvnode.data.outcomes import COMMANDS
 from kvnode.data.points import describe
-from kvnode.data.wakeup import Wakeup
+from kvnode.data.system.wakeup import Wakeup
 
 CATCH_UP_S: Final = 3.0
 """The time in which the rest of a host's changes is expected."""

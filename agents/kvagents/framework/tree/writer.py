@@ -27,7 +27,7 @@ from kvnode.client import ABSENT, AckTimeout, Closed, Del, KvError, NotFound, Pr
 from kvnode.client.posted import PostedBatch
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM
-from kvnode.data.wakeup import Wakeup
+from kvnode.data.system.wakeup import Wakeup
 
 log = logging.getLogger(__name__)
 

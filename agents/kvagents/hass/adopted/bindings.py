@@ -27,7 +27,7 @@ from kvagents.hass.adopted.parts import (
 from kvagents.hass.adopted.states import EntityWatch, States
 from kvnode.client import EventItem, KvError
 from kvnode.core.path import Path
-from kvnode.data.value_text import to_data
+from kvnode.data.text.value_text import to_data
 
 MAX_WAITING: Final = 100
 """The most service calls that may be in progress, and the most events that may wait for the node."""

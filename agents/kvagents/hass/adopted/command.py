@@ -18,8 +18,8 @@ from kvagents.hass.adopted.parts import EntityState
 from kvnode.client import Put
 from kvnode.core.path import Path
 from kvnode.data.about import ABOUT
-from kvnode.data.plural import counted
 from kvnode.data.sources import SOURCES
+from kvnode.data.text.plural import counted
 
 BATCH: Final = 200
 

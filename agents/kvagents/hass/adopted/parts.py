@@ -14,7 +14,7 @@ from kvagents.framework import Failed, shown
 from kvagents.framework.planning.fade import FADE, Fade
 from kvagents.framework.toolbox.checks import CHANNELS, rgb_of, truth, within
 from kvnode.data.device_classes import spelled
-from kvnode.data.times import aware_time
+from kvnode.data.text.times import aware_time
 from kvnode.data.units import conversion
 
 STATE: Final = "state"

@@ -23,7 +23,7 @@ from kvagents.inv.fields import (
 )
 from kvagents.inv.model import Inventory, Net
 from kvnode.core.path import Path
-from kvnode.data.encodings import decode_export
+from kvnode.data.text.encodings import decode_export
 
 MAX_NEW_ENTRIES: Final = 10_000
 """The default size limit of a batch."""

@@ -13,7 +13,7 @@ from kvagents.inv import fields
 from kvagents.inv.fields import HOSTS, NETS, VLANS, InventoryError
 from kvagents.inv.formats.merge import Merge
 from kvagents.inv.model import Inventory, Vlan, host_numbers
-from kvnode.data import csv_text
+from kvnode.data.text import csv_text
 
 Row = defaultdict[str, str]
 DEFAULT_ROLE: Final = "host"

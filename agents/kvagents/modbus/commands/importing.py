@@ -10,7 +10,7 @@ import anyio
 import asyncclick as click
 
 from kvagents.framework.cli.console import Console, command
-from kvnode.data.encodings import decode_export
+from kvnode.data.text.encodings import decode_export
 
 MAX_BYTES: Final = 1024 * 1024
 

@@ -15,7 +15,7 @@ from ruamel.yaml.constructor import SafeConstructor
 from ruamel.yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
 from kvagents.modbus.descriptions import DescriptionError, describe
-from kvnode.data import yaml_text
+from kvnode.data.text import yaml_text
 
 MAX_POINTS: Final = 1000
 """The most points that a description may have."""

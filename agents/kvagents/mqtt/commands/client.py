@@ -23,7 +23,7 @@ from kvagents.mqtt.io.client import ClientError, MqttClient, connected
 from kvagents.mqtt.ports import PORT, TLS_PORT
 from kvagents.mqtt.session.topics import FilterError, fits, parse_filter
 from kvnode.client import Address
-from kvnode.data.prompts import ask
+from kvnode.data.system.prompts import ask
 
 PASSWORD: Final = "KV_MQTT_PASSWORD"  # an environment variable
 KEEP_ALIVE_S: Final = 60

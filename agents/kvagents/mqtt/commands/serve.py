@@ -10,7 +10,7 @@ import asyncclick as click
 from kvagents.framework.cli.console import LOG_LEVEL, Console, address_option, command, nodes_of, parameters
 from kvagents.mqtt.ports import PORT, TLS_PORT, WEBSOCKET_PORT
 from kvnode.client import Address
-from kvnode.data.after_loop import AfterLoop
+from kvnode.data.system.after_loop import AfterLoop
 
 if TYPE_CHECKING:
     from kvagents.framework.running.server import Launch

@@ -19,9 +19,9 @@ from kvagents.mqtt.passwords import (
     parse_password_file,
     password_file,
 )
-from kvnode.data.folder_lock import FolderLock
-from kvnode.data.private_files import rewrite
-from kvnode.data.prompts import ask
+from kvnode.data.system.folder_lock import FolderLock
+from kvnode.data.system.private_files import rewrite
+from kvnode.data.system.prompts import ask
 
 USERS: Final = click.Option(["--users"], metavar="FILE", required=True, help="The password file.")
 

@@ -10,7 +10,7 @@ from typing import Final
 from kvagents.framework import CannotServe
 from kvnode.client import Client, KvError
 from kvnode.core.path import Path
-from kvnode.data.private_files import make_private_folder, write_private
+from kvnode.data.system.private_files import make_private_folder, write_private
 from kvnode.security.certificates import LOCAL_DOMAINS, for_this_host
 
 from .listeners import Certificate

@@ -25,7 +25,7 @@ from kvnode.client import Options as ClientOptions
 from kvnode.client.identity import Identity, identity_in
 from kvnode.data.clock import SYSTEM, until_next
 from kvnode.data.kinds import kinds
-from kvnode.data.versions import software
+from kvnode.data.system.versions import software
 
 from .acl_file import AclFile
 from .clock import steady

@@ -10,8 +10,8 @@ from typing import Any, Final
 
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
-from kvnode.data.convert import FORMS
-from kvnode.data.scalars import plain_scalar
+from kvnode.data.text.convert import FORMS
+from kvnode.data.text.scalars import plain_scalar
 
 _TRUE: Final = frozenset(("true", "on", "1", "yes", "open", "online"))
 _FALSE: Final = frozenset(("false", "off", "0", "no", "closed", "offline"))

@@ -15,9 +15,9 @@ from ruamel.yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
 from kvagents.rules.files import MAX_BYTES
 from kvagents.rules.home_assistant.syntax import Input, Secret, Unreadable, listed
-from kvnode.data.encodings import LONGEST_MARK, encoding_of
-from kvnode.data.scalars import plain_scalar
-from kvnode.data.yaml_text import YamlTextError, compose_all
+from kvnode.data.text.encodings import LONGEST_MARK, encoding_of
+from kvnode.data.text.scalars import plain_scalar
+from kvnode.data.text.yaml_text import YamlTextError, compose_all
 
 MAX_ITEMS: Final = 2_000_000
 """The most values in all files together, with aliases expanded."""

@@ -18,7 +18,7 @@ from kvagents.series.formats import EPOCH, MICROSECOND
 from kvagents.series.remote import Readable, Sample, Server, Tags, read_host, read_url
 from kvagents.series.remote.names import escaped
 from kvagents.series.tables import NEVER
-from kvnode.data.plural import counted
+from kvnode.data.text.plural import counted
 
 LONGEST_SERIES: Final = 1_000
 """Maximum length of a name with its tags, in bytes."""

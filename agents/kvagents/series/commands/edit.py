@@ -34,7 +34,7 @@ from kvagents.series.tables import NEVER
 from kvagents.series.union import MS
 from kvnode.client import Change, Client
 from kvnode.core.path import ROOT, Path, PathError, Pattern
-from kvnode.data.plural import counted
+from kvnode.data.text.plural import counted
 
 HISTORY: Final = "@.history"
 BUFFERED: Final = 200_000

@@ -19,8 +19,8 @@ from kvagents.series.formats import EPOCH, MICROSECOND, iso
 from kvagents.series.formats.cells import write_value
 from kvagents.series.formats.line_protocol import line
 from kvagents.series.remote.names import filled
-from kvnode.data.csv_text import inert
-from kvnode.data.plural import counted
+from kvnode.data.text.csv_text import inert
+from kvnode.data.text.plural import counted
 
 _SUFFIXES: Final = {".csv": "csv", ".jsonl": "jsonl", ".ndjson": "jsonl", ".lp": "line", ".line": "line"}
 

@@ -16,7 +16,7 @@ from kvagents.series.commands.common import check_period, inventories, local, op
 from kvagents.series.formats import iso
 from kvagents.series.when import before
 from kvnode.core.path import Path
-from kvnode.data.times import rfc3339
+from kvnode.data.text.times import rfc3339
 
 MOST_ROWS: Final = 200_000
 USUAL: Final = {"gauge": ("mean", "low", "high"), "counter": ("gain",), "amount": ("gain",), "state": ("share",)}

@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from kvagents.framework import shown
 from kvagents.series.formats import EPOCH, MICROSECOND, from_epoch
-from kvnode.data.typed_times import parse_time
+from kvnode.data.text.typed_times import parse_time
 
 _WORDS: Final[dict[str, bool | None]] = {
     **dict.fromkeys(("true", "on", "yes", "wahr"), True),

@@ -14,7 +14,7 @@ from pathlib import Path as FilePath
 from typing import Final
 
 from kvagents.series.formats import Hints, Row, hass, influx_csv, line_protocol, table
-from kvnode.data.encodings import encoding_of
+from kvnode.data.text.encodings import encoding_of
 
 LONGEST_LINE: Final = 100_000
 

@@ -17,7 +17,7 @@ from kvagents.series.formats.cells import day_orders, decimal_mark, read_datetim
 from kvagents.series.formats.timeline import Timeline
 from kvagents.series.formats.titles import Title, holds_amounts, read_title
 from kvnode.core.path import Path
-from kvnode.data import csv_text
+from kvnode.data.text import csv_text
 
 MOST_TITLE_LINES: Final = 50
 _PERIOD: Final = re.compile(r"(.*?\d:\d\d(?::\d\d)?)(?: (?:-|\u2013|bis|to) .*\d:\d\d.*)|(\d\d?:\d\d)-\d\d?:\d\d")

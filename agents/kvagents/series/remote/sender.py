@@ -11,7 +11,7 @@ from kvagents.framework import Failed, Link
 from kvagents.series.remote import Remote
 from kvagents.series.remote.outbox import Outbox
 from kvnode.data.errors import Severity
-from kvnode.data.plural import counted
+from kvnode.data.text.plural import counted
 
 LONGEST_RETRY_S: Final = 30.0
 FINISH_S: Final = 3.0

@@ -15,7 +15,7 @@ import pytest
 
 from kvnode.client import connect
 from kvnode.core.effects import Now
-from kvnode.data.redact import Redactor
+from kvnode.data.system.redact import Redactor
 from kvnode.node.config.model import NodeConfig
 from kvnode.node.diagnosis import facts, findings
 from kvnode.node.diagnosis.doctor import about, clean_line, cleaner_of, config_of, examine_stopped

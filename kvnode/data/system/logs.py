@@ -24,10 +24,11 @@ from collections.abc import Iterator
 from datetime import UTC, datetime
 from typing import Any, Final, Literal, TextIO
 
+from kvnode.data.text.plural import counted
+from kvnode.data.text.times import rfc3339
+
 from .line_writer import LineWriter, writer_to
-from .plural import counted
 from .redact import REDACTED, is_secret_name
-from .times import rfc3339
 
 LOGGERS: Final = ("kvnode", "kvagents")
 MAX_FIELD_CHARS: Final = 2_000

@@ -16,8 +16,8 @@ import json
 from typing import Any, Final
 
 from kvnode.codec.values import MAX_DEPTH, ValueCodecError, ValueTypeError, from_json, pack, to_json
-from kvnode.data.json_text import RepeatedKey, load_one, problem_of
-from kvnode.data.scalars import ScalarError, plain_scalar
+from kvnode.data.text.json_text import RepeatedKey, load_one, problem_of
+from kvnode.data.text.scalars import ScalarError, plain_scalar
 
 _BLANK: Final = " \t\r\n"
 _USE_STRING: Final = "use --string to take it as text"

@@ -1,0 +1,1 @@
+"""Checks of values against JSON Schemas and regular expressions."""

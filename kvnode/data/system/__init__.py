@@ -1,0 +1,1 @@
+"""The process and its machine: logs, files, prompts, entry points and waiting."""
