@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Iterable
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple, Protocol
 
 from anyio.lowlevel import RunVar
 from msgspec.structs import replace
@@ -21,15 +21,37 @@ from msgspec.structs import replace
 from kvnode.codec import client_messages as p
 from kvnode.codec.client import HANDOVER, AnyRequest
 
-if TYPE_CHECKING:
-    from .follow import FollowStream
-    from .session import Session
-
 MOST_REMEMBERED: Final = 10_000
 
 _Allowed = dict[tuple[p.Elements, str | None], p.EventRow]
 """An event as the node delivered it, by its path and the author that the sender named."""
 _PEERS: Final[RunVar[list[Handover]]] = RunVar("handovers")
+
+
+class Session(Protocol):
+    """The part of a client's session that matters here."""
+
+    @property
+    def node(self) -> p.ServerHello | None:
+        """The greeting of the connected node."""
+
+    @property
+    def event_streams(self) -> set[int]:
+        """The open streams of :meth:`Client.events`."""
+
+
+class Receiver(Protocol):
+    """A stream that takes events from senders in this process."""
+
+    @property
+    def tag(self) -> int:
+        """The number by which the node knows it."""
+
+    def covers(self, path: p.Elements, /) -> bool:
+        """Return True if it follows this path."""
+
+    def hand(self, row: p.EventRow, /) -> bool:
+        """Take an event, or return False if there is no room."""
 
 
 class _Detour(NamedTuple):
@@ -65,7 +87,7 @@ class Handover:
     def __init__(self, session: Session, top: str) -> None:
         self._session: Final = session
         self._top: Final = top
-        self.streams: Final[dict[FollowStream, dict[Handover, _Route]]] = {}
+        self.streams: Final[dict[Receiver, dict[Handover, _Route]]] = {}
         """The session's open streams, each with its routes by sender."""
         self.peers: Final = _PEERS.get([])
         self.peers.append(self)
@@ -89,7 +111,7 @@ class Handover:
                 route.is_behind_write = False
         return replace(request, served=tuple(served))
 
-    def heard(self, stream: FollowStream, rows: Iterable[p.EventRow]) -> None:
+    def heard(self, stream: Receiver, rows: Iterable[p.EventRow]) -> None:
         """Note the events that the node has delivered to one of the session's streams."""
         for row in rows:
             for sender, route in self.streams[stream].items():
@@ -102,7 +124,7 @@ class Handover:
         for route in [one for peer in self.peers for routes in peer.streams.values() for one in routes.values()]:
             route.allowed = {}
 
-    def _routes(self) -> Iterable[tuple[Session, FollowStream, _Route]]:
+    def _routes(self) -> Iterable[tuple[Session, Receiver, _Route]]:
         """Yield the routes to the streams of the other sessions at the same node."""
         node = self._session.node
         if node is None or HANDOVER not in node.features:

@@ -72,6 +72,8 @@ class FollowedCluster(Cluster):
 class Follower:
     """A client, with the judgement of what it is told. It is the client's session, too: `sent` goes to the node."""
 
+    handover = None
+
     def __init__(self, cluster: FollowedCluster, rng: random.Random) -> None:
         self.cluster = cluster
         self.latest, self.initial = rng.random() < 0.3, rng.random() < 0.8

@@ -172,6 +172,7 @@ REVIEWED = {
     ("Batch", "lazy"): "harmless: the write is at the level memory, and so is stored sooner",
     ("Batch", "quiet"): "harmless: an answer comes that nobody waits for",
     ("SendEvent", "quiet"): "harmless: an answer comes that nobody waits for",
+    ("SendEvent", "served"): "harmless: it is empty unless the node has the feature handover",
     ("Watch", "batch_ms"): "harmless: changes come at once",
     ("Events", "back_ms"): "harmless: only new events come, as before",
     ("Tree", "keys"): "harmless: values come that nobody asked for",

@@ -4,7 +4,7 @@ const POLL_MS = 3000;
 
 /** @param {import("../../web/static/kvnode.js").Kv} kv */
 export default function homekit(kv) {
-  const { api, live, changed, html, svg, paths } = kv;
+  const { api, live, changed, html, svg, paths, t } = kv;
   /** @type {Map<string, {code?: string, rows?: number[][], problem?: string}>} */
   const setups = new Map();
   /** @type {any} */
@@ -24,10 +24,10 @@ export default function homekit(kv) {
   function bridge(name) {
     const { code, rows, problem } = setups.get(name) ?? {};
     if (problem) return html`<p>${problem}</p>`;
-    if (!rows) return html`<p class="quiet">Asking the bridge …</p>`;
+    if (!rows) return html`<p class="quiet">${t("Asking the bridge …")}</p>`;
     const modules = rows.flatMap((row, y) => row.map((bit, x) => (bit ? `M${x} ${y}h1v1h-1z` : ""))).join("");
-    return html`<svg class="qr" viewBox="-4 -4 ${rows.length + 8} ${rows.length + 8}" role="img" aria-label="QR code">${svg`<path d=${modules} />`}</svg>
-      <p>In the Home app, choose Add Accessory and scan this, or type <span class="mono">${code}</span>.</p>`;
+    return html`<svg class="qr" viewBox="-4 -4 ${rows.length + 8} ${rows.length + 8}" role="img" aria-label=${t("QR code")}>${svg`<path d=${modules} />`}</svg>
+      <p>${t("In the Home app, choose Add Accessory. Scan the picture, or type this code:")} <span class="mono">${code}</span></p>`;
   }
 
   return {
@@ -51,8 +51,8 @@ export default function homekit(kv) {
     draw() {
       const isEmpty = watch.isComplete && !names().length;
       return html`<div class="stack">
-        <div class="page-head"><h1>Apple Home</h1></div>
-        ${isEmpty ? html`<p>Add <code>homekit: {}</code> to the agents in the house file.</p>` : kv.nothing}
+        <div class="page-head"><h1>${t("Apple Home")}</h1></div>
+        ${isEmpty ? html`<p>${t("Add this to the agents in the house file:")} <code>homekit: {}</code></p>` : kv.nothing}
         ${names().map((name) => html`<section class="card"><h2>${name}</h2>${bridge(name)}</section>`)}
       </div>`;
     },

@@ -204,4 +204,8 @@ export const GERMAN = {
   "Hosts": "Rechner", "Find hosts": "Rechner suchen", "Name, address or MAC": "Name, Adresse oder MAC", "Found {count} of {all}": "{count} von {all} gefunden", "Area": "Ort", "Groups": "Gruppen", "seen": "gesehen",
   "No hosts yet": "Noch keine Rechner", "These commands add some:": "Diese Befehle legen welche an:", "was written on two nodes at once. Run": "wurde auf zwei Knoten zugleich geschrieben. Das prüft",
   "Nets": "Netze", "Net": "Netz", "Prefixes": "Präfixe", "DHCP pool": "DHCP-Bereich", "Assigned": "Vergeben", "Unknown devices": "Unbekannte Geräte", "Seen by": "Gesehen von",
+  // Apple Home
+  "Apple Home": "Apple Home", "Asking the bridge …": "Frage die Bridge …",
+  "In the Home app, choose Add Accessory. Scan the picture, or type this code:": "In der Home-App „Gerät hinzufügen“ wählen, dann das Bild scannen oder diesen Code eingeben:",
+  "Add this to the agents in the house file:": "In der Hausdatei bei den Agenten eintragen:",
 };
