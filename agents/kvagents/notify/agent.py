@@ -208,7 +208,8 @@ class _Sender:
             if self._outbox.ledger.deferred and may_send:
                 wait_s = self._resend_at - anyio.current_time()
                 if wait_s <= 0:
-                    await self._resend()
+                    with anyio.CancelScope() as self._delivery:
+                        await self._resend()
                     return
         await anyio.sleep(SETTLE_S)
         with anyio.move_on_after(wait_s if 0 < wait_s < CHECK_S else CHECK_S):
