@@ -189,7 +189,7 @@ paths:
   /uses/{path}:
     get:
       operationId: listUses
-      summary: List the bindings, rules and boards that read or write a path, or anything below it
+      summary: List the bindings, rules and dashboards that read or write a path, or anything below it
       parameters:
         - $ref: "#/components/parameters/path"
       responses:

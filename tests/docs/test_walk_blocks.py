@@ -9,11 +9,9 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 import pytest
-from anyio.from_thread import start_blocking_portal
 
 from kvagents.satellite.simulated import SimulatedBoard
 from kvnode.testing.processes import free_port
-from tests.agents.hass.fake_api import TOKEN, FakeApi
 from tests.agents.modbus.counterparts import Server, Unit
 from tests.agents.modbus.test_import import EVCC, HASS
 from tests.docs.console import free_udp_port
@@ -43,19 +41,6 @@ class Setting:
     """Starts a counterpart, or writes a file that the page shows."""
     patient: tuple[str, ...] = ()
     """The beginnings of commands that are repeated until an agent that has just started is ready for them."""
-
-
-def home_assistant(walk: Walk, host: Host) -> None:
-    api = FakeApi()
-    api.others = {"area": [{"area_id": "k", "name": "Kitchen"}], "device": [{"id": "d", "name": "Front door"}]}
-    for entity, more in {"light.hall": {}, "switch.plug": {"area_id": "k"}, "lock.door": {"device_id": "d"}}.items():
-        api.add(entity, "locked" if entity == "lock.door" else "on")
-        api.registry[entity] |= more
-    portal = walk.enter_context(start_blocking_portal())
-    walk.enter_context(portal.wrap_async_context_manager(api.serving()))
-    walk.actual["http://homeassistant.local:8123"] = api.url
-    secrets = next(block for block in walk.blocks("yaml") if "token:" in block)
-    (host.home / "secrets.yaml").write_text(walk.adapt(secrets).replace("TOKEN", TOKEN))
 
 
 def modbus_device(walk: Walk, host: Host) -> None:
@@ -98,7 +83,6 @@ SETTINGS = {
             "gpio list": "gpio list sim:127.0.0.1:{port}",
         },
     ),
-    "agents/hass": Setting(prepare=home_assistant),
     "agents/inv": Setting(
         (
             "kv inv net add lan 192.0.2.0/24",
@@ -190,7 +174,7 @@ CLUSTERS = "secure store"
 def test_every_page_with_commands_is_walked() -> None:
     names = [page[len("docs/") : -len(".md")] for page in PAGES if page.startswith("docs/")]
     written = [name for name in names if not name.startswith(("reference/agents", "reference/cli", "reference/config"))]
-    others = {f"how-to/{name}" for name in f"{GUIDES} {CLUSTERS}".split()} | {"reference/import"}
+    others = {f"how-to/{name}" for name in f"{GUIDES} {CLUSTERS}".split()} | {"agents/hass", "reference/import"}
     assert {name for name in written if to_run(name)} == SETTINGS.keys() | others
 
 

@@ -9,8 +9,10 @@ from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
+from anyio.from_thread import start_blocking_portal
 
 from kvnode.testing.processes import free_port
+from tests.agents.hass.fake_api import TOKEN, FakeApi
 from tests.agents.modbus.counterparts import Unit, on_line
 from tests.agents.modbus.lines import Line
 from tests.docs.walk import TIMEOUT_S, Host, Walk
@@ -145,6 +147,29 @@ def test_automate(open_page: Callable[[str], Walk]) -> None:
     host.until(walk.adapt("kv why home.hall.lamp"), "motion")
     host.until(walk.adapt("kv rules trace hall"), "motion")
     host.type("kv plan house --since 7d")
+
+
+def test_home_assistant(open_page: Callable[[str], Walk]) -> None:
+    walk = open_page("../agents/hass")
+    api = FakeApi()
+    api.others = {"area": [{"area_id": "k", "name": "Kitchen"}], "device": [{"id": "d", "name": "Front door"}]}
+    for entity, more in {"light.hall": {}, "switch.plug": {"area_id": "k"}, "lock.door": {"device_id": "d"}}.items():
+        api.add(entity, "locked" if entity == "lock.door" else "on")
+        api.registry[entity] |= more
+    portal = walk.enter_context(start_blocking_portal())
+    walk.enter_context(portal.wrap_async_context_manager(api.serving()))
+    walk.actual["http://homeassistant.local:8123"] = api.url
+
+    host = running_house(walk)
+    save(host, "hass", 'agents:\n  hass: {pattern: "home.#"}')
+    secrets = next(block for block in walk.blocks("text") if "token:" in block)
+    (host.home / "house/secrets.yaml").write_text(walk.adapt(secrets).replace("TOKEN", TOKEN))
+    (host.home / "house/secrets.yaml").chmod(0o600)
+    host.type("kv apply", "house --yes")
+    for command in walk.commands("kv "):
+        if command != "kv apply":
+            host.type(command)
+    host.until("kv get home.kitchen.plug", "^true$")
 
 
 BURNER = (

@@ -1,4 +1,4 @@
-"""``GET uses/PATH``: the bindings, rules and boards that read or write a path.
+"""``GET uses/PATH``: the bindings, rules and dashboards that read or write a path.
 
 The answer takes a plan of every agent. That imports all their code and may run for seconds, so a child process does it,
 once for each version of the configuration.

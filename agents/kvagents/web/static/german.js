@@ -21,12 +21,12 @@ export const GERMAN = {
   "{text} is not a number.": "{text} ist keine Zahl.", "and {count} more": "und {count} weitere",
 
   // Rooms and boards
-  "Boards": "Ansichten", "Board {name}": "Ansicht {name}", "Create": "Anlegen", "Board saved.": "Ansicht gespeichert.", "Restored the previous board.": "Die vorige Ansicht ist wiederhergestellt.",
-  "Board saved. Keep earlier versions, so that you can undo changes?": "Ansicht gespeichert. Frühere Versionen aufheben, um Änderungen zurücknehmen zu können?", "Keep them": "Aufheben",
+  "Dashboards": "Ansichten", "Dashboard {name}": "Ansicht {name}", "Create": "Anlegen", "Dashboard saved.": "Ansicht gespeichert.", "Restored the previous dashboard.": "Die vorige Ansicht ist wiederhergestellt.",
+  "Dashboard saved. Keep earlier versions, so that you can undo changes?": "Ansicht gespeichert. Frühere Versionen aufheben, um Änderungen zurücknehmen zu können?", "Keep them": "Aufheben",
   "Move left:": "Nach links:", "Move right:": "Nach rechts:", "Change size:": "Größe ändern:", "Remove:": "Entfernen:", "Path of a value to add": "Pfad des neuen Werts",
   "Devices": "Geräte", "Nothing found": "Nichts gefunden", "Search all values": "Alle Werte durchsuchen", "Nothing to show yet": "Noch nichts zu sehen",
   "Devices appear here as soon as an agent reports them.": "Geräte erscheinen hier, sobald ein Agent sie meldet.",
-  "Arrange": "Anordnen", "Choose Arrange to add tiles.": "Mit „Anordnen“ lassen sich Kacheln hinzufügen.", "New board": "Neue Ansicht", "Undo last save": "Speichern zurücknehmen", "Add a tile": "Kachel hinzufügen",
+  "Arrange": "Anordnen", "Choose Arrange to add tiles.": "Mit „Anordnen“ lassen sich Kacheln hinzufügen.", "New dashboard": "Neue Ansicht", "Undo last save": "Speichern zurücknehmen", "Add a tile": "Kachel hinzufügen",
   "Up": "Auf", "Stop": "Stopp", "Down": "Ab", "Raise {name}": "{name} erhöhen", "Lower {name}": "{name} senken",
   "waiting": "wartet", "conflict": "Konflikt", "no value": "kein Wert", "no contact": "kein Kontakt", "faulty": "gestört", "unconfirmed": "unbestätigt",
   "{age} old": "{age} alt", "{age} ago": "vor {age}", "just now": "gerade eben", "{low} to {high} {unit} in {hours} h": "{low} bis {high} {unit} in {hours} h",

@@ -100,14 +100,14 @@ export default function board(kv) {
     changed();
     if (row) return;
     const isKept = await api.ask("entries", { query: { path: "@.history.web" } }).then(({ rows }) => rows.length, () => 1);
-    if (isKept || !kv.may("write", "@.history.web")) parts.say(t("Board saved."));
-    else parts.say(t("Board saved. Keep earlier versions, so that you can undo changes?"), t("Keep them"), () => void parts.attempt(() => api.set("@.history.web", KEPT, [])));
+    if (isKept || !kv.may("write", "@.history.web")) parts.say(t("Dashboard saved."));
+    else parts.say(t("Dashboard saved. Keep earlier versions, so that you can undo changes?"), t("Keep them"), () => void parts.attempt(() => api.set("@.history.web", KEPT, [])));
   }
 
   async function undo() {
     if (await parts.attempt(() => api.ask(`undo/${api.place(entry())}`, { method: "POST", body: {} }))) {
       draft = null;
-      parts.say(t("Restored the previous board."));
+      parts.say(t("Restored the previous dashboard."));
     }
   }
 
@@ -141,7 +141,7 @@ export default function board(kv) {
   }
 
   async function create() {
-    const yes = await parts.confirm(t("New board"), html`<div class="field"><label for="board-name">${t("Name")}</label><input id="board-name" /></div>`, t("Create"));
+    const yes = await parts.confirm(t("New dashboard"), html`<div class="field"><label for="board-name">${t("Name")}</label><input id="board-name" /></div>`, t("Create"));
     const text = parts.entered("board-name");
     if (!yes || !text) return;
     if (await parts.attempt(() => api.set(entry(text), { title: text, tiles: [] }, []))) kv.go(`#//${encodeURIComponent(text)}`);
@@ -206,11 +206,11 @@ export default function board(kv) {
     return html`<div class="page-head">
       <h1>${stored()?.title ?? (name === FIRST ? t("Home") : title(name))}</h1>
       ${names.length > 1
-        ? html`<nav class="tabs" aria-label=${t("Boards")}>${names.map((one) => (one === name ? nothing : html`<a class="button" href="#//${encodeURIComponent(one)}">${live.get(entry(one))?.value?.title ?? title(one)}</a>`))}</nav>`
+        ? html`<nav class="tabs" aria-label=${t("Dashboards")}>${names.map((one) => (one === name ? nothing : html`<a class="button" href="#//${encodeURIComponent(one)}">${live.get(entry(one))?.value?.title ?? title(one)}</a>`))}</nav>`
         : nothing}
       <span class="fill"></span>
       ${draft
-        ? html`<button class="plain" @click=${create}>${t("New board")}</button>
+        ? html`<button class="plain" @click=${create}>${t("New dashboard")}</button>
             ${live.get(entry()) ? html`<button class="plain" @click=${undo}>${parts.icon("undo")}${t("Undo last save")}</button>` : nothing}
             <button @click=${() => ((draft = null), changed())}>${t("Cancel")}</button><button class="main" @click=${save}>${t("Save")}</button>`
         : isLoaded() && kv.may("write", entry())

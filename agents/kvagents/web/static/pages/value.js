@@ -122,7 +122,7 @@ export default function value(kv) {
       const [, kind, name, ...rest] = paths.split(entry);
       const [href, icon, title] =
         kind === "rules" ? [`#/rules/${encodeURIComponent([name, ...rest].join("."))}`, "rules", t("Rule {name}", { name: rest.map(paths.shown).join(" ").replaceAll("_", " ") || name })]
-        : kind === "board" ? [`#//${encodeURIComponent(paths.shown(name))}`, "board", t("Board {name}", { name: paths.shown(name) })]
+        : kind === "board" ? [`#//${encodeURIComponent(paths.shown(name))}`, "board", t("Dashboard {name}", { name: paths.shown(name) })]
         : [`#/agents/${encodeURIComponent(`${kind}/${name}`)}`, "agents", `${kind}/${name} ${rest.join(".")}`];
       const isWriter = rows.some((row) => row.entry === entry && row.mode === "writes");
       return html`<li><a href=${href}>${parts.icon(icon)}<span class="fill">${title}</span><span class="quiet small">${isWriter ? t("sets it") : t("reads it")}</span></a></li>`;
