@@ -8,16 +8,14 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
-import yaml
-
 from kvhouse.compiling import DEFAULT_NAME, House
-from kvhouse.documents import LOADER
 from kvhouse.folder import Item
 from kvhouse.renaming import Edit, edited
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
 from kvnode.data.about import ABOUT
 from kvnode.data.text.value_text import to_data
+from kvnode.data.text.yaml_text import located_nodes
 from kvnode.data.text.yamlout import to_flow
 
 _RULES: Final = Path(("agent", "rules", DEFAULT_NAME))
@@ -104,9 +102,9 @@ def _with_binding(written: dict[str, Any], key: str, before: dict[str, Any], aft
 
 
 def _items_in(text: str) -> Iterator[tuple[Any, Any, Any]]:
-    for root in yaml.compose_all(text, LOADER):
-        for _, section in root.value if isinstance(root, yaml.MappingNode) else ():
-            if isinstance(section, yaml.MappingNode):
+    for root in located_nodes(text):
+        for _, section in root.value if root.id == "mapping" else ():
+            if section.id == "mapping":
                 yield from ((section, key, node) for key, node in section.value)
 
 
@@ -139,7 +137,7 @@ def _map_edits(text: str, node: Any, before: Mapping[str, Any], after: Mapping[s
 
 def _is_own_map(node: Any, key: Any) -> bool:
     """Return True for a map that is neither an alias nor merges one."""
-    is_here = isinstance(node, yaml.MappingNode) and node.start_mark.index > key.start_mark.index
+    is_here = node.id == "mapping" and node.start_mark.index > key.start_mark.index
     return is_here and all(inner.value != "<<" for inner, _ in node.value)
 
 
@@ -148,10 +146,10 @@ def _end(text: str, key: Any, node: Any) -> int:
     if node.start_mark.index < key.start_mark.index:  # the marks of an alias are those of its anchor
         start = text.index("*", key.end_mark.index)
         return start + len(text[start:].split(None, 1)[0].rstrip(",}"))
-    if isinstance(node, yaml.ScalarNode) or node.flow_style:
+    if node.id == "scalar" or node.flow_style:
         return len(text[: node.end_mark.index].rstrip())
     last = node.value[-1]
-    return _end(text, *last) if isinstance(node, yaml.MappingNode) else _end(text, key, last)
+    return _end(text, *last) if node.id == "mapping" else _end(text, key, last)
 
 
 def _line_end(text: str, at: int) -> int:

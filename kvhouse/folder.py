@@ -7,12 +7,13 @@ from dataclasses import dataclass, field
 from pathlib import Path as FilePath
 from typing import Any, Final, NamedTuple
 
-from kvhouse.documents import MAX_BYTES, Map, decoded, parse
+from kvhouse.documents import MAX_BYTES, decoded, parse
 from kvhouse.errors import Invalid, Where
 from kvnode.cli.errors import usage
 from kvnode.data.system.private_files import rewrite
 from kvnode.data.text.encodings import encoding_of
 from kvnode.data.text.spelling import did_you_mean
+from kvnode.data.text.yaml_text import Map
 
 SECTIONS: Final = ("hosts", "agents", "values", "rules", "entries")
 ZONE: Final = "zone"

@@ -2,18 +2,15 @@
 
 from __future__ import annotations
 
-import re
 import secrets
 import stat
 from pathlib import Path as FilePath
 from typing import Any, Final
 
-import yaml
-
 from kvagents.framework.cli.into import flow_text
 from kvagents.framework.running import registry
 from kvhouse.compiling import House, Mistake, agent_path
-from kvhouse.documents import Map, events, parse
+from kvhouse.documents import HOUSE_YAML
 from kvhouse.errors import Invalid, Where
 from kvhouse.folder import SECRETS, read_text
 from kvhouse.hosts import SERVER_USERS, SOCKETS, Layout, Settings, user_of_program
@@ -25,6 +22,7 @@ from kvnode.cli.errors import CliError, Exit, complain, usage
 from kvnode.cli.key_files import admin_folder
 from kvnode.core.path import Path
 from kvnode.data.system.private_files import make_private_folder, write_private
+from kvnode.data.text.yaml_text import Map, YamlTextError, line_of_bare_anchor, located_documents
 from kvnode.security.codes import RECOVERY_BYTES, written
 from kvnode.security.identity import INVITATION, KEY, Identity, read_invitation
 from kvnode.security.logins import new_token
@@ -117,12 +115,10 @@ def _parse_quietly(file: FilePath) -> list[Any]:
     """Parse a file of secrets. The parser's own messages may quote a part of one. Raises Invalid."""
     text = read_text(file)
     try:
-        documents = parse(str(file), text)
-        anchored = [event for event in events(text) if isinstance(event, yaml.ScalarEvent) and event.anchor]
-        line = next((event.start_mark.line + 1 for event in anchored if not event.value), None)
-    except Invalid as error:
-        found = re.match(r": line (\d+)", str(error).removeprefix(str(file)))
-        line = int(found[1]) if found else 1
+        documents = located_documents(text, HOUSE_YAML)
+        line = line_of_bare_anchor(text)
+    except YamlTextError as error:
+        line = error.line
     if line is not None:
         why = "not valid YAML; indent with spaces, name each key once, and put a secret with punctuation in quotes"
         raise Invalid([Where(str(file), line).says(why)])

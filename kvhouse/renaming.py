@@ -10,15 +10,13 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
-import yaml
-
 from kvagents.framework.cli.into import flow_text
 from kvagents.framework.planning.expression import with_names
 from kvagents.rules.values import PLACEHOLDER
-from kvhouse.documents import LOADER
 from kvnode.core.path import Path, PathError, Pattern
 from kvnode.data.about import ABOUT
 from kvnode.data.text.scalars import plain_scalar
+from kvnode.data.text.yaml_text import located_nodes
 
 _NOT_PATHS: Final = frozenset({
     "hosts", "zone", "name", "title", "area", "id", "kind", "unit", "options", "host", "server", "url", "topic",
@@ -102,15 +100,15 @@ class Rename:
 
     def file(self, text: str) -> str:
         """Rewrite the text of a file."""
-        edits = {edit for root in yaml.compose_all(text, LOADER) for edit in self._edits(text, root, ())}
+        edits = {edit for root in located_nodes(text) for edit in self._edits(text, root, ())}
         return edited(text, sorted(edits))
 
     def _edits(self, text: str, node: Any, keys: Keys, *, is_key: bool = False) -> Iterator[Edit]:
-        if isinstance(node, yaml.MappingNode):
+        if node.id == "mapping":
             for key, value in node.value:
                 yield from self._edits(text, key, keys, is_key=True)
                 yield from self._edits(text, value, (*keys, key.value))
-        elif isinstance(node, yaml.SequenceNode):
+        elif node.id == "sequence":
             for item in node.value:
                 yield from self._edits(text, item, keys)
         elif (new := self.scalar(node.value, keys, is_key=is_key)) != node.value:
@@ -165,9 +163,9 @@ def _inline(value: Any) -> str:
 def with_keys(text: str, additions: Mapping[tuple[int, str], Mapping[str, Any]]) -> str:
     """Add attributes to items of a file, each identified by its line and name. Maps that exist are extended."""
     edits: set[Edit] = set()
-    for root in yaml.compose_all(text, LOADER):
-        sections = root.value if isinstance(root, yaml.MappingNode) else ()
-        for key, node in (item for _, one in sections if isinstance(one, yaml.MappingNode) for item in one.value):
+    for root in located_nodes(text):
+        sections = root.value if root.id == "mapping" else ()
+        for key, node in (item for _, one in sections if one.id == "mapping" for item in one.value):
             if more := additions.get((key.start_mark.line + 1, key.value)):
                 edits.update(_insertions(text, node, more))
     return edited(text, sorted(edits))
@@ -175,7 +173,7 @@ def with_keys(text: str, additions: Mapping[tuple[int, str], Mapping[str, Any]])
 
 def _insertions(text: str, node: Any, more: Mapping[str, Any]) -> Iterator[Edit]:
     start, end = node.start_mark.index, node.end_mark.index
-    if not isinstance(node, yaml.MappingNode) or not node.value:
+    if node.id != "mapping" or not node.value:
         space = " " if start == end else ""
         yield start, end, space + _inline(dict(more))
         return

@@ -11,11 +11,11 @@ from typing import Any, Final
 
 from mpremote.transport import TransportError, TransportExecError
 from mpremote.transport_serial import SerialTransport
-from ruamel.yaml import YAML
 
 from kvagents.framework import Failed
 from kvagents.satellite.image import installation
 from kvnode.data.system.private_files import rewrite
+from kvnode.data.text.yaml_text import with_entry
 from kvnode.transport.address import LineSettings
 from kvnode.transport.serial_port import PortError, SerialPort
 
@@ -92,13 +92,8 @@ def _copy(board: Any, files: Mapping[str, bytes], progress: Progress) -> None:
 
 def store_key(file: Path, name: str, key: str | None) -> None:
     """Set or remove a board's key in a secrets file, and keep the file's other entries, comments and owner."""
-    yaml = YAML()
-    content = (yaml.load(file.read_text("utf-8-sig")) if file.exists() else None) or {}
-    if key:
-        content[name] = {"key": key}
-    elif content.pop(name, None) is None:
-        return
-    file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-    data = io.BytesIO()
-    yaml.dump(content, data)
-    rewrite(file, data.getvalue())
+    text = file.read_text("utf-8-sig") if file.exists() else ""
+    changed = with_entry(text, name, {"key": key} if key else None)
+    if changed is not None:
+        file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+        rewrite(file, changed.encode())

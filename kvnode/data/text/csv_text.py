@@ -27,18 +27,20 @@ def header_candidates(lines: Iterable[str], most_lines: int = MAX_TITLE_LINES) -
             yield number, delimiter, [cell.strip() for cell in cells]
 
 
-def rows(lines: Iterable[str], delimiter: str, after: int = 0) -> Iterator[tuple[int, list[str]]]:
+def rows(
+    lines: Iterable[str], delimiter: str, after: int = 0, *, strip: bool = True
+) -> Iterator[tuple[int, list[str]]]:
     """Yield the first line number and the cells of each row below line `after`, except blank rows. Raises ValueError.
 
-    Cells are stripped, unless a leading apostrophe marks them as literal text.
+    With `strip`, cells lose their outer spaces, unless a leading apostrophe marks them as literal text.
     """
-    reader = csv.reader(chain(islice(lines, after, None), ("\n", _END)), delimiter=delimiter, skipinitialspace=True)
+    reader = csv.reader(chain(islice(lines, after, None), ("\n", _END)), delimiter=delimiter, skipinitialspace=strip)
     line = after + 1
     try:
         for raw in reader:
             if raw and raw[-1].endswith(f"\n{_END}"):
                 raise ValueError(f"line {line}: a quote is never closed")
-            cells = [cell if cell.startswith("'") else cell.strip() for cell in raw]
+            cells = [cell.strip() if strip and not cell.startswith("'") else cell for cell in raw]
             if any(cells) and cells != [_END]:
                 yield line, cells
             line = after + reader.line_num + 1

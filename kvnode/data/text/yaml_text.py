@@ -1,27 +1,40 @@
-"""Reads values from YAML. Scalars mean the same as on the command line.
+"""Parses YAML, within limits and with errors of one line. No other module uses a YAML library.
 
-That is the core schema of YAML 1.2 (see :mod:`.scalars`), where ``1_000`` and a time without a zone are text. In
-addition, a time with a zone is a time, and the tag ``!!binary`` makes bytes. The module is slow to import.
+By default, scalars mean the same as on the command line. That is the core schema of YAML 1.2 (see :mod:`.scalars`),
+where ``1_000`` and a time without a zone are text. In addition, a time with a zone is a time, and the tag ``!!binary``
+makes bytes.
+
+There are two parsers, because each refuses files that the other accepts: only ruamel.yaml reads ``[::1]``, and only
+libyaml a tab after a colon. Houses are read by libyaml, since ruamel.yaml takes ten seconds for a large one. Both are
+slow to import, so each is imported on first use.
 """
 
 from __future__ import annotations
 
+import io
 import math
 import re
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from datetime import UTC, datetime
-from typing import Any, Final
-
-from ruamel.yaml import YAML
-from ruamel.yaml.constructor import SafeConstructor
-from ruamel.yaml.error import MarkedYAMLError, YAMLError
-from ruamel.yaml.nodes import Node, ScalarNode
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from kvnode.codec.values import MAX_VALUE_BYTES, from_json, to_json
 
 from .scalars import plain_scalar
 
+if TYPE_CHECKING:
+    from ruamel.yaml import YAML
+    from ruamel.yaml.constructor import SafeConstructor
+
+Node = Any
+"""A node of either parser. Its ``id`` is ``"scalar"``, ``"sequence"`` or ``"mapping"``, and its ``value`` accordingly a
+text, a list of nodes or a list of pairs. It also has a ``tag``, a ``start_mark`` and an ``end_mark``."""
+
+STANDARD_TAG: Final = "tag:yaml.org,2002:"
+CORE_TAGS: Final = tuple(STANDARD_TAG + name for name in ("null", "bool", "int", "float"))
+_MERGE_KEY: Final = "<<"
+_MERGE_TAG: Final = f"{STANDARD_TAG}merge"
 _HAS_ZONE: Final = re.compile(r".*:\d\d(\.\d*)?\s*([Zz]|[+-]\d\d?(:?\d\d)?)", re.ASCII)
 
 
@@ -41,27 +54,7 @@ class YamlTextError(ValueError):
         return f"{file}, line {self.line}" if self.line else str(file)
 
 
-class _Constructor(SafeConstructor):
-    """A constructor that reads unquoted scalars as the command line does."""
-
-    def construct_plain(self, node: ScalarNode) -> Any:
-        return plain_scalar(str(node.value))
-
-    def construct_time(self, node: ScalarNode) -> Any:
-        text = str(node.value)
-        found = self.construct_yaml_timestamp(node) if _HAS_ZONE.fullmatch(text) else None
-        if not isinstance(found, datetime):
-            return text
-        return found if found.tzinfo else found.replace(tzinfo=UTC)
-
-    def construct_text(self, node: ScalarNode) -> Any:
-        return str(node.value)
-
-
-for _tag in ("null", "bool", "int", "float"):
-    _Constructor.add_constructor(f"tag:yaml.org,2002:{_tag}", _Constructor.construct_plain)
-_Constructor.add_constructor("tag:yaml.org,2002:timestamp", _Constructor.construct_time)
-_Constructor.add_constructor("tag:yaml.org,2002:value", _Constructor.construct_text)
+# -- ruamel.yaml -------------------------------------------------------------------------------------------------
 
 
 def load_all(text: str) -> Iterator[Any]:
@@ -79,21 +72,29 @@ def native_documents(text: str, tags: Mapping[str, Callable[[str], Any]] | None 
 
     `tags` make values from the scalars that have further tags.
     """
+    from ruamel.yaml.constructor import SafeConstructor
 
-    class WithTags(_Constructor):
-        pass
+    class Constructor(SafeConstructor):
+        def construct_time(self, node: Node) -> Any:
+            text = str(node.value)
+            found = self.construct_yaml_timestamp(node) if _HAS_ZONE.fullmatch(text) else None
+            if not isinstance(found, datetime):
+                return text
+            return found if found.tzinfo else found.replace(tzinfo=UTC)
 
-    for tag, make in (tags or {}).items():
-        WithTags.add_constructor(tag, lambda self, node, make=make: make(self.construct_scalar(node)))
-    with _parser(WithTags) as parser:
+    Constructor.add_constructor(f"{STANDARD_TAG}timestamp", Constructor.construct_time)
+    scalars = {**dict.fromkeys(CORE_TAGS, plain_scalar), f"{STANDARD_TAG}value": str, **(tags or {})}
+    for tag, make in scalars.items():
+        Constructor.add_constructor(tag, lambda self, node, make=make: make(self.construct_scalar(node)))
+    with _ruamel(Constructor) as parser:
         for document in parser.load_all(text):
             _count(document, {})
             yield document
 
 
-def load(text: str, constructor: type[SafeConstructor] = SafeConstructor, *, allow_duplicate_keys: bool = False) -> Any:
+def load(text: str, constructor: type[SafeConstructor] | None = None, *, allow_duplicate_keys: bool = False) -> Any:
     """Parse a file of one document, in which dates and ``1_000`` are not text. Raises only :class:`YamlTextError`."""
-    with _parser(constructor) as parser:
+    with _ruamel(constructor) as parser:
         parser.allow_duplicate_keys = allow_duplicate_keys
         try:
             document = parser.load(text)
@@ -105,24 +106,97 @@ def load(text: str, constructor: type[SafeConstructor] = SafeConstructor, *, all
     return document
 
 
+def load_leniently(text: str, tagged: Callable[[str, str], Any]) -> Any:
+    """Parse a file of one document as Home Assistant and evcc do. Raises only :class:`YamlTextError`.
+
+    `tagged` makes a value from a tag such as ``!secret`` and its text.
+    """
+    from ruamel.yaml.constructor import SafeConstructor
+
+    class Constructor(SafeConstructor):
+        def flatten_mapping(self, node: Node) -> None:
+            """Resolve merges and repeated keys. The last one wins, also of several ``<<``."""
+            merged: list[tuple[Node, Node]] = []
+            for key, item in node.value:
+                if key.tag == _MERGE_TAG:
+                    for other in reversed(item.value) if item.id == "sequence" else [item]:
+                        if other.id != "mapping":
+                            raise ValueError("only maps can be merged")
+                        self.flatten_mapping(other)
+                        merged += other.value
+            own = [(key, item) for key, item in node.value if key.tag != _MERGE_TAG]
+            node.value = list({key.value: (key, item) for key, item in merged + own}.values())
+
+        def construct_integer(self, node: Node) -> Any:
+            """A leading zero makes an octal number."""
+            return int(node.value, 8) if re.fullmatch("[-+]?0[0-7]+", node.value) else self.construct_yaml_int(node)
+
+        def construct_tagged(self, name: str, node: Node) -> Any:
+            return tagged(f"!{name}", node.value if node.id == "scalar" else "")
+
+    Constructor.add_constructor(f"{STANDARD_TAG}int", Constructor.construct_integer)
+    Constructor.add_multi_constructor("!", Constructor.construct_tagged)
+    return load(text, Constructor, allow_duplicate_keys=True)
+
+
 def compose(text: str) -> Node | None:
     """Parse a file of one document to nodes, with tags and line numbers. Raises YamlTextError, RecursionError."""
-    with _parser(SafeConstructor) as parser:
+    with _ruamel() as parser:
         root: Node | None = parser.compose(text)
     return root
 
 
 def compose_all(text: str) -> list[Node]:
     """Parse each document to nodes. Raises YamlTextError, RecursionError."""
-    with _parser(SafeConstructor) as parser:
+    with _ruamel() as parser:
         return list(parser.compose_all(text))
 
 
+def with_entry(text: str, key: str, value: Any) -> str | None:
+    """Set a key of a file's map, or remove it for None, and keep the comments. Raises YamlTextError.
+
+    Returns None if there is nothing to remove.
+    """
+    with _ruamel(kind="rt") as parser:
+        content = parser.load(text) or {}
+    if value is not None:
+        content[key] = value
+    elif content.pop(key, None) is None:
+        return None
+    out = io.StringIO()
+    parser.dump(content, out)
+    return out.getvalue()
+
+
+def dump(document: dict[str, Any], is_one_line: Callable[[dict[Any, Any]], bool]) -> str:
+    """Format nested maps in block style, except for those that `is_one_line` picks. Keys keep their types."""
+    from ruamel.yaml.comments import CommentedMap
+
+    def styled(value: Any) -> Any:
+        if not isinstance(value, dict):
+            return value
+        found = CommentedMap({key: styled(part) for key, part in value.items()})
+        if is_one_line(value):
+            found.fa.set_flow_style()
+        return found
+
+    out = io.StringIO()
+    with _ruamel(kind="rt") as writer:
+        writer.width = 1000
+        writer.representer.ignore_aliases = lambda _data: True
+        writer.dump(styled(document), out)
+    return out.getvalue()
+
+
 @contextmanager
-def _parser(constructor: type[SafeConstructor]) -> Iterator[YAML]:
-    """Provide a parser, and turn its errors into one line."""
-    parser = YAML(typ="safe", pure=True)
-    parser.Constructor = constructor
+def _ruamel(constructor: type[SafeConstructor] | None = None, kind: str = "safe") -> Iterator[YAML]:
+    """Provide a parser, and turn its errors into one line. One of the kind ``rt`` keeps comments and styles."""
+    from ruamel.yaml import YAML
+    from ruamel.yaml.error import MarkedYAMLError, YAMLError
+
+    parser = YAML(typ=kind, pure=True)
+    if constructor is not None:
+        parser.Constructor = constructor
     try:
         yield parser
     except MarkedYAMLError as err:
@@ -170,3 +244,154 @@ def _key(key: Any) -> str:
     if isinstance(key, str):
         return key
     raise YamlTextError(f"the key {key!r} is not text; quote it, or write the map as $map")
+
+
+# -- libyaml -----------------------------------------------------------------------------------------------------
+
+
+class Map(dict[str, Any]):
+    """A map with the line of each key."""
+
+    __slots__ = ("lines",)
+
+    def __init__(self) -> None:
+        self.lines: dict[str, int] = {}
+
+
+class Dialect(NamedTuple):
+    """The meaning of scalars and tags in a kind of file, and its limits. The functions raise ValueError."""
+
+    scalar: Callable[[str, str | None], Any]
+    """Makes the value of an unquoted scalar from its text and its tag."""
+    check_tag: Callable[[str, str | None], None]
+    """Takes a tag, and the text that follows it if that is a scalar."""
+    max_depth: int
+    max_aliased: int
+    """Aliases may repeat this many items in all. Without a limit, a few lines could expand to any size."""
+
+
+def located_documents(text: str, dialect: Dialect) -> list[Any]:
+    """Parse each document to values whose maps are :class:`Map`. Raises YamlTextError."""
+    with _libyaml(text) as parser:
+        return _Builder(iter(parser.get_event, None), dialect).documents()
+
+
+def located_nodes(text: str) -> list[Node]:
+    """Parse a text that :func:`located_documents` has accepted to nodes, whose marks say where to edit it."""
+    roots = []
+    with _libyaml(text) as parser:
+        while parser.check_node():
+            roots.append(parser.get_node())
+    return roots
+
+
+def line_of_bare_anchor(text: str) -> int | None:
+    """Find the first anchor without a value, which is how YAML reads an unquoted word that starts with ``&``."""
+    from yaml import ScalarEvent
+
+    with _libyaml(text) as parser:
+        for event in iter(parser.get_event, None):
+            if isinstance(event, ScalarEvent) and event.anchor and not event.value:
+                return _line(event)
+    return None
+
+
+@contextmanager
+def _libyaml(text: str) -> Iterator[Any]:
+    """Provide a parser, and turn its errors into one line."""
+    import yaml
+
+    try:
+        yield getattr(yaml, "CBaseLoader", yaml.BaseLoader)(text)
+    except yaml.MarkedYAMLError as error:
+        line = (error.problem_mark or error.context_mark).line
+        source = [*text.splitlines(), "", ""][line]
+        why = f"not valid YAML: {error.problem}"
+        if "\t" in source[: len(source) - len(source.lstrip())]:
+            why = "the line is indented with a tab; YAML allows only spaces"
+        elif source.lstrip().startswith("@"):
+            why = "put a key that starts with @ in quotes"
+        elif error.context_mark is not None and error.context_mark.line != line:
+            why += f", {error.context} that starts in line {error.context_mark.line + 1}"
+        raise YamlTextError(why, line + 1) from None
+    except yaml.reader.ReaderError as error:
+        line = text.encode().count(b"\n", 0, error.position)
+        raise YamlTextError(f"not valid YAML: {error.reason}", line + 1) from None
+
+
+def _line(event: Any) -> int:
+    return int(event.start_mark.line) + 1
+
+
+class _Builder:
+    """Builds values straight from events, which spares the time and memory of nodes."""
+
+    def __init__(self, stream: Iterator[Any], dialect: Dialect) -> None:
+        from yaml import events
+
+        self._events: Final = events
+        self._stream: Final = stream
+        self._dialect: Final = dialect
+        self._anchors: Final[dict[str, tuple[Any, int]]] = {}
+        self._items = 0
+        self._aliased = 0
+
+    def documents(self) -> list[Any]:
+        starts = (event for event in self._stream if isinstance(event, self._events.DocumentStartEvent))
+        return [self._value(next(self._stream), 0) for _ in starts]
+
+    def _value(self, event: Any, depth: int) -> Any:
+        sort, before = type(event), self._items
+        self._items += 1
+        if sort is self._events.AliasEvent:
+            return self._alias(event)
+        is_scalar = sort is self._events.ScalarEvent
+        try:
+            if event.tag is not None:
+                self._dialect.check_tag(event.tag, event.value if is_scalar else None)
+            if is_scalar:
+                value = event.value if event.style else self._dialect.scalar(event.value, event.tag)
+        except ValueError as error:
+            raise YamlTextError(str(error), _line(event)) from None
+        if not is_scalar:
+            if depth > self._dialect.max_depth:
+                raise YamlTextError(f"nested more than {self._dialect.max_depth} levels deep", _line(event))
+            value = self._map(depth + 1) if sort is self._events.MappingStartEvent else self._list(depth + 1)
+        if event.anchor is not None:
+            self._anchors[event.anchor] = value, self._items - before
+        return value
+
+    def _alias(self, event: Any) -> Any:
+        if event.anchor not in self._anchors:
+            raise YamlTextError(f"no complete anchor &{event.anchor} precedes this alias", _line(event))
+        value, size = self._anchors[event.anchor]
+        self._items += size
+        self._aliased += size
+        if self._aliased > self._dialect.max_aliased:
+            raise YamlTextError(f"aliases repeat more than {self._dialect.max_aliased} items", _line(event))
+        return value
+
+    def _list(self, depth: int) -> list[Any]:
+        found = []
+        while type(event := next(self._stream)) is not self._events.SequenceEndEvent:
+            found.append(self._value(event, depth))
+        return found
+
+    def _map(self, depth: int) -> Map:
+        found = Map()
+        while type(event := next(self._stream)) is not self._events.MappingEndEvent:
+            if type(event) is not self._events.ScalarEvent:
+                raise YamlTextError("a key must be text", _line(event))
+            key = event.value
+            if key in found:
+                raise YamlTextError(f"{key}: it is in line {found.lines[key]} already", _line(event))
+            found.lines[key] = event.start_mark.line + 1
+            found[key] = self._value(next(self._stream), depth)
+        if _MERGE_KEY in found:
+            merged, line = found.pop(_MERGE_KEY), found.lines.pop(_MERGE_KEY)
+            for other in merged if isinstance(merged, list) else [merged]:
+                if not isinstance(other, Map):
+                    raise YamlTextError(f"{_MERGE_KEY}: expected the alias of a map", line)
+                for key in [key for key in other if key not in found]:
+                    found[key], found.lines[key] = other[key], other.lines[key]
+        return found

@@ -2,7 +2,7 @@
 
 Scalars are resolved strictly by the core schema of YAML 1.2.2 (section 10.3.2), so ``on``, ``12:30`` and ``2026-01-01``
 are strings. Anchors, custom tags and duplicate keys are rejected: a configuration file needs none of them, and each has
-its pitfalls. The module takes 50 ms to import, so it is imported only when there is a file to read.
+its pitfalls.
 """
 
 from __future__ import annotations
@@ -11,18 +11,14 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final
 
-from ruamel.yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
-
 from kvnode.data.text.scalars import ScalarError, plain_scalar
-from kvnode.data.text.yaml_text import YamlTextError, compose
+from kvnode.data.text.yaml_text import STANDARD_TAG, Node, YamlTextError, compose
 
 MAX_FILE_BYTES: Final = 1 << 20
 MAX_DEPTH: Final = 16
 
 Key = tuple[str | int, ...]
 """The location of a value in a document, as a sequence of keys and list indexes."""
-
-_STRING_TAG: Final = "tag:yaml.org,2002:str"
 
 
 class YamlFileError(Exception):
@@ -88,9 +84,9 @@ class _Builder:
         if len(key) > MAX_DEPTH:
             raise YamlFileError(line, f"expected no more than {MAX_DEPTH} levels")
         content: Any = node.value
-        if isinstance(node, MappingNode):
+        if node.id == "mapping":
             return self._mapping(content, key)
-        if isinstance(node, SequenceNode):
+        if node.id == "sequence":
             return [self.build(item, (*key, index)) for index, item in enumerate(content)]
         return _scalar(node, line)
 
@@ -98,7 +94,7 @@ class _Builder:
         out: dict[str, Any] = {}
         for key_node, value_node in pairs:
             line = int(key_node.start_mark.line) + 1
-            if not isinstance(key_node, ScalarNode):
+            if key_node.id != "scalar":
                 raise YamlFileError(line, "expected keys that are text")
             name = str(key_node.value)
             if name in out:
@@ -113,9 +109,9 @@ class _Builder:
 def _scalar(node: Node, line: int) -> Any:
     text = str(node.value)
     tag = str(getattr(node.tag, "value", node.tag) or "")
-    if not tag.startswith("tag:yaml.org,2002:"):
+    if not tag.startswith(STANDARD_TAG):
         raise YamlFileError(line, f"expected no tag, found {tag}")
-    if tag == _STRING_TAG or getattr(node, "style", None) not in (None, ""):
+    if tag == f"{STANDARD_TAG}str" or getattr(node, "style", None) not in (None, ""):
         return text
     try:
         return plain_scalar(text)

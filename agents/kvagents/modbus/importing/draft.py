@@ -2,24 +2,16 @@
 
 from __future__ import annotations
 
-import io
 import math
-import re
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final
-
-from ruamel.yaml import YAML
-from ruamel.yaml.comments import CommentedMap
-from ruamel.yaml.constructor import SafeConstructor
-from ruamel.yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
 from kvagents.modbus.descriptions import DescriptionError, describe
 from kvnode.data.text import yaml_text
 
 MAX_POINTS: Final = 1000
 """The most points that a description may have."""
-_MERGE: Final = "tag:yaml.org,2002:merge"
 
 
 class Unconvertible(ValueError):
@@ -37,35 +29,10 @@ class Tagged:
         return self.tag
 
 
-class _Constructor(SafeConstructor):
-    def flatten_mapping(self, node: MappingNode) -> None:
-        """Resolve merges and repeated keys as Home Assistant does. The last one wins, also of several ``<<``."""
-        merged: list[tuple[Node, Node]] = []
-        for key, item in node.value:
-            if key.tag == _MERGE:
-                for other in reversed(item.value) if isinstance(item, SequenceNode) else [item]:
-                    if not isinstance(other, MappingNode):
-                        raise ValueError("only maps can be merged")
-                    self.flatten_mapping(other)
-                    merged += other.value
-        own = [(key, item) for key, item in node.value if key.tag != _MERGE]
-        node.value = list({key.value: (key, item) for key, item in merged + own}.values())
-
-    def construct_integer(self, node: ScalarNode) -> Any:
-        """A leading zero makes an octal number, for both Home Assistant and evcc."""
-        return int(node.value, 8) if re.fullmatch("[-+]?0[0-7]+", node.value) else self.construct_yaml_int(node)
-
-
-_Constructor.add_constructor("tag:yaml.org,2002:int", _Constructor.construct_integer)
-_Constructor.add_multi_constructor(
-    "!", lambda _, tag, node: Tagged(f"!{tag}", node.value if isinstance(node.value, str) else "")
-)
-
-
 def load(text: str, name: str) -> Any:
     """Parse YAML as leniently as the programs that it was written for. Raises :class:`DescriptionError`."""
     try:
-        return yaml_text.load(text, _Constructor, allow_duplicate_keys=True)
+        return yaml_text.load_leniently(text, Tagged)
     except yaml_text.YamlTextError as error:
         raise DescriptionError(f"{error.place(name)}: {error.problem}") from None
 
@@ -143,17 +110,8 @@ class Draft:
 
     def text(self) -> str:
         """Return the description as a file, with one line for each point."""
-        writer, out = YAML(pure=True), io.StringIO()
-        writer.width = 1000
-        writer.representer.ignore_aliases = lambda _data: True
-        writer.dump(_styled(self.description()), out)
-        return out.getvalue()
+        return yaml_text.dump(self.description(), _is_point)
 
 
-def _styled(value: Any) -> Any:
-    if not isinstance(value, dict):
-        return value
-    styled = CommentedMap({key: _styled(part) for key, part in value.items()})
-    if any(key in value and not isinstance(value[key], dict) for key in ("register", "sunspec", "expr")):
-        styled.fa.set_flow_style()
-    return styled
+def _is_point(part: Mapping[str, Any]) -> bool:
+    return any(key in part and not isinstance(part[key], dict) for key in ("register", "sunspec", "expr"))

@@ -11,18 +11,14 @@ import warnings
 from pathlib import Path as FilePath
 from typing import Any, Final
 
-from ruamel.yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
-
 from kvagents.rules.files import MAX_BYTES
 from kvagents.rules.home_assistant.syntax import Input, Secret, Unreadable, listed
 from kvnode.data.text.encodings import LONGEST_MARK, encoding_of
 from kvnode.data.text.scalars import plain_scalar
-from kvnode.data.text.yaml_text import YamlTextError, compose_all
+from kvnode.data.text.yaml_text import CORE_TAGS, Node, YamlTextError, compose_all
 
 MAX_ITEMS: Final = 2_000_000
 """The most values in all files together, with aliases expanded."""
-_STANDARD: Final = "tag:yaml.org,2002:"
-_PLAIN: Final = {_STANDARD + name for name in ("null", "bool", "int", "float")}
 _IRRELEVANT: Final = ("lovelace", "frontend", "sensor", "template", "recorder", "logbook", "history", "customize")
 """Top-level keys of a configuration whose includes are not worth reading."""
 _DURATIONS: Final = ("delay", "for", "timeout", "duration", "offset", "after_offset", "before_offset")
@@ -59,7 +55,7 @@ def _bounded(file: FilePath, load: Any) -> Any:
 
 def _sexagesimal(node: Node) -> int | None:
     """In Home Assistant's YAML 1.1, ``1:30`` without quotes is the number 90, whereas ``"1:30"`` is 90 minutes."""
-    found = _SEXAGESIMAL.fullmatch(node.value) if isinstance(node, ScalarNode) and not node.style else None
+    found = _SEXAGESIMAL.fullmatch(node.value) if node.id == "scalar" and not node.style else None
     return None if found is None else int(f"{found[1]}1") * (int(found[2]) * 60 + int(found[3]))
 
 
@@ -101,23 +97,23 @@ class _Loader:
         self._items += 1
         if self._items > MAX_ITEMS:
             raise _TooLarge
-        if isinstance(node, SequenceNode):
+        if node.id == "sequence":
             return [self._value(item, folder, is_data=is_data) for item in node.value]
-        if isinstance(node, MappingNode):
+        if node.id == "mapping":
             return self._map(node, folder, is_top=is_top, is_data=is_data)
-        if is_data and isinstance(node, ScalarNode) and not node.style and node.value in _BOOLEANS:
+        if is_data and node.id == "scalar" and not node.style and node.value in _BOOLEANS:
             return _BOOLEANS[node.value]
         tag, text = str(node.tag), str(node.value)
         if tag.startswith("!"):
             return self._tagged(tag, text, folder)
-        if tag in _PLAIN and re.fullmatch(r"0[0-7]{1,20}", text):
+        if tag in CORE_TAGS and re.fullmatch(r"0[0-7]{1,20}", text):
             return int(text, 8)
         try:
-            return plain_scalar(text) if tag in _PLAIN else text
+            return plain_scalar(text) if tag in CORE_TAGS else text
         except ValueError:
             return text
 
-    def _map(self, node: MappingNode, folder: FilePath, *, is_top: bool, is_data: bool) -> dict[str, Any]:
+    def _map(self, node: Node, folder: FilePath, *, is_top: bool, is_data: bool) -> dict[str, Any]:
         """A map's own keys win over merged ones. Of several ``<<`` the last wins, and in a list the first."""
         inherited: dict[str, Any] = {}
         own: dict[str, Any] = {}

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import codecs
-import csv
 import gzip
 import io
 import re
@@ -30,7 +29,7 @@ def read_file(file: FilePath, hints: Hints, wanted: Callable[[str], bool] = lamb
             raise ValueError("this is a spreadsheet or an archive; save it as CSV")
         else:
             yield from (row for row in _read_text(file, start.startswith(b"\x1f\x8b"), hints) if wanted(row.name))
-    except (OSError, EOFError, zlib.error, csv.Error) as error:
+    except (OSError, EOFError, zlib.error) as error:
         raise ValueError(getattr(error, "strerror", None) or str(error)) from None
 
 

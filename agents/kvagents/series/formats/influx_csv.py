@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import csv
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Final
 
 from kvagents.series.formats import Hints, Row
 from kvagents.series.formats.cells import read_time, read_value
 from kvagents.series.formats.line_protocol import series_name
+from kvnode.data.text import csv_text
 
 _OWN: Final = ("", "result", "table", "_start", "_stop", "_time", "_value", "_field", "_measurement")
 
@@ -24,16 +24,13 @@ def read(lines: Iterable[str], hints: Hints, delimiter: str) -> Iterator[Row]:
     """Parse the tables. Series are named as in the line protocol."""
     header: list[str] = []
     types: list[str] = []
-    reader = csv.reader(lines, delimiter=delimiter)
-    for cells in reader:
-        if not any(cells):
-            continue
+    for line, cells in csv_text.rows(lines, delimiter, strip=False):
         if cells[0].startswith("#"):
             types = cells if cells[0] == "#datatype" else types
         elif "_time" in cells:
             header = cells
         else:
-            with hints.record(reader.line_num):
+            with hints.record(line):
                 if any(cells[len(header) :]) or len(cells) <= header.index("_time"):
                     raise ValueError("its cells do not match the header")
                 row, kinds = dict(zip(header, cells, strict=False)), dict(zip(header, types, strict=False))

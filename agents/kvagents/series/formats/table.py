@@ -19,7 +19,6 @@ from kvagents.series.formats.titles import Title, holds_amounts, read_title
 from kvnode.core.path import Path
 from kvnode.data.text import csv_text
 
-MOST_TITLE_LINES: Final = 50
 _PERIOD: Final = re.compile(r"(.*?\d:\d\d(?::\d\d)?)(?: (?:-|\u2013|bis|to) .*\d:\d\d.*)|(\d\d?:\d\d)-\d\d?:\d\d")
 _FACTORS: Final = {"K": 1e3, "Mil": 1e6, "Bil": 1e9}
 """Grafana's abbreviations for large numbers."""
@@ -155,7 +154,7 @@ def _habits(records: Iterable[tuple[int, list[str]]], header: _Header, hints: Hi
 def _find_header(lines: Iterable[str], hints: Hints) -> _Header:
     """Find the line with the titles. One such as ``From;1.1.2026`` belongs to a preamble, unless there is no other."""
     doubtful, dated_line = None, 0
-    for number, delimiter, cells in csv_text.header_candidates(lines, MOST_TITLE_LINES):
+    for number, delimiter, cells in csv_text.header_candidates(lines):
         if number == dated_line:
             continue
         titles = [Title(cell, "label") if cell in hints.labels else read_title(cell) for cell in cells]
