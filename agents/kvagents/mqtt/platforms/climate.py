@@ -4,14 +4,13 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterator
-from dataclasses import replace
 from typing import Any, Final
 
-from kvagents.framework.toolbox.checks import within
+from kvagents.framework.toolbox.checks import one_of, within
 from kvnode.data.device_classes import meaning_of
 
 from .covers import span_of
-from .parts import STATE, UNKNOWN, AnnouncedPart, EntitySettings, choice, either, numbers, words, writer
+from .parts import STATE, UNKNOWN, AnnouncedPart, EntitySettings, Keys, choice, control, either, numbers, words, writer
 
 _MODES: Final = ("auto", "off", "cool", "heat", "dry", "fan_only")
 _HEATER_MODES: Final = ("eco", "electric", "gas", "heat_pump", "high_demand", "performance", "off")
@@ -24,8 +23,8 @@ _CHOICES: Final = {
 _SETPOINTS: Final = {"temperature": "setpoint", "temperature_low": "setpoint_low", "temperature_high": "setpoint_high"}
 
 
-def _keys(settings: EntitySettings, name: str, template: str = "state") -> tuple[str, str, str, str]:
-    """Name the settings for the state topic and template, and the command topic and template, of a feature."""
+def _keys(settings: EntitySettings, name: str, template: str = "state") -> Keys:
+    """Name the settings of a feature."""
     state_template = _template(settings, f"{name}_{template}_template")
     return f"{name}_state_topic", state_template, f"{name}_command_topic", f"{name}_command_template"
 
@@ -46,16 +45,14 @@ def climate(settings: EntitySettings) -> Iterator[AnnouncedPart]:
         yield choice(name, settings, _keys(settings, name), settings.texts(f"{name}s", default))
     if presets := settings.texts("preset_modes"):
         yield _preset(settings, ("none", *(name for name in presets if name != "none")))
-    switch = either(settings.text("payload_on", "ON"), settings.text("payload_off", "OFF"))
-    yield AnnouncedPart(
-        "power", (), writer(settings.sender("power_command_topic", "power_command_template"), switch), "switch"
-    )
+    power = writer(settings.sender("power_command_topic", "power_command_template"), either(*settings.on_off()))
+    yield AnnouncedPart("power", (), power, "switch")
 
 
 def _preset(settings: EntitySettings, presets: tuple[str, ...]) -> AnnouncedPart:
     keys = _keys(settings, "preset_mode", "value")
     parse = words({UNKNOWN: "none", **{name: name for name in presets}})
-    return replace(choice("preset", settings, keys, presets), readers=settings.readers(keys[0], keys[1], parse))
+    return control("preset", settings, keys, parse, one_of(presets), kind="choice", options=presets)
 
 
 def _temperatures(settings: EntitySettings, usual: tuple[float, float]) -> Iterator[AnnouncedPart]:
@@ -63,38 +60,36 @@ def _temperatures(settings: EntitySettings, usual: tuple[float, float]) -> Itera
     parse = numbers(meaning.to_tree)
     low = meaning.to_tree(settings.number("min_temp", meaning.to_device(usual[0])))
     high = meaning.to_tree(settings.number("max_temp", meaning.to_device(usual[1])))
+
+    def target(value: Any) -> float:
+        return float(meaning.to_device(within(value, low, high)))
+
     for feature, name in _SETPOINTS.items():
-        keys = _keys(settings, feature)
-        write = writer(settings.sender(*keys[2:]), lambda value: float(meaning.to_device(within(value, low, high))))
-        yield AnnouncedPart(name, settings.readers(keys[0], keys[1], parse), write, "setpoint", min=low, max=high)
-    template = _template(settings, "current_temperature_template")
-    yield AnnouncedPart(
-        "temperature", settings.readers("current_temperature_topic", template, parse), kind="temperature"
-    )
+        yield control(name, settings, _keys(settings, feature), parse, target, kind="setpoint", min=low, max=high)
+    readers = settings.readers("current_temperature_topic", _template(settings, "current_temperature_template"), parse)
+    yield AnnouncedPart("temperature", readers, kind="temperature")
 
 
 def _humidities(settings: EntitySettings, least: float, most: float) -> Iterator[AnnouncedPart]:
     """The humidity, its target, and the action that the device reports."""
     low, high = settings.number("min_humidity", least), settings.number("max_humidity", most)
+
+    def target(value: Any) -> int:
+        return int(within(value, low, high))
+
     keys = _keys(settings, "target_humidity")
-    write = writer(settings.sender(*keys[2:]), lambda value: int(within(value, low, high)))
-    yield AnnouncedPart(
-        "target_humidity", settings.readers(keys[0], keys[1], numbers()), write, "percent", min=low, max=high
-    )
+    yield control("target_humidity", settings, keys, numbers(), target, kind="percent", min=low, max=high)
     template = _template(settings, "current_humidity_template")
     yield AnnouncedPart("humidity", settings.readers("current_humidity_topic", template, numbers()), kind="humidity")
     actions = words({name: name for name in _ACTIONS})
-    yield AnnouncedPart(
-        "action", settings.readers("action_topic", _template(settings, "action_template"), actions), kind="text"
-    )
+    template = _template(settings, "action_template")
+    yield AnnouncedPart("action", settings.readers("action_topic", template, actions), kind="text")
 
 
 def _switch(settings: EntitySettings, kind: str) -> AnnouncedPart:
-    on, off = settings.text("payload_on", "ON"), settings.text("payload_off", "OFF")
-    readers = settings.readers("state_topic", "state_value_template", words({off: False, on: True}))
-    return AnnouncedPart(
-        STATE, readers, writer(settings.sender("command_topic", "command_template"), either(on, off)), kind
-    )
+    on, off = settings.on_off()
+    keys = ("state_topic", "state_value_template", "command_topic", "command_template")
+    return control(STATE, settings, keys, words({off: False, on: True}), either(on, off), kind=kind)
 
 
 def humidifier(settings: EntitySettings) -> Iterator[AnnouncedPart]:
@@ -114,11 +109,9 @@ def fan(settings: EntitySettings) -> Iterator[AnnouncedPart]:
     def speed(value: Any) -> int:
         return math.ceil(span.value(int(within(value, 0, 100))))
 
-    readers = settings.readers(keys[0], keys[1], lambda text: None if text == reset else parse(text))
-    yield AnnouncedPart("speed", readers, writer(settings.sender(*keys[2:]), speed), "percent")
+    yield control("speed", settings, keys, lambda text: None if text == reset else parse(text), speed, kind="percent")
     yield choice("preset", settings, _keys(settings, "preset_mode", "value"), settings.texts("preset_modes"))
     yield choice("direction", settings, _keys(settings, "direction", "value"), ("forward", "reverse"))
     on, off = (settings.text(f"payload_oscillation_{word}", f"oscillate_{word}") for word in ("on", "off"))
     keys = _keys(settings, "oscillation", "value")
-    readers = settings.readers(keys[0], keys[1], words({off: False, on: True}))
-    yield AnnouncedPart("oscillation", readers, writer(settings.sender(*keys[2:]), either(on, off)), "switch")
+    yield control("oscillation", settings, keys, words({off: False, on: True}), either(on, off), kind="switch")

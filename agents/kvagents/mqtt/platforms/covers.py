@@ -22,12 +22,13 @@ from .parts import (
     either,
     in_field,
     numbers,
-    presser,
+    press,
     words,
     writer,
 )
 
 _STATES: Final = ("open", "opening", "closed", "closing", "stopped")
+_STATE: Final = ("state_topic", "value_template")
 _ENDS: Final = {"open": 100, "closed": 0}
 
 
@@ -100,7 +101,7 @@ def cover(settings: EntitySettings) -> Iterator[AnnouncedPart]:
     readers = settings.readers(*position, in_field("position", numbers(span.percent)), **limits)
     write = _positioner(settings.sender("set_position_topic", "set_position_template"), span, "position", limits)
     ends = {word: _ENDS[status] for word, status in _status(settings).items() if status in _ENDS}
-    readers = readers or settings.readers("state_topic", "value_template", words(ends))
+    readers = readers or settings.readers(*_STATE, words(ends))
     write = write or _opener(settings)
     yield AnnouncedPart(STATE, readers, write, "cover", travels=True)
 
@@ -108,12 +109,10 @@ def cover(settings: EntitySettings) -> Iterator[AnnouncedPart]:
         tilt = span_of(limits["tilt_min"], limits["tilt_max"])
         readers = settings.readers("tilt_status_topic", "tilt_status_template", numbers(tilt.percent), **limits)
         if not readers:
-            readers = settings.readers(
-                *position, in_field("tilt_position", numbers(tilt.percent), or_whole=False), **limits
-            )
-        write = _positioner(
-            settings.sender("tilt_command_topic", "tilt_command_template"), tilt, "tilt_position", limits
-        )
+            parse = in_field("tilt_position", numbers(tilt.percent), or_whole=False)
+            readers = settings.readers(*position, parse, **limits)
+        send = settings.sender("tilt_command_topic", "tilt_command_template")
+        write = _positioner(send, tilt, "tilt_position", limits)
         yield AnnouncedPart("tilt", readers, write, "percent", travels=True)
 
     send = settings.sender("command_topic")
@@ -121,18 +120,19 @@ def cover(settings: EntitySettings) -> Iterator[AnnouncedPart]:
     if up is not None and down is not None:
         yield AnnouncedPart("move", (), writer(send, either(down, up)), "move", is_action=True)
     elif (only := up or down) is not None:
-        yield AnnouncedPart("open" if up else "close", (), presser(send, only), is_action=True)
+        yield press("open" if up else "close", send, only, kind=None)
     if stop is not None:
-        yield AnnouncedPart("stop", (), presser(send, stop), "button", is_action=True)
-    yield AnnouncedPart(
-        "status", settings.readers("state_topic", "value_template", words(_status(settings))), kind="text"
-    )
+        yield press("stop", send, stop)
+    yield AnnouncedPart("status", settings.readers(*_STATE, words(_status(settings))), kind="text")
 
 
 def valve(settings: EntitySettings) -> Iterator[AnnouncedPart]:
     """Open or closed, and the position if the valve has one."""
     limits, send = _limits(settings), settings.sender("command_topic", "command_template")
-    value = ("state_topic", "value_template")
+
+    def part(name: str, parse: Parse, write: Write | None, kind: str) -> AnnouncedPart:
+        return AnnouncedPart(name, settings.readers(*_STATE, parse, **limits), write, kind, travels=True)
+
     if settings.flag("reports_position"):
         span, status = span_of(limits["position_closed"], limits["position_open"]), _status(settings)
 
@@ -142,18 +142,14 @@ def valve(settings: EntitySettings) -> Iterator[AnnouncedPart]:
 
         move = _positioner(send, span, "position", limits)
         fully = None if move is None else lambda value, context: move(100 if truth(value) else 0, context)
-        yield AnnouncedPart(STATE, settings.readers(*value, position(bool), **limits), fully, "switch", travels=True)
-        yield AnnouncedPart(
-            "position", settings.readers(*value, position(int), **limits), move, "percent", travels=True
-        )
+        yield part(STATE, position(bool), fully, "switch")
+        yield part("position", position(int), move, "percent")
     else:
         states = {settings.text("state_open", "open"): True, settings.text("state_closed", "closed"): False}
         opened, closed = _payload(settings, "open"), _payload(settings, "close")
         write = None if opened is None or closed is None else writer(send, either(opened, closed))
-        yield AnnouncedPart(
-            STATE, settings.readers(*value, in_field("state", words(states)), **limits), write, "switch", travels=True
-        )
+        yield part(STATE, in_field("state", words(states)), write, "switch")
         if write is None and (only := opened or closed) is not None:
-            yield AnnouncedPart("open" if opened else "close", (), presser(send, only), "button", is_action=True)
+            yield press("open" if opened else "close", send, only)
     if settings.has("payload_stop"):
-        yield AnnouncedPart("stop", (), presser(send, settings.text("payload_stop")), "button", is_action=True)
+        yield press("stop", send, settings.text("payload_stop"))

@@ -71,9 +71,8 @@ def light(settings: EntitySettings) -> Iterator[AnnouncedPart]:
     readers = schema.readers
     notes: tuple[TopicReader, ...] = ()
     if schema.needs_memory:
-        notes = remembered(readers.get("brightness", ()), "brightness") + remembered(
-            readers.get("colour", ()), "colour"
-        )
+        notes += remembered(readers.get("brightness", ()), "brightness")
+        notes += remembered(readers.get("colour", ()), "colour")
 
     def switch(value: Any, context: Context) -> Messages:
         return schema.on(context) if truth(value) else schema.off(context)
@@ -249,7 +248,7 @@ def _template(settings: EntitySettings, send: Sender) -> _Schema:
 
 
 def _basic(settings: EntitySettings, send: Sender) -> _Schema:
-    on, off = settings.text("payload_on", "ON"), settings.text("payload_off", "OFF")
+    on, off = settings.on_off()
     commands = _BasicCommands(settings, send, on)
     mode, is_dimmed = commands.mode, settings.has("brightness_command_topic")
 

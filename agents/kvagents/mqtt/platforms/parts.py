@@ -36,6 +36,8 @@ Parse = Callable[[str], Any]
 Messages = list[tuple[str, str]]
 """Topics and payloads to publish, in order."""
 Write = Callable[[Any, Context], Messages]
+Keys = tuple[str, str, str, str]
+"""The names of the settings for a part's state topic and template, and for its command topic and template."""
 
 
 class TopicReader(NamedTuple):
@@ -118,6 +120,10 @@ class EntitySettings:
             return default
         return tuple(dict.fromkeys(map(str, given))) if isinstance(given, list) else (str(given),)
 
+    def on_off(self) -> tuple[str, str]:
+        """Return the payloads for on and off."""
+        return self.text("payload_on", "ON"), self.text("payload_off", "OFF")
+
     def filters(self, key: str) -> tuple[str, ...]:
         """Return the topic filters of a setting."""
         for topic in self.texts(key):
@@ -159,11 +165,15 @@ def writer(send: Sender | None, convert: Callable[[Any], Any], **variables: Any)
     return lambda value, context: send(convert(value), context, **variables)
 
 
-def presser(send: Sender | None, payload: str, **variables: Any) -> Write | None:
-    """Like :func:`writer`, for a button. The command false is a release, and sends nothing."""
+def press(name: str, send: Sender | None, payload: str, kind: str | None = "button", **variables: Any) -> AnnouncedPart:
+    """Return a button that sends `payload`. The command false is a release, and sends nothing."""
     if send is None:
-        return None
-    return lambda value, context: [] if value is False else send(payload, context, **variables)
+        return AnnouncedPart(name)
+
+    def write(value: Any, context: Context) -> Messages:
+        return [] if value is False else send(payload, context, **variables)
+
+    return AnnouncedPart(name, write=write, kind=kind, is_action=True)
 
 
 def remembered(readers: tuple[TopicReader, ...], key: str) -> tuple[TopicReader, ...]:
@@ -241,16 +251,23 @@ def either(true: str, false: str) -> Callable[[Any], str]:
     return lambda value: true if truth(value) else false
 
 
-def choice(
-    name: str, settings: EntitySettings, keys: tuple[str, str, str, str], options: tuple[str, ...], kind: str = "choice"
+def control(
+    name: str, settings: EntitySettings, keys: Keys, parse: Parse, convert: Callable[[Any], Any], **details: Any
 ) -> AnnouncedPart:
-    """Return a choice. `keys` name the settings for its state topic and template, and command topic and template."""
+    """Return a part whose states go through `parse`, and its commands through `convert`."""
+    state_topic, state_template, command_topic, command_template = keys
+    write = writer(settings.sender(command_topic, command_template), convert)
+    return AnnouncedPart(name, settings.readers(state_topic, state_template, parse), write, **details)
+
+
+def choice(
+    name: str, settings: EntitySettings, keys: Keys, options: tuple[str, ...], kind: str = "choice"
+) -> AnnouncedPart:
+    """Return a choice among `options`."""
     if not options:
         return AnnouncedPart(name)
-    readers = settings.readers(keys[0], keys[1], words({option: option for option in options}))
-    return AnnouncedPart(
-        name, readers, writer(settings.sender(keys[2], keys[3]), one_of(options)), kind, options=options
-    )
+    parse = words({option: option for option in options})
+    return control(name, settings, keys, parse, one_of(options), kind=kind, options=options)
 
 
 def compact(value: Any) -> str:

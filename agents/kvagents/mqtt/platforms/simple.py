@@ -11,6 +11,7 @@ from kvagents.framework import Failed, shown
 from kvagents.framework.toolbox.checks import truth, within
 from kvagents.mqtt.fields import NOTHING
 from kvnode.data.device_classes import BINARY_KINDS, meaning_of
+from kvnode.data.text.times import aware_time
 
 from .parts import (
     STATE,
@@ -24,16 +25,18 @@ from .parts import (
     as_number,
     choice,
     compact,
+    control,
     either,
     in_field,
     numbers,
-    presser,
+    press,
     words,
     writer,
 )
 
 _VALUE = ("state_topic", "value_template")
 _COMMAND = ("command_topic", "command_template")
+_KEYS = (*_VALUE, *_COMMAND)
 
 
 def sensor(settings: EntitySettings) -> Iterator[AnnouncedPart]:
@@ -45,9 +48,8 @@ def sensor(settings: EntitySettings) -> Iterator[AnnouncedPart]:
     elif device_class in ("enum", "date"):
         yield AnnouncedPart(STATE, settings.readers(*_VALUE, _text), kind="text")
     elif meaning.kind or unit or settings.has("state_class"):
-        yield AnnouncedPart(
-            STATE, settings.readers(*_VALUE, numbers(meaning.to_tree)), kind=meaning.kind, unit=meaning.unit
-        )
+        readers = settings.readers(*_VALUE, numbers(meaning.to_tree))
+        yield AnnouncedPart(STATE, readers, kind=meaning.kind, unit=meaning.unit)
     else:
         yield AnnouncedPart(STATE, settings.readers(*_VALUE, _number_or_text))
 
@@ -67,31 +69,28 @@ def _number_or_text(text: str) -> Any:
 def _time(text: str) -> datetime | None:
     if text == UNKNOWN:
         return None
-    with suppress(ValueError):
-        if (found := datetime.fromisoformat(text)).tzinfo is not None:
-            return found
+    if found := aware_time(text):
+        return found
     raise Failed("bad_message", f"the message has an invalid value: {shown(text)} is not a time with a zone")
 
 
 def _on_and_off(settings: EntitySettings) -> tuple[str, str, dict[str, bool]]:
     """Return the payloads that switch on and off, and the meanings of the states."""
-    on, off = settings.text("payload_on", "ON"), settings.text("payload_off", "OFF")
+    on, off = settings.on_off()
     return on, off, {settings.text("state_off") or off: False, settings.text("state_on") or on: True}
 
 
 def binary_sensor(settings: EntitySettings) -> Iterator[AnnouncedPart]:
     """True or false."""
-    states = {settings.text("payload_off", "OFF"): False, settings.text("payload_on", "ON"): True}
-    yield AnnouncedPart(
-        STATE, settings.readers(*_VALUE, words(states)), kind=BINARY_KINDS.get(settings.text("device_class"))
-    )
+    on, off = settings.on_off()
+    readers = settings.readers(*_VALUE, words({off: False, on: True}))
+    yield AnnouncedPart(STATE, readers, kind=BINARY_KINDS.get(settings.text("device_class")))
 
 
 def switch(settings: EntitySettings) -> Iterator[AnnouncedPart]:
     """On or off."""
     on, off, states = _on_and_off(settings)
-    write = writer(settings.sender(*_COMMAND), either(on, off))
-    yield AnnouncedPart(STATE, settings.readers(*_VALUE, words(states)), write, "switch")
+    yield control(STATE, settings, _KEYS, words(states), either(on, off), kind="switch")
 
 
 def siren(settings: EntitySettings) -> Iterator[AnnouncedPart]:
@@ -116,45 +115,42 @@ def lock(settings: EntitySettings) -> Iterator[AnnouncedPart]:
     meanings = {"jammed": None, "open": False, "opening": False, "unlocking": False, "unlocked": False, "locked": True}
     states = {settings.text(f"state_{name}", name.upper()): value for name, value in meanings.items()}
     send = settings.sender(*_COMMAND)
-    write = writer(
-        send, either(settings.text("payload_lock", "LOCK"), settings.text("payload_unlock", "UNLOCK")), code=None
-    )
+    convert = either(settings.text("payload_lock", "LOCK"), settings.text("payload_unlock", "UNLOCK"))
     readers = settings.readers(*_VALUE, words({settings.text("payload_reset", UNKNOWN): None, **states}))
-    yield AnnouncedPart(STATE, readers, write, "lock")
+    yield AnnouncedPart(STATE, readers, writer(send, convert, code=None), "lock")
     if settings.has("payload_open"):
-        yield AnnouncedPart(
-            "open", (), presser(send, settings.text("payload_open"), code=None), "button", is_action=True
-        )
+        yield press("open", send, settings.text("payload_open"), code=None)
 
 
 def button(settings: EntitySettings) -> Iterator[AnnouncedPart]:
     """A button, or a scene to recall."""
     is_scene = settings.text("platform") == "scene"
     payload = settings.text("payload_on", "ON") if is_scene else settings.text("payload_press", "PRESS")
-    yield AnnouncedPart(STATE, (), presser(settings.sender(*_COMMAND), payload), "button", is_action=True)
+    yield press(STATE, settings.sender(*_COMMAND), payload)
 
 
 def number(settings: EntitySettings) -> Iterator[AnnouncedPart]:
     """A number to set."""
     meaning = meaning_of(settings.text("device_class"), settings.text("unit_of_measurement"), is_setting=True)
     low, high = meaning.to_tree(settings.number("min", 0)), meaning.to_tree(settings.number("max", 100))
-    reset, parse = settings.text("payload_reset", UNKNOWN), numbers(meaning.to_tree)
+    reset = settings.text("payload_reset", UNKNOWN)
+    parse = numbers(meaning.to_tree)
+
+    def read(text: str) -> Any:
+        return None if text == reset else parse(text)
 
     def convert(value: Any) -> float:
         raw = float(meaning.to_device(within(value, low, high)))
         return int(raw) if raw.is_integer() else raw
 
-    readers = settings.readers(*_VALUE, lambda text: None if text == reset else parse(text))
-    yield AnnouncedPart(
-        STATE, readers, writer(settings.sender(*_COMMAND), convert), meaning.kind, meaning.unit, low, high
-    )
+    yield control(STATE, settings, _KEYS, read, convert, kind=meaning.kind, unit=meaning.unit, min=low, max=high)
 
 
 def select(settings: EntitySettings) -> Iterator[AnnouncedPart]:
     """One of several texts."""
     if not settings.texts("options"):
         raise NotUnderstood("it has no options")
-    yield choice(STATE, settings, (*_VALUE, *_COMMAND), settings.texts("options"))
+    yield choice(STATE, settings, _KEYS, settings.texts("options"))
 
 
 def text(settings: EntitySettings) -> Iterator[AnnouncedPart]:
@@ -168,8 +164,7 @@ def text(settings: EntitySettings) -> Iterator[AnnouncedPart]:
             raise Failed("bad_value", f"the text must have {shortest:g} to {longest:g} characters")
         return found
 
-    write = writer(settings.sender(*_COMMAND), convert)
-    yield AnnouncedPart(STATE, settings.readers(*_VALUE, _text), write, "text", is_action=is_message)
+    yield control(STATE, settings, _KEYS, _text, convert, kind="text", is_action=is_message)
 
 
 def event(settings: EntitySettings) -> Iterator[AnnouncedPart]:
@@ -193,9 +188,7 @@ def update(settings: EntitySettings) -> Iterator[AnnouncedPart]:
     """The installed and the latest version, and a button that installs it."""
     yield AnnouncedPart(STATE, settings.readers(*_VALUE, in_field("installed_version", _text)), kind="text")
     latest = settings.readers(*_VALUE, in_field("latest_version", _text, or_whole=False))
-    yield AnnouncedPart(
-        "latest", latest + settings.readers("latest_version_topic", "latest_version_template", _text), kind="text"
-    )
+    latest += settings.readers("latest_version_topic", "latest_version_template", _text)
+    yield AnnouncedPart("latest", latest, kind="text")
     if settings.has("payload_install"):
-        install = presser(settings.sender("command_topic"), settings.text("payload_install"))
-        yield AnnouncedPart("install", (), install, "button", is_action=True)
+        yield press("install", settings.sender("command_topic"), settings.text("payload_install"))
