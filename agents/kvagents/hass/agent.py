@@ -26,13 +26,13 @@ from kvagents.framework import (
     first_error,
     reading_at,
 )
+from kvagents.framework.toolbox.topics import message_path, value_topic
 from kvagents.hass.adopted import config as adopted
 from kvagents.hass.adopted.api import Login, WrongToken, login_for
 from kvagents.hass.adopted.bindings import AdoptedPoint, ServiceBridge
 from kvagents.hass.adopted.states import States, following
 from kvagents.hass.config import SCHEMA, Spec, read_plan
 from kvagents.hass.removed import Sent
-from kvagents.hass.topics import message_path, value_topic
 from kvagents.hass.view import View, entries_of
 from kvnode.client import Change, EventItem, KvError, Refused, Unavailable, Uptodate
 from kvnode.core.path import Path, Pattern
@@ -120,7 +120,7 @@ class Hass(AgentKind[Binding]):
         if isinstance(spec, Spec):
             yield from (Use(path, READS, pattern) for pattern in spec.patterns)
             yield Use(path, READS, Pattern("mqtt.#"))  # Home Assistant announces itself there
-            yield Use(path, WRITES, Path(("mqtt", *spec.prefix.split("/"))), below=True)
+            yield Use(path, WRITES, message_path(spec.prefix), below=True)
         elif isinstance(spec, adopted.ServiceCalls):
             yield Use(path, READS, Pattern.below(adopted.CALLS))
             yield Use(path, WRITES, Pattern.below(adopted.EVENTS))
@@ -224,7 +224,9 @@ class _Run:
     async def _refresh(self, topics: Iterable[str]) -> None:
         """Send values once more as live messages."""
         wanted = set(topics)
-        for device in self._view.devices if wanted else ():
+        if not wanted:
+            return
+        for device in self._view.devices:
             for entity in device.entities:
                 path, source = entity.value.path, entity.value.source
                 if value_topic(path) not in wanted:

@@ -12,7 +12,7 @@ from collections.abc import Iterable
 from datetime import datetime
 from typing import Any, Final
 
-from kvagents.hass.topics import MQTT, levels
+from kvagents.framework.toolbox.topics import levels, message_path
 from kvagents.hass.values import Value
 from kvnode.core.path import Path
 from kvnode.data.points import Points
@@ -44,10 +44,9 @@ def availability_entries(agents: Iterable[str], points: Points, now: datetime) -
         status, parts = points.status(agent), agent_path(agent)
         down = [Path(path[1 + len(parts) :]) for path in (status.down or () if status else ())]
         is_up = status is not None and status.absence(agent, now) is None and Path() not in down
-        place = Path((MQTT, AGENTS))
-        levels_ = levels(parts).split("/")
-        entries[place / levels_] = "online" if is_up else "offline"
-        entries[place / (TROUBLED, *levels_)] = json.dumps(sorted(str(path) for path in down if path))
+        entries[message_path(f"{AGENTS}/{levels(parts)}")] = "online" if is_up else "offline"
+        troubled = sorted(str(path) for path in down if path)
+        entries[message_path(f"{AGENTS}/{TROUBLED}/{levels(parts)}")] = json.dumps(troubled)
     return entries
 
 

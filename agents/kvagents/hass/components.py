@@ -10,7 +10,7 @@ import math
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 
-from kvagents.hass.topics import value_topic
+from kvagents.framework.toolbox.topics import value_topic
 from kvagents.hass.values import Value
 
 Config = dict[str, Any]

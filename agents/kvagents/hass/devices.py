@@ -11,10 +11,10 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
+from kvagents.framework.toolbox.topics import value_topic
 from kvagents.hass.availability import availability
 from kvagents.hass.components import Config, component_of, platform_of
 from kvagents.hass.naming import device_names, entity_names, slug
-from kvagents.hass.topics import value_topic
 from kvagents.hass.values import Abouts, Hidden, Value
 from kvnode.core.path import ROOT, Path
 from kvnode.data.about import About

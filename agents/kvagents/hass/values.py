@@ -6,7 +6,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, replace
 from typing import Final
 
-from kvagents.hass.topics import value_topic
+from kvagents.framework.toolbox.topics import value_topic
 from kvnode.core.path import Path, Pattern
 from kvnode.data.about import About
 from kvnode.data.kinds import Kind, KindError, kind
@@ -69,9 +69,11 @@ def read_values(
 
     Without a pattern nothing is shown.
     """
+    if not patterns:
+        return {}, []
     values: dict[Path, Value] = {}
     hidden: list[Hidden] = []
-    for path in sorted({*sources, *abouts}, key=lambda path: path.key) if patterns else ():
+    for path in sorted({*sources, *abouts}, key=lambda path: path.key):
         source, about = sources.get(path), abouts.get(path, _NOTHING)
         if not _is_chosen(path, source, about, patterns):
             continue

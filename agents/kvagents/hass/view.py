@@ -6,13 +6,13 @@ from collections.abc import Callable, Mapping
 from datetime import datetime
 from typing import Any, Final
 
+from kvagents.framework.toolbox.topics import message_path
 from kvagents.hass.availability import AGENTS, availability_entries
 from kvagents.hass.changes import ChangeStep, next_step
 from kvagents.hass.config import Spec
 from kvagents.hass.devices import HassDevice, devices_of
 from kvagents.hass.messages import DEVICE, DiscoveryMessage, messages_of, read_message
 from kvagents.hass.removed import REMOVED, Removed, Sent, show_again
-from kvagents.hass.topics import MQTT, message_path
 from kvagents.hass.values import Hidden, read_values
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
@@ -20,7 +20,7 @@ from kvnode.data.errors import ERRORS
 from kvnode.data.points import SUBTREES, TYPES, Points
 from kvnode.data.sources import STATUS
 
-OURS: Final = Path((MQTT, AGENTS))
+OURS: Final = message_path(AGENTS)
 
 
 class View:

@@ -251,7 +251,8 @@ class Driver(AccessoryDriver):  # type: ignore[misc]  # the library has no types
         response.status_code = HTTPStatus.MULTI_STATUS.value
         response.reason = HTTPStatus.MULTI_STATUS.phrase
         response.headers.append(("Content-Type", "application/hap+json"))
-        replies = [{"aid": it["aid"], "iid": it["iid"], "status": NO_RESPONSE * (it["aid"] in failed)} for it in items]
+        statuses = dict.fromkeys(failed, NO_RESPONSE)
+        replies = [{"aid": item["aid"], "iid": item["iid"], "status": statuses.get(item["aid"], 0)} for item in items]
         return json.dumps({"characteristics": replies}).encode()
 
 

@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterator, Mapping
 from math import ceil, floor
 from typing import Any, Final, NamedTuple
 
+from kvagents.framework.toolbox.checks import CHANNELS
 from kvnode.core.path import Path
 from kvnode.data.points import Point
 from kvnode.data.units import conversion
@@ -18,7 +19,6 @@ Parts = Mapping[str, Point]
 PRESS: Final = "ProgrammableSwitchEvent"
 _ARMED: Final = {"armed_home": 0, "armed_away": 1, "armed_night": 2, "disarmed": 3}
 _MODES: Final = {"off": 0, "heat": 1, "cool": 2, "auto": 3, "heat_cool": 3}
-_RGB: Final = ("red", "green", "blue")
 _MIRED: Final = 1_000_000
 _DUST_GRADES: Final = (9, 35, 55, 125)
 _truth: Final = (False, True).index  # 0 or 1, and a ValueError for anything else
@@ -82,7 +82,7 @@ def _dimmed(power: str, level: str, switch: Point | None, dimmer: Point | None) 
 
 
 def _hsv(colour: Any) -> tuple[float, float, float]:
-    return colorsys.rgb_to_hsv(*(map(colour.get, _RGB) if isinstance(colour, dict) else colour))
+    return colorsys.rgb_to_hsv(*(map(colour.get, CHANNELS) if isinstance(colour, dict) else colour))
 
 
 def light(parts: Parts) -> Service:
@@ -186,7 +186,7 @@ def commands(service: Service, written: Mapping[str, Any], shown: Mapping[str, A
             raise ValueError(f"{trait.target.path} takes no commands")
         if trait.name in ("Hue", "Saturation"):
             shares = colorsys.hsv_to_rgb(shown["Hue"] / 360, shown["Saturation"] / 100, 1)
-            found[trait.target.path] = {name: round(255 * share) for name, share in zip(_RGB, shares, strict=True)}
+            found[trait.target.path] = {name: round(255 * share) for name, share in zip(CHANNELS, shares, strict=True)}
         elif trait.name != "ColorTemperature" or wanted.keys().isdisjoint(("Hue", "Saturation")):
             found[trait.target.path] = trait.write(wanted[trait.name])
     return {path: value for path, value in found.items() if value is not None}

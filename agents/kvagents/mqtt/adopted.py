@@ -23,7 +23,7 @@ from kvagents.mqtt.own_events import OwnEvents
 from kvagents.mqtt.platforms import Context
 from kvagents.mqtt.platforms.availability import Availability
 from kvagents.mqtt.platforms.parts import TopicReader, Write
-from kvagents.mqtt.session.topics import fits
+from kvagents.mqtt.session.topics import before_wildcard, fits
 from kvagents.mqtt.templates.renderer import NeedsWorker, Renderer, TemplateFailed, render_at_once
 from kvagents.mqtt.tree.large import is_head
 from kvagents.mqtt.tree.paths import EXACT, path_of, topic_of
@@ -153,7 +153,7 @@ class _Point:
 
     def _subscribe(self, reader: TopicReader) -> Callable[[], None]:
         levels = tuple(reader.filter.split("/"))
-        fixed = levels[: next((at for at, level in enumerate(levels) if level in ("+", "#")), len(levels))]
+        fixed = before_wildcard(levels)
         is_live, last_write = False, None
 
         def hear(item: WatchItem) -> None:

@@ -21,12 +21,12 @@ from kvagents.framework import (
 )
 from kvagents.framework.toolbox.adoption import device_of
 from kvagents.mqtt.adoption.gateways import DISCOVERY, is_address, questions
-from kvagents.mqtt.discovery import checksum, map_in, path_in
+from kvagents.mqtt.discovery import checksum, command_topic_keys, map_in, path_in
 from kvagents.mqtt.platforms import STATE, AnnouncedPart, NotUnderstood, parts_of
 from kvagents.mqtt.platforms.availability import availability_readers
 from kvagents.mqtt.platforms.parts import EntitySettings, TopicReader
 from kvagents.mqtt.ports import PORT, TLS_PORT
-from kvagents.mqtt.session.topics import FilterError, fits, parse_filter
+from kvagents.mqtt.session.topics import FilterError, before_wildcard, fits, parse_filter
 from kvagents.mqtt.tree.paths import EXACT, TYPED, TopicError, path_of, topic_of
 from kvnode.client import Address, parse_address
 from kvnode.core.path import Path, Pattern
@@ -225,7 +225,7 @@ def _adopted(config: Config, path: Path, own: Mapping[str, Any]) -> Adopted:
     device = _device(own, read_path(config, path, "dest"), name)
     classes = {"cover": settings.text("device_class") or None, "scene": "scene", "lock": "lock"}
     input, output = _flows(config, path, part, device, classes.get(settings.text("platform")))
-    commanded = [key for key in entity if key.endswith("command_topic") or key == "set_position_topic"]
+    commanded = command_topic_keys(entity)
     sent = [topic for topic, _ in refresh] + [topic for key in commanded if output for topic in settings.texts(key)]
     heard = [reader.filter for reader in (*availability, *part.notes, *part.readers)]
     return Adopted(
@@ -253,8 +253,8 @@ def _announcement(own: Mapping[str, Any]) -> Announcement:
 
 def _pattern(topic: str) -> Pattern:
     """Return the paths that a subscription to a filter follows."""
-    levels = topic.split("/")
-    fixed = levels[: next((at for at, level in enumerate(levels) if level in ("+", "#")), len(levels))]
+    levels = tuple(topic.split("/"))
+    fixed = before_wildcard(levels)
     with attribute_errors("entity", topic):
         exact = Pattern.exact(Path((EXACT, *fixed)))
     return exact if fixed == levels else Pattern(f"{exact.text}.#")
@@ -338,7 +338,9 @@ def through_bridges(bindings: Mapping[Path, Spec]) -> dict[Path, Spec]:
     """Note for each value the bridge that its messages may come through."""
     bridges = {path: spec for path, spec in bindings.items() if isinstance(spec, Bridge)}
     found = dict(bindings)
-    for path, spec in bindings.items() if bridges else ():
+    if not bridges:
+        return found
+    for path, spec in bindings.items():
         if isinstance(spec, (TopicValue, Adopted)) and (topic := _topic_read(spec)):
             bringing = (at for at, bridge in bridges.items() if any(one.imports(topic) for one in bridge.exchanges))
             found[path] = replace(spec, bridge=next(bringing, None))

@@ -236,7 +236,12 @@ def is_control(entity: Entity) -> bool:
     """Return True if the entity takes commands."""
     if entity.component in ("sensor", "binary_sensor", "event", "device_automation"):
         return False
-    return any(key.endswith("command_topic") or key == "set_position_topic" for key in entity.settings)
+    return bool(command_topic_keys(entity.settings))
+
+
+def command_topic_keys(settings: Mapping[str, Any]) -> list[str]:
+    """Return the names of the settings that are topics for commands."""
+    return [key for key in settings if key.endswith("command_topic") or key == "set_position_topic"]
 
 
 def is_meant(entity: Entity, levels: tuple[str, ...]) -> bool:

@@ -13,8 +13,8 @@ import pytest
 
 from kvagents.framework.running.agent import Agent
 from kvagents.framework.testing.contract import QUICK, until
+from kvagents.framework.toolbox.topics import message_path
 from kvagents.hass.agent import Hass
-from kvagents.hass.topics import message_path
 from kvnode.client import Client, Refused, connect
 from kvnode.data.sources import STATUS, source_of
 from kvnode.testing.processes import NodeProcess

@@ -9,10 +9,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from kvagents.framework.toolbox.topics import message_path
 from kvagents.hass.changes import ChangeStep, next_step
 from kvagents.hass.messages import messages_of, read_message
 from kvagents.hass.removed import KEPT, Removed, show_again
-from kvagents.hass.topics import message_path
 from tests.agents.hass.fake_hass import FakeHass
 from tests.agents.hass.house import entities, show, source
 

@@ -13,9 +13,9 @@ from kvagents.framework.testing.contract import (
     of_two_agents_on_one_bus_one_drives,
     of_two_instances_one_drives,
 )
+from kvagents.framework.toolbox.topics import message_path
 from kvagents.hass.agent import Hass
 from kvagents.hass.messages import messages_of
-from kvagents.hass.topics import message_path
 from kvnode.client import connect
 from kvnode.testing.processes import NodeProcess
 from tests.agents.hass.house import show

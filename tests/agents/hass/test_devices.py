@@ -8,10 +8,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from kvagents.framework.toolbox.topics import message_path, value_topic
 from kvagents.hass.devices import MOST, devices_of
 from kvagents.hass.messages import messages_of
 from kvagents.hass.naming import slug
-from kvagents.hass.topics import message_path, value_topic
 from kvagents.hass.values import read_values
 from kvagents.mqtt.tree.paths import topic_of
 from kvnode.core.limits import Limits

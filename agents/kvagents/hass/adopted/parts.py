@@ -177,9 +177,8 @@ def _whole(value: Any) -> int:
 
 def _fade(value: Any, state: EntityState) -> Call:
     fade = Fade.from_value(value)
-    return ("turn_on" if fade.is_on else "turn_off"), {"transition": fade.seconds} | switch_light(fade.features, state)[
-        1
-    ]
+    _, features = switch_light(fade.features, state)
+    return "turn_on" if fade.is_on else "turn_off", {"transition": fade.seconds, **features}
 
 
 def switch_light(features: Mapping[str, Any], state: EntityState) -> Call:

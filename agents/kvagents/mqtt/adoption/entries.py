@@ -109,10 +109,8 @@ class Adoption:
         if "entity" in entry or "topic" in entry:
             self._taken.update(filter(None, [path_in(entry, "dest")]))
         if "announced" in entry:
-            self._entries.setdefault(str(map_in(entry, "announced").get("id")), {})[str(entry.get("part"))] = (
-                path,
-                entry,
-            )
+            parts = self._entries.setdefault(str(map_in(entry, "announced").get("id")), {})
+            parts[str(entry.get("part"))] = (path, entry)
             if (dest := path_in(device, "path")) is not None:
                 self._homes[str(device.get("id"))], self._dests[str(device.get("id"))] = path.parent, dest
                 self._places.add(dest)
@@ -197,11 +195,13 @@ class Adoption:
 
     def _read_by(self, entity: Entity, part: AnnouncedPart) -> Mapping[str, Any] | None:
         """Return an entry with a ``topic`` and ``field`` of its own that already reads the same value."""
+        if entity.component == "device_automation":
+            return None
         settings = entity.settings
         keys = ("position_template",) if entity.component == "cover" else ("state_value_template", "value_template")
         template = next((str(settings[key]) for key in keys if settings.get(key)), "")
         selected = ["state"] if settings.get("schema") == "json" else re.findall(r"\w+", template.partition("|")[0])[1:]
-        for reader in part.readers if entity.component != "device_automation" else ():
+        for reader in part.readers:
             for _, entry in self._by_topic.get(reader.filter, ()):
                 if re.findall(r"\w+", str(entry.get("field", ""))) == selected:
                     return entry

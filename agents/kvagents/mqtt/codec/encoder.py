@@ -30,9 +30,9 @@ from .reasons import connect_code_311
 
 def encode(packet: Packet, level: int) -> bytes:
     """Encode a packet for protocol level 3 (MQTT 3.1), 4 (MQTT 3.1.1) or 5."""
-    first, write = _WRITERS[type(packet)]
     if type(packet) is Publish:
         return _publish(packet, level == 5)
+    first, write = _WRITERS[type(packet)]
     body = write(packet, level == 5)
     return bytes((first,)) + varint_bytes(len(body)) + body
 
@@ -126,7 +126,6 @@ def _nothing(packet: Packet, v5: bool) -> bytes:
 _WRITERS: Final[dict[type, tuple[int, Callable[[Any, bool], bytes]]]] = {
     Connect: (0x10, _connect),
     Connack: (0x20, _connack),
-    Publish: (0x30, _publish),
     Puback: (0x40, _answer),
     Pubrec: (0x50, _answer),
     Pubrel: (0x62, _answer),

@@ -29,6 +29,7 @@ from kvagents.mqtt.io.bridge_outbox import Outbox
 from kvagents.mqtt.io.client import ClientError, MqttClient, VersionRefused, connected
 from kvagents.mqtt.own_events import OwnEvents
 from kvagents.mqtt.session import Message
+from kvagents.mqtt.session.topics import before_wildcard
 from kvagents.mqtt.tree.large import is_head
 from kvagents.mqtt.tree.paths import EXACT, TYPED, TopicError, path_of, topic_of
 from kvagents.mqtt.tree.payloads import exact_value, payload_of
@@ -74,9 +75,8 @@ def _tops(exchanges: Sequence[Exchange]) -> list[Path]:
     tops = set()
     for exchange in exchanges:
         if exchange.direction != "in":
-            levels = (exchange.here + "/".join(exchange.levels)).split("/")
-            fixed = levels[: next((at for at, level in enumerate(levels) if level in ("+", "#")), len(levels))]
-            tops.add(Path((EXACT, *fixed)))
+            levels = tuple((exchange.here + "/".join(exchange.levels)).split("/"))
+            tops.add(Path((EXACT, *before_wildcard(levels))))
     return [top for top in tops if not any(top != other and top.is_below(other) for other in tops)]
 
 
@@ -88,10 +88,9 @@ def _tls_context(spec: Bridge, secret: Mapping[str, Any]) -> ssl.SSLContext | No
             raise Failed("secrets", f"the secrets file names certificates for {spec.secrets}: set tls to true")
         return None
     try:
-        context = client_context(files.get("ca"), files.get("certificate"), files.get("key"))
+        return client_context(files.get("ca"), files.get("certificate"), files.get("key"))
     except (OSError, ValueError) as error:
         raise Failed("secrets", f"the certificates for {spec.secrets} cannot be loaded: {error}") from None
-    return context
 
 
 class _Bridge:
@@ -275,10 +274,12 @@ class _Bridge:
 
     async def _first_messages(self, client: MqttClient) -> list[Publish]:
         """Read until the retained messages have arrived. MQTT does not mark their end, and other traffic goes on."""
+        if all(exchange.direction == "out" for exchange in self._spec.exchanges):
+            return []
         found: list[Publish] = []
         retained: set[str] = set()
         with anyio.move_on_after(LONGEST_RECONCILE_S), anyio.move_on_after(QUIET_S) as quiet:
-            while any(e.direction != "out" for e in self._spec.exchanges):
+            while True:
                 for message in await self._next(client):
                     found.append(message)
                     if message.retain and message.topic not in retained:

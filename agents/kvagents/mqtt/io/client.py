@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import ssl
-from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
-from contextlib import asynccontextmanager
+from collections.abc import AsyncIterator, Sequence
+from contextlib import asynccontextmanager, suppress
 from typing import Final, TypeVar
 
 import anyio
@@ -74,7 +74,8 @@ class MqttClient:
         self._answers: dict[tuple[type, int], Packet] = {}
         self._held: set[int] = set()
         """Packet ids of received QoS 2 messages, kept to detect duplicates."""
-        self._gone = ""
+        self.gone = ""
+        """The reason why the connection ended; empty while it is open."""
         self._heard = anyio.current_time()
         self._read_timeout_s: float | None = None
         self._keep_alive_s = 0
@@ -126,7 +127,7 @@ class MqttClient:
             self._open.pop(key, None)
         answer = self._answers.pop(key, None)
         if not isinstance(answer, kind):
-            raise ClientError(self._gone)
+            raise ClientError(self.gone)
         return answer
 
     def _next_id(self) -> int:
@@ -187,7 +188,7 @@ class MqttClient:
                 for packet in await self._read():
                     await self._take(packet)
         except ClientError as error:
-            self._gone = self._gone or str(error)
+            self.gone = self.gone or str(error)
         finally:
             for event in self._open.values():
                 event.set()
@@ -200,7 +201,7 @@ class MqttClient:
             self._held.discard(packet.packet_id)
             await self._send(Pubcomp(packet.packet_id))
         elif isinstance(packet, Disconnect):
-            self._gone = f"the broker ended the connection: {text_of(packet.reason)}"
+            self.gone = f"the broker ended the connection: {text_of(packet.reason)}"
         elif isinstance(packet, (Puback, Pubrec, Pubcomp, Suback)):
             self._answered(packet, packet.packet_id)
         elif isinstance(packet, Pingresp):
@@ -227,19 +228,15 @@ class MqttClient:
 
     async def keep_alive(self) -> None:
         """Send pings until cancelled, as often as the stricter side requires."""
-        while self._keep_alive_s:
-            await anyio.sleep(self._keep_alive_s / 2)
-            await self._send(Pingreq())
+        with suppress(ClientError):  # the reader also notices a lost connection
+            while self._keep_alive_s:
+                await anyio.sleep(self._keep_alive_s / 2)
+                await self._send(Pingreq())
 
     @property
     def silent_s(self) -> float:
         """The time since data was last read from the broker."""
         return anyio.current_time() - self._heard
-
-    @property
-    def gone(self) -> str:
-        """The reason why the connection ended; empty while it is open."""
-        return self._gone
 
 
 @asynccontextmanager
@@ -254,20 +251,13 @@ async def connected(address: Address, packet: Connect, tls: ssl.SSLContext | Non
                 raise ClientError(f"{address}: the broker does not answer")
             async with client.messages, background_tasks() as tasks:
                 tasks.start_soon(client.run)
-                tasks.start_soon(_quietly, client.keep_alive)
+                tasks.start_soon(client.keep_alive)
                 yield client
-                await _quietly(client._send, Disconnect())
+                with suppress(ClientError):
+                    await client._send(Disconnect())
                 await wire.finish()
     except DialFailed as error:
         raise ClientError(str(error)) from None
-
-
-async def _quietly(call: Callable[..., Awaitable[None]], *args: object) -> None:
-    """Ignore failures, which also surface elsewhere."""
-    try:
-        await call(*args)
-    except ClientError:
-        return
 
 
 @asynccontextmanager

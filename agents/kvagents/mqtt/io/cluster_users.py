@@ -16,7 +16,7 @@ import anyio
 
 from kvagents.mqtt.codec import Connect, Reason
 from kvagents.mqtt.tree.paths import STATUSES, TopicError, path_of
-from kvagents.mqtt.tree.upstream import Problem
+from kvagents.mqtt.tree.wills import Problem
 from kvnode.client import Client, KvError
 from kvnode.security.identity import set_of
 from kvnode.security.logins import find_password, find_token, logins_of

@@ -14,11 +14,13 @@ from anyio import CapacityLimiter, to_thread
 
 from kvagents.mqtt.codec import Connect
 from kvagents.mqtt.passwords import SALT_BYTES, Hash, PasswordFileError, parse_password_file
+from kvnode.data.system.backoff import backoff_s
 
 log: Final = logging.getLogger(__name__)
 
 FREE_TRIES: Final = 5
 """Consecutive failures allowed per address and user before logins are throttled."""
+FIRST_WAIT_S: Final = 1.0
 LONGEST_WAIT_S: Final = 60.0
 MOST_REMEMBERED: Final = 10_000
 MOST_WAITING: Final = 100
@@ -96,7 +98,7 @@ class Logins:
         return name
 
     def _failed(self, place: tuple[str, str], count: int) -> None:
-        wait_s = min(2.0 ** min(count - FREE_TRIES, 16), LONGEST_WAIT_S) if count >= FREE_TRIES else 0.0
+        wait_s = backoff_s(count - FREE_TRIES, FIRST_WAIT_S, LONGEST_WAIT_S) if count >= FREE_TRIES else 0.0
         self._failures[place] = (count, self._clock() + wait_s)
         self._failures.move_to_end(place)
         if len(self._failures) > MOST_REMEMBERED:

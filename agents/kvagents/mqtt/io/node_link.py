@@ -11,7 +11,6 @@ import anyio
 
 from kvagents.mqtt.tree import TreeUpstream
 from kvagents.mqtt.tree.demand import ALWAYS
-from kvagents.mqtt.tree.demand import EVERYTHING as EVERYTHING
 from kvagents.mqtt.tree.node import LazyWrites, Then, WriteResult
 from kvnode.client import AckTimeout, CasFailed, Client, Del, KvError, Put, Unavailable
 from kvnode.core.path import Path

@@ -11,11 +11,9 @@ from kvagents.framework import CannotServe
 from kvnode.client import Client, KvError
 from kvnode.core.path import Path
 from kvnode.data.system.private_files import make_private_folder, write_private
-from kvnode.security.certificates import LOCAL_DOMAINS, for_this_host
+from kvnode.security.certificates import for_this_host
 
 from .listeners import Certificate
-
-__all__ = ["CERTIFICATES", "LOCAL_DOMAINS", "own_certificate", "publish"]
 
 log: Final = logging.getLogger(__name__)
 

@@ -20,8 +20,6 @@ from kvnode.client.identity import Identity
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM, until_next
 
-from .clock import steady
-
 log: Final = logging.getLogger(__name__)
 
 KIND: Final = "broker"
@@ -51,9 +49,9 @@ class BrokerReporter:
         self._reported: dict[tuple[str, str], float] = {}
 
     def problem(self, client: str, code: str, message: str) -> None:
-        """See :data:`kvagents.mqtt.tree.upstream.Problem`."""
+        """See :data:`kvagents.mqtt.tree.wills.Problem`."""
         client = _name_of(client)
-        now, key = steady(), (client, code)
+        now, key = SYSTEM.steady(), (client, code)
         if now - self._reported.get(key, -REPEAT_S) < REPEAT_S:
             return
         if len(self._reported) > MAX_REPORTED:
@@ -102,12 +100,12 @@ class BrokerReporter:
     # -- questions ---------------------------------------------------------------------------------------------
 
     async def _clients(self, _: Mapping[str, Any]) -> AsyncIterator[Any]:
-        now = steady()
+        now = SYSTEM.steady()
         for part in _parts(_client(one, now) for one in list(self._broker.connections) if one.session is not None):
             yield part
 
     async def _sessions(self, _: Mapping[str, Any]) -> AsyncIterator[Any]:
-        now = steady()
+        now = SYSTEM.steady()
         for part in _parts(_session(session, now) for session in list(self._broker.sessions.values())):
             yield part
 
@@ -115,7 +113,7 @@ class BrokerReporter:
         client = arguments.get("client")
         if not isinstance(client, str):
             raise Failed("bad_request", "no client was named")
-        self._broker.now = steady()
+        self._broker.now = SYSTEM.steady()
         found = self._broker.end_session(client, Reason.ADMINISTRATIVE_ACTION, "kv mqtt kick")
         self._flush()
         yield found

@@ -28,7 +28,6 @@ from kvnode.data.kinds import kinds
 from kvnode.data.system.versions import software
 
 from .acl_file import AclFile
-from .clock import steady
 from .cluster_users import ClusterUsers
 from .listeners import Certificate, ListenAddress, listen, renew
 from .logins import AnonymousLogins, Logins, PasswordFile
@@ -71,7 +70,7 @@ class Parts:
     """A broker with its server, node link and reporter."""
 
     def __init__(self, options: Options, kv: Client, login: Login | None, *, wants_login: bool) -> None:
-        clock = steady
+        clock = SYSTEM.steady
         self._view: Final = TreeView(TypedValues(_type_of_kind, SYSTEM.now), clock)
         upstream = TreeUpstream(
             self._view, secrets.token_hex(4), clock(), self._problem, host=options.name, grace_s=options.will_grace_s
@@ -87,18 +86,18 @@ class Parts:
 
     def cluster_users(self, *, now: bool) -> ClusterUsers:
         """Require cluster logins: immediately if `now`, otherwise once the cluster is secured."""
-        users = ClusterUsers(self.server, self._problem, steady)
+        users = ClusterUsers(self.server, self._problem, SYSTEM.steady)
         if now:
             users.take_over()
         return users
 
     async def publish_statistics(self) -> None:
         """Publish the ``$SYS`` topics that mosquitto dashboards commonly use, until cancelled."""
-        begin = steady()
+        begin = SYSTEM.steady()
         while True:
             numbers = {
                 "version": f"kvnode {software()}",
-                "uptime": f"{steady() - begin:.0f} seconds",
+                "uptime": f"{SYSTEM.steady() - begin:.0f} seconds",
                 "clients/connected": len(self.broker.connections),
                 "clients/total": len(self.broker.sessions),
                 "retained messages/count": self._view.index.count,
@@ -145,7 +144,7 @@ async def serve(options: Options, *, task_status: TaskStatus[list[Address]] = an
             if options.users is None and not options.insecure:
                 tasks.start_soon(parts.cluster_users(now=options.cluster_users or identity is not None).run, kv)
             if options.data is not None:
-                keeper = SessionKeeper(SessionFile(options.data), parts.broker, steady, SYSTEM.wall)
+                keeper = SessionKeeper(SessionFile(options.data), parts.broker, SYSTEM.steady, SYSTEM.wall)
                 await _load(keeper, options.data)
                 tasks.start_soon(keeper.run)
             if options.certificate is not None and context is not None:
@@ -171,19 +170,15 @@ async def _shielded(call: Callable[[], Awaitable[None]]) -> None:
 
 async def _login(options: Options) -> Login | None:
     """Return what checks the clients' logins. Without a password file, the rules of an ACL take names on trust."""
-    passwords = None if options.users is None else await _logins(options.users, steady)
-    if passwords is None:
+    if options.users is None:
         return None if options.acl is None else AnonymousLogins(None)
-    return AnonymousLogins(passwords) if options.anonymous else passwords
-
-
-async def _logins(path: FilePath, clock: Callable[[], float]) -> Logins:
-    file = PasswordFile(path)
+    file = PasswordFile(options.users)
     try:
         await to_thread.run_sync(file.load)
     except (OSError, PasswordFileError) as error:
-        raise CannotServe(f"{path}: {error.strerror if isinstance(error, OSError) else error}") from None
-    return Logins(file.check, clock)
+        raise CannotServe(f"{options.users}: {error.strerror if isinstance(error, OSError) else error}") from None
+    passwords = Logins(file.check, SYSTEM.steady)
+    return AnonymousLogins(passwords) if options.anonymous else passwords
 
 
 async def _identity(folder: FilePath | None) -> Identity | None:

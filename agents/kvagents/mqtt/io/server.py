@@ -40,7 +40,6 @@ class Login(Protocol):
 
     async def __call__(self, packet: Connect, peer: str, *, overheard: bool = False) -> str | None:
         """Return the user name, or None if the login fails. `overheard` means it crossed the network unencrypted."""
-        ...
 
 
 class Server:

@@ -241,8 +241,9 @@ class SessionKeeper:
             key = _key(packet_id, item)
             known = before.get(key)
             if known is None or known.packet_id != packet_id:
-                self._last += known is None
-                known = _Written(known.number if known else self._last, packet_id, item)
+                if known is None:
+                    self._last += 1
+                known = _Written(self._last if known is None else known.number, packet_id, item)
                 put.append((known.number, packet_id, None if item is None else self._packed(item)))
             now[key] = known
         self._written[client] = now

@@ -47,10 +47,6 @@ class WebSocketCodec(Codec):
             data = self.below.plain(data)
         if not data:
             return b""
-        return self.feed(data)
-
-    def feed(self, data: bytes) -> bytes:
-        """Return the data carried by these frames."""
         parts: list[bytes] = []
         try:
             self._socket.receive_data(data)

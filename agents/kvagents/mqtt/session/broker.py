@@ -9,10 +9,10 @@ from kvagents.mqtt.codec import Connect, Property, Reason, Suback, Subscribe, Su
 from kvagents.mqtt.codec.properties import property_bytes
 from kvagents.mqtt.codec.reasons import FAILURES
 
-from .connection import PUBREC, Connection
+from .connection import Connection
 from .limits import NEVER, Limits
 from .message import Message
-from .session import Granted, Session
+from .session import PUBREC, Granted, Session
 from .topics import Filter, FilterError, FilterIndex, parse_filter
 from .upstream import Access, TopicRules, Upstream
 
@@ -291,7 +291,9 @@ class Broker:
 
     def replay_all(self, connection: Connection) -> None:
         """Resend all retained messages that match a client's subscriptions."""
-        for text, granted in connection.session.filters.items() if connection.session is not None else ():
+        if connection.session is None:
+            return
+        for text, granted in connection.session.filters.items():
             parsed = parse_filter(text)
             if not parsed.group:
                 self._replay_later(connection, parsed, granted)
@@ -320,13 +322,14 @@ class Broker:
                 return 0
             left -= 1
             messages, qos, ids = connection.replays[0]
-            for message in messages:
-                if message is not None and self._is_deliverable(session, message, now):
-                    session.deliver(message, min(qos, message.qos), ids, True, now)
-                    message.sent()
-                break
-            else:
+            try:
+                message = next(messages)
+            except StopIteration:
                 connection.replays.popleft()
+                continue
+            if message is not None and self._is_deliverable(session, message, now):
+                session.deliver(message, min(qos, message.qos), ids, True, now)
+                message.sent()
         return left
 
     def _is_deliverable(self, session: Session, message: Message, now: float) -> bool:

@@ -19,10 +19,6 @@ from .limits import Limits
 from .message import Message
 from .session import Outgoing, Session
 
-PUBACK: Final = b"\x40\x02"
-PUBREC: Final = b"\x50\x02"
-PUBREL: Final = b"\x62\x02"
-PUBCOMP: Final = b"\x70\x02"
 GRACE: Final = 1.5
 """A client is disconnected after this many keep-alive intervals of silence (MQTT 5, section 3.1.2.10)."""
 
@@ -132,10 +128,6 @@ class Connection:
         self.out += (head, packet_id.to_bytes(2, "big"), tail)
         self._count(len(head) + len(tail))
         return True
-
-    def send_release(self, packet_id: int) -> None:
-        """Send PUBREL for a QoS 2 message."""
-        self.send_answer(PUBREL, packet_id, 0)
 
     def send_answer(self, head: bytes, packet_id: int, reason: int) -> None:
         """Send one of the four acknowledgements. The reason, if any, is included only in MQTT 5."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass, field
 from typing import Final
 
 from kvagents.mqtt.codec import publish_parts
@@ -11,6 +12,7 @@ from kvagents.mqtt.codec.properties import Property
 _EXPIRY: Final = bytes((Property.MESSAGE_EXPIRY,))
 
 
+@dataclass(slots=True, eq=False)
 class Message:
     """A message in the broker, shared by all its recipients.
 
@@ -19,26 +21,14 @@ class Message:
     set Retain As Published.
     """
 
-    __slots__ = ("_frames", "expires", "payload", "properties", "qos", "retain", "source", "topic")
-
-    def __init__(
-        self,
-        topic: str,
-        payload: bytes,
-        qos: int = 0,
-        retain: bool = False,
-        properties: bytes = b"",
-        expires: float | None = None,
-        source: str = "",
-    ) -> None:
-        self.topic = topic
-        self.payload = payload
-        self.qos = qos
-        self.retain = retain
-        self.properties = properties
-        self.expires = expires
-        self.source = source
-        self._frames: dict[tuple[bytes | None, int, bool], tuple[bytes, bytes]] | None = None
+    topic: str
+    payload: bytes
+    qos: int = 0
+    retain: bool = False
+    properties: bytes = b""
+    expires: float | None = None
+    source: str = ""
+    _frames: dict[tuple[bytes | None, int, bool], tuple[bytes, bytes]] | None = field(default=None, init=False)
 
     def __repr__(self) -> str:
         return f"Message({self.topic!r}, {self.payload[:40]!r}, qos={self.qos}, retain={self.retain})"

@@ -33,8 +33,9 @@ from kvagents.mqtt.codec.properties import NONE, PASSED_ON, property_bytes
 from kvagents.mqtt.codec.reasons import FAILURES
 
 from .broker import Broker
-from .connection import PUBACK, PUBCOMP, PUBREC, PUBREL, Connection
+from .connection import Connection
 from .message import Message
+from .session import PUBACK, PUBCOMP, PUBREC, PUBREL
 
 
 class ClientProtocol(Connection):

@@ -10,6 +10,10 @@ from kvagents.mqtt.codec import Reason
 from .limits import Limits
 from .message import Message
 
+PUBACK: Final = b"\x40\x02"
+PUBREC: Final = b"\x50\x02"
+PUBREL: Final = b"\x62\x02"
+PUBCOMP: Final = b"\x70\x02"
 _MAX_PACKET_ID: Final = 65_535
 
 
@@ -46,9 +50,6 @@ class Sender(Protocol):
 
     def send_numbered(self, item: Outgoing, packet_id: int, again: bool, now: float) -> bool:
         """Send a QoS 1 or 2 message. Return False if it is too large."""
-
-    def send_release(self, packet_id: int) -> None:
-        """Send PUBREL."""
 
     def send_answer(self, head: bytes, packet_id: int, reason: int) -> None:
         """Send an acknowledgement."""
@@ -181,7 +182,7 @@ class Session:
             return
         item = self.inflight[packet_id]
         if item is None:
-            connection.send_release(packet_id)
+            connection.send_answer(PUBREL, packet_id, 0)
         elif not connection.send_numbered(item, packet_id, True, now):
             self._inflight_bytes -= _size(self.inflight.pop(packet_id))
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from itertools import takewhile
 from typing import Any, Final, Generic, NamedTuple, TypeVar
 
 SHARE: Final = "$share/"
@@ -47,6 +48,11 @@ def fits(levels: tuple[str, ...], topic: str) -> bool:
         if at >= len(parts) or level not in ("+", parts[at]):
             return False
     return len(levels) == len(parts)
+
+
+def before_wildcard(levels: tuple[str, ...]) -> tuple[str, ...]:
+    """Return the levels with which all topics of a filter begin."""
+    return tuple(takewhile(lambda level: level not in ("+", "#"), levels))
 
 
 class _Node(Generic[T]):

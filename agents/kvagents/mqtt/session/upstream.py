@@ -17,7 +17,6 @@ class Access(Protocol):
 
     def may(self, user: str, topic: str, *, write: bool) -> bool:
         """Return True if a user may publish to a topic, or receive from it."""
-        ...
 
 
 class TopicRules(Protocol):
@@ -25,7 +24,6 @@ class TopicRules(Protocol):
 
     def may(self, user: str, client: str, topic: str, *, write: bool) -> bool:
         """Return True if a client may publish to a topic, or receive from it."""
-        ...
 
 
 class Upstream(Protocol):
@@ -34,28 +32,21 @@ class Upstream(Protocol):
     @property
     def is_full(self) -> bool:
         """True if publishers must wait."""
-        ...
 
     def connected(self, connection: Connection) -> None:
         """Handle a newly accepted client. Its will is in `connection.connect`."""
-        ...
 
     def ended(self, connection: Connection, will: bool) -> None:
         """Handle the end of a connection. `will` is True if the client did not disconnect cleanly."""
-        ...
 
     def publish(self, message: Message, connection: Connection, answer: Answer | None) -> None:
         """Accept a client's message. If it is to reach subscribers, it returns via :meth:`Broker.deliver`."""
-        ...
 
     def retained(self, levels: tuple[str, ...]) -> Iterator[Message | None]:
         """Lazily yield the retained messages that match a filter, and None after long runs of non-matches."""
-        ...
 
     def tick(self, now: float) -> None:
         """Run timers. Called about once a second."""
-        ...
 
     def was_stopped(self, now: float) -> bool:
         """Return True if the time since the last tick or call shows that the process was suspended."""
-        ...

@@ -23,6 +23,11 @@ class IncomingMessage(NamedTuple):
     is_command: bool = False
     """True if it was published to a point, and now goes to that point's command path."""
 
+    @property
+    def size(self) -> int:
+        """The bytes that count against the limits of queues."""
+        return len(self.message.payload) + len(self.message.properties)
+
 
 class HeldMessages:
     """The newest held message of each topic."""
@@ -38,11 +43,10 @@ class HeldMessages:
     def add(self, item: IncomingMessage) -> bool:
         """Hold a message. Return False if there is no room."""
         self.supersede(item.message.topic)
-        size = len(item.message.payload) + len(item.message.properties)
-        if len(self._items) >= MOST_WAITING or self._bytes + size > MOST_WAITING_BYTES:
+        if len(self._items) >= MOST_WAITING or self._bytes + item.size > MOST_WAITING_BYTES:
             return False
         self._items[item.message.topic] = item
-        self._bytes += size
+        self._bytes += item.size
         return True
 
     def supersede(self, topic: str) -> None:
@@ -50,7 +54,7 @@ class HeldMessages:
         item = self._items.pop(topic, None)
         if item is not None:
             self._overtaken.discard(topic)
-            self._bytes -= len(item.message.payload) + len(item.message.properties)
+            self._bytes -= item.size
             if item.answer is not None:
                 item.answer(0)
 

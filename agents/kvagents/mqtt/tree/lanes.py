@@ -4,22 +4,21 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable
+from dataclasses import dataclass
 from typing import Any, Final
 
 ECHO_S: Final = 2.0
 """A written message that is not echoed within this time has lost to another host's, and never will be."""
 
 
+@dataclass(slots=True, eq=False)
 class Sent:
     """A retained message in flight to the tree."""
 
-    __slots__ = ("source", "value", "written")
-
-    def __init__(self, value: Any, source: str) -> None:
-        self.value = value
-        self.source = source
-        self.written: float | None = None
-        """The time at which the node confirmed the write."""
+    value: Any
+    source: str
+    written: float | None = None
+    """The time at which the node confirmed the write."""
 
 
 class _Lane:

@@ -42,8 +42,6 @@ class Node(Protocol):
 
     def write(self, writes: Sequence[Put | Del], author: str, then: Then) -> None:
         """Apply the writes atomically, and call `then` once they are on disk, unless they are :class:`LazyWrites`."""
-        ...
 
     def send(self, path: Path, value: Any, author: str, then: Then | None) -> None:
         """Send an event to the other hosts."""
-        ...

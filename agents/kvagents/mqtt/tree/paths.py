@@ -16,16 +16,13 @@ from __future__ import annotations
 from functools import lru_cache
 from typing import Final
 
+from kvagents.framework.toolbox.topics import EXACT as EXACT
+from kvagents.framework.toolbox.topics import NOT_TYPED, value_topic
+from kvagents.framework.toolbox.topics import TYPED as TYPED
 from kvnode.core.path import Path, PathError
 
-EXACT: Final = "mqtt"
-"""The subtree that holds verbatim payloads."""
-TYPED: Final = "kv/"
-"""The topic prefix for typed values."""
 STATUSES: Final = "$kv"
 """The first level of the topics on which the broker reports the quality of typed values."""
-NOT_TYPED: Final = frozenset({"@", "agent", EXACT})
-_FORBIDDEN: Final = {"/": ":u002f", "+": ":u002b", "#": ":u0023"}
 _REMEMBERED: Final = 256
 
 
@@ -68,7 +65,7 @@ def _element(level: str) -> Path:
 def topic_of(path: Path) -> str | None:
     """Return the topic of a path, or None if it has none."""
     if path[0] != EXACT:
-        return None if path[0] in NOT_TYPED else TYPED + "/".join(map(_level, path))
+        return value_topic(path)
     try:
         topic = "/".join(path[1:])  # type: ignore[arg-type]  # a TypeError if one of the elements is an integer
     except TypeError:
@@ -84,11 +81,3 @@ def _upsets_clients(topic: str) -> bool:
         code < 0x20 or 0x7F <= code <= 0x9F or 0xFDD0 <= code <= 0xFDEF or code & 0xFFFE == 0xFFFE
         for code in map(ord, topic)
     )
-
-
-@lru_cache(maxsize=4096)
-def _level(element: str | int) -> str:
-    text = str(Path((element,)))
-    if text.isalnum():
-        return text
-    return "".join(_FORBIDDEN.get(char, char) for char in text)

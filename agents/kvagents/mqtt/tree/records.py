@@ -103,7 +103,6 @@ class Entry(NamedTuple):
     host: str
     connection: str
     will: Message | None
-    delay_s: float
     change: Change
 
 
@@ -121,10 +120,7 @@ def entry_of(change: Change) -> Entry | None:
     value = change.value
     if not isinstance(value, Mapping) or not isinstance(value.get("host"), str):
         return None
-    will = value.get("will")
-    seconds = will.get("delay") if isinstance(will, Mapping) else None
-    delay = float(seconds) if isinstance(seconds, (int, float)) else 0.0
-    return Entry(value["host"], str(value.get("connection", "")), will_message(will), delay, change)
+    return Entry(value["host"], str(value.get("connection", "")), will_message(value.get("will")), change)
 
 
 def will_message(will: Any) -> Message | None:

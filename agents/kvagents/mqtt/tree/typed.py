@@ -19,7 +19,6 @@ from kvagents.mqtt.tree.payloads import payload_of, type_of, typed_value
 from kvagents.mqtt.tree.retained import RetainedIndex
 from kvnode.client import Change
 from kvnode.core.path import Path
-from kvnode.data.about import ABOUT as ABOUT
 from kvnode.data.errors import ERRORS
 from kvnode.data.outcomes import COMMANDS
 from kvnode.data.points import Points

@@ -8,22 +8,19 @@ from typing import Any, Final
 
 from kvagents.mqtt.codec import Reason
 from kvagents.mqtt.session import Answer, Broker, Connection, Message
-from kvagents.mqtt.tree.paths import STATUSES
 from kvnode.client import ABSENT, Change, Del, EventItem, Put, Uptodate
 from kvnode.core.path import Path
 
 from .demand import EVERYTHING, Demand
-from .held import MOST_WAITING as MOST_WAITING
 from .held import HeldMessages, IncomingMessage
 from .lanes import Lanes, Sent
 from .large import LARGEST_VALUE, PARTS
 from .node import LazyWrites, Node, Post, WriteResult
-from .paths import EXACT, TYPED, TopicError, path_of, topic_of
+from .paths import EXACT, STATUSES, TYPED, TopicError, path_of, topic_of
 from .presence import BEAT_S, BROKERS, GRACE_S, WILLS, Presence, Present
 from .records import event_message, event_value
 from .view import RETAINED, WILL, TreeView
-from .wills import Problem as Problem
-from .wills import Wills
+from .wills import Problem, Wills
 
 HOLD_S: Final = 3.0
 """With a grace for wills, one is delivered after this delay, if it is still the visible value."""
@@ -137,8 +134,9 @@ class TreeUpstream:
         return (None if self._is_withheld(message) else message for message in self._view.index.matching(levels))
 
     def _is_withheld(self, message: Message | None) -> bool:
-        is_typed = message is not None and message.topic.startswith(TYPED)
-        return message is not None and is_typed and self._view.typed.is_withheld(path_of(message.topic))
+        if message is None or not message.topic.startswith(TYPED):
+            return False
+        return self._view.typed.is_withheld(path_of(message.topic))
 
     def publish(self, message: Message, connection: Connection, answer: Answer | None) -> None:
         """See :class:`~kvagents.mqtt.session.Upstream`."""
@@ -153,7 +151,7 @@ class TreeUpstream:
             if self.demand.is_awaited:
                 self.demand.waiting.append(partial(self._publish, item))
                 return
-        if self._lanes.is_blocked(topic, partial(self._publish, item), live=not stored, size=_size(item)):
+        if self._lanes.is_blocked(topic, partial(self._publish, item), live=not stored, size=item.size):
             return
         was_refused = self._refused.get(message.source) == topic and self._refused.pop(message.source)
         try:
@@ -197,7 +195,7 @@ class TreeUpstream:
     def _live(self, item: IncomingMessage, path: Path, value: Any) -> None:
         """Deliver a live message locally, then send it as an event (R1)."""
         self.broker.deliver(item.message)
-        is_large = _size(item) > LARGEST_VALUE
+        is_large = item.size > LARGEST_VALUE
         if is_large:
             why = (
                 f"a message to {item.message.topic[:200]} reached only this host: it exceeds 1 MiB, and is not retained"
@@ -221,7 +219,7 @@ class TreeUpstream:
 
     def _count(self, item: IncomingMessage, change: int) -> None:
         self._in_flight += change
-        self._in_flight_bytes += change * _size(item)
+        self._in_flight_bytes += change * item.size
 
     def _sent(self, item: IncomingMessage, outcome: WriteResult, why: str) -> None:
         self._count(item, -1)
@@ -350,7 +348,9 @@ class TreeUpstream:
 
     def _report_points(self) -> None:
         """Publish changes of quality and outcome. Subscribers that came while a value was withheld get it now."""
-        for status, is_back in self._view.typed.news() if self.demand.has_values else ():
+        if not self.demand.has_values:
+            return
+        for status, is_back in self._view.typed.news():
             self.broker.deliver(status)
             if is_back and (message := self._view.index.get(status.topic.removeprefix("$"))) is not None:
                 self.broker.deliver(message)
@@ -448,10 +448,6 @@ class TreeUpstream:
             self._since = now
             self.presence.paused(now)
         return gap > PAUSE_S
-
-
-def _size(item: IncomingMessage) -> int:
-    return len(item.message.payload) + len(item.message.properties)
 
 
 def _ignore(outcome: WriteResult, why: str) -> None:

@@ -63,7 +63,10 @@ class TreeView:
             self.dots.pop(topic, None)
             self._taken_at.pop(topic, None)
             self.index.remove(topic)
-        (self._by_will.add if change.author == WILL else self._by_will.discard)(topic)
+        if change.author == WILL:
+            self._by_will.add(topic)
+        else:
+            self._by_will.discard(topic)
         return message
 
     def _exact(self, topic: str, payload: bytes, change: Change) -> Message:

@@ -1,4 +1,4 @@
-"""The topics under which brokers expose the tree. Pure."""
+"""The topics under which MQTT brokers expose the tree. Pure."""
 
 from __future__ import annotations
 
@@ -7,15 +7,17 @@ from typing import Final
 
 from kvnode.core.path import Element, Path
 
-MQTT: Final = "mqtt"
+EXACT: Final = "mqtt"
 """The subtree that holds the verbatim payloads of retained messages."""
-_NOT_SHOWN: Final = frozenset({"@", "agent", MQTT})
+TYPED: Final = "kv/"
+"""The topic prefix for typed values."""
+NOT_TYPED: Final = frozenset({"@", "agent", EXACT})
 _ESCAPES: Final = str.maketrans({"/": ":u002f", "+": ":u002b", "#": ":u0023"})
 
 
 def value_topic(path: Path) -> str | None:
     """Return the topic of a value, such as ``kv/home/attic/temp``, or None if brokers do not expose it."""
-    return None if not path or path[0] in _NOT_SHOWN else f"kv/{levels(path)}"
+    return None if not path or path[0] in NOT_TYPED else TYPED + levels(path)
 
 
 def levels(path: Path) -> str:
@@ -30,4 +32,4 @@ def _level(element: Element) -> str:
 
 def message_path(topic: str) -> Path:
     """Return the path of the retained message for `topic`."""
-    return Path((MQTT, *topic.split("/")))
+    return Path((EXACT, *topic.split("/")))
