@@ -102,6 +102,7 @@ MODULES: Final[Mapping[str, tuple[str, ...]]] = {
     "kvagents.framework.unclaimed": ("kvagents.framework.claims.unclaimed",),
     "kvagents.framework.volatile": ("kvagents.framework.tree.volatile",),
     "kvagents.framework.writer": ("kvagents.framework.tree.writer",),
+    "kvagents.hass.topics": ("kvagents.framework.toolbox.topics",),
     "kvagents.mqtt.platforms.meanings": ("kvnode.data.device_classes",),
     "kvagents.onewire.chips": ("kvagents.onewire.simulated.chips",),
     "kvagents.onewire.chips_io": ("kvagents.onewire.simulated.chips_io",),
