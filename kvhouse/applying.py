@@ -28,6 +28,7 @@ from kvnode.codec.values import pack
 from kvnode.core.path import Path
 from kvnode.data.about import ABOUT
 from kvnode.data.applied import PAUSED, RECORD, digest, record_of, record_with, without_state
+from kvnode.data.holds import HOLDS
 from kvnode.data.literals import literal_text
 from kvnode.data.sources import SOURCES
 
@@ -273,7 +274,7 @@ async def _release_holds(
 ) -> None:
     """Let agents release the holds of removed safety rules while they still may, and delete those that remain."""
     deadline = anyio.current_time() + RELEASE_S
-    while left := grants.orphaned(await rows_below(link, grants.HOLDS), held, wanted):
+    while left := grants.orphaned(await rows_below(link, HOLDS), held, wanted):
         if anyio.current_time() > deadline:
             with link.limit(WRITE_GRACE_S):
                 await link.client.batch([Del(path) for path in left])

@@ -18,6 +18,7 @@ from kvagents.framework.running.survey import BOARDS, Survey, Use, survey
 from kvhouse.compiling import House
 from kvhouse.errors import Invalid
 from kvhouse.options import check_options
+from kvhouse.placing import hosts_of
 from kvnode.core.path import Path
 from kvnode.data.about import ABOUT
 from kvnode.data.holds import far_rules
@@ -98,7 +99,7 @@ def _shared_buses(house: House, found: Survey) -> Iterator[Problem]:
     """Find two agents on one bus. One of them would stand by for ever."""
     first: dict[tuple[str, Path], Path] = {}
     for root, result in found.plans.items():
-        hosts = [name for name, host in house.hosts.items() if root in host.agents]
+        hosts = hosts_of(house, root)
         for bus in result.buses:
             is_local = bus[0] != "tcp" or bus[1] == network_bus("localhost", 0)[1]
             others = {first.setdefault((host, bus), root) for host in (hosts if is_local else [""])} - {root}
@@ -166,13 +167,14 @@ def _far_rules(house: House, found: Survey) -> Iterator[Problem]:
     """Find outputs with a fail-safe value whose rules run only on other hosts."""
     if len(house.hosts) < 2:
         return
-    hosts = {root: [name for name, host in house.hosts.items() if root in host.agents] for root in house.agents}
+    hosts = {root: hosts_of(house, root) for root in house.agents}
     guarded = {}
     for root in hosts:
         kind = found.kinds[root]
         for flow in (flow for spec in found.plans[root].plan.bindings.values() for flow in kind.flows(spec)):
-            has_fail_safe = isinstance(flow, Output) and flow.rules.fail_safe is not NOTHING
-            if isinstance(flow, Output) and has_fail_safe and flow.rules.renew_within_s is None and flow.turn is None:
+            if not isinstance(flow, Output) or flow.rules.fail_safe is NOTHING:
+                continue
+            if flow.rules.renew_within_s is None and flow.turn is None:
                 guarded[flow.src] = hosts[root]
     for use in found.uses:
         root, src = Path(use.entry[:3]), use.target

@@ -17,11 +17,11 @@ from zoneinfo import ZoneInfo, available_timezones
 from kvagents.framework import AgentKind, AttributeProblem, checker_for
 from kvagents.framework.running import registry
 from kvhouse.errors import Invalid, Where
-from kvhouse.folder import ADDRESS, Item, Sections
+from kvhouse.folder import ADDRESS, ZONE, Item, Sections
 from kvhouse.model import Host as Host
 from kvhouse.model import House as House
-from kvhouse.model import Origin as Origin
-from kvhouse.placing import place_agents
+from kvhouse.model import Origin
+from kvhouse.placing import HOUSE_RULES, place_agents
 from kvnode.codec.values import ValueCodecError, from_json
 from kvnode.core.path import Path, PathError
 from kvnode.data.about import ABOUT, About
@@ -157,7 +157,7 @@ class _Compiler:
         self._add(agent_path(key, self._kinds), _attributes(item.value), item)
 
     def _rule(self, name: str, item: Item) -> None:
-        self._add(Path(("agent", "rules", DEFAULT_NAME, *_path(name))), _attributes(item.value), item)
+        self._add(HOUSE_RULES / _path(name), _attributes(item.value), item)
 
     def _entry(self, text: str, item: Item) -> None:
         path = _path(text)
@@ -252,7 +252,7 @@ class _Compiler:
         self._problems.append(item.where.says("expected a free IPv4 address, such as 192.168.1.10"))
 
     def _add_zone(self) -> None:
-        zone = self._sections.zone
+        zone = self._sections.settings.get(ZONE)
         if zone is None:
             return
         try:

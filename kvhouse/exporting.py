@@ -8,18 +8,16 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
-from kvhouse.compiling import DEFAULT_NAME, House
+from kvhouse.compiling import DEFAULT_NAME, LABELS, House
 from kvhouse.folder import Item
-from kvhouse.renaming import Edit, edited
+from kvhouse.placing import HOUSE_RULES
+from kvhouse.renaming import Edit, edited, items_in
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
 from kvnode.data.about import ABOUT
 from kvnode.data.text.value_text import to_data
-from kvnode.data.text.yaml_text import located_nodes
 from kvnode.data.text.yamlout import to_flow
 
-_RULES: Final = Path(("agent", "rules", DEFAULT_NAME))
-_LABELS: Final = frozenset({"name", "area", "options", "hass", "id", "kind", "unit"})
 _OF_THE_VALUE: Final = ("kind", "unit")
 
 
@@ -29,7 +27,7 @@ def new_file(entries: Mapping[Path, Any], values: Mapping[Path, Any], house: Hou
     sections["values"] = {str(path): value for path, value in values.items()}
     for path in sorted(entries, key=lambda path: path.key):
         value = entries[path]
-        if path.is_below(_RULES) and path != _RULES and isinstance(value, dict):
+        if path.is_below(HOUSE_RULES) and path != HOUSE_RULES and isinstance(value, dict):
             sections["rules"][str(Path(path[3:]))] = value
         elif path[0] == "agent" and len(path) > 2 and isinstance(value, dict):
             sections["agents"][str(path[1] if path[2:] == (DEFAULT_NAME,) else Path(path[1:]))] = value
@@ -46,7 +44,7 @@ def new_file(entries: Mapping[Path, Any], values: Mapping[Path, Any], house: Hou
 def _is_label(path: Path, value: Any) -> bool:
     """Return True for an annotation that can be written as a value."""
     is_about = path[:2] == ABOUT and len(path) > 2 and path[2] not in ("@", "agent") and "set" not in path
-    return is_about and isinstance(value, dict) and bool(value) and value.keys() <= _LABELS
+    return is_about and isinstance(value, dict) and bool(value) and value.keys() <= {*LABELS, *_OF_THE_VALUE}
 
 
 def _flow(value: Any) -> str:
@@ -73,7 +71,7 @@ def written_back(house: House, texts: Mapping[str, str], edits: Mapping[Path, An
     changed = {}
     for file in {file for file, _, _ in items}:
         text, found = texts[file], list[Edit]()
-        for section, key, node in _items_in(text):
+        for section, key, node in items_in(text):
             if (own := items.get((file, key.start_mark.line + 1, key.value))) is not None:
                 found += _edits(text, section, key, node, own[0].value, own[1])
         changed[file] = edited(text, sorted(found))
@@ -99,13 +97,6 @@ def _with_binding(written: dict[str, Any], key: str, before: dict[str, Any], aft
 
     found: dict[str, Any] = _patched(written, part(before, outer=True), part(after, outer=True))
     return found | {key: _patched(written[key], part(before, outer=False), part(after, outer=False))}
-
-
-def _items_in(text: str) -> Iterator[tuple[Any, Any, Any]]:
-    for root in located_nodes(text):
-        for _, section in root.value if root.id == "mapping" else ():
-            if section.id == "mapping":
-                yield from ((section, key, node) for key, node in section.value)
 
 
 def _edits(text: str, parent: Any, key: Any, node: Any, before: Any, after: Any) -> Iterator[Edit]:

@@ -46,11 +46,6 @@ class Sections:
     items: dict[str, dict[str, Item]] = field(default_factory=lambda: {name: {} for name in SECTIONS})
     settings: dict[str, Item] = field(default_factory=dict)
 
-    @property
-    def zone(self) -> Item | None:
-        """The time zone."""
-        return self.settings.get(ZONE)
-
 
 def files_in(folder: FilePath) -> list[FilePath]:
     """List the files that make up a house. Hidden files, such as an editor's locks, are not part of it."""

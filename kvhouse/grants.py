@@ -23,7 +23,6 @@ from kvnode.security.statements import GRANT, USER
 from kvnode.security.trustset import TrustSet
 
 GROUP: Final = "house-"
-HOLDS: Final = Path(("@", "holds"))
 _WEB_REPORTS: Final = ("@.status.agent.web.#", "@.errors.web.#", "@.acknowledged.web.#", "@.logins.#")
 _ADDRESS_REPORTS: Final = ("@.claims.address.house.#", "@.errors.address.#")
 _CONFIGURATION: Final = ["agent.#"]

@@ -53,8 +53,8 @@ def _check_host(house: House, host: Host) -> Iterator[str]:
     programs = lineup(settings, _ANYWHERE, settings.agents).programs
     for name, item in items.items():
         try:
-            for key in MANAGED & normalised(item.value).keys():
-                raise BadOption("kv up sets this option itself", key)
+            if managed := MANAGED & normalised(item.value).keys():
+                raise BadOption("kv up sets this option itself", min(managed))
             _try(programs[name])
         except BadOption as error:
             yield _says(item, error.key, str(error))

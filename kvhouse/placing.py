@@ -15,7 +15,7 @@ from kvagents.framework.running.survey import Survey, survey
 from kvhouse.model import House
 from kvnode.core.path import Path
 
-RULES: Final = Path(("agent", "rules", "house"))
+HOUSE_RULES: Final = Path(("agent", "rules", "house"))
 
 
 def place_agents(house: House) -> list[str]:
@@ -37,7 +37,7 @@ def place_agents(house: House) -> list[str]:
             is_on_each = root in found.kinds and found.kinds[root].instances == "each"
             for host in house.hosts.values() if is_on_each else leading:
                 host.agents[root] = None
-    if RULES in unlisted and len(hosts_of(house, RULES)) > 1:
+    if HOUSE_RULES in unlisted and len(hosts_of(house, HOUSE_RULES)) > 1:
         _move_rules(house, found)
     return problems
 
@@ -83,7 +83,7 @@ def _host_of_controller(house: House, found: Survey, root: Path) -> str | None:
 
 def _move_rules(house: House, found: Survey) -> None:
     """Move rules beside their outputs. Rules that share an output or a group stay together, because ranks need that."""
-    tops = dict.fromkeys(Path(path[:4]) for path in house.entries if path.is_below(RULES) and path != RULES)
+    tops = dict.fromkeys(Path(path[:4]) for path in house.entries if path.is_below(HOUSE_RULES) and path != HOUSE_RULES)
     groups: list[tuple[set[Path], set[Path]]] = []
     for top in tops:
         members, outputs = {top}, _outputs(found, top)
@@ -94,16 +94,16 @@ def _move_rules(house: House, found: Survey) -> None:
         groups.append((members, outputs))
     for members, outputs in groups:
         name = _sole_host(house, found, outputs)
-        if name is not None and RULES.parent / (name,) not in found.plans:
+        if name is not None and HOUSE_RULES.parent / (name,) not in found.plans:
             _move(house, members, name)
 
 
 def _move(house: House, tops: set[Path], name: str) -> None:
-    root = RULES.parent / (name,)
-    house.agents.setdefault(root, house.agents[RULES])
+    root = HOUSE_RULES.parent / (name,)
+    house.agents.setdefault(root, house.agents[HOUSE_RULES])
     house.hosts[name].agents[root] = None
-    if RULES in house.entries:
-        house.entries[root] = house.entries[RULES]
+    if HOUSE_RULES in house.entries:
+        house.entries[root] = house.entries[HOUSE_RULES]
     for path in [path for path in house.entries if path[:4] in tops]:
         house.entries[root / path[3:]] = house.entries.pop(path)
         house.origins[root / path[3:]] = house.origins.pop(path)

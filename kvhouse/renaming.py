@@ -16,7 +16,7 @@ from kvagents.rules.values import PLACEHOLDER
 from kvnode.core.path import Path, PathError, Pattern
 from kvnode.data.about import ABOUT
 from kvnode.data.text.scalars import plain_scalar
-from kvnode.data.text.yaml_text import located_nodes
+from kvnode.data.text.yaml_text import Node, located_nodes
 
 _NOT_PATHS: Final = frozenset({
     "hosts", "zone", "name", "title", "area", "id", "kind", "unit", "options", "host", "server", "url", "topic",
@@ -160,14 +160,20 @@ def _inline(value: Any) -> str:
     return value if _is_plain(value) else flow_text(value)
 
 
+def items_in(text: str) -> Iterator[tuple[Node, Node, Node]]:
+    """Yield the section, the key and the value of each item in a file."""
+    for root in located_nodes(text):
+        for _, section in root.value if root.id == "mapping" else ():
+            if section.id == "mapping":
+                yield from ((section, key, node) for key, node in section.value)
+
+
 def with_keys(text: str, additions: Mapping[tuple[int, str], Mapping[str, Any]]) -> str:
     """Add attributes to items of a file, each identified by its line and name. Maps that exist are extended."""
     edits: set[Edit] = set()
-    for root in located_nodes(text):
-        sections = root.value if root.id == "mapping" else ()
-        for key, node in (item for _, one in sections if one.id == "mapping" for item in one.value):
-            if more := additions.get((key.start_mark.line + 1, key.value)):
-                edits.update(_insertions(text, node, more))
+    for _, key, node in items_in(text):
+        if more := additions.get((key.start_mark.line + 1, key.value)):
+            edits.update(_insertions(text, node, more))
     return edited(text, sorted(edits))
 
 

@@ -33,7 +33,8 @@ class File:
 
     def add_rule(self, name: str, rule: Mapping[str, Any], owner: Hashable, comment: str) -> None:
         """Add a rule, with a line for each key."""
-        self._lines += [""] if self._section == "rules" else []
+        if self._section == "rules":
+            self._lines.append("")
         lines = [f"  {to_flow(name)}:"]
         for key, value in rule.items():
             line = f"    {to_flow(key)}: {to_flow(value)}"

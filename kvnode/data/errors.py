@@ -15,7 +15,7 @@ record is reopened. ::
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, fields, replace
 from datetime import datetime
 from enum import IntEnum
 from typing import Any, Final, Self
@@ -75,18 +75,7 @@ class ErrorRecord:
 
     def value(self) -> dict[str, Any]:
         """Return the record as the value of an entry."""
-        return {
-            "subsystem": self.subsystem,
-            "path": self.path,
-            "code": self.code,
-            "message": self.message,
-            "severity": str(self.severity),
-            "count": self.count,
-            "first": self.first,
-            "opened": self.opened,
-            "last": self.last,
-            "resolved": self.resolved,
-        }
+        return {field.name: getattr(self, field.name) for field in fields(self)} | {"severity": str(self.severity)}
 
     @classmethod
     def from_value(cls, value: Any) -> Self | None:

@@ -136,9 +136,6 @@ def _xml(data: bytes) -> Iterator[Group]:
         def end(self, tag: str) -> None:
             self.names.pop()
 
-        def close(self) -> list[Group]:
-            return self.groups
-
     if b"<!ENTITY" in data.replace(b"\0", b""):  # in UTF-16 too
         raise EtsError("it declares entities, which ETS exports never do")
     tree = Tree()

@@ -99,13 +99,15 @@ class _Source:
 
 
 def _file_source(path: Path) -> _Source:
-    from .yaml import YamlFileError, read_yaml
+    from kvnode.data.text.yaml_text import YamlTextError
+
+    from .yaml import read_yaml
 
     try:
         document = read_yaml(path)
-    except YamlFileError as error:
+    except YamlTextError as error:
         place = f"{path}:{error.line}" if error.line else f"{path}"
-        raise ConfigError([f"{place}: {error.text}"]) from None
+        raise ConfigError([f"{place}: {error.problem}"]) from None
     return _Source({} if document.value is None else document.value, document.lines, file=str(path))
 
 

@@ -21,15 +21,6 @@ Key = tuple[str | int, ...]
 """The location of a value in a document, as a sequence of keys and list indexes."""
 
 
-class YamlFileError(Exception):
-    """The file is unreadable or invalid. `line` is 1-based, or 0 if the error concerns the whole file."""
-
-    def __init__(self, line: int, text: str) -> None:
-        super().__init__(text)
-        self.line = line
-        self.text = text
-
-
 @dataclass(slots=True)
 class Document:
     """A file's value, and the 1-based line numbers of each key, each item and the document itself."""
@@ -39,14 +30,14 @@ class Document:
 
 
 def read_yaml(path: Path) -> Document:
-    """Read a file with one YAML document; an empty one has the value None. Raises :class:`YamlFileError`."""
+    """Read a file with one YAML document; an empty one has the value None. Raises YamlTextError."""
     text = _read_text(path)
     try:
         root = compose(text)
     except YamlTextError as error:
-        raise YamlFileError(error.line, f"expected YAML 1.2: {error.problem}") from None
+        raise YamlTextError(f"expected YAML 1.2: {error.problem}", error.line) from None
     except RecursionError:
-        raise YamlFileError(0, f"expected no more than {MAX_DEPTH} levels") from None
+        raise YamlTextError(f"expected no more than {MAX_DEPTH} levels") from None
     document = Document(lines={(): 1})
     if root is not None:
         document.value = _Builder(document.lines).build(root, ())
@@ -58,13 +49,13 @@ def _read_text(path: Path) -> str:
         with path.open("rb") as file:
             data = file.read(MAX_FILE_BYTES + 1)
     except OSError as error:
-        raise YamlFileError(0, f"expected a readable file: {error.strerror or error}") from None
+        raise YamlTextError(f"expected a readable file: {error.strerror or error}") from None
     if len(data) > MAX_FILE_BYTES:
-        raise YamlFileError(0, f"expected a file of at most {MAX_FILE_BYTES} bytes")
+        raise YamlTextError(f"expected a file of at most {MAX_FILE_BYTES} bytes")
     try:
         return data.decode("utf-8-sig")
     except UnicodeDecodeError as error:
-        raise YamlFileError(data.count(b"\n", 0, error.start) + 1, "expected UTF-8 text") from None
+        raise YamlTextError("expected UTF-8 text", data.count(b"\n", 0, error.start) + 1) from None
 
 
 class _Builder:
@@ -79,10 +70,10 @@ class _Builder:
         self._lines.setdefault(key, line)
         # An alias yields the same node object again. All nodes stay alive, so their ids are unique.
         if id(node) in self._seen:
-            raise YamlFileError(line, "expected no aliases: write the value out")
+            raise YamlTextError("expected no aliases: write the value out", line)
         self._seen.add(id(node))
         if len(key) > MAX_DEPTH:
-            raise YamlFileError(line, f"expected no more than {MAX_DEPTH} levels")
+            raise YamlTextError(f"expected no more than {MAX_DEPTH} levels", line)
         content: Any = node.value
         if node.id == "mapping":
             return self._mapping(content, key)
@@ -95,11 +86,11 @@ class _Builder:
         for key_node, value_node in pairs:
             line = int(key_node.start_mark.line) + 1
             if key_node.id != "scalar":
-                raise YamlFileError(line, "expected keys that are text")
+                raise YamlTextError("expected keys that are text", line)
             name = str(key_node.value)
             if name in out:
-                raise YamlFileError(
-                    line, f"{name}: expected each key once, it is on line {self._lines[*key, name]} too"
+                raise YamlTextError(
+                    f"{name}: expected each key once, it is on line {self._lines[*key, name]} too", line
                 )
             self._lines[*key, name] = line
             out[name] = self.build(value_node, (*key, name))
@@ -110,10 +101,10 @@ def _scalar(node: Node, line: int) -> Any:
     text = str(node.value)
     tag = str(getattr(node.tag, "value", node.tag) or "")
     if not tag.startswith(STANDARD_TAG):
-        raise YamlFileError(line, f"expected no tag, found {tag}")
+        raise YamlTextError(f"expected no tag, found {tag}", line)
     if tag == f"{STANDARD_TAG}str" or getattr(node, "style", None) not in (None, ""):
         return text
     try:
         return plain_scalar(text)
     except ScalarError as err:
-        raise YamlFileError(line, str(err)) from None
+        raise YamlTextError(str(err), line) from None

@@ -98,3 +98,10 @@ def test_the_repeated_hour(read: Read, clock: str, halves: list[int], is_backwar
     lines = [f"26.10.2025 {time};{half}" for time, half in zip(clock.split(), halves, strict=True)]
     rows = sorted(read("time;a\n" + "\n".join(lines[:: -1 if is_backwards else 1])), key=lambda row: row.time)
     assert [(row.time - rows[0].time) * 2 / HOUR for row in rows] == [row.value for row in rows]
+
+
+def test_influx_csv_keeps_spaces_and_names_a_quote_that_is_never_closed(read: Read):
+    head = "#datatype,long,dateTime:RFC3339,string,string\n,table,_time,_value,_measurement\n"
+    assert [row.value for row in read(f"{head},0,{TEN}, ajar ,door\n")] == [" ajar "]
+    with pytest.raises(ValueError, match="line 3: a quote is never closed"):
+        read(f'{head},0,{TEN},"ajar,door\n,0,{TEN},shut,door\n')

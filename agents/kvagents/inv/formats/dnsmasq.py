@@ -156,6 +156,4 @@ def read(merge: Merge, files: Mapping[str, str]) -> None:
     found["domain"].sort(key=lambda one: len(one[2]) == 1)  # the default domain comes last
     for option, reader in _READERS.items():
         for file, number, words in found[option]:
-            if merge.takes(file, number):
-                with merge.record(file, number):
-                    reader(merge, words)
+            merge.record(file, number, reader, words)

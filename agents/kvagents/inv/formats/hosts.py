@@ -44,11 +44,13 @@ def _is_special(text: str) -> bool:
 def read(merge: Merge, files: Mapping[str, str]) -> None:
     """Import hosts files, except for the loopback and multicast lines that every machine has."""
     for file, number, line in lines(files):
-        first, *names = line.split()
-        if _is_special(first) or not merge.takes(file, number):
-            continue
-        with merge.record(file, number):
-            address = read_address(first)
-            if not names:
-                raise InventoryError(f"{address} has no name")
-            merge.device(names, address)
+        words = line.split()
+        if not _is_special(words[0]):
+            merge.record(file, number, _device, words)
+
+
+def _device(merge: Merge, words: list[str]) -> None:
+    address, names = read_address(words[0]), words[1:]
+    if not names:
+        raise InventoryError(f"{address} has no name")
+    merge.device(names, address)

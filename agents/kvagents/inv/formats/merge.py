@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
-from typing import Any, Final
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any, Final, TypeVar
 
 from kvagents.inv.check import check
 from kvagents.inv.edit import Draft
@@ -24,6 +23,8 @@ from kvagents.inv.fields import (
 from kvagents.inv.model import Inventory, Net
 from kvnode.core.path import Path
 from kvnode.data.text.encodings import decode_export
+
+T = TypeVar("T")
 
 MAX_NEW_ENTRIES: Final = 10_000
 """The default size limit of a batch."""
@@ -53,17 +54,12 @@ class Merge:
         self._macs = {one.mac: port for port, one in index.ports.items() if one.mac}
         self._mac_at = {port: one.mac for port, one in index.ports.items()}
 
-    def takes(self, file: str, line: int) -> bool:
-        """Return False for a record that was found to break the inventory, and list it."""
-        if (reason := self._refused.get((file, line))) is not None:
-            self.skipped.append(f"{file}, line {line}: {reason}")
-        return reason is None
-
-    @contextmanager
-    def record(self, file: str, line: int) -> Iterator[None]:
-        """Import one record; an error skips the rest of it."""
+    def record(self, file: str, line: int, read: Callable[[Merge, T], None], fields: T) -> None:
+        """Import one record, unless it was found to break the inventory. An error skips the rest of it."""
         try:
-            yield
+            if (file, line) in self._refused:
+                raise InventoryError(self._refused[file, line])
+            read(self, fields)
             self.records += 1
         except InventoryError as error:
             self.skipped.append(f"{file}, line {line}: {error}")

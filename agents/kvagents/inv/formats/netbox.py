@@ -184,6 +184,4 @@ def read(merge: Merge, files: Mapping[str, str]) -> None:
             merge.skipped.append(str(error))
     for file, reader, rows in sorted(tables, key=lambda table: _ORDER.index(table[1])):
         for line, row in rows:
-            if merge.takes(file, line):
-                with merge.record(file, line):
-                    reader(merge, row)
+            merge.record(file, line, reader, row)
