@@ -58,6 +58,24 @@ async def test_what_was_not_confirmed_comes_again(tmp_path: Path) -> None:
     assert reader.payloads() == []
 
 
+async def test_a_message_that_the_client_refused_does_not_come_again(tmp_path: Path) -> None:
+    keeper, broker = keeper_of(tmp_path)
+    writer, reader = Peer(broker), Peer(broker, acks=False)
+    writer.connect()
+    reader.connect("r", **STAYS)
+    reader.subscribe("a", qos=2)
+    writer.publish("a", "unwanted", 2)
+    await keeper.save()
+    reader.raw(b"\x50\x03\0\1\x80")  # PUBREC with an error
+    await keeper.save()
+
+    keeper, broker = keeper_of(tmp_path)
+    await keeper.load()
+    reader = Peer(broker)
+    assert reader.connect("r", False, **STAYS).session_present
+    assert reader.payloads() == []
+
+
 async def test_sessions_end_also_while_the_broker_is_down(tmp_path: Path) -> None:
     keeper, broker = keeper_of(tmp_path)
     for name in ("stays", "goes"):

@@ -114,6 +114,7 @@ class Session:
             self.dropped += 1
 
     def _dequeue(self) -> Outgoing:
+        self.changes += 1
         item = self.queue.popleft()
         self.queued_bytes -= _size(item)
         return item
@@ -168,6 +169,7 @@ class Session:
 
     def refused(self, packet_id: int) -> None:
         """Record that the client refused a QoS 2 message."""
+        self.changes += 1
         self._inflight_bytes -= _size(self.inflight.pop(packet_id, None))
 
     def resume(self, connection: Sender, now: float) -> None:
@@ -184,6 +186,7 @@ class Session:
         if item is None:
             connection.send_answer(PUBREL, packet_id, 0)
         elif not connection.send_numbered(item, packet_id, True, now):
+            self.changes += 1
             self._inflight_bytes -= _size(self.inflight.pop(packet_id))
 
     def restore(self, items: list[tuple[int, Outgoing | None]], received: dict[int, bool]) -> None:
