@@ -7,9 +7,6 @@ import time
 from collections.abc import Sequence
 from functools import partial
 
-import anyio
-from anyio.abc import SocketAttribute
-
 from kvagents.framework.cli.simulator import announce, run_simulator, simulator_parser
 from kvagents.framework.running.process import until_signal
 from kvagents.onewire.model import Rom
@@ -47,10 +44,8 @@ def main(argv: Sequence[str] | None = None) -> int:
 
 
 async def _run(server: SimulatedOwserver, host: str, port: int) -> None:
-    listener = await anyio.create_tcp_listener(local_host=host, local_port=port)
     async with until_signal() as tasks:
-        tasks.start_soon(server.serve_on, listener)
-        port = listener.extra(SocketAttribute.local_port)
+        port = await tasks.start(server.serve, host, port)
         roms = " ".join(str(rom) for rom in server.bus.sensors)
         announce(f"simulated owserver on {host}:{port}: {roms}")
 

@@ -7,7 +7,7 @@ and DS18S20 say, checksum included. Everything is driven by the clock given to t
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Final, Protocol
+from typing import Final
 
 from kvagents.onewire.model import Rom, crc8
 
@@ -25,30 +25,36 @@ POWER_ON_C: Final = 85.0
 _DEFAULT_LIMITS: Final = (0x4B, 0x46)
 
 
-class OnBus(Protocol):
-    """The interface of any device to the bus master."""
+class OnBus:
+    """Any device, as the bus master sees it. By default it has no alarm, no volatile state and no function commands."""
 
-    rom: Rom
+    def __init__(self, rom: Rom) -> None:
+        self.rom = rom
+        self.power_on()
 
     @property
     def alarmed(self) -> bool:
         """True if it answers a conditional search."""
-        ...
+        return False
 
     def power_on(self) -> None:
         """Reset volatile state, as after a power loss."""
-        ...
 
     def command(self, data: bytes) -> bytes:
         """Exchange `data`, whose first byte is the function command; the answer has the same length."""
-        ...
+        return data
 
     def poll(self) -> int:
         """The byte that the master reads when polling: zero while the device is busy."""
-        ...
+        return 0xFF
 
 
-class Sensor:
+def line_of(sent: bytes, answer: bytes) -> bytes:
+    """Return the bytes seen on the line, which the chip may pull low wherever the master sends ones."""
+    return bytes(s & a for s, a in zip(sent, answer.ljust(len(sent), b"\xff"), strict=False))
+
+
+class Sensor(OnBus):
     """One DS18B20 (family 28) or DS18S20 (family 10).
 
     `temperature` gives degrees Celsius and is asked when a conversion ends; `speed` divides the conversion time,
@@ -65,7 +71,6 @@ class Sensor:
         powered: bool = True,
         speed: float = 1.0,
     ) -> None:
-        self.rom = rom
         self.temperature = temperature
         self.powered = powered
         self.speed = speed
@@ -73,7 +78,7 @@ class Sensor:
         self.corrupt_reads = 0
         self._clock = clock
         self._eeprom = bytes((*_DEFAULT_LIMITS, 0x7F))
-        self.power_on()
+        super().__init__(rom)
 
     def power_on(self) -> None:
         """Reset volatile state, as after a power loss."""
@@ -112,23 +117,18 @@ class Sensor:
         return not low < self._celsius // 1 < high
 
     def command(self, data: bytes) -> bytes:
-        """Exchange `data`, whose first byte is the function command; the answer has the same length.
-
-        Where the master sends 0xFF the sensor may pull the line down: that is how it talks.
-        """
+        """See :class:`OnBus`."""
         code, rest = data[0], data[1:]
+        answer = b""
         if code == READ_SCRATCHPAD:
             answer = self._scratchpad()
         elif code == CONVERT:
             self._convert()
-            answer = b""
         elif code == READ_POWER:
             answer = (b"\xff" if self.powered else b"\x00") * len(rest)
         else:
             self._store(code, rest)
-            answer = b""
-        heard = answer.ljust(len(rest), b"\xff")
-        return bytes([code]) + bytes(sent & line for sent, line in zip(rest, heard, strict=False))
+        return data[:1] + line_of(rest, answer)
 
     def poll(self) -> int:
         """The byte read while a conversion may be running: zero until it has ended."""

@@ -6,11 +6,12 @@ owserver. Both interfaces use the same registers.
 
 from __future__ import annotations
 
+from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping
-from typing import Final, Protocol
+from typing import Final
 
 from kvagents.onewire.model import Rom, crc16
-from kvagents.onewire.simulated.chips import OnBus
+from kvagents.onewire.simulated.chips import OnBus, line_of
 
 READ_PIO_REGISTERS: Final = 0xF0
 CHANNEL_READ: Final = 0xF5
@@ -21,25 +22,20 @@ READ_MEMORY_AND_COUNTER: Final = 0xA5
 CONFIRMED: Final = 0xAA
 
 
-class Chip(OnBus, Protocol):
+class Chip(OnBus, ABC):
     """The additional interface of a chip to the simulated owserver."""
 
+    @abstractmethod
     def names(self) -> tuple[str, ...]:
         """Return the chip's attribute names, without those common to all devices."""
-        ...
 
+    @abstractmethod
     def read(self, name: str) -> str:
         """Read an attribute."""
-        ...
 
     def write(self, name: str, number: int) -> bool:
         """Write an attribute. Return False if it is read-only."""
-        ...
-
-
-def line_of(sent: bytes, answer: bytes) -> bytes:
-    """Return the bytes seen on the line, which the chip may pull low wherever the master sends ones."""
-    return bytes(s & a for s, a in zip(sent, answer.ljust(len(sent), b"\xff"), strict=False))
+        return False
 
 
 def inverted_crc(data: bytes) -> bytes:
@@ -47,15 +43,15 @@ def inverted_crc(data: bytes) -> bytes:
     return (crc16(data) ^ 0xFFFF).to_bytes(2, "little")
 
 
-class Pins:
+class Pins(Chip):
     """Open-drain pins. A 1 in `outputs` means that the transistor is off. `levels` are applied externally."""
 
-    def __init__(self, rom: Rom, channels: str) -> None:
-        self.rom = rom
-        self.channels: Final = channels
-        self.all: Final = (1 << len(channels)) - 1
+    channels: str
+
+    def __init__(self, rom: Rom) -> None:
+        self.all: Final = (1 << len(self.channels)) - 1
         self.levels = self.all
-        self.power_on()
+        super().__init__(rom)
 
     def power_on(self) -> None:
         """See :class:`Chip`."""
@@ -73,10 +69,6 @@ class Pins:
         self._activity |= self._seen ^ self.pins
         self._seen = self.pins
         return self._activity
-
-    def poll(self) -> int:
-        """See :class:`Chip`."""
-        return 0xFF
 
     def set_outputs(self, outputs: int) -> None:
         """Set all outputs. A 1 turns the transistor off."""
@@ -117,8 +109,7 @@ class Pins:
 class Switch8(Pins):
     """A DS2408 (family 29): eight pins, with latches and an alarm."""
 
-    def __init__(self, rom: Rom) -> None:
-        super().__init__(rom, "01234567")
+    channels = "01234567"
 
     def power_on(self) -> None:
         """See :class:`Chip`."""
@@ -186,10 +177,7 @@ class Switch8(Pins):
 class Switch2(Pins):
     """A DS2413 (family 3A): two pins."""
 
-    alarmed = False
-
-    def __init__(self, rom: Rom) -> None:
-        super().__init__(rom, "AB")
+    channels = "AB"
 
     def command(self, data: bytes) -> bytes:
         """See :class:`Chip`."""
@@ -207,23 +195,15 @@ class Switch2(Pins):
         return bits | (~bits & 0x0F) << 4
 
 
-class Counter:
-    """A DS2423 (family 1D): two counters of 32 bits, which `counts` gives."""
+class Counter(Chip):
+    """A DS2423 (family 1D): two counters of 32 bits, which `counts` gives. Its battery keeps them."""
 
-    alarmed = False
     page_of: Final = {"counters.A": 14, "counters.B": 15}
 
     def __init__(self, rom: Rom, counts: Mapping[str, Callable[[], int]]) -> None:
-        self.rom = rom
+        super().__init__(rom)
         self.counts = counts
         self.corrupt_reads = 0
-
-    def power_on(self) -> None:
-        """Its battery keeps the counts."""
-
-    def poll(self) -> int:
-        """See :class:`Chip`."""
-        return 0xFF
 
     def command(self, data: bytes) -> bytes:
         """See :class:`Chip`."""
@@ -249,30 +229,13 @@ class Counter:
         """See :class:`Chip`."""
         return f"{self.counts[name]():12d}"
 
-    def write(self, name: str, number: int) -> bool:
-        """See :class:`Chip`."""
-        return False
 
-
-class Gauge:
+class Gauge(Chip):
     """A chip for the simulated owserver only, without bus commands. `values` supplies each attribute."""
 
-    alarmed = False
-
     def __init__(self, rom: Rom, values: Mapping[str, Callable[[], float]]) -> None:
-        self.rom = rom
+        super().__init__(rom)
         self.values = values
-
-    def power_on(self) -> None:
-        """Do nothing: the chip has no volatile state."""
-
-    def poll(self) -> int:
-        """See :class:`Chip`."""
-        return 0xFF
-
-    def command(self, data: bytes) -> bytes:
-        """See :class:`Chip`."""
-        return data
 
     def names(self) -> tuple[str, ...]:
         """See :class:`Chip`."""
@@ -281,7 +244,3 @@ class Gauge:
     def read(self, name: str) -> str:
         """See :class:`Chip`."""
         return f"{self.values[name]():12g}"
-
-    def write(self, name: str, number: int) -> bool:
-        """See :class:`Chip`."""
-        return False

@@ -6,8 +6,16 @@ from collections.abc import Callable
 from typing import Final
 
 from kvagents.onewire.model import Rom, crc8
-from kvagents.onewire.simulated.chips import CONVERT, COPY_SCRATCHPAD, READ_SCRATCHPAD, RECALL, WRITE_SCRATCHPAD
-from kvagents.onewire.simulated.chips_io import Pins, inverted_crc, line_of
+from kvagents.onewire.simulated.chips import (
+    CONVERT,
+    COPY_SCRATCHPAD,
+    READ_SCRATCHPAD,
+    RECALL,
+    WRITE_SCRATCHPAD,
+    OnBus,
+    line_of,
+)
+from kvagents.onewire.simulated.chips_io import Pins, inverted_crc
 
 READ_STATUS: Final = 0xAA
 WRITE_STATUS: Final = 0x55
@@ -17,13 +25,10 @@ _RESET_LATCHES: Final = 0x80
 _STATUS_ADDRESS: Final = b"\x07\x00"
 
 
-class Switch1:
+class Switch1(OnBus):
     """A DS2405 (family 05): one pin, toggled whenever the switch is addressed. `level` is the external level."""
 
-    def __init__(self, rom: Rom) -> None:
-        self.rom = rom
-        self.level = 1
-        self.power_on()
+    level = 1
 
     def power_on(self) -> None:
         """See :class:`~kvagents.onewire.simulated.chips.OnBus`."""
@@ -42,16 +47,11 @@ class Switch1:
         """Return the pin's level in every bit, as the master reads it after a search."""
         return 0xFF if self.level and not self.conducts else 0x00
 
-    def command(self, data: bytes) -> bytes:
-        """Echo the data: the chip has no function commands."""
-        return data
-
 
 class Switch2Latching(Pins):
     """A DS2406 (family 12): two pins, with latches and an alarm."""
 
-    def __init__(self, rom: Rom) -> None:
-        super().__init__(rom, "AB")
+    channels = "AB"
 
     def power_on(self) -> None:
         """See :class:`~kvagents.onewire.simulated.chips.OnBus`."""
@@ -89,26 +89,17 @@ class Switch2Latching(Pins):
         return 0xC0 | self.note_activity() << 4 | self.pins << 2 | self.outputs
 
 
-class Monitor:
-    """A DS2438 (family 26), as used in humidity sensors. It measures temperature, input `vad` and supply `vdd`."""
-
-    alarmed = False
+class Monitor(OnBus):
+    """A DS2438 (family 26), as in humidity sensors. It instantly measures `celsius`, input `vad` and supply `vdd`."""
 
     def __init__(
         self, rom: Rom, celsius: Callable[[], float], vad: Callable[[], float], vdd: Callable[[], float]
     ) -> None:
-        self.rom = rom
+        super().__init__(rom)
         self.celsius, self.vad, self.vdd = celsius, vad, vdd
         self._pages = [bytearray(8) for _ in range(8)]
         self._pages[0][0] = 0x08
         self._scratch = [bytearray(page) for page in self._pages]
-
-    def power_on(self) -> None:
-        """See :class:`~kvagents.onewire.simulated.chips.OnBus`."""
-
-    def poll(self) -> int:
-        """See :class:`~kvagents.onewire.simulated.chips.OnBus`; its conversions take no time."""
-        return 0xFF
 
     def command(self, data: bytes) -> bytes:
         """See :class:`~kvagents.onewire.simulated.chips.OnBus`."""

@@ -16,10 +16,8 @@ from typing import Final
 
 from kvagents.onewire.model import Rom
 from kvagents.onewire.simulated.chips import CONVERT, OnBus
+from kvagents.onewire.simulated.ds9097 import CONDITIONAL_SEARCH, SEARCH, SKIP_ROM
 
-SKIP_ROM: Final = 0xCC
-SEARCH: Final = 0xF0
-CONDITIONAL_SEARCH: Final = 0xEC
 _CR: Final = b"\r"
 
 

@@ -7,7 +7,6 @@ import pty
 import select
 import threading
 import tty
-from types import TracebackType
 from typing import Protocol, Self
 
 
@@ -40,9 +39,7 @@ class AdapterPty:
         self._thread.start()
         return self
 
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
+    def __exit__(self, *exception: object) -> None:
         os.write(self._stop_write, b"x")
         self._thread.join()
         for fd in (self._master, self._slave, self._stop_read, self._stop_write):

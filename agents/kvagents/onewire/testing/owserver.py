@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 import contextlib
-import shutil
 import subprocess
 import time
 from collections.abc import Sequence
-from types import TracebackType
 from typing import Final, Self
 
 from pyownet import protocol
@@ -15,11 +13,6 @@ from pyownet import protocol
 START_S: Final = 60.0
 STOP_S: Final = 3.0
 """An owserver with an open persistent connection ignores SIGTERM; after this many seconds it is killed."""
-
-
-def installed() -> bool:
-    """Return True if owserver is installed."""
-    return shutil.which("owserver") is not None
 
 
 class RealOwserver:
@@ -82,7 +75,5 @@ class RealOwserver:
         self.start()
         return self
 
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
+    def __exit__(self, *exception: object) -> None:
         self.stop()
