@@ -6,7 +6,6 @@ as far as real processes allow. A failing round prints its seed, which you can p
 
 from __future__ import annotations
 
-import argparse
 import random
 import sys
 import tempfile
@@ -15,13 +14,12 @@ from collections.abc import Awaitable, Callable, Mapping
 from contextlib import ExitStack
 from pathlib import Path
 from random import Random
-from types import TracebackType
 from typing import Any, Final, Self, TypeVar
 
 import anyio
 
 from kvnode.client import Client, Del, Put, connect
-from kvnode.testing.console import say
+from kvnode.testing.console import command_parser, say, timed_say
 
 from .damage import ALL_DAMAGE, Damage
 from .processes import NodeProcess
@@ -76,9 +74,7 @@ class Trial:
             self._stack.push(started.pop_all())
         return self
 
-    def __exit__(
-        self, kind: type[BaseException] | None, value: BaseException | None, trace: TracebackType | None
-    ) -> None:
+    def __exit__(self, *exception: object) -> None:
         self._stack.close()
 
     def round(self, damage: Damage, rng: Random, victim: NodeProcess | None = None) -> str:
@@ -138,11 +134,11 @@ class Trial:
 
 def main(argv: list[str] | None = None) -> int:
     """Run the command. Return 0 if the cluster recovered in every round."""
-    parser = argparse.ArgumentParser(prog="python -m kvnode.testing.damage_run", description=__doc__)
+    parser = command_parser("damage_run", __doc__)
     parser.add_argument("--rounds", type=int, default=200, help="number of rounds (default: %(default)s)")
     parser.add_argument("--seed", type=int, default=random.SystemRandom().randrange(1_000_000), help="default: random")
     args = parser.parse_args(argv)
-    began = time.monotonic()
+    progress = timed_say()
     with tempfile.TemporaryDirectory() as folder, Trial(Path(folder)) as trial:
         for seed in range(args.seed, args.seed + args.rounds):
             try:
@@ -150,7 +146,7 @@ def main(argv: list[str] | None = None) -> int:
             except NotHealed as err:
                 say(f"seed {seed}: {err}")
                 return 1
-            say(f"{time.monotonic() - began:6.1f} s  seed {seed}: {did}")
+            progress(f"seed {seed}: {did}")
     return 0
 
 

@@ -11,7 +11,6 @@ from typing import Final
 
 from kvnode.core.ticks import Ticks
 from kvnode.store.base import StoreFull, StoreLocked
-from kvnode.testing.store_bench import E_ as E_
 from kvnode.testing.store_bench import EMPTY, INC, OTHER, Bench, Held, commit, held, opened, persist, read_all, refused
 
 Check = Callable[[Bench], None]

@@ -69,6 +69,20 @@ def test_a_plan_runs_from_its_file(
     assert main(["--plan", str(file), "--no-shrink"]) == 1
 
 
+def test_files_may_begin_with_a_byte_order_mark(tmp_path: Path) -> None:
+    plan, scenario = tmp_path / "plan.txt", tmp_path / "scenario.txt"
+    plan.write_text("seed 1 limits tiny\r\nhost A\r\n", encoding="utf-8-sig")
+    scenario.write_text("nodes A\r\n", encoding="utf-8-sig")
+    assert main(["--plan", str(plan)]) == 0
+    assert main(["--scenario", str(scenario)]) == 0
+
+
+def test_the_budget_ends_a_run_in_several_processes(capsys: pytest.CaptureFixture[str]) -> None:
+    small = ["--nodes", "2", "--operations", "1", "--faults", "0"]
+    assert main(["--seeds", "1..20000", "--jobs", "2", "--budget", "1e-9", *small]) == 0
+    assert capsys.readouterr().out.startswith("1 seeds, ")
+
+
 def test_a_long_run_that_misses_a_mark_fails(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -88,6 +102,7 @@ def test_one_seed_shows_its_plan(capsys: pytest.CaptureFixture[str]) -> None:
         (["--only", "cut,fly"], "unknown kinds of faults: fly; known: cut"),
         (["--seeds", "many"], "'many' is not a range of numbers"),
         (["--plan", "no/such/file"], "no/such/file: "),
+        (["--scenario", "no/such/file"], "no/such/file: "),
     ],
 )
 def test_what_makes_no_sense_is_told_in_a_line(argv: list[str], says: str) -> None:

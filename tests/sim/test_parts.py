@@ -101,7 +101,7 @@ def test_a_torn_transaction_is_noticed(flipped: bool) -> None:
         disk.crash(0)
         assert disk.load().doubts
         assert not disk.knows(Dot(INC, 1))
-        assert Disk(disk.image()).load().doubts
+        assert Disk(disk.load()).load().doubts
         rows.add(len(disk.rows))
     assert rows == ({1} if flipped else {1, 2})
 

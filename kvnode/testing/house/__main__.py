@@ -8,23 +8,20 @@ Examples:
 
 from __future__ import annotations
 
-import argparse
 import asyncio
 import gc
 import logging
-import os
 import sys
 import warnings
 from collections import Counter
 from collections.abc import Callable
-from concurrent.futures import ProcessPoolExecutor
 from functools import cache, partial
 from importlib.metadata import entry_points
 from pathlib import Path as FilePath
 from typing import Final
 from unittest.mock import patch
 
-from kvnode.testing.console import say
+from kvnode.testing.console import add_seed_options, command_parser, each_seed, say, seed_range
 
 from . import generate_gateways, generate_standbys
 from .generate import generate
@@ -46,17 +43,14 @@ def generate_any(seed: int) -> str:
 
 def main(argv: list[str] | None = None) -> int:
     """Run the command. Return 0 if all went well."""
-    parser = argparse.ArgumentParser(
-        "python -m kvnode.testing.house", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
-    )
+    parser = command_parser("house", __doc__)
     parser.add_argument("files", nargs="*", type=FilePath, metavar="FILE", help="play these scenarios")
-    parser.add_argument("--seeds", type=_seeds, default="1..20", metavar="A..B", help="default: %(default)s")
+    add_seed_options(parser, "1..20")
     parser.add_argument("--seed", type=int, help="run this house alone, or play the files with this seed")
     parser.add_argument(
         "--only", choices=_FAMILIES, help="use houses of this family; by default, each seed chooses its family"
     )
     parser.add_argument("--shrink", type=int, default=60, metavar="RUNS", help="default: %(default)s")
-    parser.add_argument("--jobs", type=int, default=os.cpu_count(), metavar="N", help="default: one for each core")
     parser.add_argument("--log", action="store_true", help="show the log of all programs")
     args = parser.parse_args(argv)
     _set_up_logging(args.log)
@@ -65,12 +59,7 @@ def main(argv: list[str] | None = None) -> int:
     make = _FAMILIES.get(args.only, generate_any)
     if args.seed is not None:
         return _one(make(args.seed), args.seed, args.shrink)
-    return _many(make, args.seeds, args.jobs)
-
-
-def _seeds(text: str) -> range:
-    first, _, last = text.partition("..")
-    return range(int(first), int(last or first) + 1)
+    return _many(make, seed_range(args.seeds), args.jobs)
 
 
 class _Log(logging.Handler):
@@ -123,16 +112,16 @@ def _set_up_worker() -> None:
 
 def _many(make: Callable[[int], str], seeds: range, jobs: int) -> int:
     laws, faults, judged, failed = Counter[str](), Counter[str](), Counter[str](), 0
-    with ProcessPoolExecutor(jobs, initializer=_set_up_worker) as pool:
-        for done, (seed, trial) in enumerate(zip(seeds, pool.map(partial(_judge, make), seeds), strict=True), 1):
-            failed += bool(trial.broken)
-            laws.update(one.law for one in trial.broken)
-            faults.update(fault.kind for fault in trial.faults)
-            judged.update(trial.judged)
-            for one in trial.broken:
-                say(f"--seed {seed}: {one}")
-            if done % 50 == 0:
-                say(f"{done} of {len(seeds)} houses, {failed} broke a law")
+    trials = each_seed(partial(_judge, make), seeds, jobs, set_up=_set_up_worker)
+    for done, (seed, trial) in enumerate(zip(seeds, trials, strict=True), 1):
+        failed += bool(trial.broken)
+        laws.update(one.law for one in trial.broken)
+        faults.update(fault.kind for fault in trial.faults)
+        judged.update(trial.judged)
+        for one in trial.broken:
+            say(f"--seed {seed}: {one}")
+        if done % 50 == 0:
+            say(f"{done} of {len(seeds)} houses, {failed} broke a law")
     say(f"houses: {len(seeds)}, of which {failed} broke a law")
     say(_tally("faults", faults))
     checks = judged.pop("laws", 0)

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
+from kvnode.testing.shrinking import leave_out
+
 from . import device_laws, failover_laws
 from .journal import Fault, Journal
 from .laws import LAWS, Broken
@@ -52,23 +54,16 @@ def breaches(text: str, seed: int = 0) -> list[Broken]:
 
 
 def shrink(text: str, law: str, seed: int = 0, budget: int = 60) -> str:
-    """Leave out lines as long as `law` still breaks: first quarters, at last single ones. This takes `budget` runs."""
-    lines = text.splitlines()
-    size = max(len(lines) // 4, 1)
-    while size and budget:
-        end = len(lines)
-        while end > 0 and budget:
-            begin = max(end - size, 0)
-            fewer = [line for at, line in enumerate(lines) if not begin <= at < end or line.startswith(_KEPT)]
-            if not any(line.startswith(("rule ", "entry agent.rules")) for line in fewer):
-                fewer = [line for line in fewer if not line.startswith("agent rules ")]  # it would report being idle
-            if fewer != lines:
-                budget -= 1
-                if _breaks("\n".join(fewer), law, seed):
-                    lines = fewer
-            end = begin
-        size //= 2
+    """Leave out lines as long as `law` still breaks. This takes `budget` runs."""
+    lines = leave_out(text.splitlines(), _without, lambda fewer: _breaks("\n".join(fewer), law, seed), budget)
     return "\n".join(lines) + "\n"
+
+
+def _without(lines: list[str], positions: range) -> list[str]:
+    fewer = [line for at, line in enumerate(lines) if at not in positions or line.startswith(_KEPT)]
+    if any(line.startswith(("rule ", "entry agent.rules")) for line in fewer):
+        return fewer
+    return [line for line in fewer if not line.startswith("agent rules ")]  # it would report being idle
 
 
 def _breaks(text: str, law: str, seed: int) -> bool:

@@ -12,26 +12,24 @@ Examples:
 from __future__ import annotations
 
 import argparse
-import os
 import time
-from collections.abc import Callable, Iterable, Iterator
-from concurrent.futures import ProcessPoolExecutor
-from contextlib import contextmanager
+from contextlib import closing
 from functools import partial
 from pathlib import Path as FilePath
 
-from kvnode.testing.console import say
+from kvnode.testing.console import add_seed_options, command_parser, each_seed, say, seed_range, span
 
 from .churn import churn
 from .coverage import LONG, Coverage
 from .faults import FAULTS
 from .generate import Config, generate
-from .mutants.catalogue import MUTANTS
-from .mutants.table import hunt
+from .mutants import MUTANTS, catch
 from .plan import Plan, PlanError, parse
 from .run import SimReport, run, run_plan
 from .scenario import play
 from .shrink import shrink
+
+_MUTANT_ROW = "{:<36} {:<14} {:>4} {:>8}  {}"
 
 
 def main(argv: list[str] | None = None) -> int:
@@ -44,11 +42,11 @@ def main(argv: list[str] | None = None) -> int:
     if args.mutants is not None:
         return _mutants(args.mutants)
     if args.plan:
-        return max([_one(_read(file), args, f"--plan {file}") for file in args.plan])
+        return max([_one(_read_plan(file), args, f"--plan {file}") for file in args.plan])
     config = _config(args)
     if args.seed is not None:
         return _one(generate(args.seed, config), args, f"--seed {args.seed}{_options(args)}")
-    seeds = _seeds(args.seeds)
+    seeds = seed_range(args.seeds)
     if args.hashes:
         for seed in seeds:
             say(f"{seed} {run(seed, config).trace_hash}")
@@ -57,18 +55,13 @@ def main(argv: list[str] | None = None) -> int:
 
 
 def _parser() -> argparse.ArgumentParser:
-    about = __doc__ or ""
-    form = argparse.RawDescriptionHelpFormatter
-    parser = argparse.ArgumentParser(prog="python -m kvnode.testing.sim", description=about, formatter_class=form)
+    parser = command_parser("sim", __doc__)
     parser.add_argument("--seed", type=int, help="run this seed")
-    parser.add_argument(
-        "--seeds", default="1..100", metavar="A..B", help="run this range of seeds (default: %(default)s)"
-    )
+    add_seed_options(parser, "1..100")
     parser.add_argument("--plan", nargs="+", metavar="FILE", help="run these plans instead")
     parser.add_argument("--scenario", nargs="+", metavar="FILE", help="play these scenarios instead")
     parser.add_argument("--churn", type=int, metavar="CYCLES", help="run this many write/delete cycles instead")
     parser.add_argument("--mutants", nargs="*", metavar="NAME", help="run these planted bugs, or all, instead")
-    parser.add_argument("--jobs", type=int, default=os.cpu_count() or 1, help="processes to use (default: all cores)")
     parser.add_argument("--budget", type=float, metavar="SECONDS", help="stop starting new seeds after this time")
     parser.add_argument("--nodes", metavar="A..B", help="number of nodes (default: mostly 2 to 6, rarely up to 30)")
     parser.add_argument("--operations", metavar="A..B", help="number of client operations (default: 15..90)")
@@ -83,10 +76,20 @@ def _parser() -> argparse.ArgumentParser:
 
 
 def _mutants(names: list[str]) -> int:
-    known = {mutant.name for mutant in MUTANTS}
-    if unknown := set(names) - known:
+    """Run the named mutants, or all, and print a table of the results."""
+    known = {mutant.name: mutant for mutant in MUTANTS}
+    if unknown := set(names) - known.keys():
         raise SystemExit(f"no such mutants: {', '.join(sorted(unknown))}; there are: {', '.join(sorted(known))}")
-    return 0 if hunt(names, say) else 1
+    say(_MUTANT_ROW.format("mutant", "caught by", "runs", "seconds", "in"))
+    results = []
+    for name in names or known:
+        result = catch(known[name])
+        results.append(result)
+        say(_MUTANT_ROW.format(name, result.law or "-", result.tries, f"{result.seconds:.1f}", result.where or "-"))
+    survived = sum(result.law is None for result in results)
+    seconds = sum(result.seconds for result in results)
+    say(f"{len(results)} mutants, {survived} survived, {seconds:.0f} s of CPU time")
+    return 1 if survived else 0
 
 
 def _config(args: argparse.Namespace) -> Config:
@@ -95,32 +98,26 @@ def _config(args: argparse.Namespace) -> Config:
     if only and (unknown := only - FAULTS.keys()):
         raise SystemExit(f"unknown kinds of faults: {', '.join(sorted(unknown))}; known: {', '.join(FAULTS)}")
     return Config(
-        nodes=_span(args.nodes) if args.nodes else None,
-        operations=_span(args.operations) if args.operations else default.operations,
-        faults=_span(args.faults) if args.faults else default.faults,
+        nodes=span(args.nodes) if args.nodes else None,
+        operations=span(args.operations) if args.operations else default.operations,
+        faults=span(args.faults) if args.faults else default.faults,
         codec=not args.no_codec,
         only=only,
         partial=default.partial if args.partial is None else args.partial,
     )
 
 
-def _span(text: str) -> tuple[int, int]:
-    first, _, last = text.partition("..")
+def _read(file: str) -> str:
     try:
-        return int(first), int(last or first)
-    except ValueError:
-        raise SystemExit(f"{text!r} is not a range of numbers; write it as 3..5, or 4") from None
+        return FilePath(file).read_text(encoding="utf-8-sig")
+    except (OSError, UnicodeError) as error:
+        raise SystemExit(f"{file}: {error}") from None
 
 
-def _seeds(text: str) -> range:
-    first, last = _span(text)
-    return range(first, last + 1)
-
-
-def _read(file: str) -> Plan:
+def _read_plan(file: str) -> Plan:
     try:
-        return parse(FilePath(file).read_text(encoding="utf-8"))
-    except (OSError, PlanError) as error:
+        return parse(_read(file))
+    except PlanError as error:
         raise SystemExit(f"{file}: {error}") from None
 
 
@@ -141,8 +138,8 @@ def _many(seeds: range, config: Config, args: argparse.Namespace) -> int:
     started = time.monotonic()
     failed: list[SimReport] = []
     covered = Coverage()
-    with _mapper(args.jobs) as mapper:
-        for report in mapper(partial(run, config=config), seeds):
+    with closing(each_seed(partial(run, config=config), seeds, args.jobs, chunk=4)) as reports:
+        for report in reports:
             covered.add(report)
             if not report.ok:
                 failed.append(report)
@@ -162,23 +159,6 @@ def _many(seeds: range, config: Config, args: argparse.Namespace) -> int:
         say(f"BROKEN faults: {covered.seeds} seeds should show every fault effect, see kvnode/testing/sim/happened.py")
         return 1
     return 1 if failed else 0
-
-
-Mapper = Callable[[partial[SimReport], Iterable[int]], Iterator[SimReport]]
-
-
-@contextmanager
-def _mapper(jobs: int) -> Iterator[Mapper]:
-    if jobs <= 1:
-        yield map
-        return
-    with ProcessPoolExecutor(jobs) as pool:
-
-        def chunks(call: partial[SimReport], seeds: Iterable[int]) -> Iterator[SimReport]:
-            return pool.map(call, seeds, chunksize=4)
-
-        yield chunks
-        pool.shutdown(cancel_futures=True)
 
 
 def _failed(report: SimReport, args: argparse.Namespace, again: str) -> None:
@@ -224,7 +204,7 @@ def _line(report: SimReport) -> str:
 def _scenarios(files: list[str]) -> int:
     bad = 0
     for name in files:
-        result = play(FilePath(name).read_text(encoding="utf-8"))
+        result = play(_read(name))
         say(f"{name}: {result or 'ok'}")
         bad += bool(result)
     return 1 if bad else 0

@@ -45,11 +45,6 @@ class Cluster(ObservedNetwork):
         host = self.hosts.get(label)
         return host.process if host is not None else None
 
-    def running(self, label: str) -> Host | None:
-        """Return the host, or None if it is down."""
-        host = self.hosts.get(label)
-        return host if host is not None and host.process is not None else None
-
     def add_edge(self, a: str, b: str) -> None:
         """Allow two hosts to connect."""
         pair = (a, b) if a < b else (b, a)

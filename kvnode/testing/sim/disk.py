@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from random import Random
 
 from msgspec import structs
@@ -12,25 +11,15 @@ from kvnode.core.entry import decode_record
 from kvnode.core.ticks import Dot, Incarnation, Ticks
 
 
-@dataclass(frozen=True, slots=True)
-class Image:
-    """A backup of a store."""
-
-    rows: dict[bytes, bytes]
-    known: dict[Incarnation, Ticks]
-    meta: dict[str, bytes]
-    quarantine: dict[int, bytes]
-    doubts: tuple[str, ...] = ()
-
-
 class Disk:
     """One host's store."""
 
-    def __init__(self, image: Image | None = None) -> None:
-        self.rows: dict[bytes, bytes] = dict(image.rows) if image else {}
-        self.known: dict[Incarnation, Ticks] = dict(image.known) if image else {}
-        self.meta: dict[str, bytes] = dict(image.meta) if image else {}
-        self.quarantine: dict[int, bytes] = dict(image.quarantine) if image else {}
+    def __init__(self, image: Loaded | None = None) -> None:
+        image = image or Loaded()
+        self.rows: dict[bytes, bytes] = dict(image.rows)
+        self.known: dict[Incarnation, Ticks] = dict(image.known)
+        self.meta: dict[str, bytes] = dict(image.meta)
+        self.quarantine: dict[int, bytes] = dict(image.quarantine)
         self.dots: dict[bytes, frozenset[Dot]] = {k: dots_of(r) for k, r in self.rows.items()}
         self.staged: list[Persist] = []
         self.forgotten: set[Dot] = set()
@@ -42,18 +31,14 @@ class Disk:
         """True if this store was ever rolled back, so that earlier acknowledgements may no longer hold."""
         self.damaged = False
         """True if this store ever lost a record."""
-        self.doubts: tuple[str, ...] = image.doubts if image else ()
+        self.doubts: tuple[str, ...] = image.doubts
         """Reasons to doubt the store when it is next opened. A commit clears them."""
 
     def copy(self) -> Disk:
         """Return a copy that includes unsynced transactions."""
-        twin = Disk(self.image())
+        twin = Disk(self.load())
         twin.staged, twin.rewound, twin.damaged = [*self.staged], self.rewound, self.damaged
         return twin
-
-    def image(self) -> Image:
-        """Return a backup of the synced state."""
-        return Image(dict(self.rows), dict(self.known), dict(self.meta), dict(self.quarantine), self.doubts)
 
     def stage(self, persist: Persist) -> None:
         """Queue a transaction without making it durable."""
@@ -145,7 +130,7 @@ class Disk:
         return not self.doubts and ticks is not None and dot.tick in ticks
 
     def load(self) -> Loaded:
-        """Return the contents for a starting process."""
+        """Return the synced contents, for a starting process or as a backup."""
         rows = sorted(self.rows.items())
         return Loaded(rows, dict(self.known), dict(self.meta), self.doubts, dict(self.quarantine))
 

@@ -59,7 +59,6 @@ ALL: Final = frozenset(
         "more than twelve nodes",
     }
 )
-_MINUTE_MS: Final = 60_000
 _YEAR_MS: Final = 364 * 86_400_000
 _MANY: Final = 12
 
@@ -74,12 +73,6 @@ def look_at_plan(world: Cluster) -> None:
         if host.view is not None:
             world.happened["partial replica with several links"] += len(near) > 1
             world.happened["link between partial replicas"] += sum(hosts[n].view is not None for n in near)
-
-
-def stood_still(world: Cluster, duration: int) -> None:
-    """Record that a process was paused for `duration` milliseconds."""
-    if duration >= _MINUTE_MS:
-        world.happened["stood still for a minute"] += 1
 
 
 def clock_set(world: Cluster, offset_ms: int) -> None:

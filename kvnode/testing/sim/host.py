@@ -8,16 +8,15 @@ from dataclasses import dataclass, field
 from random import Random
 from typing import Final, Protocol
 
-from kvnode.core.effects import Acked, Close, Deliver, Effect, LinkId, Notify, Now, Persist, Report, Send
+from kvnode.core.effects import Acked, Close, Deliver, Effect, LinkId, Loaded, Notify, Now, Persist, Report, Send
 from kvnode.core.messages import End, Event, PathTell, PeerMessage, Versions
 from kvnode.core.path import pattern
 from kvnode.core.replica import Replica
 
-from .disk import Disk, Image
+from .disk import Disk
 from .net import Connection, Network
 from .readings import Readings
 from .releases import Dialect
-from .timeline import WALL_0 as WALL_0  # it used to live here
 
 _RETRY_MS: Final = 200
 """A store that failed is tried again after this time."""
@@ -39,7 +38,7 @@ class Host:
     announces: bool = False
     process: Process | None = None
     runs: int = 0
-    backup: Image | None = None
+    backup: Loaded | None = None
     up_at: int = 0
     retired: bool = False
     """True if the host is permanently gone, and is not restarted by healing."""

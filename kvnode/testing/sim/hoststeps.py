@@ -1,7 +1,7 @@
 """Steps that inject faults into processes, disks, clocks and identities.
 
-A step's arguments are those of its function. `label` names the host, `down` is the time until it restarts, and
-`duration` is the length of the fault. Times are in milliseconds.
+A step's arguments are those of its function. A plan names the `host` by its label. `down` is the time until it
+restarts, and `duration` is the length of the fault. Times are in milliseconds.
 """
 
 from __future__ import annotations
@@ -10,7 +10,6 @@ from collections.abc import Callable
 from random import Random
 from typing import TYPE_CHECKING, Final
 
-from . import happened
 from .disk import Disk
 from .host import Host
 from .releases import TOO_NEW
@@ -18,6 +17,7 @@ from .releases import TOO_NEW
 if TYPE_CHECKING:
     from .world import World
 
+_MINUTE_MS: Final = 60_000
 _YEAR_MS: Final = 365 * 86_400_000
 _GIVEN_UP_MS: Final = 20_000
 """Peers drop a link that is silent for this long."""
@@ -39,20 +39,16 @@ def _count_reached(world: World, host: Host) -> int:
     return reached
 
 
-def _crash(world: World, label: str, down: int) -> None:
+def _crash(world: World, host: Host, down: int) -> None:
     """Crash a host. Some unsynced transactions may survive."""
-    host = world.running(label)
-    if host is not None:
-        world.crash(host, _count_reached(world, host))
-        world.start_later(host, down)
+    world.crash(host, _count_reached(world, host))
+    world.start_later(host, down)
 
 
-def _vanish(world: World, label: str, down: int) -> None:
+def _vanish(world: World, host: Host, down: int) -> None:
     """Crash a host without closing its connections, so that its peers notice late."""
-    host = world.running(label)
-    if host is not None:
-        world.crash(host, _count_reached(world, host), silently=True)
-        world.start_later(host, down)
+    world.crash(host, _count_reached(world, host), silently=True)
+    world.start_later(host, down)
 
 
 def _shut_down(world: World, host: Host) -> None:
@@ -61,19 +57,14 @@ def _shut_down(world: World, host: Host) -> None:
     world.crash(host, 0 if host.failing else len(host.disk.staged))
 
 
-def _stop(world: World, label: str, down: int) -> None:
+def _stop(world: World, host: Host, down: int) -> None:
     """Stop a host cleanly, syncing everything unless its disk is failing."""
-    host = world.running(label)
-    if host is not None:
-        _shut_down(world, host)
-        world.start_later(host, down)
+    _shut_down(world, host)
+    world.start_later(host, down)
 
 
-def _tear(world: World, label: str, down: int, how: str) -> None:
+def _tear(world: World, host: Host, down: int, how: str) -> None:
     """Crash a host in the middle of a transaction. `how` is ``torn`` or ``flipped``."""
-    host = world.running(label)
-    if host is None:
-        return
     rng = _rng(world, host, "tear")
     host.disk.sync(rng.randint(0, max(len(host.disk.staged) - 1, 0)))
     world.happened["bits flipped" if how == "flipped" else "transaction torn"] += bool(host.disk.staged)
@@ -83,19 +74,20 @@ def _tear(world: World, label: str, down: int, how: str) -> None:
     world.start_later(host, down)
 
 
-def _disk(world: World, label: str, sync: int, duration: int) -> None:
+def _disk(world: World, host: Host, sync: int, duration: int) -> None:
     """Slow a disk down, so that a sync takes up to `sync` milliseconds."""
-    host = world.hosts.get(label)
-    if host is not None:
-        before = host.sync_ms
-        host.sync_ms = sync
-        world.after(duration, world.set_sync, host, before)
+    before = host.sync_ms
+    host.sync_ms = sync
+    world.after(duration, _set_sync, host, before)
 
 
-def _failing(world: World, label: str, why: str, duration: int) -> None:
+def _set_sync(host: Host, sync_ms: int) -> None:
+    host.sync_ms = sync_ms
+
+
+def _failing(world: World, host: Host, why: str, duration: int) -> None:
     """Make commits fail while the node keeps running. `why` is ``full``, ``io`` or ``readonly``."""
-    host = world.hosts.get(label)
-    if host is None or host.failing:
+    if host.failing:
         return
     host.failing = why
     if host.process is not None:
@@ -107,33 +99,29 @@ def _mend(host: Host) -> None:
     host.failing = ""
 
 
-def _pause(world: World, label: str, duration: int) -> None:
+def _pause(world: World, host: Host, duration: int) -> None:
     """Suspend a process. In a long pause, its peers drop the links without it noticing."""
-    process = world.process(label)
+    process = host.process
     if process is None:
         return
     process.pause(duration)
-    happened.stood_still(world, duration)
+    world.happened["stood still for a minute"] += duration >= _MINUTE_MS
     for conn, _ in process.links.values() if duration > _GIVEN_UP_MS else ():
         world.after(_GIVEN_UP_MS, conn.cut)
 
 
-def _clock(world: World, label: str, offset: int) -> None:
+def _clock(world: World, host: Host, offset: int) -> None:
     """Set a host's clock offset."""
-    host = world.hosts.get(label)
-    if host is not None:
-        world.set_clock(host, offset)
+    world.set_clock(host, offset)
 
 
-def _epoch(world: World, label: str, down: int, later: int) -> None:
+def _epoch(world: World, host: Host, down: int, later: int) -> None:
     """Reboot a host that has no real-time clock. It starts in 1970, and learns the time after `later`."""
-    host = world.running(label)
-    if host is not None:
-        world.crash(host, _reached(world, host))
-        world.set_clock(host, -world.wall())
-        world.happened["boot in 1970"] += 1
-        world.start_later(host, down)
-        world.after(down + later, world.set_clock, host, 0)
+    world.crash(host, _reached(world, host))
+    world.set_clock(host, -world.wall())
+    world.happened["boot in 1970"] += 1
+    world.start_later(host, down)
+    world.after(down + later, world.set_clock, host, 0)
 
 
 def _year(world: World) -> None:
@@ -146,65 +134,59 @@ def _year(world: World) -> None:
 # -- stores and identities -------------------------------------------------------------------------------------
 
 
-def _backup(world: World, label: str) -> None:
+def _backup(world: World, host: Host) -> None:
     """Back up a host's store."""
-    host = world.hosts.get(label)
-    if host is not None:
-        host.backup = host.disk.image()
+    host.backup = host.disk.load()
 
 
-def _restore(world: World, label: str, down: int) -> None:
+def _restore(world: World, host: Host, down: int) -> None:
     """Restart a host from its backup."""
-    host = world.hosts.get(label)
-    if host is not None and host.backup is not None:
+    if host.backup is not None:
         world.happened["store set back"] += host.disk.known != host.backup.known
-        _replace_disk(world, host, Disk(host.backup))
+        replace_disk(world, host, Disk(host.backup))
         world.start_later(host, down)
 
 
-def _wipe(world: World, label: str, down: int) -> None:
+def _wipe(world: World, host: Host, down: int) -> None:
     """Restart a host with the same name and an empty store."""
-    host = world.hosts.get(label)
-    if host is not None:
-        world.happened["store empty under an old name"] += bool(host.disk.rows)
-        _replace_disk(world, host, Disk())
-        world.start_later(host, down)
+    world.happened["store empty under an old name"] += bool(host.disk.rows)
+    replace_disk(world, host, Disk())
+    world.start_later(host, down)
 
 
-def _replace_disk(world: World, host: Host, disk: Disk) -> None:
-    if host.process is not None:
-        world.crash(host, 0)
+def replace_disk(world: World, host: Host, disk: Disk) -> None:
+    """Crash a host if it is running, and give it another store."""
+    world.crash(host, 0)
     host.disk = disk
     host.disk.rewound = True
     world.destroyed()
 
 
-def _snapshot(world: World, label: str) -> None:
+def _snapshot(world: World, host: Host) -> None:
     """Copy the memory and disk of a running virtual machine."""
-    host = world.running(label)
-    if host is not None and host.process is not None:
+    if host.process is not None:
         host.snapshot = host.process.snapshot()
 
 
-def _rewind(world: World, label: str) -> None:
+def _rewind(world: World, host: Host) -> None:
     """Roll a machine back to its snapshot. It keeps running, but loses its links."""
-    host = world.hosts.get(label)
-    if host is None or host.snapshot is None or host.process is None:
+    if host.snapshot is None or host.process is None:
         return
     snapshot, host.snapshot = host.snapshot, None
     world.happened["machine's memory set back"] += snapshot.replica.known.map != host.process.replica.known.map
-    _replace_disk(world, host, snapshot.disk)
+    replace_disk(world, host, snapshot.disk)
     world.ledger.blur(snapshot.replica.state.counters)
     world.go_on(host, snapshot)
 
 
-def _clone(world: World, label: str, duration: int, *peers: str) -> None:
+def _clone(world: World, host: Host, duration: int, *peers: str) -> None:
     """Start a second process on a copy of a host's store, linked to `peers`."""
-    host, twin = world.hosts.get(label), f"{label}+"
-    if host is None or twin in world.hosts or host.label != host.name:
+    label = host.label
+    twin = f"{label}+"
+    if twin in world.hosts or label != host.name:
         return
     world.cloned.add(host.name)
-    copy = Host(twin, host.name, Disk(host.disk.image()), host.clock_ms, host.sync_ms, host.view, host.announces)
+    copy = Host(twin, host.name, Disk(host.disk.load()), host.clock_ms, host.sync_ms, host.view, host.announces)
     world.hosts[twin] = copy
     neighbours = {n for e in world.edges.values() if label in (e.a, e.b) for n in (e.a, e.b)} - {label}
     for peer in sorted({*peers, *sorted(neighbours)[:1]}):
@@ -213,22 +195,19 @@ def _clone(world: World, label: str, duration: int, *peers: str) -> None:
     world.after(duration, world.end_clone, copy)
 
 
-def _move(world: World, label: str, down: int, *peers: str) -> None:
+def _move(world: World, host: Host, down: int, *peers: str) -> None:
     """Restart a host at a new address, with additional edges to `peers`."""
-    host = world.running(label)
-    if host is not None:
-        world.crash(host, len(host.disk.staged))
-        host.moves += 1
-        world.happened["old name at a new address"] += 1
-        for peer in peers:
-            world.add_edge(label, peer)
-        world.start_later(host, down)
+    world.crash(host, len(host.disk.staged))
+    host.moves += 1
+    world.happened["old name at a new address"] += 1
+    for peer in peers:
+        world.add_edge(host.label, peer)
+    world.start_later(host, down)
 
 
-def _release(world: World, label: str, release: int, down: int) -> None:
+def _release(world: World, host: Host, release: int, down: int) -> None:
     """Restart a host on another release; see releases.py."""
-    host = world.hosts.get(label)
-    if host is None or host.release == release:
+    if host.release == release:
         return
     host.release = release if release != TOO_NEW or world.plan.codec else 0
     if host.process is not None:
@@ -236,48 +215,46 @@ def _release(world: World, label: str, release: int, down: int) -> None:
         world.start_later(host, down)
 
 
-def _damage(world: World, label: str, which: int, down: int) -> None:
+def _damage(world: World, host: Host, which: int, down: int) -> None:
     """Restart a host with record number `which` missing from its store."""
-    host = world.hosts.get(label)
-    if host is None or not host.disk.rows:
+    if not host.disk.rows:
         return
-    if host.process is not None:
-        world.crash(host, len(host.disk.staged))
+    world.crash(host, len(host.disk.staged))
     keys = sorted(host.disk.rows)
     host.disk.lose_row(keys[which % len(keys)])
     world.destroyed()
     world.start_later(host, down)
 
 
-def _doubt(world: World, label: str, down: int) -> None:
+def _doubt(world: World, host: Host, down: int) -> None:
     """Restart a host with its store in doubt (R6)."""
-    host = world.running(label)
-    if host is not None:
-        world.crash(host, len(host.disk.staged))
-        host.disk.distrust("salvaged")
-        world.destroyed()
-        world.start_later(host, down)
+    world.crash(host, len(host.disk.staged))
+    host.disk.distrust("salvaged")
+    world.destroyed()
+    world.start_later(host, down)
 
 
-STEPS: Final[dict[str, Callable[..., None]]] = {
+ON_RUNNING_HOST: Final[dict[str, Callable[..., None]]] = {
     "crash": _crash,
     "vanish": _vanish,
     "stop": _stop,
     "tear": _tear,
+    "epoch": _epoch,
+    "snapshot": _snapshot,
+    "move": _move,
+    "doubt": _doubt,
+}
+ON_ANY_HOST: Final[dict[str, Callable[..., None]]] = {
+    "pause": _pause,
     "disk": _disk,
     "failing": _failing,
-    "pause": _pause,
     "clock": _clock,
-    "epoch": _epoch,
-    "year": _year,
     "backup": _backup,
     "restore": _restore,
     "wipe": _wipe,
-    "snapshot": _snapshot,
     "rewind": _rewind,
     "clone": _clone,
-    "move": _move,
     "release": _release,
     "damage": _damage,
-    "doubt": _doubt,
 }
+STEPS: Final[dict[str, Callable[..., None]]] = {"year": _year}

@@ -14,7 +14,6 @@ from kvnode.core.ticks import Dot, name_of
 
 from .host import Process
 from .known import check_known, forgotten_deletes, set_aside
-from .known import without_effect as without_effect  # it used to live here
 from .ledger import Write
 from .watch import SYSTEM_KEY, Pending, live_dots
 from .world import World

@@ -16,7 +16,8 @@ from .generate import Config, generate
 from .healing import heal
 from .plan import Plan
 from .steps import perform
-from .world import MAX_BROKEN, Broken, Stopped, World
+from .timeline import MAX_BROKEN, Broken, Stopped
+from .world import World
 
 _GRACE_MS: Final = 2_000
 _LOOK_MS: Final = 500

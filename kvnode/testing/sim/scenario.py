@@ -48,7 +48,7 @@ from kvnode.core.policy import live
 from kvnode.core.ticks import name_of
 from kvnode.core.view import SYSTEM_PATTERNS
 
-from . import hoststeps, laws
+from . import clientsteps, hoststeps, laws
 from .clientsteps import propose
 from .disk import Disk
 from .healing import heal
@@ -202,8 +202,7 @@ class _Player:
             raise ScenarioError("the write was accepted")
 
     def _do_volatile(self, label: str, pattern: str) -> None:
-        value = msgspec.msgpack.encode({"pattern": pattern})
-        propose(self.world, label, [Change(Path(("@", "volatile", "v")), value, "admin")], "disk")
+        clientsteps.STEPS["volatile"](self.world, label, pattern)
 
     def _do_retire(self, by: str, name: str) -> None:
         process = self._process(by)
@@ -267,15 +266,14 @@ class _Player:
             host.process.release_disk()
 
     def _do_crash(self, label: str, how: str = "") -> None:
-        self._process(label)
-        host = self._host(label)
+        host = self._process(label).host
         self.world.crash(host, 0, silently=how == "silently")
         host.disk_held = False
         self.world.run_until(self.world.now + _HEARD_MS)
 
     def _do_stop(self, label: str) -> None:
-        self._process(label)
-        self.world.crash(self._host(label), len(self._host(label).disk.staged))
+        host = self._process(label).host
+        self.world.crash(host, len(host.disk.staged))
         self.world.run_until(self.world.now + _HEARD_MS)
 
     def _do_start(self, label: str) -> None:
@@ -289,27 +287,21 @@ class _Player:
         self._do_start(label)
 
     def _do_backup(self, label: str) -> None:
-        self._host(label).backup = self._host(label).disk.image()
+        hoststeps.ON_ANY_HOST["backup"](self.world, self._host(label))
 
     def _do_restore(self, label: str) -> None:
         host = self._host(label)
-        self.world.crash(host, 0)
-        host.disk = Disk(host.backup)
-        host.disk.rewound = True
-        self.world.destroyed()
+        hoststeps.replace_disk(self.world, host, Disk(host.backup))
         self.world.start(host)
 
     def _do_wipe(self, label: str) -> None:
-        self._host(label)
-        hoststeps.STEPS["wipe"](self.world, label, 0)
+        hoststeps.ON_ANY_HOST["wipe"](self.world, self._host(label), 0)
 
     def _do_snapshot(self, label: str) -> None:
-        self._process(label)
-        hoststeps.STEPS["snapshot"](self.world, label)
+        hoststeps.ON_RUNNING_HOST["snapshot"](self.world, self._process(label).host)
 
     def _do_rewind(self, label: str) -> None:
-        self._process(label)
-        hoststeps.STEPS["rewind"](self.world, label)
+        hoststeps.ON_ANY_HOST["rewind"](self.world, self._process(label).host)
 
     def _do_year(self) -> None:
         hoststeps.STEPS["year"](self.world)
@@ -317,7 +309,7 @@ class _Player:
     def _do_clone(self, label: str, twin: str) -> None:
         host = self._host(label)
         self.world.cloned.add(host.name)
-        self._add(Host(twin, host.name, Disk(host.disk.image()), 0, 0, announces=True))
+        self._add(Host(twin, host.name, Disk(host.disk.load()), 0, 0, announces=True))
 
     def _do_damage(self, label: str, path: str) -> None:
         host = self._host(label)

@@ -15,11 +15,9 @@ from . import happened
 from .cluster import Cluster
 from .host import Host, Process, Snapshot
 from .plan import Plan
-from .timeline import LIMITS, MAX_BROKEN, MAX_EVENTS, Broken, Stopped
+from .timeline import MAX_BROKEN
 from .watch import Watch
 from .watcher import Watcher
-
-__all__ = ["LIMITS", "MAX_BROKEN", "MAX_EVENTS", "Broken", "Stopped", "World"]
 
 
 class World(Cluster):
@@ -126,10 +124,6 @@ class World(Cluster):
         if host.process is not None:
             self.watch.clock_stepped(host.process)
             host.process.feed(lambda replica, now: replica.wake(now))
-
-    def set_sync(self, host: Host, sync_ms: int) -> None:
-        """Set the longest time that a host's disk takes to sync."""
-        host.sync_ms = sync_ms
 
     def destroyed(self) -> None:
         """Update the ledger after a fault has destroyed durable state."""

@@ -6,17 +6,14 @@ reports whether each stayed flat. The limits are in kvnode/testing/soak/verdicts
 
 from __future__ import annotations
 
-import argparse
-import importlib.util
 import shutil
 import tempfile
+from argparse import ArgumentParser
+from functools import partial
 from pathlib import Path
 
-import anyio
-
-from kvnode.cli.errors import unwrap
 from kvnode.client import KvError
-from kvnode.testing.console import say, timed_say
+from kvnode.testing.console import command_parser, run_in, say
 from kvnode.testing.processes import ProcessError
 
 from .run import SoakPlan, soak, write_csv
@@ -32,14 +29,8 @@ def main(argv: list[str] | None = None) -> int:
         say("soak: needs a duration (--minutes or --hours), at least two nodes, and a rate above 0")
         return 2
     folder = Path(tempfile.mkdtemp(prefix="kv-soak-"))
-    options = {"use_uvloop": importlib.util.find_spec("uvloop") is not None}
-    try:
-        report = anyio.run(soak, plan, folder, timed_say(), backend_options=options)
-    except Exception as err:
-        cause = unwrap(err)
-        if not isinstance(cause, (KvError, ProcessError, OSError)):
-            raise
-        say(f"soak: {cause}; see {folder}")
+    report = run_in(folder, partial(soak, plan), KvError, ProcessError, OSError)
+    if report is None:
         return 2
     write_csv(report.rows, args.csv)
     for line in report.lines():
@@ -52,12 +43,8 @@ def main(argv: list[str] | None = None) -> int:
     return 0 if report.is_flat else 1
 
 
-def _parser() -> argparse.ArgumentParser:
-    parser = argparse.ArgumentParser(
-        prog="python -m kvnode.testing.soak",
-        description=__doc__,
-        formatter_class=argparse.RawDescriptionHelpFormatter,
-    )
+def _parser() -> ArgumentParser:
+    parser = command_parser("soak", __doc__)
     parser.add_argument("--hours", type=float, default=0.0, help="duration of load and churn")
     parser.add_argument("--minutes", type=float, default=0.0, help="added to --hours")
     parser.add_argument("--nodes", type=int, default=3, help="node count; one is restarted (default: %(default)s)")

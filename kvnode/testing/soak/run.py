@@ -5,7 +5,7 @@ from __future__ import annotations
 import csv
 import random
 import time
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncIterator, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass, field
 from itertools import count
@@ -17,6 +17,7 @@ import anyio.to_thread
 
 from kvnode.cli.proxy import Proxy, proxy
 from kvnode.client import KvError, connect
+from kvnode.testing.console import Say
 from kvnode.testing.processes import NodeProcess, ProcessError
 
 from .load import Meter, lasting, visit
@@ -35,8 +36,6 @@ MOST_RESTARTS: Final = 500
 CUT_S: Final = 2.0
 """How long a link stays cut or frozen."""
 ASK_TIMEOUT_S: Final = 30.0
-
-Say = Callable[[str], None]
 
 
 @dataclass(frozen=True, slots=True)

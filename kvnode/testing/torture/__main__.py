@@ -6,17 +6,14 @@ history and the nodes' logs, stores and dumps is kept.
 
 from __future__ import annotations
 
-import argparse
-import importlib.util
 import random
 import shutil
 import tempfile
+from argparse import ArgumentParser
+from functools import partial
 from pathlib import Path
 
-import anyio
-
-from kvnode.cli.errors import unwrap
-from kvnode.testing.console import say, timed_say
+from kvnode.testing.console import command_parser, run_in, say
 from kvnode.testing.processes import ProcessError
 
 from .namespaces import why_not
@@ -43,14 +40,8 @@ def main(argv: list[str] | None = None) -> int:
     if any(folder.iterdir()):
         say(f"{folder} is not empty: stores from an earlier run would distort the result; use a new folder")
         return 2
-    options = {"use_uvloop": importlib.util.find_spec("uvloop") is not None}
-    failures: list[BaseException] = []
-    try:
-        report = anyio.run(torture, config, folder, timed_say(), backend_options=options)
-    except* (NetworkError, ProcessError) as group:  # from some depth of task groups
-        failures.append(unwrap(group))
-    if failures:
-        say(f"{failures[0]}\nsee {folder}")
+    report = run_in(folder, partial(torture, config), NetworkError, ProcessError)
+    if report is None:
         return 2
     for line in report.lines():
         say(line)
@@ -61,12 +52,8 @@ def main(argv: list[str] | None = None) -> int:
     return 1 if report.violations else 0
 
 
-def _parser() -> argparse.ArgumentParser:
-    parser = argparse.ArgumentParser(
-        prog="python -m kvnode.testing.torture",
-        description=__doc__,
-        formatter_class=argparse.RawDescriptionHelpFormatter,
-    )
+def _parser() -> ArgumentParser:
+    parser = command_parser("torture", __doc__)
     parser.add_argument("--seed", type=int, default=random.SystemRandom().randrange(1_000_000), help="default: random")
     parser.add_argument("--nodes", type=int, default=5, help="number of nodes (default: %(default)s)")
     parser.add_argument("--kills", type=int, default=50, help="total number of kills (default: %(default)s)")

@@ -10,9 +10,8 @@ Like the checker, this module is independent of the rest of kvnode.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
-from types import TracebackType
 from typing import IO, Final, Self
 
 import msgspec
@@ -131,9 +130,7 @@ class History:
     def __enter__(self) -> Self:
         return self
 
-    def __exit__(
-        self, kind: type[BaseException] | None, value: BaseException | None, trace: TracebackType | None
-    ) -> None:
+    def __exit__(self, *exception: object) -> None:
         self._file.close()
 
     @property
@@ -156,9 +153,4 @@ class History:
 def read_history(path: Path) -> Iterator[Record]:
     """Read the records of a file. Raises msgspec.ValidationError for an invalid record."""
     with path.open("rb") as lines:
-        yield from parse(lines)
-
-
-def parse(lines: Iterable[bytes | str]) -> Iterator[Record]:
-    """Decode one record per line."""
-    return (_decoder.decode(line) for line in lines)
+        yield from map(_decoder.decode, lines)

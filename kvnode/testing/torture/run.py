@@ -5,7 +5,6 @@ from __future__ import annotations
 import random
 import tempfile
 import time
-from collections.abc import Callable
 from contextlib import AsyncExitStack, ExitStack
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -14,6 +13,8 @@ from typing import Any, Final
 
 import anyio
 from anyio.to_thread import run_sync
+
+from kvnode.testing.console import Say
 
 from .checker import Violation, check, different_words
 from .checker.evidence import parse_dump
@@ -28,8 +29,6 @@ QUIET_LIMIT_S: Final = 90.0
 WATCH_LIFE_S: Final = 15.0
 """One watch on each node is restarted at this interval."""
 _POLL_S: Final = 0.2
-
-Say = Callable[[str], None]
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,15 +1,20 @@
-"""Runs a mutant until it breaks a law."""
+"""Defines a mutant, and runs it until it breaks a law.
+
+Most are tested with the simulator's first seeds, which also run in CI. A bug that needs a rare condition uses a
+configuration that makes it common. One that needs a particular sequence of events uses a scenario.
+"""
 
 from __future__ import annotations
 
 import time
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
-from typing import Final, NamedTuple
+from types import ModuleType
+from typing import Any, Final, NamedTuple, TypeVar
 
-from ..generate import Config, generate
+from ..generate import Config, Span, generate
 from ..plan import parse
 from ..races import race
 from ..run import run_plan
@@ -18,9 +23,11 @@ from .planting import NotPlanted, Patch, planted
 
 TRACES: Final = Path(__file__).with_name("traces")
 """Scenarios (.txt) and plans (.plan) that pass on the unmodified code."""
+MANY: Final = (100, 140)
+"""More operations than usual."""
 _CRASHED: Final = "no-crash"
 
-
+_Replacement = TypeVar("_Replacement", bound=Callable[..., Any])
 Broken = list[tuple[str, str]]
 """Violations, as pairs of law and description."""
 
@@ -40,6 +47,12 @@ def seeds(most: int, config: Config | None = None) -> list[Run]:
         return [(b.law, b.text) for b in report.broken]
 
     return [Run(f"seed {seed}", partial(simulate, seed)) for seed in range(1, most + 1)]
+
+
+def dense(kinds: str, faults: Span = (3, 5), operations: Span = (60, 90)) -> list[Run]:
+    """Return runs with three nodes, many writes in a short time, and only these kinds of faults."""
+    only = frozenset(kinds.split())
+    return seeds(40, Config(nodes=(3, 3), operations=operations, faults=faults, span_ms=6_000, only=only))
 
 
 def trace(name: str) -> list[Run]:
@@ -77,6 +90,22 @@ class Mutant:
     def about(self) -> str:
         """The bug in a sentence."""
         return " ".join((self.patches[0].replacement.__doc__ or "").split())
+
+
+BY_NAME: Final[dict[str, Mutant]] = {}
+
+
+def bug(
+    name: str, owner: type | ModuleType, function: str, runs: list[Run] | None = None
+) -> Callable[[_Replacement], _Replacement]:
+    """Register a replacement for `function` as a mutant. Further ones with the same `name` are planted with it."""
+
+    def register(replacement: _Replacement) -> _Replacement:
+        mutant = BY_NAME.get(name) or Mutant(name, (), runs or seeds(60))
+        BY_NAME[name] = replace(mutant, patches=(*mutant.patches, Patch(owner, function, replacement)))
+        return replacement
+
+    return register
 
 
 class HuntResult(NamedTuple):

@@ -15,6 +15,8 @@ from kvnode.core.state import State
 from kvnode.core.sync import Sync
 from kvnode.core.ticks import Incarnation, Known, Ticks, durable_twin
 
+from .hunting import bug, dense, trace
+
 _add = State.add
 _doubt = restore.doubt
 _apply = Sync._apply
@@ -31,6 +33,7 @@ _start = Sync.start
 # -- one's own store -------------------------------------------------------------------------------------------
 
 
+@bug("acknowledged-before-persist", State, "_persist")
 def persist_and_believe_it(self: State) -> Persist:
     """A transaction counts as durable before it is synced."""
     effect = _persist(self)
@@ -39,6 +42,7 @@ def persist_and_believe_it(self: State) -> Persist:
     return effect
 
 
+@bug("volatile-dots-persisted", State, "add", dense("crash stop"))
 def add_and_persist_volatile(self: State, key: bytes, version: Version) -> bool:
     """The known ticks of volatile changes are stored like all others; the values are not."""
     added = _add(self, key, version)
@@ -47,6 +51,7 @@ def add_and_persist_volatile(self: State, key: bytes, version: Version) -> bool:
     return added
 
 
+@bug("damaged-store-keeps-known", restore, "doubt", dense("damage doubt"))
 def doubt_nothing(state: Restorable, doubts: Iterable[str]) -> None:
     """A damaged store keeps its known ticks."""
     known = state.known.copy()
@@ -58,6 +63,7 @@ def doubt_nothing(state: Restorable, doubts: Iterable[str]) -> None:
 # -- sessions --------------------------------------------------------------------------------------------------
 
 
+@bug("ranges-before-versions", Sync, "pump")
 def pump_ranges_first(self: Sync, link: PeerState, now: Now) -> None:
     """A session sends its ranges before the versions that superseded them."""
     sending = link.sending
@@ -69,6 +75,7 @@ def pump_ranges_first(self: Sync, link: PeerState, now: Now) -> None:
     _pump(self, link, now)
 
 
+@bug("ranges-from-a-moving-known", Sync, "_finish", trace("written-during-a-session.plan"))
 def finish_with_what_is_known_now(self: Sync, link: PeerState, sending: Sending, now: Now) -> None:
     """A session computes its ranges at the end instead of the start."""
     known, live, estimate = self._state.known, self._state.live, link.estimate or Known()
@@ -77,6 +84,7 @@ def finish_with_what_is_known_now(self: Sync, link: PeerState, sending: Sending,
     _finish(self, link, sending, now)
 
 
+@bug("change-waits-for-a-session", Sync, "_offer_to", trace("change-during-a-copy.txt"))
 def offer_behind_a_session(
     self: Sync, link: PeerState, estimate: Known, versions: Sequence[Version], run: Run | None, now: Now
 ) -> None:
@@ -87,6 +95,7 @@ def offer_behind_a_session(
         self.mark_dirty(link, version.inc, now, urgent=True)
 
 
+@bug("partial-replica-passes-ranges-on", Sync, "start")
 def start_as_if_full(self: Sync, link: PeerState, now: Now, *, settle: bool) -> None:
     """A partial replica sends all ranges it knows, not just its own."""
     view = self._state.view
@@ -95,6 +104,7 @@ def start_as_if_full(self: Sync, link: PeerState, now: Now, *, settle: bool) -> 
     vars(self._state)["view"] = view
 
 
+@bug("partial-replica-passes-ranges-on", Sync, "_finish")
 def finish_as_if_full(self: Sync, link: PeerState, sending: Sending, now: Now) -> None:
     """Ranges are sent to a partial replica."""
     partial, link.partial = link.partial, False
@@ -102,6 +112,7 @@ def finish_as_if_full(self: Sync, link: PeerState, sending: Sending, now: Now) -
     link.partial = partial
 
 
+@bug("partial-replica-passes-ranges-on", Sync, "_apply")
 def apply_whoever_says_it(self: Sync, link: PeerState, ranges: dict[Incarnation, Ticks], epoch: int, now: Now) -> None:
     """Ranges are accepted by partial replicas, and from them."""
     for inc, ticks in ranges.items():
@@ -110,22 +121,26 @@ def apply_whoever_says_it(self: Sync, link: PeerState, ranges: dict[Incarnation,
     self.dirty_others([inc for inc, ticks in ranges.items() if self._state.learn(inc, ticks)], link, now)
 
 
+@bug("gaps-closed-too-early", Sync, "_apply", trace("gaps-closed-too-early.txt"))
 def apply_before_comparing(self: Sync, link: PeerState, ranges: dict[Incarnation, Ticks], epoch: int, now: Now) -> None:
     """A partial replica closes its gaps at the end of a session, before the comparison."""
     _apply(self, link, ranges, epoch, now)
     gaps.close(self._state, link, link.covered)
 
 
+@bug("wider-view-keeps-known", restore, "may_be_wider", trace("wider-view.txt"))
 def never_wider(view: tuple[Pattern, ...] | None, stored: bytes) -> bool:
     """A store keeps its known ticks when its view is widened."""
     return False
 
 
+@bug("closed-run-taken-from-anybody", Sync, "_guards", trace("taken-from-one-who-has-not-heard.txt"))
 def refuse_nothing(self: Sync, link: PeerState, inc: Incarnation) -> bool:
     """Ticks of a closed incarnation are accepted from any peer."""
     return False
 
 
+@bug("closed-run-taken-on-a-volatile-word", Sync, "_guards", trace("believed-though-not-durable.txt"))
 def guard_by_the_digest(self: Sync, link: PeerState, inc: Incarnation) -> bool:
     """A peer with a complete closed incarnation is trusted even if it holds that only in memory."""
     if not self._state.is_closed(inc) or durable_twin(inc) in link.marks:
@@ -137,11 +152,13 @@ def guard_by_the_digest(self: Sync, link: PeerState, inc: Incarnation) -> bool:
 # -- what peers are believed to have ---------------------------------------------------------------------------
 
 
+@bug("digest-misses-an-incarnation", Known, "hash")
 def hash_without_the_oldest(self: Known, without: Iterable[Incarnation] = ()) -> int:
     """The summary of a digest leaves out the incarnation that changed longest ago."""
     return _hash(self, {*without, *list(self.map)[:1]})
 
 
+@bug("estimate-united", Sync, "resolved")
 def resolved_on_top(self: Sync, link: PeerState, estimate: Known, now: Now) -> None:
     """A digest is merged into the old estimate, even one from before the peer's restart."""
     believed: dict[str, Known] = vars(self).setdefault("believed", {})
@@ -151,6 +168,7 @@ def resolved_on_top(self: Sync, link: PeerState, estimate: Known, now: Now) -> N
     _resolved(self, link, estimate, now)
 
 
+@bug("estimate-without-holes", PeerState, "has_now", dense("backlog"))
 def has_all_up_to_now(self: PeerState, version: Version) -> None:
     """A peer that has a version is assumed to have all earlier ticks of its incarnation."""
     _has_now(self, version)

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+import kvnode.core.replica
+import kvnode.core.state
 from kvnode.core.effects import LinkId, Now
 from kvnode.core.entry import Merged, Siblings, Version, merge, vector_over
 from kvnode.core.identity import Identity
@@ -12,10 +14,13 @@ from kvnode.core.peer_state import PeerState
 from kvnode.core.replica import Replica
 from kvnode.core.ticks import Incarnation
 
+from .hunting import MANY, bug, dense
+
 _mint = Identity._mint
 _receive = Replica.receive
 
 
+@bug("merge-by-arrival", kvnode.core.state, "merge")
 def merge_by_arrival(siblings: Siblings, new: Version) -> Merged:
     """The last version to arrive wins, as if all changes were totally ordered."""
     if any(old.covers(new) for old in siblings):
@@ -23,6 +28,7 @@ def merge_by_arrival(siblings: Siblings, new: Version) -> Merged:
     return Merged((new,), siblings, True)
 
 
+@bug("deletes-win", kvnode.core.state, "merge")
 def merge_letting_deletes_win(siblings: Siblings, new: Version) -> Merged:
     """A delete also removes concurrent writes."""
     merged = merge(siblings, new)
@@ -31,17 +37,20 @@ def merge_letting_deletes_win(siblings: Siblings, new: Version) -> Merged:
     return merged
 
 
+@bug("vector-truncated", kvnode.core.replica, "vector_over")
 def vector_cut_to_one(siblings: Sequence[Version], own: Incarnation) -> dict[Incarnation, int]:
     """The vector has room for one incarnation, the one with the highest tick."""
     vector = vector_over(siblings, own)
     return dict(sorted(vector.items(), key=lambda item: item[1])[-1:])
 
 
+@bug("only-the-winner-superseded", kvnode.core.replica, "vector_over")
 def vector_over_the_winner(siblings: Sequence[Version], own: Incarnation) -> dict[Incarnation, int]:
     """A write supersedes only the winning sibling."""
     return vector_over(sorted(siblings, key=lambda v: v.order)[-1:], own)
 
 
+@bug("tick-reused", Identity, "_mint")
 def mint_the_stored_incarnation(self: Identity, now: Now, more: set[Incarnation] | None = None) -> None:
     """A restart continues the stored incarnation after its highest durable tick."""
     state = self._state
@@ -53,6 +62,7 @@ def mint_the_stored_incarnation(self: Identity, now: Now, more: set[Incarnation]
     self._record(set(), more or set(), now)
 
 
+@bug("link-gap-unnoticed", Replica, "receive", dense("noise", operations=MANY))
 def receive_whatever_comes(self: Replica, link_id: LinkId, seq: int, message: PeerMessage, now: Now) -> None:
     """Sequence numbers are ignored, so lost and duplicated messages go unnoticed."""
     link: PeerState | None = self.links.get(link_id)

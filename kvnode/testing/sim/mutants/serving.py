@@ -20,11 +20,14 @@ from kvnode.node.clients.watch import WatchStream
 from kvnode.node.driver import Driver
 from kvnode.node.errors import RefusedError
 
+from .hunting import bug, dense, races
+
 _produce_pass = WatchStream._produce_pass
 _propose = Driver.propose
 _request = WatchState.request
 
 
+@bug("watch-marker-too-early", WatchStream, "_produce_pass")
 def produce_marker_first(self: WatchStream, current_pass: Pass, emit: Emit) -> None:
     """The marker is sent before the rest of the snapshot."""
     if not vars(current_pass).setdefault("marked", False):
@@ -33,6 +36,7 @@ def produce_marker_first(self: WatchStream, current_pass: Pass, emit: Emit) -> N
     _produce_pass(self, current_pass, emit)
 
 
+@bug("resume-off-by-one", WatchState, "request", dense("slow", (8, 10), (140, 180)))
 def request_without_the_last(self: WatchState) -> tuple[Ranges | None, bool]:
     """A client that reconnects reports all it has seen but the last change of each run."""
     context, mirrored = _request(self)
@@ -42,6 +46,7 @@ def request_without_the_last(self: WatchState) -> tuple[Ranges | None, bool]:
     return ranges_of(Known({inc: ticks - Ticks.of(ticks.highest) for inc, ticks in seen.items()})), mirrored
 
 
+@bug("compare-and-set-outside-the-owner", Driver, "propose", races(5))
 async def propose_checked_by_the_caller(
     self: Driver, changes: Sequence[Change], ack: AckLevel = acks.DISK, timeout_s: float = 5.0
 ) -> list[Wrote]:
