@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import ClassVar, Final
 
@@ -11,21 +11,9 @@ import anyio
 
 from kvagents.energy.battery.config import Pack, read_pack
 from kvagents.energy.battery.monitor import Monitor
+from kvagents.energy.kind import EnergyKind
 from kvagents.energy.outputs import Conditions, Leases
-from kvagents.framework import (
-    READS,
-    WRITES,
-    AgentKind,
-    Config,
-    Inputs,
-    Link,
-    Plan,
-    Role,
-    Tie,
-    Use,
-    checker_for,
-    plan_bindings,
-)
+from kvagents.framework import READS, WRITES, Config, Inputs, Link, Plan, Use, checker_for, plan_bindings
 from kvnode.client import ABSENT
 from kvnode.core.path import Path, Pattern
 from kvnode.data.kinds import kind as find_kind
@@ -48,13 +36,11 @@ KINDS: Final = {
 }
 
 
-class Battery(AgentKind[Pack]):
+class Battery(EnergyKind[Pack]):
     """Agent kind ``battery``."""
 
     kind: ClassVar[str] = "battery"
     summary: ClassVar[str] = "Battery packs: limits, state of charge, alarms and relay"
-    role = Role.CONTROLLER
-    tie = Tie.NONE
     schema: ClassVar[str] = "agent-battery"
 
     def plan(self, config: Config) -> Plan[Pack]:
@@ -72,11 +58,12 @@ class Battery(AgentKind[Pack]):
         """Monitor one pack. The relay's lease survives a quick restart; if it expires, the relay opens."""
         for name, kind in KINDS.items():
             link.feeds(_outputs(spec)[name], path, LEASE_S, kind=kind, unit=find_kind(kind).unit if kind else None)
+        max_ages = self.max_ages(dict.fromkeys(spec.readings(), spec.max_age))
         async with link.inputs({**spec.readings(), "saved": spec.at / "saved", "unlock": spec.at / "unlock"}) as inputs:
             link.up()
             monitor = Monitor(spec, inputs.image().value("saved"), link.wall().timestamp())
             try:
-                await _watch(spec, monitor, inputs, link)
+                await _watch(spec, monitor, inputs, link, max_ages)
             finally:
                 link.tell(spec.at / "saved", monitor.saved(link.wall().timestamp()))
 
@@ -85,12 +72,11 @@ def _outputs(pack: Pack) -> dict[str, Path]:
     return {name: pack.at / Path.parse(name) for name in (*KINDS, RELAY)}
 
 
-async def _watch(pack: Pack, monitor: Monitor, inputs: Inputs, link: Link) -> None:
+async def _watch(pack: Pack, monitor: Monitor, inputs: Inputs, link: Link, max_ages: Mapping[str, float]) -> None:
     relay = Leases(link, LEASE_S)
     readings = Leases(link, LEASE_S)
     conditions = Conditions(link)
     paths = _outputs(pack)
-    max_ages = dict.fromkeys(pack.readings(), pack.max_age)
     units = {name: UNITS[name.partition(".")[0]] for name in pack.readings()}
     saved_at, saved_soc = -math.inf, monitor.soc
     while True:

@@ -12,22 +12,11 @@ import anyio
 from kvagents.energy.ems.controller import Decision, SiteController
 from kvagents.energy.ems.ledger import Ledger
 from kvagents.energy.ems.quarters import ENERGIES, PRICES, THROTTLED
+from kvagents.energy.kind import EnergyKind
 from kvagents.energy.outputs import Conditions, Leases
 from kvagents.energy.site import SCHEMA, Site, read_site
 from kvagents.energy.times import QUARTER_S
-from kvagents.framework import (
-    READS,
-    WRITES,
-    AgentKind,
-    Config,
-    Link,
-    Plan,
-    Problem,
-    Role,
-    Tie,
-    Turn,
-    Use,
-)
+from kvagents.framework import READS, WRITES, Config, Link, Plan, Problem, Turn, Use
 from kvagents.framework.control import Image
 from kvnode.client import ABSENT
 from kvnode.core.path import Path, Pattern
@@ -37,13 +26,11 @@ from kvnode.data.sources import Source, source_of
 QUARTER_STALE_S: Final = QUARTER_S + 120
 
 
-class Ems(AgentKind[Site]):
+class Ems(EnergyKind[Site]):
     """Agent kind ``ems``. The whole site is one binding."""
 
     kind: ClassVar[str] = "ems"
     summary: ClassVar[str] = "Energy management: batteries, charging points and loads"
-    role = Role.CONTROLLER
-    tie = Tie.NONE
     schema: ClassVar[str] = SCHEMA
     reads: ClassVar[tuple[str, ...]] = ("@.sources.#",)
 
@@ -53,9 +40,8 @@ class Ems(AgentKind[Site]):
         if site is None:
             return Plan({}, tuple(problems))
         volatile = [site.dest / "why", *(part.paths[signal] for part in site.parts for signal in part.writes)]
-        return Plan(
-            {config.root: site}, tuple(_slow_inputs(site, config)), tuple(Pattern.exact(path).text for path in volatile)
-        )
+        problems = [] if self.is_simulated else list(_slow_inputs(site, config))
+        return Plan({config.root: site}, tuple(problems), tuple(Pattern.exact(path).text for path in volatile))
 
     def uses(self, path: Path, spec: Site) -> Iterator[Use]:
         """The signals of the site's parts, the prices, and its own values."""
@@ -71,7 +57,7 @@ class Ems(AgentKind[Site]):
     async def run(self, path: Path, spec: Site, link: Link) -> None:
         """Control the site until cancelled, then release its devices."""
         outputs = _Outputs(spec, link)
-        max_ages = spec.max_ages()
+        max_ages = self.max_ages(spec.max_ages())
         units = spec.units()
         async with link.inputs(spec.inputs()) as inputs, anyio.create_task_group() as tasks:
             link.up()

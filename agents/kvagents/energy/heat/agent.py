@@ -14,20 +14,9 @@ from kvagents.energy.heat.controller import HeatController
 from kvagents.energy.heat.inputs import Wiring
 from kvagents.energy.heat.saved import restore, save
 from kvagents.energy.heat.why import explain, level
+from kvagents.energy.kind import EnergyKind
 from kvagents.energy.outputs import Conditions, Leases
-from kvagents.framework import (
-    READS,
-    WRITES,
-    AgentKind,
-    Config,
-    Link,
-    Plan,
-    Problem,
-    Role,
-    Tie,
-    Turn,
-    Use,
-)
+from kvagents.framework import READS, WRITES, Config, Link, Plan, Problem, Turn, Use
 from kvagents.framework.control import Image
 from kvnode.core.path import Path, PathError, Pattern
 from kvnode.data.clock import CLOCK, SYSTEM
@@ -39,13 +28,11 @@ LAST_GOOD: Final = Path(("@", "heat"))
 _UNITS: Final = {"power": "W", **dict.fromkeys(("temp", "supply", "return", "room", "outside"), "°C")}
 
 
-class Heat(AgentKind[Plant]):
+class Heat(EnergyKind[Plant]):
     """Agent kind ``heat``. The whole plant is one binding."""
 
     kind: ClassVar[str] = "heat"
     summary: ClassVar[str] = "Heating: heat pumps, boilers, buffer, hot water and rooms"
-    role = Role.CONTROLLER
-    tie = Tie.NONE
     may_write = ("@.heat.{name}.#",)
     schema: ClassVar[str] = SCHEMA
     reads: ClassVar[tuple[str, ...]] = ("@.heat.#",)
@@ -101,7 +88,7 @@ class Heat(AgentKind[Plant]):
                 while True:
                     next_cycle = anyio.current_time() + spec.cycle_s
                     if is_connected:
-                        await cycle.run(inputs.image(wiring.max_ages, wiring.units), SYSTEM.steady())
+                        await cycle.run(inputs.image(self.max_ages(wiring.max_ages), wiring.units), SYSTEM.steady())
                     await anyio.sleep_until(next_cycle)
 
 

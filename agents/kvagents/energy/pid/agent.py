@@ -2,25 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from functools import partial
 from typing import Any, ClassVar, Final
 
 import anyio
 
+from kvagents.energy.kind import EnergyKind
 from kvagents.energy.pid.loop import Loop, PidLoop, read_loop
 from kvagents.framework import (
     READS,
     WRITES,
-    AgentKind,
     Config,
     Failed,
     Inputs,
     Link,
     Plan,
     Problem,
-    Role,
-    Tie,
     Turn,
     Use,
     checker_for,
@@ -34,13 +32,11 @@ SHORTEST_LEASE_S: Final = 30.0
 SAVE_EVERY_S: Final = 300.0
 
 
-class Pid(AgentKind[Loop]):
+class Pid(EnergyKind[Loop]):
     """Agent kind ``pid``."""
 
     kind: ClassVar[str] = "pid"
     summary: ClassVar[str] = "PID control between any paths"
-    role = Role.CONTROLLER
-    tie = Tie.NONE
     schema: ClassVar[str] = "agent-pid"
 
     def __init__(self) -> None:
@@ -75,7 +71,7 @@ class Pid(AgentKind[Loop]):
             controller = PidLoop(spec, inputs.image(units=_units(inputs)), self._edited.pop(spec.inputs["saved"], None))
             try:
                 with link.explaining(partial(_reason, spec, inputs)):
-                    await _control(spec, controller, inputs, link)
+                    await _control(spec, controller, inputs, link, self.max_ages({"input": spec.max_age_s}))
             finally:
                 link.tell(spec.inputs["saved"], controller.saved())
                 if not link.is_configured:
@@ -97,7 +93,7 @@ def _units(inputs: Inputs) -> dict[str, str | None]:
     return {"goal": inputs.point("input").unit}
 
 
-async def _control(loop: Loop, controller: PidLoop, inputs: Inputs, link: Link) -> None:
+async def _control(loop: Loop, controller: PidLoop, inputs: Inputs, link: Link, max_ages: Mapping[str, float]) -> None:
     lease_s = max(SHORTEST_LEASE_S, 3 * loop.interval_s)
     saved_at = stepped_at = anyio.current_time() - loop.interval_s
     if controller.goal_change:  # save at once, or a crash would apply the change again
@@ -105,7 +101,7 @@ async def _control(loop: Loop, controller: PidLoop, inputs: Inputs, link: Link) 
     is_driving = False
     while True:
         now = anyio.current_time()
-        image = inputs.image({"input": loop.max_age_s}, _units(inputs))
+        image = inputs.image(max_ages, _units(inputs))
         dt_s = min(now - stepped_at, lease_s)
         stepped_at = now
         try:

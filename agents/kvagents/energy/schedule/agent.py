@@ -9,26 +9,14 @@ from typing import Any, ClassVar, Final
 import anyio
 import anyio.to_thread
 
+from kvagents.energy.kind import EnergyKind
 from kvagents.energy.outputs import Conditions
 from kvagents.energy.schedule.config import ScheduleSettings, read_settings
 from kvagents.energy.schedule.forecast import KEPT_DAYS, RECORDED
 from kvagents.energy.schedule.history import read_quarters
 from kvagents.energy.schedule.scheduler import Scheduler
 from kvagents.energy.times import QUARTER_S, QUARTERS_A_DAY
-from kvagents.framework import (
-    READS,
-    WRITES,
-    AgentKind,
-    Config,
-    Failed,
-    Link,
-    Plan,
-    Role,
-    Tie,
-    Use,
-    checker_for,
-    plan_bindings,
-)
+from kvagents.framework import READS, WRITES, Config, Failed, Link, Plan, Use, checker_for, plan_bindings
 from kvagents.framework.control import Image
 from kvagents.framework.past import Past
 from kvnode.client import KvError
@@ -45,13 +33,11 @@ HISTORY_READS_S: Final = (0, 300, 3600)
 """Seconds after the start at which the history is read. After a power cut, ``series`` may start later."""
 
 
-class Schedule(AgentKind[ScheduleSettings]):
+class Schedule(EnergyKind[ScheduleSettings]):
     """Agent kind ``schedule``."""
 
     kind: ClassVar[str] = "schedule"
     summary: ClassVar[str] = "Forecasts and a cost-optimal plan for an ems"
-    role = Role.CONTROLLER
-    tie = Tie.NONE
     may_read = ("agent.ems.#",)
     schema: ClassVar[str] = "agent-schedule"
     reads: ClassVar[tuple[str, ...]] = ("agent.ems.#",)
@@ -81,7 +67,7 @@ class Schedule(AgentKind[ScheduleSettings]):
                 if reads and anyio.current_time() >= reads[0]:
                     del reads[0]
                     await _learn_history(scheduler, spec, link)
-                image = inputs.image(site.max_ages(), site.units())
+                image = inputs.image(self.max_ages(site.max_ages()), site.units())
                 wall = link.wall().timestamp()
                 if (triggers := _triggers(spec, image, wall)) != planned_for or anyio.current_time() >= due:
                     _learn_latest(scheduler, image, wall)
