@@ -7,10 +7,8 @@ from datetime import time
 from typing import Any
 
 from kvagents.framework import AttributeProblem, attribute_path
-from kvagents.framework.planning.time_attributes import seconds_of, zone_of
+from kvagents.framework.planning.time_attributes import seconds_of
 from kvnode.core.path import Path
-
-__all__ = ["clock_of", "cycle_of", "optional_path", "path_of", "required", "seconds_of", "zone_of"]
 
 
 def required(attributes: Mapping[str, Any], key: str) -> Any:
@@ -25,11 +23,6 @@ def path_of(attributes: Mapping[str, Any], key: str, default: Path | None = None
     if key not in attributes and default is not None:
         return default
     return attribute_path(key, required(attributes, key))
-
-
-def optional_path(attributes: Mapping[str, Any], key: str) -> Path | None:
-    """A path, or None if the attribute is absent."""
-    return path_of(attributes, key) if key in attributes else None
 
 
 def clock_of(key: str, text: object) -> time:

@@ -13,9 +13,10 @@ from typing import Any, ClassVar, Final, NamedTuple, TypeVar
 from zoneinfo import ZoneInfo
 
 from kvagents.energy.plan import Losses
-from kvagents.energy.settings import clock_of, cycle_of, path_of, required, seconds_of, zone_of
+from kvagents.energy.settings import clock_of, cycle_of, path_of, required
 from kvagents.framework import AttributeProblem, Config, Problem, checker_for
 from kvagents.framework.control import Image
+from kvagents.framework.planning.time_attributes import seconds_of, zone_of
 from kvnode.core.path import Path
 from kvnode.data.sources import Source, source_of
 

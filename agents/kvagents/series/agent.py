@@ -5,7 +5,7 @@ from __future__ import annotations
 import fcntl
 import math
 from collections.abc import AsyncGenerator, Callable, Iterator, Sequence
-from contextlib import ExitStack, aclosing, asynccontextmanager
+from contextlib import ExitStack, asynccontextmanager
 from copy import copy
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
@@ -225,12 +225,13 @@ class Series(AgentKind[Target]):
 
     async def _report_problems(self, recorder: Recorder, link: Link) -> None:
         place = link.path / ("conversion",)
-        async with aclosing(recorder.problems()) as problems:
-            async for problem in problems:
-                if problem is None:
-                    link.works(place)
-                else:
-                    link.failed(place, "conversion", problem, Severity.WARNING)
+        while True:
+            recorder.problem_changed.clear()
+            if recorder.problem is None:
+                link.works(place)
+            else:
+                link.failed(place, "conversion", recorder.problem, Severity.WARNING)
+            await recorder.problem_changed.wait()
 
 
 async def _answer(stack: ExitStack, archive: Archive, recorder: Recorder, link: Link) -> None:

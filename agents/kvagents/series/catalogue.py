@@ -13,10 +13,7 @@ from kvagents.series.meaning import About
 from kvagents.series.rule import Rule
 from kvnode.client import Change
 from kvnode.core.path import Path
-from kvnode.data.about import About as Annotation
-from kvnode.data.errors import Severity
 from kvnode.data.kinds import GAUGE, STATE, kinds
-from kvnode.data.points import SUBTREES as SUBTREES
 from kvnode.data.points import Points
 from kvnode.data.sources import Quality, Source
 
@@ -36,22 +33,12 @@ class Catalogue:
         return self.points.sources
 
     @property
-    def annotations(self) -> Mapping[Path, Annotation]:
-        """The entries of ``@.about``."""
-        return self.points.abouts
-
-    @property
     def statuses(self) -> Mapping[str, Any]:
         """The status entry of each agent."""
         return {agent: status.entry for agent, status in self.points.statuses.items()}
 
-    @property
-    def errors(self) -> Mapping[Path, Path]:
-        """The subject of each open error, by the path of its record."""
-        return {path: record.path for path, record in self.points.errors() if record.severity >= Severity.ERROR}
-
     def take(self, path: Path, value: Any) -> Path | None:
-        """Note a changed entry of :data:`SUBTREES`. Returns the path whose meaning may have changed with it."""
+        """Note a changed entry that describes points. Returns the path whose meaning may have changed with it."""
         return self.points.take(path, value)
 
     def rule_of(self, path: Path) -> Rule | None:

@@ -30,7 +30,8 @@ class ExpiryClock:
 
     def advance(self, wall: int, steady: float) -> int:
         """Take a reading of both clocks, and return the time that has surely come."""
-        passed_s, self._steady = 0.0 if self._steady is None else steady - self._steady, steady
+        passed_s = 0.0 if self._steady is None else steady - self._steady
+        self._steady = steady
         expected = self._now + round(PACE * passed_s * SECOND)
         if wall < SET_SINCE_S * SECOND and self._now:
             return self._now

@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import AsyncGenerator, Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 from typing import Any, Final, Protocol
 
 import anyio
 
 from kvagents.framework.past.track import SECOND, micros
-from kvagents.series.catalogue import SUBTREES
 from kvagents.series.logbook import CAUSES, Logbook
 from kvagents.series.meaning import About
 from kvagents.series.recording import Recording
@@ -20,6 +19,7 @@ from kvnode.client import Change, Client, Gap, KvError, Uptodate
 from kvnode.client.follow import FollowStream
 from kvnode.core.path import Path, Pattern
 from kvnode.data.clock import SYSTEM, until_next
+from kvnode.data.points import SUBTREES
 from kvnode.data.sources import SOURCES
 from kvnode.data.system.wakeup import Wakeup
 
@@ -60,6 +60,9 @@ class Recorder:
         """Counts the signs that changes were missed."""
         self.ready: Final = anyio.Event()
         """Set once the current values have been read."""
+        self.problem: str | None = None
+        """The first problem with converting a value."""
+        self.problem_changed: Final = Wakeup()
         self._sink: Final = sink
         self._wall: Final = wall
         self._flush_s: Final = flush_s
@@ -70,8 +73,6 @@ class Recorder:
         self._storing: Final = anyio.Lock()
         self._news: Final = Wakeup()
         self._marked = anyio.Event()
-        self._problem: str | None = None
-        self._problem_changed = anyio.Event()
 
     def configure(self, rules: Sequence[Rule], kv: Client) -> None:
         """Use these rules from now on."""
@@ -101,13 +102,6 @@ class Recorder:
             with anyio.move_on_after(CATCH_UP_S):
                 await self._marked.wait()
         await self._store()
-
-    async def problems(self) -> AsyncGenerator[str | None]:
-        """Yield the first problem with converting a value, or None, now and whenever that changes."""
-        while True:
-            changed = self._problem_changed
-            yield self._problem
-            await changed.wait()
 
     async def _store(self) -> None:
         with anyio.CancelScope(shield=True):
@@ -188,8 +182,7 @@ class Recorder:
             away = timedelta(seconds=SYSTEM.steady() - online)
             self.recording.tick(now, gaps=self._gaps, offline=now - away if away > OFFLINE else None)
             await self._store()
-            if (problem := next(iter(self.recording.problems.values()), None)) != self._problem:
-                self._problem = problem
-                self._problem_changed.set()
-                self._problem_changed = anyio.Event()
+            if (problem := next(iter(self.recording.problems.values()), None)) != self.problem:
+                self.problem = problem
+                self.problem_changed.set()
             await anyio.sleep(self._flush_s / 2)  # an older node sends no batches

@@ -95,11 +95,6 @@ class Series:
     value: Any = None
     floor: int = 0
 
-    @property
-    def lead(self) -> int:
-        """A period before any other that is enough to judge most of a counter's steps."""
-        return DAY if self.about.record == "counter" else 0
-
     def summarized(self, track: Track, edges: Sequence[int]) -> list[Span]:
         """Compute statistics for a track of this series."""
         about = self.about

@@ -136,9 +136,9 @@ class Hours:
         rows = self._rows(series, start, end, f"AND frozen ORDER BY id LIMIT {most:d}")
         return [Span(_time(id), _time(id) + HOUR, *rest) for id, *rest in rows]
 
-    def first(self, series: int, since: int = 0) -> int | None:
+    def first(self, series: int) -> int | None:
         """Return the start of the first stored hour, if any."""
-        rows = self._rows(series, since, NEVER, "ORDER BY id LIMIT 1")
+        rows = self._rows(series, 0, NEVER, "ORDER BY id LIMIT 1")
         return _time(rows[0][0]) if rows else None
 
     def add(self, series: int, hours: Iterable[Span], *, frozen: bool = False, overwrite: bool = False) -> int:

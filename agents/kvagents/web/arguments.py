@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
 from datetime import UTC, datetime
 from typing import Any, Final
 
@@ -28,14 +29,21 @@ MAX_PAGE: Final = 1_000
 ACKS: Final = re.compile(r"memory|disk|all|peer:[1-9][0-9]{0,3}")
 
 
+@contextmanager
+def path_errors() -> Iterator[None]:
+    """Turn a PathError into a Problem."""
+    try:
+        yield
+    except PathError as error:
+        raise Problem("bad_path", str(error)) from None
+
+
 def path_of(text: Any) -> Path:
     """Parse a path. Raises Problem."""
     if not isinstance(text, str):
         raise Problem("bad_path", "a path must be a string, such as home.attic.temp")
-    try:
+    with path_errors():
         return Path.parse(typed(text or ":"))
-    except PathError as error:
-        raise Problem("bad_path", str(error)) from None
 
 
 def place_of(request: web.Request) -> Path:

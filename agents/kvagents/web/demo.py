@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Mapping
 from datetime import UTC, datetime
 from importlib.util import find_spec
 from typing import Any, Final
@@ -44,9 +44,9 @@ async def _whole_house(stage: Stage) -> None:
     await _run_agent(stage, cellar, "modbus", house.meter(meter))
     await _run_agent(stage, hall, "mqtt", house.ADOPTED)
     await _run_agent(stage, hall, "series", {"": {"pattern": "home.#"}})
-    readings = await _readings(stage, hall, house.TILES)
+    readings = {path: await _reading(stage, hall, path) for path in house.TILES}
     await _write(hall, house.SWITCHED_ON)
-    readings[house.POWER] = await _heating(stage, hall)
+    readings[house.POWER] = await _reading(stage, hall, house.POWER, bool)  # once the heater is on
 
     stage.step("Rules, and simulated plants for energy and heating with their controllers.")
     await _controllers(stage, cellar)
@@ -134,23 +134,7 @@ async def _ready_line(stage: Stage, name: str, start: str) -> str:
     return found[0]
 
 
-async def _readings(stage: Stage, node: Node, paths: Collection[str]) -> dict[str, Any]:
-    found: dict[str, Any] = {}
-
-    async def have_arrived() -> bool:
-        async with node.client.tree("home") as rows:
-            found.update({str(row.path): row.value async for row in rows})
-        return found.keys() >= set(paths)
-
-    await stage.until("the devices report", have_arrived)
-    return found
-
-
-async def _heating(stage: Stage, node: Node) -> Any:
-    """Wait until the heater is on, and return its power."""
-
-    async def power() -> Any:
-        return (await node.client.get(house.POWER)).value
-
-    await stage.until("the heater draws power", power)
-    return await power()
+async def _reading(stage: Stage, node: Node, path: str, check: Callable[[Any], bool] = lambda value: True) -> Any:
+    """Wait for a value that passes `check`, and return it."""
+    await until_value(stage, node, path, check)
+    return (await node.client.get(path)).value

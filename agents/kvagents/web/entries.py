@@ -16,6 +16,7 @@ from kvagents.web.arguments import (
     flag_of,
     number_of,
     object_in,
+    path_errors,
     path_of,
     place_of,
     value_from,
@@ -25,7 +26,7 @@ from kvagents.web.problem import Problem, answer
 from kvagents.web.visitors import Visitor
 from kvnode.client import Del, Put, Written
 from kvnode.client.rows import details_row, reading_row, written_row
-from kvnode.core.path import Path, PathError, Pattern, typed
+from kvnode.core.path import Path, Pattern, typed
 
 MAX_BATCH: Final = 1_000
 
@@ -68,10 +69,8 @@ def _written(path: Path, written: Written) -> web.Response:
 async def select(request: web.Request, visitor: Visitor) -> web.Response:
     """``GET entries``: a page of rows, and the cursor for the next page."""
     path, text = path_of(request.query.get("path", ":")), request.query.get("pattern")
-    try:
+    with path_errors():
         pattern = None if text is None else Pattern(typed(text))
-    except PathError as error:
-        raise Problem("bad_path", str(error)) from None
     after = request.query.get("after")
     limit, keys = number_of(request, "limit", MAX_PAGE, MAX_PAGE) or 1, flag_of(request, "keys")
     rows: list[dict[str, Any]] = []

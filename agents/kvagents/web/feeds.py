@@ -10,7 +10,8 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
-from typing import Any, Final, NamedTuple, Protocol
+from itertools import islice
+from typing import Any, Final, NamedTuple
 
 import anyio
 import msgspec
@@ -26,6 +27,8 @@ log: Final = logging.getLogger(__name__)
 
 MAX_ROWS: Final = 20_000
 """Maximum number of rows in one watch. Beyond it, the watch fails with ``too_many``."""
+MAX_UNSENT: Final = 2 * MAX_ROWS
+"""Deleted paths would pile up without limit for a client that has stopped reading."""
 MAX_VALUE_BYTES: Final = 4_096
 """Larger values are left out of streams: ``"cut": true``."""
 EVERY_S: Final = 0.1
@@ -47,16 +50,40 @@ class Scope(NamedTuple):
     """If given, watch the paths that match any of these, and ignore the other fields."""
 
 
-class Listener(Protocol):
-    """A viewer's end of a feed."""
+class Watching:
+    """A viewer's end of a feed: its unsent rows and marks."""
+
+    def __init__(self, wake: Callable[[], None]) -> None:
+        self._wake: Final = wake
+        self._rows: dict[str, bytes] = {}
+        self._marks: dict[str, Any] = {}
 
     def update(self, rows: Mapping[str, bytes]) -> None:
         """Receive encoded rows by path. The mapping is shared and must not be kept."""
-        ...
+        if len(self._rows) + len(rows) <= MAX_UNSENT:
+            self._rows.update(rows)
+        elif "problem" not in self._marks:
+            self._marks["problem"] = Problem("overloaded", "the client reads too slowly; watch again").body()
+        self._wake()
 
     def mark(self, name: str, value: Any) -> None:
         """Receive ``uptodate``, ``gap`` or ``problem``."""
-        ...
+        self._marks[name] = value
+        self._wake()
+
+    def take(self) -> tuple[list[bytes], dict[str, Any]]:
+        """Return the next rows. Marks are returned only with the last pending rows."""
+        if len(self._rows) > ROWS_AT_ONCE:
+            paths = list(islice(self._rows, ROWS_AT_ONCE))
+            return [self._rows.pop(path) for path in paths], {}
+        rows, self._rows = list(self._rows.values()), {}
+        marks, self._marks = self._marks, {}
+        return rows, marks
+
+    @property
+    def is_empty(self) -> bool:
+        """True if there is nothing to send."""
+        return not self._rows and not self._marks
 
 
 @dataclass(eq=False)
@@ -65,7 +92,7 @@ class Feed:
 
     scope: Scope
     rows: dict[str, bytes] = field(default_factory=dict)
-    listeners: dict[Listener, None] = field(default_factory=dict)
+    listeners: dict[Watching, None] = field(default_factory=dict)
     is_complete: bool = False
     stop: Callable[[], None] = lambda: None
     _changes: dict[Path, Change] = field(default_factory=dict)
@@ -125,7 +152,7 @@ class Feeds:
         self._tasks: Final = tasks
         self._feeds: Final[dict[Scope, Feed]] = {}
 
-    def join(self, scope: Scope, listener: Listener) -> Callable[[], None]:
+    def join(self, scope: Scope, listener: Watching) -> Callable[[], None]:
         """Send `listener` all current rows, then changes. Returns a function that unsubscribes."""
         feed = self._feeds.get(scope)
         if feed is None:

@@ -12,7 +12,7 @@ import anyio.to_thread
 from aiohttp import web
 
 from kvagents.framework import Failed
-from kvagents.web.arguments import object_in, path_of, value_from
+from kvagents.web.arguments import object_in, path_errors, path_of, value_from
 from kvagents.web.problem import Problem, answer
 from kvagents.web.visitors import Visitor
 from kvnode.client import Refused
@@ -125,10 +125,8 @@ async def check(request: web.Request, visitor: Visitor) -> web.Response:
     kind, name, given = asked.get("kind"), asked.get("name"), asked.get("entries", {})
     if not (isinstance(kind, str) and isinstance(name, str) and name and isinstance(given, dict)):
         raise Problem("bad_request", "kind and name must be strings, and entries a map from path to value")
-    try:
+    with path_errors():
         root = AGENTS / (kind, name)
-    except PathError as error:
-        raise Problem("bad_path", str(error)) from None
     changed = {path_of(text): None if data is None else await value_from(data) for text, data in given.items()}
     if any(not path.is_below(root) for path in changed):
         raise Problem("bad_request", f"an entry is not at or below {root}")

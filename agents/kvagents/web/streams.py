@@ -3,19 +3,19 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import AsyncIterator, Callable, Mapping
-from itertools import islice
+from collections.abc import AsyncIterator, Callable
+from contextlib import closing
 from typing import Any, Final
 
 import anyio
 import msgspec
 from aiohttp import WSMsgType, web
 
-from kvagents.web.arguments import flag_of, number_of
-from kvagents.web.feeds import MAX_ROWS, ROWS_AT_ONCE, Feeds, Scope
+from kvagents.web.arguments import flag_of, number_of, path_errors
+from kvagents.web.feeds import Feeds, Scope, Watching
 from kvagents.web.problem import Problem
 from kvagents.web.visitors import Visitor
-from kvnode.core.path import ROOT, Path, PathError, Pattern, typed
+from kvnode.core.path import ROOT, Path, Pattern, typed
 from kvnode.data.clock import SYSTEM
 from kvnode.data.text.times import rfc3339
 
@@ -26,44 +26,6 @@ HEARTBEAT_S: Final = 20.0
 MAX_MESSAGE_BYTES: Final = 256 * 1024
 _EVENT: Final = b"event: %s\ndata: %s\n\n"
 MAX_NOTICES: Final = 64
-MAX_UNSENT: Final = 2 * MAX_ROWS
-"""Deleted paths would pile up without limit for a client that has stopped reading."""
-
-
-class Watching:
-    """The unsent rows and marks of one viewer's watch."""
-
-    def __init__(self, wake: Callable[[], None]) -> None:
-        self._wake: Final = wake
-        self._rows: dict[str, bytes] = {}
-        self._marks: dict[str, Any] = {}
-
-    def update(self, rows: Mapping[str, bytes]) -> None:
-        """See :class:`.feeds.Listener`."""
-        if len(self._rows) + len(rows) <= MAX_UNSENT:
-            self._rows.update(rows)
-        elif "problem" not in self._marks:
-            self._marks["problem"] = Problem("overloaded", "the client reads too slowly; watch again").body()
-        self._wake()
-
-    def mark(self, name: str, value: Any) -> None:
-        """See :class:`.feeds.Listener`."""
-        self._marks[name] = value
-        self._wake()
-
-    def take(self) -> tuple[list[bytes], dict[str, Any]]:
-        """Return the next rows. Marks are returned only with the last pending rows."""
-        if len(self._rows) > ROWS_AT_ONCE:
-            paths = list(islice(self._rows, ROWS_AT_ONCE))
-            return [self._rows.pop(path) for path in paths], {}
-        rows, self._rows = list(self._rows.values()), {}
-        marks, self._marks = self._marks, {}
-        return rows, marks
-
-    @property
-    def is_empty(self) -> bool:
-        """True if there is nothing to send."""
-        return not self._rows and not self._marks
 
 
 class Outbox:
@@ -123,13 +85,11 @@ def scope_of(given: Any) -> Scope:
     path, pattern, depth = given.get("path", ":"), given.get("pattern"), given.get("depth")
     if "patterns" in given:
         return Scope(ROOT, depth=0, patterns=_patterns(given["patterns"]))  # an empty list must not watch everything
-    try:
-        if not isinstance(path, str) or not isinstance(pattern, str | None):
-            raise PathError("path and pattern must be strings")
+    if not isinstance(path, str) or not isinstance(pattern, str | None):
+        raise Problem("bad_path", "path and pattern must be strings")
+    with path_errors():
         found = Path.parse(typed(path))
         text = None if pattern is None else Pattern(typed(pattern)).text
-    except PathError as error:
-        raise Problem("bad_path", str(error)) from None
     if depth is not None and (type(depth) is not int or not 0 <= depth < 2**16):
         raise Problem("bad_request", "depth must be a number of levels")
     return Scope(found, text, depth, given.get("system") is True)
@@ -140,28 +100,22 @@ def _patterns(given: Any) -> tuple[str, ...]:
         raise Problem("bad_request", "patterns must be a list of strings")
     if len(given) > MAX_PATTERNS:
         raise Problem("too_many", f"a watch may have at most {MAX_PATTERNS} patterns")
-    try:
+    with path_errors():
         return tuple(sorted({Pattern(typed(text)).text for text in given}))
-    except PathError as error:
-        raise Problem("bad_path", str(error)) from None
 
 
 async def socket(request: web.Request, visitor: Visitor) -> web.WebSocketResponse:
     """``GET socket``: all watches of a page over one connection."""
     stream = web.WebSocketResponse(heartbeat=HEARTBEAT_S, max_msg_size=MAX_MESSAGE_BYTES, compress=False)
     await stream.prepare(request)
-    outbox = Outbox(visitor.feeds)
-    with visitor.streaming():
-        try:
-            async with anyio.create_task_group() as tasks:
-                tasks.start_soon(_report_node, visitor, outbox)
-                tasks.start_soon(_send, stream, outbox)
-                async for message in stream:
-                    if message.type is WSMsgType.TEXT:
-                        _handle(message.data, outbox, visitor)
-                tasks.cancel_scope.cancel()
-        finally:
-            outbox.close()
+    with visitor.streaming(), closing(Outbox(visitor.feeds)) as outbox:
+        async with anyio.create_task_group() as tasks:
+            tasks.start_soon(_report_node, visitor, outbox)
+            tasks.start_soon(_send, stream, outbox)
+            async for message in stream:
+                if message.type is WSMsgType.TEXT:
+                    _handle(message.data, outbox, visitor)
+            tasks.cancel_scope.cancel()
     return stream
 
 
@@ -226,8 +180,7 @@ async def events(request: web.Request, visitor: Visitor) -> web.StreamResponse:
     headers = {"Content-Type": "text/event-stream; charset=utf-8", "X-Accel-Buffering": "no"}  # the latter for nginx
     stream = web.StreamResponse(headers=headers)
     await stream.prepare(request)
-    outbox = Outbox(visitor.feeds)
-    with visitor.streaming():
+    with visitor.streaming(), closing(Outbox(visitor.feeds)) as outbox:
         try:
             outbox.watch(1, scope)
             async with anyio.create_task_group() as tasks:
@@ -240,8 +193,6 @@ async def events(request: web.Request, visitor: Visitor) -> web.StreamResponse:
                 tasks.cancel_scope.cancel()
         except* ConnectionError:
             pass
-        finally:
-            outbox.close()
     return stream
 
 

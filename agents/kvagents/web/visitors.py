@@ -22,7 +22,6 @@ from anyio.abc import TaskGroup
 
 from kvagents.web.feeds import Feeds
 from kvagents.web.problem import Problem, problem_of
-from kvagents.web.remembered import KEPT_S as KEPT_S
 from kvagents.web.remembered import Remembered
 from kvnode.client import Client, KvError, Options, connect
 from kvnode.client.identity import Identity

@@ -9,10 +9,10 @@ import pytest
 
 from kvagents.framework.past import Points
 from kvagents.web.app import PREFIX, make_app
+from kvagents.web.feeds import MAX_UNSENT, Watching
 from kvagents.web.guard import Guard
 from kvagents.web.past import columns
 from kvagents.web.problem import Problem, response_of
-from kvagents.web.streams import MAX_UNSENT, Watching
 from kvagents.web.visitors import Visitor
 from tests.agents.web.openapi import check_answer
 from tests.agents.web.server import WebProcess, place

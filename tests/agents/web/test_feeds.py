@@ -5,8 +5,7 @@ import json
 import anyio
 import pytest
 
-from kvagents.web.feeds import Feed, Scope
-from kvagents.web.streams import Watching
+from kvagents.web.feeds import Feed, Scope, Watching
 from kvnode.client import Put, connect
 from kvnode.core.path import Path
 

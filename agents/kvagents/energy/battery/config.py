@@ -6,8 +6,9 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from itertools import pairwise
 
-from kvagents.energy.settings import path_of, required, seconds_of
+from kvagents.energy.settings import path_of, required
 from kvagents.framework import AttributeProblem, Config
+from kvagents.framework.planning.time_attributes import seconds_of
 from kvnode.core.path import Path
 
 

@@ -55,7 +55,6 @@ class CarControl:
         self._wishes = Wishes(part)
         self._phases = self._wanted_phases = 1 if part.switch_phases else part.phases
         self._current = 0.0
-        self._observed: Situation | None = None
         self._switched_at = self._stopped_at = -math.inf
         self._has_started = False
         self._has_meter = False
@@ -97,7 +96,6 @@ class CarControl:
         part = self.part
         image = now.image
         self._wishes = read_wishes(part, image)
-        self._observed = now
         if (connected := image.last(part.key("connected"))) in (0, 1):
             self.is_connected = bool(connected)
         self.vehicle.observe(now, self._current, self._phases)
@@ -128,9 +126,6 @@ class CarControl:
 
     def decide(self, now: Situation, budget: Budget) -> Order:
         """Choose current and phases. `budget` does not count what this car or later ones draw at present."""
-        if self._observed is not now:  # it is the only consumer
-            self.observe(now)
-            self.check_deadline(now, budget, others_kwh=0)
         if obstacle := self._obstacle():
             return self._pause(obstacle)
         wish, reason = self._wish(now, budget.surplus)

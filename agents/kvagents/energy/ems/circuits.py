@@ -37,19 +37,13 @@ class Room:
 
 @dataclass(slots=True)
 class Budget:
-    """The power left for one consumer, in W: the `room` below all its limits, and PV `surplus`.
+    """The power left for one consumer: in its `rooms`, and as PV `surplus` in W.
 
     `rooms` are its circuits from the grid down, which it shares with other consumers.
     """
 
-    room: float
+    rooms: Sequence[Room]
     surplus: float
-    rooms: Sequence[Room] = ()
-
-    @classmethod
-    def within(cls, rooms: Sequence[Room], surplus: float) -> Budget:
-        """The budget behind these circuits."""
-        return cls(min(room.power for room in rooms), surplus, rooms)
 
     @property
     def blind(self) -> str:
@@ -58,12 +52,10 @@ class Budget:
 
     def most(self, watts_per_amp: float) -> tuple[float, str]:
         """The highest power for a consumer, and the name of the limit that sets it."""
-        limits = ((min(room.power, room.current * watts_per_amp), room.name) for room in self.rooms)
-        return min(limits, default=(self.room, IMPORT_LIMIT))
+        return min((min(room.power, room.current * watts_per_amp), room.name) for room in self.rooms)
 
     def take(self, power: float, watts_per_amp: float = VOLTAGE) -> None:
         """Allocate power to a consumer."""
-        self.room -= power
         self.surplus -= power
         for room in self.rooms:
             room.power -= power

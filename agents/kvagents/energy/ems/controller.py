@@ -282,7 +282,7 @@ class SiteController:
         rooms, surplus = self._rooms(now)
 
         def budget_of(name: str) -> Budget:
-            return Budget.within([rooms[self._root.part.name], *(rooms[one] for one in self._chains[name])], surplus)
+            return Budget([rooms[self._root.part.name], *(rooms[one] for one in self._chains[name])], surplus)
 
         for car in self._cars:  # power that cannot be controlled comes first
             budget = budget_of(car.part.name)
@@ -322,7 +322,7 @@ class SiteController:
             for load in self._loads:
                 is_running_here = part.name in self._chains[load.part.name] and load.running_s(now) is not None
                 if is_running_here and not part.is_metered:
-                    Budget.within([room], surplus=0).take(max(load.part.profile))
+                    Budget([room], surplus=0).take(max(load.part.profile))
         return rooms, surplus
 
     def _curtail(self, now: Situation) -> list[Order]:

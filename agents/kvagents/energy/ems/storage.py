@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from kvagents.energy.ems.estimate import Commands, DrawSpan, reading_age_s
-from kvagents.energy.ems.situation import Order, Situation, fault_of
+from kvagents.energy.ems.situation import Order, Situation, Timer, fault_of
 from kvagents.energy.plan import Advice
 from kvagents.energy.site import PHASES, Grid, Storage
 from kvagents.framework.control import Image, Limit, clamp, limit
@@ -55,7 +55,7 @@ class StorageControl:
         self._commands: Final = Commands(REACTION_S)
         self._pv_peak = 0.0
         self._sent: Final[deque[tuple[float, Mapping[str, float]]]] = deque()
-        self._contested_since = math.inf
+        self._contested_timer = Timer()
         self._retry_at = -math.inf
 
     def power(self, image: Image) -> float | None:
@@ -250,10 +250,9 @@ class StorageControl:
         if now.now < self._retry_at:
             return True
         is_foreign = now.image.flag(self.part.key("set.contested")) or self._holds_foreign_setpoint(now.image)
-        self._contested_since = min(self._contested_since, now.now) if is_foreign else math.inf
-        if now.now - self._contested_since >= CONTESTED_S:
+        if self._contested_timer.held_s(bool(is_foreign), now.now) >= CONTESTED_S:
             self._retry_at = now.now + RETRY_S
-            self._contested_since = math.inf
+            self._contested_timer = Timer()
         return now.now < self._retry_at
 
     def _holds_foreign_setpoint(self, image: Image) -> bool:

@@ -9,9 +9,10 @@ from typing import Any, Final, TypeVar
 from zoneinfo import ZoneInfo
 
 from kvagents.energy.heat.weekly import Weekly
-from kvagents.energy.settings import cycle_of, path_of, required, seconds_of, zone_of
+from kvagents.energy.settings import cycle_of, path_of, required
 from kvagents.energy.times import DAY_S
 from kvagents.framework import AttributeProblem, Config, Problem, attribute_errors, checker_for
+from kvagents.framework.planning.time_attributes import seconds_of, zone_of
 from kvnode.core.path import Path
 
 SCHEMA: Final = "agent-heat"

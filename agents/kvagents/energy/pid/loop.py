@@ -8,9 +8,10 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
-from kvagents.energy.settings import optional_path, path_of, required, seconds_of
+from kvagents.energy.settings import path_of, required
 from kvagents.framework import AttributeProblem, Config, Failed
 from kvagents.framework.control import Gains, Image, Pid, clamp, finite
+from kvagents.framework.planning.time_attributes import seconds_of
 from kvnode.core.path import Path
 
 
@@ -53,7 +54,7 @@ def read_loop(config: Config, path: Path) -> Loop | None:
     gains = Gains(required(given, "kp"), given.get("ki", 0), given.get("kd", 0), filter_s)
     if min(gains[:3]) < 0 < max(gains[:3]):
         raise AttributeProblem("kp", "kp, ki and kd must have the same sign")
-    turn = optional_path(given, "turn")
+    turn = path_of(given, "turn") if "turn" in given else None
     max_age_s = seconds_of(given, "max_age", math.inf)
     if turn is not None and interval_s > 10:
         raise AttributeProblem("interval", "must be at most 10 s for an output with a turn")

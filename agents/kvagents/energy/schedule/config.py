@@ -6,9 +6,10 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from kvagents.energy.settings import clock_of, path_of, required, seconds_of
+from kvagents.energy.settings import clock_of, path_of, required
 from kvagents.energy.site import Pv, Site, read_site
 from kvagents.framework import AttributeProblem, Config, attribute_path
+from kvagents.framework.planning.time_attributes import seconds_of
 from kvnode.core.path import Path
 
 DEFAULTS: Final = {"sell": 0, "temperature": 7}
