@@ -212,3 +212,14 @@ async def _ask_as_eva(folder: FilePath) -> None:
         with pytest.raises(KvError, match="may not change the history"):
             await call(own, agent, "delete", {**question, "id": "x"})
         assert await errors(admin) == set()
+
+
+@pytest.mark.anyio
+async def test_a_value_that_cannot_be_converted_is_reported_until_one_can(tmp_path: FilePath):
+    async with served() as (dial, kv):
+        await kv.set(CONFIG, {"pattern": "home.#", "scale": 10})
+        async with running(dial, tmp_path):
+            await kv.set(TEMP, "warm")
+            await until(partial(errors, kv), {"conversion"})
+            await kv.set(TEMP, 2)
+            await until(partial(errors, kv), set())
