@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from datetime import timedelta
 from pathlib import Path as FilePath
 from typing import Any
@@ -12,6 +13,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from kvagents.framework.errors import Failed
+from kvagents.framework.link import Link
 from kvagents.framework.machine import Machine
 from kvagents.framework.planning.config import Config, Plan
 from kvagents.framework.toolbox.http_client import parse_allowed
@@ -38,9 +40,17 @@ class Phone:
         self.tree = VirtualNode()
         self.got: list[Notification] = []
         self.failure: Failed | None = None
+        self.has_cable = True
+        self.under_way = 0
 
     async def deliver(self, target: Any, message: Notification, **_: Any) -> None:
-        await anyio.sleep(0.1)
+        self.under_way += 1
+        try:
+            await anyio.sleep(0.1)
+            while not self.has_cable:  # noqa: ASYNC110  # as TCP retransmits
+                await anyio.sleep(1)
+        finally:
+            self.under_way -= 1
         if self.failure is not None:
             raise self.failure
         self.got.append(message)
@@ -171,6 +181,35 @@ async def test_a_deferred_recipient_is_tried_again_after_a_restart_and_delays_no
     async with phone.agent():
         await anyio.sleep(10)
     assert [(one.text, one.to) for one in phone.got] == [("Smoke", ("b@home.invalid",))]
+
+
+@pytest.mark.parametrize("to", [(), ("b@home.invalid",)], ids=["new", "deferred"])
+async def test_a_delivery_is_given_up_when_the_cable_is_out(
+    phone: Phone, monkeypatch: pytest.MonkeyPatch, to: tuple[str, ...]
+):
+    listeners: list[Callable[[], None]] = []
+    monkeypatch.setattr(Link, "on_hosts", lambda _, tell: listeners.append(tell) or listeners.clear)
+
+    def announce(*, is_offline: bool) -> None:
+        monkeypatch.setattr(Link, "is_offline", is_offline)
+        for tell in listeners:
+            tell()
+
+    async with phone.agent():
+        phone.failure = Deferred("450", to) if to else Failed("unreachable", "no route")
+        await phone.tree.send("home.notify", "Smoke")
+        await anyio.sleep(1)
+        phone.failure = None
+        phone.has_cable = False
+        await anyio.sleep(10)
+        assert phone.under_way == 1
+        announce(is_offline=True)
+        await anyio.sleep(10)
+        phone.has_cable = True
+        assert await phone.after(60) == []  # it is the turn of the host that has taken over
+        announce(is_offline=False)
+        await anyio.sleep(60)
+    assert [(one.text.partition(" (")[0], one.to) for one in phone.got] == [("Smoke", to)]
 
 
 async def test_a_sign_of_life_comes_once_a_day(phone: Phone):
