@@ -1,4 +1,4 @@
-"""Sends one message by SMTP. It blocks, so call it in a worker thread."""
+"""Sends one message by SMTP. It blocks, so call it in a worker thread of anyio."""
 
 from __future__ import annotations
 
@@ -9,6 +9,8 @@ from email.message import EmailMessage
 from email.policy import SMTP
 from email.utils import format_datetime, make_msgid
 from typing import Any, Final
+
+import anyio.from_thread
 
 from kvagents.framework import Failed
 from kvagents.framework.toolbox.tls import client_context
@@ -81,6 +83,7 @@ def _submit(
             smtp.starttls(context=tls)
         if "password" in secret:
             smtp.login(str(secret.get("user", mail.sender)), str(secret["password"]))
+        anyio.from_thread.check_cancelled()  # this thread outlives a delivery that was given up
         refused = smtp.send_message(email, mail.sender, recipients)
         with suppress(OSError):  # the mail is on its way, whatever happens now
             smtp.quit()

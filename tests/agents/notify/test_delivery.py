@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import subprocess
+import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
 from email import message_from_bytes, policy
@@ -21,6 +22,7 @@ from kvagents.framework.machine import Machine
 from kvagents.framework.testing.http_server import LocalServer, Response
 from kvagents.framework.toolbox.http_client import HttpClient, parse_allowed
 from kvagents.notify.delivery import deliver
+from kvagents.notify.mail import send_mail
 from kvagents.notify.message import Deferred, Notification, Paused, Rejected
 from kvagents.web.certificate import OWN, context_of
 from kvnode.testing.processes import free_port
@@ -146,6 +148,33 @@ def test_mail_greets_with_an_address_or_a_full_name_and_names_deferred_recipient
         assert (caught.value.recipients, box.greeting) == (("later@b",), "[127.0.0.1]")
         send(entry | {"helo": "house.example"}, box.host, tmp_path, Notification(T0, "only one", to=("a@b",)))
         assert box.greeting == "house.example"
+
+
+@pytest.mark.anyio
+async def test_a_mail_that_was_given_up_does_not_leave_when_the_cable_is_back(
+    tmp_path: FilePath, monkeypatch: pytest.MonkeyPatch
+):
+    has_begun, has_cable, has_ended = (threading.Event() for _ in range(3))
+
+    def without_cable(*arguments: Any) -> None:
+        has_begun.set()
+        has_cable.wait(60)
+        try:
+            send_mail(*arguments)
+        finally:
+            has_ended.set()
+
+    monkeypatch.setattr("kvagents.notify.delivery.send_mail", without_cable)
+    with mail_server(tmp_path, "none") as box:
+        (channel,) = plan(box.entry | {"security": "none"}).bindings.values()
+        machine = Machine(tmp_path, options={"allow": parse_allowed(box.host)})
+        async with HttpClient(machine) as http, anyio.create_task_group() as tasks:
+            tasks.start_soon(deliver, channel.target, MESSAGE, machine, http)
+            assert await anyio.to_thread.run_sync(has_begun.wait, 60)
+            tasks.cancel_scope.cancel()
+        has_cable.set()
+        assert await anyio.to_thread.run_sync(has_ended.wait, 60)
+    assert box.mails == []
 
 
 def test_presets_send_the_types_that_their_services_document(tmp_path: FilePath):
