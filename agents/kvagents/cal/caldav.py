@@ -82,8 +82,8 @@ class CalDavAccount:
                 continue
             if calendars := _calendars(found):
                 return calendars
-            for principal in _links(found, "d:current-user-principal")[:1]:
-                found = await self.query(principal, "d:propfind", _DISCOVER, 0)
+            if principals := _links(found, "d:current-user-principal"):
+                found = await self.query(principals[0], "d:propfind", _DISCOVER, 0)
             if homes := _links(found, "c:calendar-home-set"):
                 for home in homes:
                     calendars |= _calendars(await self.query(home, "d:propfind", _DISCOVER, 1))
@@ -100,9 +100,6 @@ class CalDavAccount:
             return Collection(self, urls[0])
         known = ", ".join(map(shown, list(calendars.values())[:20])) or "none"
         raise Failed("no_calendar", f"there is no calendar {shown(name)}; the server has {known}")
-
-
-Server = CalDavAccount  # its former name
 
 
 def _basename(url: str) -> str:

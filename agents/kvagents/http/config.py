@@ -155,8 +155,8 @@ def _read_request(attributes: Mapping[str, Any]) -> Request:
         body=None if body is None else json.dumps(body, default=str),
         headers=tuple(attributes.get("headers", {}).items()),
         zone=zone_of(attributes),
-        interval_s=_duration(attributes, "interval", usual.min_interval_s) or usual.interval_s,
-        timeout_s=_duration(attributes, "timeout", MIN_INTERVAL_S) or usual.timeout_s,
+        interval_s=seconds_of(attributes, "interval", usual.interval_s, least=usual.min_interval_s),
+        timeout_s=seconds_of(attributes, "timeout", usual.timeout_s, least=MIN_INTERVAL_S),
     )
 
 
@@ -166,8 +166,8 @@ def _read_value(config: Config, path: Path, request: Request, quantity: Quantity
         raise AttributeProblem("dest", "missing: give the path to write the value to")
     given: dict[str, Any] = {key: parse_field(attributes[key]) for key in ("field", "time") if key in attributes}
     given |= {key: attributes[key] for key in ("timing", "fill") if key in attributes}
-    if step := _duration(attributes, "step", 1):
-        given["step"] = round(step)
+    if "step" in attributes:
+        given["step"] = round(seconds_of(attributes, "step", 0, least=1))
     numeric = attributes.get("type") == "number" or (input.converter.is_linear and not input.converter.pairs)
     selector = replace(
         quantity.selector if quantity else Selector(()), zone=zone_of(attributes), numeric=numeric, **given
@@ -182,7 +182,3 @@ def _read_value(config: Config, path: Path, request: Request, quantity: Quantity
     if current == input.dest:
         raise AttributeProblem("current", "must differ from dest")
     return Value(selector, input, current)
-
-
-def _duration(attributes: Mapping[str, Any], key: str, minimum_s: float) -> float | None:
-    return seconds_of(attributes, key, 0, least=minimum_s) if key in attributes else None

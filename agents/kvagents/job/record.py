@@ -31,9 +31,6 @@ class RunEnd:
     stderr: str = ""
 
 
-Outcome = RunEnd  # its former name
-
-
 @dataclass(slots=True)
 class Record:
     """The history and schedule of a job.

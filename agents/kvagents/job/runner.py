@@ -160,11 +160,9 @@ class _Runner:
         if spec.at and not SYSTEM.is_set():
             due, waiting = record.due(replace(spec, at=()), now), "the times of at wait"
         elif SYSTEM.doubt_s() and checked is not None:
-            missed = record.skip_missed(spec, now)
-            due, waiting = (
-                record.due(spec, now),
-                "the run that it skipped does not count as missed yet" if missed else "",
-            )
+            if record.skip_missed(spec, now):
+                waiting = "the run that it skipped does not count as missed yet"
+            due = record.due(spec, now)
             record.checked = checked
         else:
             if missed := record.skip_missed(spec, now):

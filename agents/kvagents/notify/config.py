@@ -86,11 +86,8 @@ class Channel:
     @property
     def max_text_bytes(self) -> int:
         """The longest text that the target takes."""
-        return (
-            PUSHOVER_BYTES
-            if isinstance(self.target, PushService) and self.target.name == "pushover"
-            else MAX_TEXT_BYTES
-        )
+        is_pushover = isinstance(self.target, PushService) and self.target.name == "pushover"
+        return PUSHOVER_BYTES if is_pushover else MAX_TEXT_BYTES
 
 
 def read_channel(config: Config, path: Path) -> Channel | None:

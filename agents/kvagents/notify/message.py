@@ -72,9 +72,6 @@ class Notification:
         return self.priority == "urgent"
 
 
-Message = Notification  # its former name
-
-
 def shortened(text: str, max_bytes: int) -> str:
     """The text, cut at a character boundary if its UTF-8 is too long."""
     data = text.encode()

@@ -62,9 +62,6 @@ class Pending:
     severity: int = 0
 
 
-Item = Pending  # its former name
-
-
 @dataclass(frozen=True, slots=True)
 class Parcel:
     """One message to send, and the items that it covers."""
@@ -92,8 +89,11 @@ class Outbox:
         return msgspec.to_builtins(self.ledger, builtin_types=(datetime,))
 
     def add(self, message: Notification) -> None:
-        """Queue an event. A full queue drops the oldest message of the lowest priority."""
-        queue = self.ledger.queue
+        """Queue an event."""
+        self._append(self.ledger.queue, message)
+
+    def _append(self, queue: list[Notification], message: Notification) -> None:
+        """A full queue drops the oldest message of the lowest priority."""
         queue.append(message)
         if len(queue) > MAX_QUEUE:
             queue.remove(min(queue, key=_rank))
@@ -133,10 +133,7 @@ class Outbox:
 
     def defer(self, message: Notification, recipients: tuple[str, ...]) -> None:
         """Keep a mail for the recipients that the server has put off."""
-        self.ledger.deferred.append(replace(message, to=recipients))
-        if len(self.ledger.deferred) > MAX_QUEUE:
-            self.ledger.deferred.remove(min(self.ledger.deferred, key=_rank))
-            self.ledger.dropped += 1
+        self._append(self.ledger.deferred, replace(message, to=recipients))
 
     def next(self, troubles: Mapping[str, Trouble], now: datetime, *, is_clock_sure: bool = True) -> Parcel | None:
         """Return the parcel to send now, if any. It stays due until :meth:`done` is called."""
@@ -171,7 +168,8 @@ class Outbox:
             else:
                 ledger.reported.pop(item.key, None)
         if delivered:
-            ledger.sent, ledger.last = ledger.sent + len(parcel.items), replace(parcel.message, time=now)
+            ledger.sent += len(parcel.items)
+            ledger.last = replace(parcel.message, time=now)
         else:
             ledger.dropped += len(parcel.items)
 

@@ -14,20 +14,13 @@ from collections.abc import Mapping
 from datetime import datetime, timedelta
 from typing import Any, Final
 
-from kvagents.rules.evaluation import MAX_CHAIN as MAX_CHAIN
-from kvagents.rules.evaluation import MAX_RUNS_A_MINUTE as MAX_RUNS_A_MINUTE
-from kvagents.rules.evaluation import MINUTE as MINUTE
-from kvagents.rules.evaluation import ON_TIME_S as ON_TIME_S
-from kvagents.rules.evaluation import SUSPENSION as SUSPENSION
-from kvagents.rules.evaluation import UNKNOWN_FOR as UNKNOWN_FOR
 from kvagents.rules.evaluation import Evaluator
 from kvagents.rules.facts import Fact, Facts
 from kvagents.rules.outputs import Outputs
 from kvagents.rules.rule import AUTHOR, Aggregate, Rule
 from kvagents.rules.running import Running, Trigger, Trouble
 from kvagents.rules.state import State
-from kvagents.rules.steps import Act as Act
-from kvagents.rules.steps import Steps
+from kvagents.rules.steps import Act, Steps
 from kvnode.core.path import Path
 from kvnode.data.holds import SafetyHold
 
@@ -72,12 +65,12 @@ class Engine:
             if isinstance(source, Aggregate):
                 self.facts.track(source)
         self._dirty[rule.path] = None
-        self._outputs.begin(running, self.facts)
+        self._outputs.begin(running)
         if state is not None:
             self._steps.resume(running, now, goes_on=goes_on)
             self._contested |= {write.command: None for write in rule.writes}
-            self._outputs.repair(running, self.facts, now, self._steps.commands)
-            self._outputs.redirect(running, self.facts, now, self._steps.commands)
+            self._outputs.repair(running, now, self._steps.commands)
+            self._outputs.redirect(running, now, self._steps.commands)
 
     def remove(self, path: Path, now: datetime) -> list[Act]:
         """Remove a rule. Return its final writes, which undo what a run in progress has begun."""
@@ -119,7 +112,7 @@ class Engine:
         """Correct the commands that another instance of a state rule wrote during a partition."""
         running = self._rules[path]
         if running.rule.is_state:
-            self._outputs.repair(running, self.facts, now, self._steps.commands, only_own=True)
+            self._outputs.repair(running, now, self._steps.commands, only_own=True)
 
     def holds(self, path: Path) -> list[SafetyHold]:
         """Return the safety holds that a rule wants to have in the tree."""
@@ -190,7 +183,7 @@ class Engine:
             self._last_values[path] = fact.value
         elif fact.value is not None:
             self._last_values.setdefault(path, fact.value)
-        self._outputs.heard(path, fact, before, self.facts, now)
+        self._outputs.heard(path, fact, before, now)
         if before.dot != fact.dot and path in self._outputs.listeners:
             self._contested[path] = None
         if (before.value, before.trouble) != (fact.value, fact.trouble):
@@ -242,7 +235,7 @@ class Engine:
             running.is_dirty = False
             self._evaluated.add(path)
             self._evaluator.evaluate(running, now)
-            if self.is_dirty(path):
+            if running.is_dirty:
                 self._dirty[path] = None
             else:
                 self._set_timer(path, running.due(now))

@@ -57,8 +57,7 @@ class Evaluator:
         running.is_in_doubt = False
         if state.stopped is not None:
             state.stopped = running.trouble = None
-        if running.trouble == WAITS_FOR_CLOCK:
-            running.trouble = None
+        running.resolve(CLOCK)
         if rule.is_state:
             self._evaluate_state(running, now)
         elif rule.at:
@@ -126,12 +125,9 @@ class Evaluator:
         """Report the inputs that a condition has had to do without."""
         rule = running.rule
         condition = rule.until if running.state.active and rule.until is not None else rule.condition
-        is_idle = condition is None or running.cause.startswith("during")
-        doubt = (
-            None
-            if condition is None or is_idle
-            else self._facts.doubt(rule, self._facts.of_names(rule, sorted(condition.used)))
-        )
+        if condition is None or running.cause.startswith("during"):
+            return None
+        doubt = self._facts.doubt(rule, self._facts.of_names(rule, sorted(condition.used)))
         return None if doubt is None or isinstance(doubt, Undecided) else Trouble("input", str(doubt))
 
     def _return(self, running: Running, wanted: bool, now: datetime) -> None:
@@ -225,8 +221,7 @@ class Evaluator:
     def _is_late(self, running: Running, trigger: Trigger, now: datetime) -> bool:
         """A cut makes one change late. If the next is late too, a clock is probably wrong."""
         if trigger.age_s <= max(running.rule.late_s, ON_TIME_S):
-            if running.trouble is not None and running.trouble.code == "late":
-                running.trouble = None
+            running.resolve("late")
             running.late_changes = 0
             return False
         running.reason = f"the change of {running.rule.when} was {trigger.age_s:.0f} s old when it arrived"
@@ -257,8 +252,7 @@ class Evaluator:
 
     def _follow_time_inputs(self, running: Running, now: datetime) -> None:
         running.read_times(self._facts, now)
-        if running.trouble is not None and running.trouble.code == "no_time":
-            running.trouble = None
+        running.resolve("no_time")
         for path in running.rule.time_inputs:
             value = self._facts[path].value
             if time_of_day(value) is None and aware_time(value) is None:
@@ -282,8 +276,7 @@ class Evaluator:
     def _holds(self, running: Running, given: Mapping[str, Any], now: datetime) -> bool | None:
         """Return whether a triggered rule runs, or None if that is unknown. Record for the trace why it does not."""
         expression = running.rule.only_if
-        if running.trouble is not None and running.trouble.code == "input":
-            running.trouble = None
+        running.resolve("input")
         holds: bool | None = True
         running.reason = "it ran"
         if (running.steps or running.state.repeat) and not running.rule.restarts:

@@ -18,9 +18,6 @@ from anyio.abc import TaskGroup
 from kvagents.framework import Failed, Inputs, Known, Link, Question, WatchItem, as_path, values_below
 from kvagents.rules.engine import Engine
 from kvagents.rules.facts import MISSING, Fact
-from kvagents.rules.outbox import EVENT_AGE_S as EVENT_AGE_S
-from kvagents.rules.outbox import RETRY_S as RETRY_S
-from kvagents.rules.outbox import WRITES_AT_ONCE as WRITES_AT_ONCE
 from kvagents.rules.outbox import Outbox, Pending
 from kvagents.rules.rule import AUTHOR, MAX_MEMBERS, Aggregate, Rule
 from kvagents.rules.running import Trouble
@@ -250,7 +247,7 @@ class House:
         for path, value in states.items():
             if path[2:] not in entries:
                 author = AUTHOR + ".".join(map(str, path[2:]))
-                for hold in self._safety.left_by([author]):
+                for hold in self._safety.left_by(author):
                     link.tell(hold, ABSENT)
                 link.tell(path, ABSENT)
                 if (state := State.from_value(value)) is not None:

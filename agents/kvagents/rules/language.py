@@ -14,24 +14,10 @@ from kvagents.framework import AttributeProblem, Config
 from kvagents.framework.planning.expression import Expression
 from kvagents.framework.planning.moments import Moment, Span, split_days
 from kvagents.framework.planning.time_attributes import read_place, read_seconds, read_span
-from kvagents.rules.actions import MAX_STEPS as MAX_STEPS
 from kvagents.rules.actions import Actions
 from kvagents.rules.every import Every, read_schedule
 from kvagents.rules.names import Names
-from kvagents.rules.rule import AGGREGATES as AGGREGATES
-from kvagents.rules.rule import AUTHOR as AUTHOR
-from kvagents.rules.rule import CONSTANTS as CONSTANTS
-from kvagents.rules.rule import (
-    DEFAULT_LATE_S,
-    TIME_NAMES,
-    Aggregate,
-    Rule,
-    Step,
-    Write,
-)
-from kvagents.rules.rule import NOWHERE as NOWHERE
-from kvagents.rules.rule import OWN_NAMES as OWN_NAMES
-from kvagents.rules.rule import Send as Send
+from kvagents.rules.rule import DEFAULT_LATE_S, TIME_NAMES, Aggregate, Rule, Step, Write
 from kvagents.rules.times import MAX_SPREAD_S, FromValue, scattered_moment, scattered_span
 from kvnode.core.path import Path
 from kvnode.data.literals import ANYTHING, Domain

@@ -46,9 +46,9 @@ class _Postponed:
 class Outputs:
     """Decides which writes go out. `rules` is the engine's live map of running rules."""
 
-    def __init__(self, rules: Mapping[Path, Running], facts: Facts | None = None) -> None:
+    def __init__(self, rules: Mapping[Path, Running], facts: Facts) -> None:
         self._rules: Final = rules
-        self._facts: Final = facts or Facts()
+        self._facts: Final = facts
         self.listeners: Final = Listeners()
         self._wrote: Final[dict[Path, tuple[tuple[str, ...], datetime, Any]]] = {}
         self._values: Final[dict[Path, dict[Path, None]]] = {}
@@ -64,17 +64,17 @@ class Outputs:
 
     # -- inputs ------------------------------------------------------------------------------------------------
 
-    def heard(self, path: Path, fact: Fact, before: Fact, facts: Facts, now: datetime) -> None:
+    def heard(self, path: Path, fact: Fact, before: Fact, now: datetime) -> None:
         """Record a write as a manual change if no rule caused it."""
         if fact.time is None or fact.trouble == "missing" or fact.author.startswith(AUTHOR):
             return
         command = self._guarded.get(path)
         if command == path:
             self._manual_at[path] = max(fact.time, self._manual_at.get(path, fact.time))
-        elif command is not None and _is_moved(fact, before, facts[command]):
+        elif command is not None and _is_moved(fact, before, self._facts[command]):
             self._manual_at[command] = now
 
-    def begin(self, running: Running, facts: Facts) -> None:
+    def begin(self, running: Running) -> None:
         """Register a rule's outputs, and take earlier manual changes into account."""
         paths = {write.path for write in running.rule.writes}  # the rule may have been edited
         for path in paths:
@@ -84,7 +84,7 @@ class Outputs:
         running.state.wants = {path: want for path, want in running.state.wants.items() if path in paths}
         for write in running.rule.writes if running.rule.hands_s else ():
             self._guarded[write.path] = self._guarded[write.command] = write.command
-            fact = facts[write.command]
+            fact = self._facts[write.command]
             if fact.time is not None and not fact.author.startswith(AUTHOR):
                 self._manual_at.setdefault(write.command, fact.time)
 
@@ -184,10 +184,10 @@ class Outputs:
         returned = set()
         for path, mine in wants.items():
             heir = self._heir(path, mine)
-            if heir is not None and mine.is_hold and not heir.state.wants[path].held:
-                returned.add(path)  # the device goes back by itself
-            elif heir is not None:
-                returned.add(path)
+            if heir is None:
+                continue
+            returned.add(path)
+            if not mine.is_hold or heir.state.wants[path].held:  # otherwise the device goes back by itself
                 self._hand_over(heir, path, now, commands)
         return frozenset(returned)
 
@@ -201,9 +201,7 @@ class Outputs:
         self._hand_over(heir, path, now, commands)
         return heir
 
-    def repair(
-        self, running: Running, facts: Facts, now: datetime, commands: Commands, *, only_own: bool = False
-    ) -> None:
+    def repair(self, running: Running, now: datetime, commands: Commands, *, only_own: bool = False) -> None:
         """Rewrite commands that differ from what the rule wants, unless a person wrote them.
 
         With `only_own`, rewrite only those that another instance of this rule wrote.
@@ -214,7 +212,7 @@ class Outputs:
             write = next((write for write in running.rule.writes if write.path == path), None)
             if write is None or want.held or self._is_enforced(running, path):
                 continue
-            fact = facts[write.command]
+            fact = self._facts[write.command]
             if fact.trouble == "missing" or fact.time is None or fact.value == want.value:
                 continue
             is_older = fact.time < want.time and not only_own
@@ -222,11 +220,11 @@ class Outputs:
             if unmarked(fact.author) == running.rule.author or (is_older and (by_rule or running.rule.hands_s)):
                 self._write(running, write, want, now, commands)
 
-    def redirect(self, running: Running, facts: Facts, now: datetime, commands: Commands) -> None:
+    def redirect(self, running: Running, now: datetime, commands: Commands) -> None:
         """Command the devices of a state rule that never got a command: they were declared after it had acted."""
         for path, want in running.state.wants.items() if running.rule.is_state else ():
             write = _write_of(running, path)
-            if write.command != path and facts[write.command].trouble == "missing" and not want.held:
+            if write.command != path and self._facts[write.command].trouble == "missing" and not want.held:
                 self._write(running, write, want, now, commands)
 
     def _is_enforced(self, running: Running, path: Path) -> bool:

@@ -92,6 +92,11 @@ class Running:
         self.is_dirty = True
         self.chain = max(self.chain, chain, key=len)
 
+    def resolve(self, code: str) -> None:
+        """End the rule's trouble, if it has this code."""
+        if self.trouble is not None and self.trouble.code == code:
+            self.trouble = None
+
     def suspended_until(self, now: datetime) -> datetime | None:
         """Return the end of a pause or of a suspension after a loop, if one is in force."""
         ends = (self.rule.paused_until, self.state.stopped)
@@ -141,8 +146,7 @@ class Running:
             ran = [run.time for run in state.runs if now < run.time <= now + REPEATS_AFTER]
             self.done_ahead = self.done_ahead or state.done
             state.done = max(ran, default=now)
-            if self.trouble is not None and self.trouble.code == "missed":
-                self.trouble = None
+            self.resolve("missed")
         state.waits = state.waits and min(state.waits, now)
         state.lost = state.lost and min(state.lost, now)
         if state.repeat is not None:

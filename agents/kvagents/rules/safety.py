@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterable
 from typing import Any, Final
 
 import anyio
@@ -72,6 +71,6 @@ class Safety:
                 del self._ignored_since[path]
         return None
 
-    def left_by(self, holders: Iterable[str]) -> list[Path]:
-        """Return the holds of these rules."""
-        return [path for holder in holders for path in self._present.get(holder, ())]
+    def left_by(self, holder: str) -> list[Path]:
+        """Return the holds of a rule."""
+        return list(self._present.get(holder, ()))

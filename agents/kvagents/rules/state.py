@@ -168,19 +168,15 @@ class State:
             times = {key: _time(value[key]) if key in value else None for key in _TIMES}
             return cls(
                 active=bool(value["active"]),
-                since=times["since"],
-                waits=times["waits"],
-                done=times["done"],
                 schedule=list(value.get("schedule", ())),
-                stopped=times["stopped"],
                 wants=wants,
                 finish=_paths(value.get("finish")),
                 runs=[TracedRun.from_value(run) for run in value.get("runs", ())][:MAX_RUNS],
                 progress=PendingSteps.from_entry(value["progress"]) if "progress" in value else None,
                 lapsed=bool(value.get("lapsed")),
-                lost=times["lost"],
                 repeat=PendingSteps.from_entry(value["repeat"]) if "repeat" in value else None,
                 earlier=_paths(value.get("earlier")),
+                **times,
             )
         except (KeyError, TypeError, ValueError, AttributeError, PathError):
             return None
@@ -197,6 +193,3 @@ def _time(value: Any) -> datetime:
 
 def _paths(value: Mapping[str, Any] | None) -> dict[Path, Any]:
     return {Path.parse(path): found for path, found in (value or {}).items()}
-
-
-Run = TracedRun  # its former name

@@ -81,8 +81,7 @@ class Steps:
         own = {act.command for step in steps for act in step.acts if isinstance(act, Write)}
         before = {path: value for path, value in running.before.items() if running.steps}
         undone = dict(state.wants)
-        if running.trouble is not None and running.trouble.code == MISFIT:
-            running.trouble = None
+        running.resolve(MISFIT)
         self.interrupt(running, now, except_for=own)
         if did == "do":
             state.wants = {path: want for path, want in state.wants.items() if want is not undone.get(path)}

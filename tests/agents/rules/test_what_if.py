@@ -6,7 +6,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from kvagents.rules.engine import MAX_CHAIN, MAX_RUNS_A_MINUTE, SUSPENSION
+from kvagents.rules.evaluation import MAX_CHAIN, MAX_RUNS_A_MINUTE, SUSPENSION
 from kvagents.rules.facts import Fact
 from kvagents.rules.virtual import VirtualHouse
 from kvnode.core.path import Path

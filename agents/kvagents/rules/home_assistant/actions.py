@@ -19,7 +19,7 @@ from kvagents.rules.home_assistant.logic import (
     unless,
 )
 from kvagents.rules.home_assistant.messages import is_allowed, remote_call
-from kvagents.rules.home_assistant.scope import MAX_ACTIONS, Computed, Extras, Scope, Step
+from kvagents.rules.home_assistant.scope import MAX_ACTIONS, Computed, Scope, Step
 from kvagents.rules.home_assistant.services import service_of, steps_of
 from kvagents.rules.home_assistant.syntax import (
     Unsupported,
@@ -32,7 +32,7 @@ from kvagents.rules.home_assistant.syntax import (
     only,
     require_readable,
 )
-from kvagents.rules.home_assistant.targets import targets as targets
+from kvagents.rules.home_assistant.targets import targets
 from kvagents.rules.home_assistant.templates import constant, with_variables
 from kvagents.rules.home_assistant.waits import wait_steps
 
@@ -63,14 +63,6 @@ class Stop:
 
 Item = Step | str | Branch | Stop
 """Text is a delay, or a wait for a condition."""
-
-
-def steps(actions: Any, entities: Entities) -> list[Any]:
-    """Maps of values to set, with durations between them, for actions without branches."""
-    items = sequence(actions, Scope(entities, Extras()))
-    if not all(isinstance(item, dict | str) for item in items):
-        raise Unsupported("a branch needs rules of its own")
-    return merged(items)
 
 
 def flattened(items: Sequence[Item]) -> Iterator[Item]:

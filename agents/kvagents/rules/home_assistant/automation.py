@@ -19,7 +19,6 @@ from kvagents.rules.home_assistant.actions import (
     merged,
     script_definition,
     sequence,
-    targets,
     waits,
 )
 from kvagents.rules.home_assistant.blueprints import blueprint_path, expanded
@@ -39,6 +38,7 @@ from kvagents.rules.home_assistant.syntax import (
     require_readable,
     seconds,
 )
+from kvagents.rules.home_assistant.targets import targets
 from kvagents.rules.home_assistant.templates import PRESENT, constant, with_variables
 from kvagents.rules.home_assistant.triggers import START, Cause, causes
 from kvagents.rules.values import PLACEHOLDER, read_value

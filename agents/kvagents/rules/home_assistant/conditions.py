@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from kvagents.rules.home_assistant.devices import state_block
-from kvagents.rules.home_assistant.entities import Entities, slug
+from kvagents.rules.home_assistant.entities import slug
 from kvagents.rules.home_assistant.logic import (
     DARK,
     FALSE,
@@ -20,9 +20,7 @@ from kvagents.rules.home_assistant.logic import (
     subjects,
     unless,
 )
-from kvagents.rules.home_assistant.logic import UNKNOWN as UNKNOWN
-from kvagents.rules.home_assistant.logic import has_state as has_state
-from kvagents.rules.home_assistant.scope import Extras, Scope
+from kvagents.rules.home_assistant.scope import Scope
 from kvagents.rules.home_assistant.syntax import (
     Unsupported,
     blocks,
@@ -38,15 +36,6 @@ from kvagents.rules.home_assistant.syntax import (
 from kvagents.rules.home_assistant.templates import constant, template_number, template_test
 
 _SINCE: Final = {"sunrise": f"hour >= 12 or not {DARK}", "sunset": f"hour >= 12 and {DARK}"}
-
-
-def condition(given: Any, entities: Entities, trigger_id: str) -> str:
-    """Like :func:`all_hold`, for conditions that need no rules of their own, in a run started by this trigger."""
-    scope = Scope(entities, Extras(), {"trigger.id": trigger_id})
-    test = all_hold(given, scope)
-    if scope.extras.rules:
-        raise Unsupported("the condition needs a rule of its own")
-    return test
 
 
 def all_hold(given: Any, scope: Scope) -> str:

@@ -67,14 +67,12 @@ class Cause:
         return frozenset(map(str, entities.paths_in(self.attributes.get("while", "")).values()))
 
 
-def causes(
-    trigger: Mapping[str, Any], entities: Entities, extras: Extras | None = None, known: Mapping[str, Any] | None = None
-) -> Iterator[Cause]:
+def causes(trigger: Mapping[str, Any], entities: Entities, extras: Extras, known: Mapping[str, Any]) -> Iterator[Cause]:
     """One cause for each entity of the trigger. `extras` gets the rules that these causes rely on.
 
     `known` are the variables that its templates may use.
     """
-    scope = Scope(entities, extras or Extras(), known or {})
+    scope = Scope(entities, extras, known)
     kind = trigger.get("trigger", trigger.get("platform"))
     block = {key: value for key, value in trigger.items() if key not in ("trigger", "platform", "options")}
     block |= mapping(trigger.get("options"))
