@@ -42,7 +42,9 @@ class CalDavAccount:
     """A CalDAV account. All methods raise Failed."""
 
     def __init__(self, http: HttpClient, url: str, user: str | None) -> None:
-        self._http, self._url, self._user = http, url, user
+        self._http = http
+        self._url = url
+        self._user = user
 
     async def request(
         self, method: str, url: str, headers: dict[str, str], body: bytes | None = None, accept: Container[int] = ()
@@ -123,7 +125,8 @@ class Collection:
     """One calendar on a server. Call :meth:`pull` before and after changing it."""
 
     def __init__(self, server: CalDavAccount, url: str) -> None:
-        self._server, self._url = server, url.rstrip("/") + "/"
+        self._server = server
+        self._url = url.rstrip("/") + "/"
         self._token = ""
         self._etags: dict[str, str] = {}
         self._fetched: dict[str, tuple[str, dict[str, str]]] = {}

@@ -134,7 +134,8 @@ def _read_match(config: Config, path: Path) -> Match:
 
 def _read_calendar(config: Config, path: Path) -> Calendar:
     attributes = config.inherited(path)
-    url, name = attributes.get("url"), None
+    url = attributes.get("url")
+    name = None
     if url is not None:
         url = re.sub(r"(?i)^webcals?://", "https://", url.strip())
         with attribute_errors("url"):

@@ -160,7 +160,8 @@ def _period(event: Any, zone: tzinfo) -> tuple[datetime, datetime]:
 
 
 def _expand(uid: str, parsed: Any, calendar: Calendar, start: datetime, end: datetime) -> Expansion:
-    found, zone = Expansion(), calendar.zone
+    found = Expansion()
+    zone = calendar.zone
 
     def key(event: Any, when: datetime, detail: object = "") -> str:
         # Some feeds make up new UIDs for each request, which must not ring an alarm again.

@@ -95,7 +95,8 @@ def split(text: str) -> dict[str, str]:
             events.setdefault(uid, []).extend(own)
             needed.setdefault(uid, {"": default}).update({name: zones[name] for name in used if name in zones})
     head = ["BEGIN:VCALENDAR", "VERSION:2.0", "PRODID:-//kvnode//cal//EN"]
-    sources, total = {}, 0
+    sources = {}
+    total = 0
     for uid, own in events.items():
         sources[uid] = "\n".join([*head, *chain.from_iterable(needed[uid].values()), *own, "END:VCALENDAR", ""])
         total += len(sources[uid])
@@ -121,7 +122,8 @@ def prepared(source: str) -> str:
     The parser shares time zones between all files by name, takes a date with a TZID for midnight, fails on an empty
     default zone, and cannot tell ``P1D`` from ``PT24H``.
     """
-    lines, names = _lines(source), {}
+    lines = _lines(source)
+    names = {}
     for block in _blocks(lines, "VTIMEZONE"):
         name = _value(block, "TZID").replace("\\", "")
         if name not in _known_zones() and any(_name(line) == "TZOFFSETTO" for line in block):

@@ -31,7 +31,8 @@ class Runner:
     """One calendar. Synchronization and alarms have tasks of their own, so a slow server delays nothing."""
 
     def __init__(self, link: Link, calendar: Calendar) -> None:
-        self._link, self._calendar = link, calendar
+        self._link = link
+        self._calendar = calendar
         self._tree = SubtreeMirror(link)
         self._alarms = Alarms(link, calendar.dest, calendar.steps, self._tree.wake)
         self._sync = Sync(link, calendar)
@@ -71,14 +72,16 @@ class Runner:
                 while True:
                     if not SYSTEM.is_set():
                         await self._wait_for_clock()
-                    now, has_jumped = link.wall(), self._has_jumped()
+                    now = link.wall()
+                    has_jumped = self._has_jumped()
                     await self._expand(now.replace(hour=0, minute=0, second=0, microsecond=0))
                     self._update_alarms(now)
                     await tree.wait(await self._publish(now, has_jumped))
 
     async def _wait_for_clock(self) -> None:
         """Wait while the clock is not set, and for up to an hour while it is behind what the calendar has written."""
-        top, give_up = self._calendar.dest, SYSTEM.steady() + DOUBT_S
+        top = self._calendar.dest
+        give_up = SYSTEM.steady() + DOUBT_S
         times = [one.time for path, one in self._tree.entries.items() if path.is_below(top)]
         while not SYSTEM.is_set() or (times and self._link.wall() + BEHIND < max(times) and SYSTEM.steady() < give_up):
             reason = "the clock is behind the calendar's last change" if SYSTEM.is_set() else SYSTEM.doubt()
@@ -128,7 +131,9 @@ class Runner:
             else:
                 expansions[uid] = expand(uid, text, calendar, day - KEEP, day + (calendar.days + 1) * DAY)
                 await anyio.lowlevel.checkpoint()
-        self._day, self._sources, self._expansions = day, sources, expansions
+        self._day = day
+        self._sources = sources
+        self._expansions = expansions
         self._current, problems = _within_limit(expansions)
         if problems:
             more = f" (and {len(problems) - 1} more)" if len(problems) > 1 else ""
@@ -137,7 +142,8 @@ class Runner:
             self._link.works(self._part)
 
     def _update_alarms(self, now: datetime) -> None:
-        alarms, records = {}, self._alarms.records
+        alarms = {}
+        records = self._alarms.records
         acks: dict[str, datetime] = {}
         for uid, (text, expansion) in self._before_step.items():
             if self._sources.get(uid) == text:
@@ -210,7 +216,8 @@ class Runner:
 
 def _within_limit(expansions: Mapping[str, Expansion]) -> tuple[dict[str, Expansion], list[str]]:
     """The expansions to publish, and why others are skipped. The largest series give way first."""
-    kept, total = {}, 0
+    kept = {}
+    total = 0
     problems = [one.problem for one in expansions.values() if one.problem]
     for size, uid in sorted((len(one.events) + len(one.alarms), uid) for uid, one in expansions.items()):
         total += size

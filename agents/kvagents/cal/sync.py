@@ -29,7 +29,8 @@ class Sync:
     """Synchronizes one calendar. A failure never removes events from the tree."""
 
     def __init__(self, link: Link, calendar: Calendar) -> None:
-        self._link, self._calendar = link, calendar
+        self._link = link
+        self._calendar = calendar
         self._tree = SubtreeMirror(link)
         self._collection: Collection | None = None
         self._validators: dict[str, str] = {}

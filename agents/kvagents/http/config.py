@@ -63,7 +63,8 @@ class Request:
         """The URL with its time placeholders filled in."""
         start = int(now.timestamp() // HOUR - 1) * HOUR
         today = now.astimezone(self.zone or UTC).date()
-        end, url = start + WINDOW_S, self.url
+        end = start + WINDOW_S
+        url = self.url
         times = {"start": start, "end": end, "start_ms": start * 1000, "end_ms": end * 1000}
         for name, value in {**times, "today": today, "tomorrow": today + timedelta(days=1)}.items():
             url = url.replace(f"{{{name}}}", str(value))
@@ -142,7 +143,8 @@ def _read_request(attributes: Mapping[str, Any]) -> Request:
         service = SERVICES[attributes["service"]]
         if missing := [key for key in service.needs if key not in attributes]:
             raise AttributeProblem(missing[0], f"missing: {attributes['service']} needs {', '.join(service.needs)}")
-        body, url = body or service.body, service.url(attributes)
+        body = body or service.body
+        url = service.url(attributes)
         usual = Request(url, interval_s=service.interval_s, min_interval_s=service.min_interval_s, error=service.error)
         if "field" not in attributes:
             usual = replace(usual, narrow=service.narrow, site=attributes.get("site"))

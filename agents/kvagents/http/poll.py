@@ -162,7 +162,8 @@ class Poller:
         """Write each forecast's current value when its slot begins, and report a forecast that runs out."""
         while True:
             self._updated = anyio.Event()
-            now, wait_s = self._link.wall().timestamp(), math.inf
+            now = self._link.wall().timestamp()
+            wait_s = math.inf
             for value in self._values:
                 if (forecast := self._forecasts.get(value.input.path)) is None:
                     continue

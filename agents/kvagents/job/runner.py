@@ -158,7 +158,8 @@ class _Runner:
         waiting = ""
         checked = record.checked
         if spec.at and not SYSTEM.is_set():
-            due, waiting = record.due(replace(spec, at=()), now), "the times of at wait"
+            due = record.due(replace(spec, at=()), now)
+            waiting = "the times of at wait"
         elif SYSTEM.doubt_s() and checked is not None:
             if record.skip_missed(spec, now):
                 waiting = "the run that it skipped does not count as missed yet"

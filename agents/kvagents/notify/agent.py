@@ -192,7 +192,8 @@ class _Sender:
     async def _round(self) -> None:
         self._wake = anyio.Event()
         self._follow_clock()
-        now, wait_s = self._link.wall(), self._retry_at - anyio.current_time()
+        now = self._link.wall()
+        wait_s = self._retry_at - anyio.current_time()
         if not self._loading:
             troubles = self._troubles.current(now)
             if self._has_date():
@@ -268,7 +269,8 @@ class _Sender:
         self._link.failed(self._link.path, error.code, error.message)
 
     def _works(self) -> None:
-        self._failures, self._retry_at = 0, -math.inf
+        self._failures = 0
+        self._retry_at = -math.inf
         if not self._outbox.ledger.deferred:
             self._link.works(self._link.path)
 

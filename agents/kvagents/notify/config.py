@@ -147,7 +147,8 @@ def _web(key: str, attributes: Mapping[str, Any]) -> Ntfy | Webhook | PushServic
             raise AttributeProblem(key, "give only the server's URL; the token belongs in the secrets file")
         return PushService(key, url.removesuffix("/message"))
     if key in _RECEIVERS:
-        (form, expected), receiver = _RECEIVERS[key], str(attributes[key]).strip()
+        (form, expected) = _RECEIVERS[key]
+        receiver = str(attributes[key]).strip()
         if not re.fullmatch(form, receiver, re.ASCII):
             raise AttributeProblem(key, f"expected {expected}")
         return PushService(key, url, receiver)

@@ -57,7 +57,8 @@ class Troubles:
 
     def connected(self, is_up: bool, now: datetime) -> None:
         """Record that the connection to the node has come up or gone down."""
-        self._link, self._blind_since = self._link_trouble(is_up, now), now
+        self._link = self._link_trouble(is_up, now)
+        self._blind_since = now
 
     def shift(self, step: timedelta, now: datetime) -> None:
         """Follow a step of the clock. Until they have reported again, all agents would seem to be silent."""

@@ -180,7 +180,9 @@ class Evaluator:
         """Activate or deactivate a state rule, and start its ``do`` or ``else``."""
         state = running.state
         ended = None if is_active else self._outputs.end(running, now, self._steps.commands)
-        state.active, state.since, state.waits = is_active, now, None
+        state.active = is_active
+        state.since = now
+        state.waits = None
         state.repeat = None
         if is_active:
             self._prepare(running, now, {})
@@ -192,16 +194,22 @@ class Evaluator:
     def _compute(self, running: Running, now: datetime) -> None:
         """Write the results that have changed. A value without a result is deleted, so that nothing trusts it."""
         running.watch_clock(now)
-        running.trouble, running.cause, running.reason = None, "compute", "its values are current"
+        running.trouble = None
+        running.cause = "compute"
+        running.reason = "its values are current"
         for write in running.rule.writes:
             try:
                 value = write.domain.fit(self._facts.evaluate(running.rule, write.value, now, {}))
             except Undecided:
                 continue
             except Unknown as error:
-                value, running.trouble, running.reason = ABSENT, Trouble("input", str(error)), str(error)
+                value = ABSENT
+                running.trouble = Trouble("input", str(error))
+                running.reason = str(error)
             except Misfit as error:
-                value, running.trouble, running.reason = ABSENT, Trouble(MISFIT, f"{write.path}: {error}"), str(error)
+                value = ABSENT
+                running.trouble = Trouble(MISFIT, f"{write.path}: {error}")
+                running.reason = str(error)
             present = self._facts[write.path]
             if value != running.computed.get(write.path, ABSENT if present.value is None else present.value):
                 self._steps.commands(running)[write.path] = running.computed[write.path] = value
@@ -237,7 +245,8 @@ class Evaluator:
     def _evaluate_time(self, running: Running, now: datetime) -> None:
         rule, state = running.rule, running.state
         if now < self._facts.first_date:
-            running.trouble, running.reason = WAITS_FOR_CLOCK, NOT_SET
+            running.trouble = WAITS_FOR_CLOCK
+            running.reason = NOT_SET
             return
         if state.done is not None and state.done < self._facts.first_date:
             state.done = now  # nothing is known to have been missed
@@ -280,13 +289,16 @@ class Evaluator:
         holds: bool | None = True
         running.reason = "it ran"
         if (running.steps or running.state.repeat) and not running.rule.restarts:
-            holds, running.reason = False, "the previous run was still in progress"
+            holds = False
+            running.reason = "the previous run was still in progress"
         elif expression is not None:
             try:
                 holds = self._facts.holds(running.rule, expression, now, given)
                 running.reason = f"{expression.text} is {str(holds).lower()}"
             except Unknown as error:
-                holds, running.reason, running.trouble = None, str(error), Trouble("input", str(error))
+                holds = None
+                running.reason = str(error)
+                running.trouble = Trouble("input", str(error))
         if not holds:
             running.skipped = running.record("skipped", running.reason, self._facts, now, given)
         return holds

@@ -122,7 +122,8 @@ class Outputs:
         self, running: Running, write: Write, value: Any, now: datetime, commands: Commands, *, is_wish: bool = False
     ) -> None:
         """Record the value that a rule wants, and write it unless an active rule has a higher rank."""
-        rule, above = running.rule, False
+        rule = running.rule
+        above = False
         is_active = rule.is_state and running.state.active
         want = Want(value, now, is_wish=is_wish or rule.is_state, is_hold=rule.is_safety and is_active)
         if want.is_hold and write.command in self.listeners:

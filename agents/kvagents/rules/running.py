@@ -196,6 +196,9 @@ class Running:
 
     def begin(self, steps: Sequence[Step], now: datetime, given: Mapping[str, Any], returned: frozenset[Path]) -> None:
         """Start a sequence of steps."""
-        self.steps, self.given, self.returned = deque(steps), given, returned
-        self.before, self.is_delayed = {}, False
+        self.steps = deque(steps)
+        self.given = given
+        self.returned = returned
+        self.before = {}
+        self.is_delayed = False
         self.step_at = now + timedelta(seconds=steps[0].wait_s) if steps else None

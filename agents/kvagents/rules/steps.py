@@ -187,7 +187,8 @@ class Steps:
         finish = running.state.finish
         running.begin(steps, now, progress.given, frozenset())
         running.before = {write.path: finish[write.command] for write in running.rule.writes if write.command in finish}
-        running.did, running.step_at = progress.did, min(progress.due, now + timedelta(seconds=steps[0].wait_s))
+        running.did = progress.did
+        running.step_at = min(progress.due, now + timedelta(seconds=steps[0].wait_s))
         self._note_progress(running, now)
 
     def _holds(self, running: Running, test: Expression | None, now: datetime) -> bool:
@@ -202,7 +203,8 @@ class Steps:
     def _carry_out(self, running: Running, act: Write | Send, now: datetime) -> None:
         if isinstance(act.value, Earlier) and not self._is_restored(running, act.path, act.value):
             return
-        value, run = self._value(running, act, now), running.state.runs[0]
+        value = self._value(running, act, now)
+        run = running.state.runs[0]
         if isinstance(act, Send):
             run.sent[act.path] = value
             self._act(running).events.append((act.path, value))

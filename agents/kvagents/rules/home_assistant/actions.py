@@ -179,7 +179,8 @@ def _by_cases(block: Mapping[str, Any], scope: Scope, is_last: bool) -> Sequence
 
 
 def _branch(options: Sequence[tuple[Any, Any]], default: Any, scope: Scope, is_last: bool) -> Sequence[Item]:
-    found, none_before = [], TRUE
+    found = []
+    none_before = TRUE
     for conditions, actions in (*options, (None, default)):
         own = all_hold(conditions, scope)
         test = all_of([none_before, own])
@@ -213,7 +214,8 @@ def _loop(block: Mapping[str, Any], scope: Scope) -> list[Item]:
         return _counted(block, key, scope, 1)
     later = scope.after_delay()
     later = replace(later, variables={name: one for name, one in later.variables.items() if name[:7] != "repeat."})
-    body, test = sequence(block.get("sequence"), later), all_hold(block[key], later)
+    body = sequence(block.get("sequence"), later)
+    test = all_hold(block[key], later)
     if not any(isinstance(item, str) and _is_long(item) for item in body):
         raise Unsupported(f"{key} in repeat needs a delay of at least {MIN_ROUND_S} s in each round")
     if key == "while":

@@ -382,7 +382,9 @@ class _Automation:
                 ways = [(cause, test, relay) for cause, test, _ in ways]
             elif self._mode == "single":
                 path = RELAYS / (self._name, "busy")
-                idle, begin, end = f"not {self._scope.boolean(path)}", {str(path): True}, {str(path): False}
+                idle = f"not {self._scope.boolean(path)}"
+                begin = {str(path): True}
+                end = {str(path): False}
                 ways = [(cause, all_of([idle, test]), do) for cause, test, do in ways] + self._later
                 ways = [(cause, test, merged([begin, *do, end]) if waits(do) else do) for cause, test, do in ways]
             elif self._mode == "restart":

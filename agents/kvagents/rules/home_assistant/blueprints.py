@@ -19,7 +19,8 @@ def expanded(domain: str, block: Mapping[str, Any], definitions: Definitions) ->
     """Return an automation or script as if it were written without its blueprint."""
     if "use_blueprint" not in block:
         return dict(block)
-    inputs, path = mapping(mapping(block["use_blueprint"]).get("input")), blueprint_path(domain, block)
+    inputs = mapping(mapping(block["use_blueprint"]).get("input"))
+    path = blueprint_path(domain, block)
     if path not in definitions.blueprints:
         raise Unsupported(f"the file of its blueprint is missing: blueprints/{path}")
     blueprint = mapping(definitions.blueprints[path])

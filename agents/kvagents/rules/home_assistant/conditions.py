@@ -96,7 +96,8 @@ def _state(entity: str, block: Mapping[str, Any], scope: Scope) -> str:
         return any_of(tests)
     if "attribute" in block:
         raise Unsupported("for is not supported together with attribute")
-    title, length = f"{slug(entity.partition('.')[2])}_for", duration(hold_s - scope.lead_s)
+    title = f"{slug(entity.partition('.')[2])}_for"
+    length = duration(hold_s - scope.lead_s)
     # A flag falls a moment after its state has ended, so the state is tested too.
     return any_of(all_of([test, scope.flag(title, {"while": test, "for": length})]) for test in tests)
 

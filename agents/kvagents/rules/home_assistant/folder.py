@@ -38,7 +38,8 @@ def definitions_around(document: Any, file: FilePath | None, main: FilePath | No
 
     `file` is None for standard input. Without `main`, the configuration is looked for beside the file and above it.
     """
-    definitions, warnings = Definitions(), []
+    definitions = Definitions()
+    warnings = []
     places = [] if file is None else file.absolute().parents[:2]
     main = main or next((place / MAIN for place in places if (place / MAIN).is_file()), None)
     if anchor := main or file:

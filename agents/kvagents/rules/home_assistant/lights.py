@@ -29,7 +29,8 @@ _FADED: Final = {"": "switch", ".brightness": "brightness", ".color_temp_kelvin"
 
 def light_values(service: str, entity: str, data: Mapping[str, Any], scope: Scope) -> dict[str, Any]:
     """Return the new values by attribute; the empty attribute is the light's state."""
-    entities, features = scope.entities, {key: value for key, value in data.items() if key != "transition"}
+    entities = scope.entities
+    features = {key: value for key, value in data.items() if key != "transition"}
     if service == "light.turn_on":
         values = _turned_on(entity, features, entities)
     else:
@@ -59,7 +60,8 @@ def _turned_on(entity: str, data: dict[str, Any], entities: Entities) -> dict[st
     values: dict[str, Any] = {"": True}
     for key, value in data.items():
         if key.startswith("brightness"):
-            level, full = setting(f"{entity}.brightness", key, value, entities), 255 if key == "brightness" else 100
+            level = setting(f"{entity}.brightness", key, value, entities)
+            full = 255 if key == "brightness" else 100
             if isinstance(level, dict):
                 values[""] = {"expr": f"{level['expr']} > 0"}
                 percent = level["expr"] if full == 100 else f"{level['expr']} * 100 / {full}"

@@ -119,7 +119,8 @@ def topic_path(topic: str) -> str:
 def publication(data: Mapping[str, Any], scope: Scope) -> Step:
     """Translate ``mqtt.publish``. A retained message is a value, and any other an event."""
     only(data, "mqtt.publish", "topic", "payload", "qos", "retain")
-    path, payload = topic_path(str(constant(data.get("topic", ""), scope))), rendered(data.get("payload"), scope)
+    path = topic_path(str(constant(data.get("topic", ""), scope)))
+    payload = rendered(data.get("payload"), scope)
     if isinstance(payload, dict | list):
         raise Unsupported("the payload of mqtt.publish must be text")
     text = "" if payload is None else as_text(payload, scope.entities)

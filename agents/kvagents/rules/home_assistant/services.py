@@ -119,7 +119,8 @@ def _steps(service: str, data: dict[str, Any], scope: Scope) -> list[Step]:
     target = {key: data.pop(key) for key in list(data) if key.endswith("_id")}
     if (target := constant(target, scope)) == {"entity_id": []}:  # as an optional input of a blueprint leaves it
         return []
-    named, data = addressed(service, target, scope), rendered(data, scope)
+    named = addressed(service, target, scope)
+    data = rendered(data, scope)
     is_relative = service.endswith(".toggle") or any(key.startswith("brightness_step") for key in data)
     if is_relative and any(is_group(one, scope.entities) and one[:6] != "group." for one in named):
         raise Unsupported("toggling or dimming a group is not supported")

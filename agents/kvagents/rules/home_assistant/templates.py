@@ -190,7 +190,9 @@ class _Translator:
 
     def _for(self, node: nodes.For, name: str) -> list[Any]:
         """Unroll a loop over a constant list. Each round has variables of its own."""
-        items, outer, pieces = self._value(node.iter), self._variables, []
+        items = self._value(node.iter)
+        outer = self._variables
+        pieces = []
         if not isinstance(items, list) or node.test or node.else_ or self._rounds + len(items) > MAX_ROUNDS:
             raise TooComplex
         self._rounds += len(items)
@@ -382,7 +384,8 @@ class _Translator:
         if name == "iif" and len(operands) == 3:
             return self._conditional(*operands)
         if name == "default" and isinstance(node, nodes.Filter) and len(given) in (1, 2):
-            found, if_empty = self._maybe(node.node), len(given) == 2 and self._value(given[1])
+            found = self._maybe(node.node)
+            if_empty = len(given) == 2 and self._value(given[1])
             if isinstance(found, Computed) and if_empty:
                 raise TooComplex
             if isinstance(found, Computed) and found.type == "field":

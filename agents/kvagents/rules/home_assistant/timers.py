@@ -13,8 +13,11 @@ from kvagents.rules.home_assistant.syntax import Unsupported, only, seconds
 def timer_step(service: str, timer: str, data: Mapping[str, Any], scope: Scope) -> Step:
     """Translate ``timer.start`` or ``timer.cancel``. A given duration is kept until the timer is idle."""
     only(data, service, "duration")
-    name, finished = timer.replace(".", "_"), timer_finished(timer, scope)
-    state, path, defined_s = str(scope.entities.path(timer)), RELAYS / (name, "length"), _length_s(timer, scope)
+    name = timer.replace(".", "_")
+    finished = timer_finished(timer, scope)
+    state = str(scope.entities.path(timer))
+    path = RELAYS / (name, "length")
+    defined_s = _length_s(timer, scope)
     scope.extras.values[path] = defined_s
     idle = {state: "idle", str(path): defined_s}
     if service == "timer.cancel":

@@ -135,7 +135,8 @@ def _state_variables(block: Mapping[str, Any], entity: str, entities: Entities, 
     """The old state is at hand only in the rule that the change itself triggers."""
     found: dict[str, Any] = {"trigger.entity_id": entity}
     for side in ("to", "from"):
-        prefix, title = f"trigger.{side}_state", entities.title(entity)
+        prefix = f"trigger.{side}_state"
+        title = entities.title(entity)
         found |= {prefix: PRESENT, f"{prefix}.entity_id": entity, f"{prefix}.object_id": entity.partition(".")[2]}
         found |= {f"{prefix}.name": title, f"{prefix}.attributes.friendly_name": title}
         if isinstance(block.get(side), str):
@@ -199,7 +200,8 @@ def _moment(given: Any, entities: Entities) -> str:
 def _pattern(block: Mapping[str, Any]) -> Cause:
     """Units above the largest given one match always, and those below it default to zero."""
     only(block, "a time_pattern trigger", "hours", "minutes", "seconds")
-    fields, default = [], "*"
+    fields = []
+    default = "*"
     for key, size in (("hours", 24), ("minutes", 60), ("seconds", 60)):
         text = str(block.get(key, default))
         default = "0" if key in block else default
@@ -334,10 +336,12 @@ def _numeric(block: Mapping[str, Any], entity: str, hold_s: float, scope: Scope)
 
 def _moving_limit(block: Mapping[str, Any], entity: str, hold_s: float, scope: Scope) -> Cause:
     """Home Assistant compares when the entity changes, but not when its limit does. A value keeps the last result."""
-    entities, path = scope.entities, str(scope.entities.path(entity))
+    entities = scope.entities
+    path = str(scope.entities.path(entity))
     inside = in_range(entities.name(entity), block, entities, entity)
     name = f"{slug(entity.partition('.')[2])}_range_{digest([path, inside])}"
-    last, target = scope.boolean(RELAYS / (name,)), str(RELAYS / (name,))
+    last = scope.boolean(RELAYS / (name,))
+    target = str(RELAYS / (name,))
     at_first = f"'already' if {inside} else 'outside'"
     later = f"('already' if {last} == 'already' else 'inside') if {inside} else 'outside'"
     are_known = all_of(f"known({one})" for one in entities.paths_in(inside))
