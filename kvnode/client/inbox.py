@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Hashable, Sequence
+from dataclasses import dataclass
 from typing import Final, Generic, Protocol, TypeVar
 
 T = TypeVar("T")
@@ -79,23 +80,19 @@ class Inbox(Generic[T]):
         self._left = 0
 
 
+@dataclass(slots=True)
 class _Message:
     """The unread items of one message, and its cost."""
 
-    __slots__ = ("cost", "left")
-
-    def __init__(self, left: int, cost: int) -> None:
-        self.left = left
-        self.cost = cost
+    left: int
+    cost: int
 
 
+@dataclass(slots=True)
 class _Kept(Generic[T]):
-    __slots__ = ("item", "key", "message")
-
-    def __init__(self, item: T, key: Hashable | None, message: _Message) -> None:
-        self.item = item
-        self.key = key
-        self.message = message
+    item: T
+    key: Hashable | None
+    message: _Message
 
 
 class NewestInbox(Generic[T]):

@@ -19,10 +19,9 @@ import msgspec
 from . import coverage
 from .acks import Acks
 from .effects import Change, Now
-from .entry import Version, plain
 from .path import Path
 from .state import State
-from .system import closed_by
+from .system import closed_by, maps_in
 from .ticks import Incarnation, durable_twin, incarnation, is_incarnation, is_volatile, name_of, volatile_twin
 
 _MAX_DELAY_MS: Final = 600_000
@@ -49,8 +48,7 @@ class Identity:
     # -- the record ------------------------------------------------------------------------------------------
 
     def _records(self) -> list[dict[str, object]]:
-        values = (_value(v) for v in self._state.tree.at(self._where) if not v.is_tombstone)
-        return [v for v in values if v is not None]
+        return list(maps_in(self._state.tree.at(self._where)))
 
     def _listed(self) -> set[Incarnation]:
         """Return the incarnations that the record's current versions close."""
@@ -161,8 +159,3 @@ class Identity:
         self._handled |= todo
         self._delay = min(2 * self._delay, _MAX_DELAY_MS)
         self._refresh({i for i in todo if is_incarnation(i) and not is_volatile(i)}, now)
-
-
-def _value(version: Version) -> dict[str, object] | None:
-    value = plain(bytes(version.details.value))
-    return value if isinstance(value, dict) else None

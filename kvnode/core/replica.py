@@ -133,15 +133,6 @@ class Replica:
         return self.state.is_durable(dot)
 
     @property
-    def is_awaited(self) -> bool:
-        """True if a writer on a peer is waiting for its changes to become durable here. The driver resets this."""
-        return self.state.is_awaited
-
-    @is_awaited.setter
-    def is_awaited(self, waits: bool) -> None:
-        self.state.is_awaited = waits
-
-    @property
     def is_current(self) -> bool:
         """False for a node that must complete a session before it serves as current (R5)."""
         return not self.state.behind

@@ -6,10 +6,10 @@ retired and the other one renewed is a member.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Final, TypeVar
 
-from .entry import Siblings, plain
+from .entry import Siblings, Version, plain
 from .history import NOTHING, Keep
 from .path import Path, PathError, Pattern, key_range_end, path_key, pattern
 from .policy import NEWEST, Policy, R, Rules
@@ -44,7 +44,7 @@ def owns(siblings: Siblings) -> bool:
 
 def closed(siblings: Siblings) -> frozenset[Incarnation]:
     """Return the incarnations that a node's record closes (R3)."""
-    return frozenset(i for row in _rows(siblings) for i in closed_by(row))
+    return frozenset(i for row in maps_in(siblings) for i in closed_by(row))
 
 
 def closed_by(record: Mapping[str, object]) -> list[Incarnation]:
@@ -112,10 +112,11 @@ def volatile_patterns(tree: Tree) -> tuple[Pattern, ...]:
 def _maps(tree: Tree, prefix: bytes) -> Iterator[dict[str, object]]:
     """Read the map values of all live versions below a system prefix."""
     for _, siblings in tree.scan_range(prefix, key_range_end(prefix)):
-        yield from _rows(siblings)
+        yield from maps_in(siblings)
 
 
-def _rows(siblings: Siblings) -> Iterator[dict[str, object]]:
+def maps_in(siblings: Iterable[Version]) -> Iterator[dict[str, object]]:
+    """Yield the values of these versions that are maps."""
     for version in siblings:
         value = None if version.is_tombstone else plain(bytes(version.details.value))
         if isinstance(value, dict):

@@ -13,8 +13,9 @@ from collections.abc import Iterable, Iterator
 from itertools import count
 from typing import Final
 
+from kvnode.core.replica import Replica
+
 from . import acks
-from .acks import Acknowledged
 from .errors import AckTimeout, NodeError, StoreUnavailable
 from .pending import Group, PendingWrite
 
@@ -25,7 +26,7 @@ SLACK: Final = 256
 class Waiting:
     """The writes waiting for their ack level; see the module docstring. Their callbacks may re-enter this object."""
 
-    def __init__(self, replica: Acknowledged) -> None:
+    def __init__(self, replica: Replica) -> None:
         self._replica: Final = replica
         self._on_disk: deque[tuple[int, Group]] = deque()
         self._on_others: Group = {}

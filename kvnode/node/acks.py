@@ -14,8 +14,9 @@ level       answered when
 from __future__ import annotations
 
 from collections.abc import Set
-from typing import Final, NamedTuple, Protocol
+from typing import Final, NamedTuple
 
+from kvnode.core.replica import Replica
 from kvnode.core.ticks import Dot
 
 MAX_PEERS: Final = 1_000
@@ -58,24 +59,7 @@ def parse_ack(text: str) -> AckLevel:
     raise ValueError(f"{text!r} is not an ack level; use lazy, memory, disk, peer:N (N from 1 to {MAX_PEERS}) or all")
 
 
-class Acknowledged(Protocol):
-    """The part of a replica that reports which members hold a dot."""
-
-    @property
-    def name(self) -> str:
-        """The node's own name."""
-
-    def durable_here(self, dot: Dot) -> bool:
-        """Return whether the dot is durable in the local store."""
-
-    def ackers(self, dot: Dot) -> Set[str]:
-        """Return the members that hold the dot durably."""
-
-    def members(self) -> Set[str]:
-        """Return the names of all members."""
-
-
-def missing(level: AckLevel, dot: Dot, replica: Acknowledged) -> Set[str] | None:
+def missing(level: AckLevel, dot: Dot, replica: Replica) -> Set[str] | None:
     """Return the members that have yet to acknowledge `dot`, or None if the level is reached.
 
     For ``peer:N``, these are all the members that still could.

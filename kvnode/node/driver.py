@@ -22,6 +22,7 @@ from kvnode.core.replica import Replica
 from kvnode.core.ticks import Known
 from kvnode.data.clock import SYSTEM
 from kvnode.data.system.logs import dropped_lines
+from kvnode.store.base import Store
 from kvnode.transport.callbacks import Callback, callback
 
 from . import acks
@@ -35,7 +36,7 @@ from .pending import PendingCall, PendingWrite, Port
 from .reports import Reports
 from .status import PeerRow, status_of
 from .timer import NEVER, Alarm
-from .writer import Commits, Writer
+from .writer import Writer
 
 MAX_INBOX: Final = 1_000
 """The inbox length at which link readers pause; see :meth:`Driver.admit`."""
@@ -65,13 +66,7 @@ class Driver:
     `counters` holds running totals, and `reports` the problems that need human attention.
     """
 
-    def __init__(
-        self,
-        replica: Replica,
-        store: Commits,
-        *,
-        clock: Callable[[], Now] = system_clock,
-    ) -> None:
+    def __init__(self, replica: Replica, store: Store, *, clock: Callable[[], Now] = system_clock) -> None:
         self.replica: Final = replica
         self.reports: Final = Reports()
         self.counters: dict[str, int] = dict.fromkeys(
@@ -214,7 +209,7 @@ class Driver:
             self._outlet.carry_out(replica.take_effects(), now)
             deadline = replica.next_deadline
         if self._hurry or replica.state.is_awaited:
-            self._hurry = replica.is_awaited = False
+            self._hurry = replica.state.is_awaited = False
             self.store.hurry()
         self._answer(now)
         self._push()
@@ -410,10 +405,7 @@ class Driver:
         call = PendingCall(do)
         self._post(self._run_call, call)
         await call.event.wait()
-        if call.error is not None:
-            raise call.error
-        result: T = call.result
-        return result
+        return call.outcome()
 
     def post(self, handler: Callable[..., None], *args: Any) -> bool:
         """Call `handler` with the time and `args` in the next turn, unless the driver is stopping."""
@@ -422,7 +414,7 @@ class Driver:
         self._post(handler, *args)
         return True
 
-    def _run_call(self, now: Now, call: PendingCall) -> None:
+    def _run_call(self, now: Now, call: PendingCall[Any]) -> None:
         try:
             call.result = call.do(self.replica, now)
         except NodeError as err:

@@ -3,16 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import Any, Final, Protocol
+from typing import Final, Generic, Protocol, TypeVar
 
 import anyio
 
-from kvnode.core.effects import Change, Now, Wrote
+from kvnode.core.effects import Change, Wrote
 from kvnode.core.messages import PeerMessage
-from kvnode.core.replica import Replica
 
 from .acks import AckLevel
 from .errors import NodeError
+
+T = TypeVar("T")
 
 
 class Port(Protocol):
@@ -64,18 +65,23 @@ Group = dict[PendingWrite, None]
 _NONE: Final[Group] = {}
 
 
-class PendingCall:
-    """A function to run on the replica, and its result."""
+class PendingCall(Generic[T]):
+    """A function that the driver or the writer runs for a waiting task. `event` is set when it has run."""
 
-    __slots__ = ("do", "error", "event", "result")
+    result: T
 
-    def __init__(self, do: Callable[[Replica, Now], Any]) -> None:
-        self.do = do
-        self.event = anyio.Event()
-        self.result: Any = None
-        self.error: NodeError | None = None
+    def __init__(self, do: Callable[..., T]) -> None:
+        self.do: Final = do
+        self.event: Final = anyio.Event()
+        self._error: Exception | None = None
 
-    def answer(self, error: NodeError | None = None) -> None:
-        """Complete the call, successfully or with `error`."""
-        self.error = error
+    def answer(self, error: Exception | None = None) -> None:
+        """Complete the call, with its `result` or with `error`."""
+        self._error = error
         self.event.set()
+
+    def outcome(self) -> T:
+        """Return the result of the completed call, or raise its error."""
+        if self._error is not None:
+            raise self._error
+        return self.result

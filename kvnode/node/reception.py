@@ -43,26 +43,18 @@ _log: Final = logging.getLogger(__name__)
 
 
 class Reception:
-    """Dispatches connections to `peers` and `clients`. `choose` returns a random number below its argument.
+    """Dispatches connections to `peers` and `clients`.
 
     Unless the node is `insecure`, it refuses unencrypted connections from other machines even before the cluster is
     locked.
     """
 
-    def __init__(
-        self,
-        membership: Membership,
-        peers: Peers,
-        clients: ClientServer,
-        *,
-        choose: Callable[[int], int] = secrets.randbelow,
-        insecure: bool = False,
-    ) -> None:
+    def __init__(self, membership: Membership, peers: Peers, clients: ClientServer, *, insecure: bool = False) -> None:
         self._insecure: Final = insecure
         self._membership: Final = membership
         self._peers: Final = peers
         self._clients: Final = clients
-        self._greeting: Final = Unfinished(choose)
+        self._greeting: Final = Unfinished(secrets.randbelow)
         self._failures: Final = FailureLog()
         self.connections: Final[set[Connection]] = set()
 

@@ -28,6 +28,7 @@ from kvnode.core.replica import Replica
 from kvnode.data.clock import SYSTEM, Clock
 from kvnode.data.system.line_writer import writer_to
 from kvnode.data.system.logs import FLUSH_TIMEOUT_S, RecentLines, set_up_logging
+from kvnode.data.system.wakeup import Wakeup
 from kvnode.node.agent_sockets import serve_each_agent
 from kvnode.node.clients.admin import Inspector
 from kvnode.node.clients.limits import ClientLimits
@@ -54,6 +55,7 @@ from kvnode.store.base import Store
 from kvnode.transport.address import Address, parse_address
 from kvnode.transport.base import Listener
 from kvnode.transport.by_kind import TransportByKind
+from kvnode.transport.tasks import first_in
 
 from .clock import NodeClock
 from .descriptors import have_descriptors
@@ -138,7 +140,7 @@ class Node:
         self._advertise: Final = advertise
         self._manager: Final = ServiceManager()
         self._ended = anyio.Event()
-        self._local_host = anyio.Event()
+        self._local_host: Final = Wakeup()
         self.peers.on_local_host = self._local_host.set
         self.driver.reports.listen(_log_report)
         self._troubles: Final = Troubles(self.driver, self._clock)
@@ -146,7 +148,7 @@ class Node:
             self.driver, node_clock.steps, was_waiting=self._troubles.is_open(CLOCK), machine=clock
         )
         self._surroundings: Final = surroundings or Lan(self.peers.link_ends)
-        tell_when_retired(self.driver, join=lambda: self._local_host.set())
+        tell_when_retired(self.driver, join=self._local_host.set)
 
     # -- running ---------------------------------------------------------------------------------------------
 
@@ -245,8 +247,7 @@ class Node:
         """Maintain this node's record, which makes it a member and publishes its addresses."""
         with suppress(Stopping):
             while True:
-                self._local_host = anyio.Event()
-                self.peers.on_local_host = self._local_host.set
+                self._local_host.clear()
                 await self.driver.call(self._set_addresses)
                 await self._local_host.wait()
                 await anyio.sleep(ANNOUNCE_DELAY_S)
@@ -332,7 +333,7 @@ async def _run_until_signal(config: NodeConfig, ready: Ready) -> bool:
     """
     stop, signalled = anyio.Event(), anyio.Event()
     async with anyio.create_task_group() as tasks:
-        with _signals() as received:
+        with anyio.open_signal_receiver(signal.SIGTERM, signal.SIGINT) as received:
 
             async def listen() -> None:
                 async for _ in received:
@@ -345,10 +346,6 @@ async def _run_until_signal(config: NodeConfig, ready: Ready) -> bool:
             await run_node(config, ready=ready, stop=stop, restart=stop.set)
             tasks.cancel_scope.cancel()
     return stop.is_set() and not signalled.is_set()
-
-
-def _signals() -> Any:
-    return anyio.open_signal_receiver(signal.SIGTERM, signal.SIGINT)
 
 
 def main(settings: Settings, *, out: Any = None) -> int:
@@ -375,7 +372,7 @@ def main(settings: Settings, *, out: Any = None) -> int:
     try:
         again = anyio.run(_run_until_signal, config, ready, backend=config.backend, backend_options=options)
     except (StartError, BaseExceptionGroup) as err:
-        failure = _start_error(err)
+        failure = first_in(err, StartError)
         if failure is None:
             raise
         print(f"kv: {failure}", file=sys.stderr)  # noqa: T201  # plain text, regardless of the log format
@@ -386,10 +383,3 @@ def main(settings: Settings, *, out: Any = None) -> int:
     if again:
         start_again()
     return 0
-
-
-def _start_error(err: BaseException) -> StartError | None:
-    """Extract the StartError, if any, from nested exception groups."""
-    if isinstance(err, BaseExceptionGroup):
-        return next((found for inner in err.exceptions if (found := _start_error(inner))), None)
-    return err if isinstance(err, StartError) else None

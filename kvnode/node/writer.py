@@ -18,21 +18,21 @@ import time
 from collections import deque
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import Any, BinaryIO, Final, Protocol, TypeVar
+from typing import Any, BinaryIO, Final, TypeVar
 
 import anyio
 import anyio.lowlevel
 
 from kvnode.core.effects import Persist
-from kvnode.store.base import Batch, StoreError
+from kvnode.data.system.wakeup import Wakeup
+from kvnode.store.base import Batch, Store, StoreError
 from kvnode.transport.callbacks import Callback, callback
-from kvnode.transport.tasks import run_beside
-from kvnode.transport.wakeups import Signal, signals
 from kvnode.transport.worker import Worker
 
 from .disk_speed import Pace
 from .errors import Stopping
 from .history_usage import PastUse
+from .pending import PendingCall
 
 LINGER_S: Final = 0.02
 """How long data is batched if no caller is waiting for it. A node that only receives replicated changes then syncs
@@ -47,47 +47,6 @@ RETRY_MOST_S: Final = 30.0
 T = TypeVar("T")
 
 
-class _Job:
-    """A job to run between two commits, and its outcome."""
-
-    __slots__ = ("do", "error", "event", "result")
-
-    def __init__(self, do: Callable[[], Any]) -> None:
-        self.do = do
-        self.event = anyio.Event()
-        self.result: Any = None
-        self.error: Exception | None = None
-
-
-class Commits(Protocol):
-    """The store interface that the writer needs (see :mod:`kvnode.store.base`)."""
-
-    @property
-    def blocking(self) -> bool:
-        """True if the methods below may block and so belong on a thread."""
-
-    def is_brief(self, batches: Sequence[Persist]) -> bool:
-        """Return whether committing these batches takes at most one small write and sync."""
-
-    def commit(self, batches: Sequence[Persist], *, dense: bool = False) -> None:
-        """Store all batches durably in one transaction. `dense` trades CPU time for size. Raises StoreError."""
-
-    def backup(self) -> BinaryIO:
-        """Return a copy of all committed data, open for reading. Raises StoreError."""
-
-    def read_back(self, low: bytes, limit: int) -> list[tuple[bytes, bytes | None]]:
-        """Return rows as currently stored, with None for a damaged record. Raises StoreError."""
-
-    def compact(self) -> tuple[int, int]:
-        """Reclaim unused space, and return the bytes on disk before and after. Raises StoreError."""
-
-    def past(self, low: bytes, high: bytes, limit: int) -> list[tuple[bytes, bytes]]:
-        """Return history rows in reverse order. Raises StoreError."""
-
-    def forget_past(self, keys: Sequence[bytes]) -> None:
-        """Delete history rows. Raises StoreError."""
-
-
 class Writer:
     """Commits transactions in order.
 
@@ -98,7 +57,7 @@ class Writer:
 
     def __init__(
         self,
-        store: Commits,
+        store: Store,
         done: Callable[[int], None],
         failing: Callable[[str | None], None],
         *,
@@ -117,9 +76,8 @@ class Writer:
         self._in_flight = 0
         self._in_job = False
         """True while a job is running."""
-        self._jobs: deque[_Job] = deque()
-        self._wake: Signal | None = None
-        """Wakes the task; None unless it is waiting."""
+        self._jobs: deque[PendingCall[Any]] = deque()
+        self._wake: Final = Wakeup()
         self._inline: Callback | None = None
         """Schedules a commit on the event loop; None unless the writer is running."""
         self._inline_due = False
@@ -163,7 +121,7 @@ class Writer:
         if len(self._pending) > MERGE_ABOVE:
             self.hurry()
         elif not self._lingers:
-            self._wake_task()
+            self._wake.set()
 
     def hurry(self) -> None:
         """Commit without delay, because a caller is waiting for the queued data."""
@@ -178,7 +136,7 @@ class Writer:
     def _commit_soon(self) -> None:
         """Make the task commit immediately."""
         self._urgent = True
-        self._wake_task()
+        self._wake.set()
 
     @property
     def _commits_inline(self) -> bool:
@@ -219,21 +177,23 @@ class Writer:
         """
         if self._ending:
             raise Stopping
-        job = _Job(do)
+        job = PendingCall(do)
         self._jobs.append(job)
-        self._wake_task()
+        self._wake.set()
         with anyio.CancelScope(shield=True):
             await job.event.wait()
-        if job.error is not None:
-            raise job.error
-        result: T = job.result
-        return result
+        return job.outcome()
 
     async def run(self) -> None:
         """Commit until :meth:`end`, then flush the pending data, or drop it if the store fails."""
         self._inline = callback(self._commit_inline)
         try:
-            await run_beside(self._run, self._inline.end, (self._inline.run,))
+            async with anyio.create_task_group() as tasks:
+                tasks.start_soon(self._inline.run)
+                try:
+                    await self._run()
+                finally:
+                    self._inline.end()
         finally:
             self._inline = None
             self._worker.close()
@@ -256,16 +216,11 @@ class Writer:
     def end(self) -> None:
         """Signal the end of input: run() returns after its last commit."""
         self._ending = True
-        self._wake_task()
-
-    def _wake_task(self) -> None:
-        if self._wake is not None:
-            self._wake.set()
-            self._wake = None
+        self._wake.set()
 
     async def _woken(self) -> None:
         """Wait for new work."""
-        self._wake = signals()()
+        self._wake.clear()
         await self._wake.wait()
 
     async def _wait_for_work(self) -> None:
@@ -297,10 +252,11 @@ class Writer:
         try:
             job.result = await self._off_loop(job.do)
         except Exception as err:
-            job.error = err
+            job.answer(err)
+        else:
+            job.answer()
         finally:
             self._in_job = False
-        job.event.set()
 
     async def _off_loop(self, do: Callable[[], T]) -> T:
         """Call the store: on the thread, if it may block."""

@@ -12,7 +12,8 @@ XOR, and a page with both old counters would pass for the new one.
 from __future__ import annotations
 
 import struct
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
+from dataclasses import dataclass, field
 from hashlib import blake2b
 from typing import Final
 
@@ -48,18 +49,16 @@ def all_sound(table: str, rows: Iterable[tuple[bytes, bytes, int]]) -> bool:
     return True
 
 
+@dataclass(slots=True)
 class Tally:
     """Each table's row count and the XOR of its row checksums."""
 
-    __slots__ = ("counts", "sums")
-
-    def __init__(self, counts: Mapping[str, int] | None = None, sums: Mapping[str, int] | None = None) -> None:
-        self.counts: dict[str, int] = dict.fromkeys(TABLES, 0) if counts is None else dict(counts)
-        self.sums: dict[str, int] = dict.fromkeys(TABLES, 0) if sums is None else dict(sums)
+    counts: dict[str, int] = field(default_factory=lambda: dict.fromkeys(TABLES, 0))
+    sums: dict[str, int] = field(default_factory=lambda: dict.fromkeys(TABLES, 0))
 
     def copy(self) -> Tally:
         """Return an independent copy."""
-        return Tally(self.counts, self.sums)
+        return Tally(dict(self.counts), dict(self.sums))
 
     def add(self, table: str, checksum: int) -> None:
         """Add a row to the tally."""
@@ -85,11 +84,3 @@ class Tally:
         for table, (count, checksum) in zip(TABLES, pairs, strict=False):
             tally.counts[table], tally.sums[table] = count, checksum
         return tally
-
-    def __eq__(self, other: object) -> bool:
-        return isinstance(other, Tally) and self.counts == other.counts and self.sums == other.sums
-
-    __hash__ = None  # type: ignore[assignment]  # mutable
-
-    def __repr__(self) -> str:
-        return f"Tally({self.counts}, {self.sums})"

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Callable, Coroutine, Iterable
+from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
-from typing import Any, Final
+from typing import Final
 
 import anyio
-from anyio.abc import TaskGroup, TaskStatus
+from anyio.abc import TaskGroup
 
 _ENDS_PROGRAM: Final = (KeyboardInterrupt, SystemExit)
 
@@ -30,37 +30,15 @@ async def background_tasks() -> AsyncIterator[TaskGroup]:
                 tasks.cancel_scope.cancel()
     except BaseExceptionGroup as group:
         if not isinstance(failure, _ENDS_PROGRAM):
-            failure = _ending_in(group)
+            failure = first_in(group, *_ENDS_PROGRAM)  # Trio may raise Ctrl-C in any task
         if failure is None:
             raise
     if failure is not None:
         raise failure
 
 
-def _ending_in(group: BaseExceptionGroup[BaseException]) -> BaseException | None:
-    """Find an exception in the group that terminates the program. Trio may raise Ctrl-C in any task."""
-    found: BaseException | None = group.subgroup(_ENDS_PROGRAM)
-    while isinstance(found, BaseExceptionGroup):
-        found = found.exceptions[0]
-    return found
-
-
-async def run_beside(
-    main: Callable[[], Coroutine[Any, Any, None]],
-    ended: Callable[[], None],
-    others: Iterable[Callable[[], Coroutine[Any, Any, None]]],
-    task_status: TaskStatus[None] = anyio.TASK_STATUS_IGNORED,
-) -> None:
-    """Run `main` concurrently with `others`. When it exits for any reason, call `ended` and cancel them.
-
-    Exceptions from any of them are raised as a group.
-    """
-    async with anyio.create_task_group() as tasks:
-        for other in others:
-            tasks.start_soon(other)
-        task_status.started()
-        try:
-            await main()
-        finally:
-            ended()
-            tasks.cancel_scope.cancel()
+def first_in(error: BaseException, *kinds: type[BaseException]) -> BaseException | None:
+    """Return the first exception of one of these kinds: `error` itself, or one in its nested groups."""
+    if isinstance(error, BaseExceptionGroup):
+        return next((found for inner in error.exceptions if (found := first_in(inner, *kinds))), None)
+    return error if isinstance(error, kinds) else None

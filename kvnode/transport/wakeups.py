@@ -1,42 +1,17 @@
-"""Signals and clock reads, using the cheapest mechanism that the running event loop offers.
+"""Completions and clock reads, using the cheapest mechanism that the running event loop offers.
 
 On asyncio, making, awaiting and setting an :class:`anyio.Event` costs about six microseconds, compared with one for a
-plain future. The few places that wait once per message therefore use these signals. Other event loops fall back to
-anyio's.
+plain future. Calls wait once per message, so they use futures. Other event loops fall back to anyio's events.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Generator
+from collections.abc import Callable, Generator
 from typing import Any, Protocol
 
 import anyio
 import anyio.lowlevel
-
-
-class Signal(Protocol):
-    """A one-shot signal. At most one task waits for it, once."""
-
-    def set(self) -> None:
-        """Wake the waiting task. Idempotent."""
-
-    def wait(self) -> Awaitable[object]:
-        """Return an awaitable, which must be awaited immediately."""
-
-
-class _FutureSignal:
-    __slots__ = ("_future",)
-
-    def __init__(self) -> None:
-        self._future: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-
-    def set(self) -> None:
-        if not self._future.done():
-            self._future.set_result(None)
-
-    def wait(self) -> asyncio.Future[None]:
-        return self._future
 
 
 class Completion(Protocol):
@@ -78,11 +53,6 @@ def on_asyncio() -> bool:
     except RuntimeError:
         return False
     return True
-
-
-def signals() -> Callable[[], Signal]:
-    """Return the signal factory for the running event loop."""
-    return _FutureSignal if on_asyncio() else anyio.Event
 
 
 def endings() -> Callable[[], Ending]:

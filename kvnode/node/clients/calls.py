@@ -12,13 +12,12 @@ from kvnode.codec import client_messages as p
 from kvnode.core.effects import Now, Refused
 from kvnode.core.entry import decode_record
 from kvnode.core.path import Path
-from kvnode.node.driver import Driver
 from kvnode.node.errors import NodeError, RefusedError, Stopping
 
-from .admin import Answer, Inspector
+from .admin import Answer
 from .follow import Sender
-from .limits import ClientLimits
 from .load import take_in
+from .shared import Shared
 from .validation import RequestError, check_value, checked_path, failure
 from .worker_pool import Jobs
 
@@ -31,28 +30,25 @@ class ClientCalls:
 
     def __init__(
         self,
-        driver: Driver,
-        inspector: Inspector,
+        shared: Shared,
         tasks: TaskGroup,
         send: Callable[[p.Message], object],
         author: Callable[[str | None], str],
-        limits: ClientLimits,
-        senders: dict[int, Sender],
-        principal: str | None = None,
+        principal: str | None,
     ) -> None:
         self._principal: Final = principal
-        self._driver: Final = driver
+        self._driver: Final = shared.driver
         self._send: Final = send
         self._author: Final = author
-        self._senders: Final = senders
-        self._jobs: Final = Jobs(tasks, max_workers=limits.workers, max_waiting=limits.waiting)
+        self._senders: Final = shared.senders
+        self._jobs: Final = Jobs(tasks, max_workers=shared.limits.workers, max_waiting=shared.limits.waiting)
         self._cancelled: set[int] = set()
         self._in_work: set[int] = set()
         self.handlers: Final[dict[type[p.Message], Callable[[Any], None]]] = {
             p.SendEvent: self._send_event,
-            p.Retire: self._retire,
+            p.Retire: partial(self._call, self._retire),
             p.Load: self._load,
-            **{kind: partial(self._inspect, answer) for kind, answer in inspector.answers.items()},
+            **{kind: partial(self._inspect, answer) for kind, answer in shared.inspector.answers.items()},
         }
 
     def answer(self, answers: Mapping[type[p.Message], Callable[[Any], Awaitable[Any]]]) -> None:
@@ -90,26 +86,17 @@ class ClientCalls:
         if not request.quiet:
             self._send(p.Done(request.id))
 
-    def _retire(self, request: p.Retire) -> None:
-        async def retire() -> p.Message:
-            refused = await self._driver.call(lambda replica, now: replica.retire(request.name, now))
-            if refused is not None:
-                raise RefusedError(refused)
-            return p.Done(request.id)
-
-        self._later(request.id, retire)
+    async def _retire(self, request: p.Retire) -> None:
+        refused = await self._driver.call(lambda replica, now: replica.retire(request.name, now))
+        if refused is not None:
+            raise RefusedError(refused)
 
     def _load(self, request: p.Load) -> None:
         try:
             records = [decode_record(record) for record in request.records]
         except ValueError as err:
             raise RequestError("bad_value", f"not a stored record: {err}") from None
-
-        async def load() -> p.Message:
-            new = await self._driver.call(lambda replica, now: take_in(replica, records, now))
-            return p.Done(request.id, new)
-
-        self._later(request.id, load)
+        self._call(lambda _: self._driver.call(lambda replica, now: take_in(replica, records, now)), request)
 
     def _inspect(self, answer: Answer, request: Any) -> None:
         """Handle an administrative request."""
@@ -117,31 +104,18 @@ class ClientCalls:
 
     def _call(self, handler: Callable[[Any], Awaitable[Any]], request: Any) -> None:
         """Run a handler in the pool, and reply with its value or its refusal."""
-
-        async def reply() -> p.Message:
-            try:
-                return p.Done(request.id, await handler(request))
-            except RequestError as err:
-                return p.Fail(request.id, err.code, str(err))
-
-        self._later(request.id, reply)
-
-    def _later(self, id: int, answer: Callable[[], Awaitable[p.Message]]) -> None:
-        """Run an async handler in the pool and reply with its result."""
+        id = request.id
         self._in_work.add(id)
 
         async def job() -> None:
             if id not in self._cancelled:
-                await self._answer(id, answer)
+                try:
+                    reply: p.Message = p.Done(id, await handler(request))
+                except NodeError as err:
+                    reply = failure(id, err)
+                if id not in self._cancelled:
+                    self._send(reply)
             self._in_work.discard(id)
             self._cancelled.discard(id)
 
         self._jobs.add(job)
-
-    async def _answer(self, id: int, answer: Callable[[], Awaitable[p.Message]]) -> None:
-        try:
-            message: p.Message = await answer()
-        except NodeError as err:
-            message = failure(id, err)
-        if id not in self._cancelled:
-            self._send(message)

@@ -14,6 +14,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
 from typing import Final, NamedTuple
 
 from kvnode.codec.client import cost_of
@@ -23,10 +24,11 @@ from kvnode.core.effects import Notify
 from kvnode.core.entry import Siblings
 from kvnode.core.path import Pattern, path_key
 from kvnode.core.pattern_index import PatternIndex
+from kvnode.core.replica import Replica
 from kvnode.core.ticks import Known
 
 from .passes import Entry, Pass, news_for, send_rows
-from .rows import Readable, RowEncoder, View
+from .rows import RowEncoder, View
 from .streams import FRAME_BYTES, TURN_KEYS, Emit, Stream
 from .sweep import Sweep, shows
 from .validation import RequestError
@@ -43,15 +45,13 @@ class Sender(NamedTuple):
     served: tuple[int, ...] = ()
 
 
+@dataclass(slots=True, eq=False)
 class Added:
     """The patterns that one request has added to a stream."""
 
-    __slots__ = ("number", "patterns", "stream")
-
-    def __init__(self, stream: FollowStream, number: int, patterns: dict[str, Pattern]) -> None:
-        self.stream: Final = stream
-        self.number: Final = number
-        self.patterns: Final = patterns
+    stream: FollowStream
+    number: int
+    patterns: dict[str, Pattern]
 
 
 class FollowStream(Stream):
@@ -62,7 +62,7 @@ class FollowStream(Stream):
         id: int,
         credits: int,
         index: PatternIndex[Added],
-        replica: Readable,
+        replica: Replica,
         encoder: RowEncoder,
         *,
         latest: bool = False,

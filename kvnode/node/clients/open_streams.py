@@ -19,7 +19,7 @@ from kvnode.transport.callbacks import callback
 from .changes import ChangesStream
 from .follow import FollowStream
 from .gate import Gate
-from .rows import Scope
+from .rows import RowEncoder, Scope
 from .shared import Shared
 from .streams import BackupStream, Cursor, DumpStream, Emit, EventStream, Stream, TreeStream
 from .validation import (
@@ -176,9 +176,12 @@ class OpenStreams:
         elif isinstance(stream, (BackupStream, FollowStream)):
             stream.close()
 
+    def _encoder_for(self, request: p.Tree | p.Watch | Follow) -> RowEncoder:
+        return self._shared.key_encoder if request.keys else self._shared.encoder
+
     def _tree(self, request: p.Tree) -> None:
         cursor = Cursor(checked_scope(request, self._gate.view), request.after)
-        replica, encoder = self._driver.replica, self._shared.encoders[request.keys]
+        replica, encoder = self._driver.replica, self._encoder_for(request)
         self._open(TreeStream(request.id, request.credits, cursor, replica, encoder, conflicts=request.conflicts))
 
     def _dump(self, request: p.Dump) -> None:
@@ -211,7 +214,7 @@ class OpenStreams:
             request.credits,
             checked_scope(request, self._gate.view),
             self._driver.replica,
-            self._shared.encoders[request.keys],
+            self._encoder_for(request),
             latest=request.latest,
             filtered=self._gate.view is not None,
         )
@@ -231,7 +234,7 @@ class OpenStreams:
             request.credits,
             self._shared.followers.index,
             self._driver.replica,
-            self._shared.encoders[request.keys],
+            self._encoder_for(request),
             latest=request.latest,
             events=request.events,
             owner=self._owner,

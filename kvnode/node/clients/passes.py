@@ -12,9 +12,10 @@ from typing import Any, Final, Protocol
 from kvnode.codec.client import cost_of, ranges_of, reading_print
 from kvnode.codec.client_messages import DELTA, Marker, Rows
 from kvnode.core.entry import Siblings
+from kvnode.core.replica import Replica
 from kvnode.core.ticks import Known
 
-from .rows import Readable, RowEncoder
+from .rows import RowEncoder
 from .streams import FRAME_BYTES, Emit, Stream
 
 Entry = tuple[bytes, Siblings]
@@ -26,7 +27,7 @@ class Scan(Protocol):
     at: bytes
     done: bool
 
-    def next(self, replica: Readable) -> Iterator[Entry]:
+    def next(self, replica: Replica) -> Iterator[Entry]:
         """Yield the next batch of entries, starting at `at`."""
 
 
@@ -51,7 +52,7 @@ class Pass:
         context = self.context
         return context is None or any(v.until is not None or not context.has(v.inc, v.tick) for v in siblings)
 
-    def rows(self, replica: Readable, encoder: RowEncoder) -> Iterator[Entry]:
+    def rows(self, replica: Replica, encoder: RowEncoder) -> Iterator[Entry]:
         """Yield the next batch of entries: either those with a value, or those new to the client."""
         for key, siblings in self.scan.next(replica):
             dots = encoder.live_dots(siblings)
@@ -62,7 +63,7 @@ class Pass:
             elif dots:
                 yield key, siblings
 
-    def end(self, id: int, replica: Readable, *, filtered: bool) -> tuple[Marker, Known]:
+    def end(self, id: int, replica: Replica, *, filtered: bool) -> tuple[Marker, Known]:
         """Return the marker and the context that it represents.
 
         The rest of what the node knows is withheld from a client that may not see everything (`filtered`).

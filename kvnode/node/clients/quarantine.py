@@ -13,11 +13,10 @@ from kvnode.core.policy import live
 from kvnode.core.quarantine import Quarantined
 from kvnode.core.replica import Replica
 from kvnode.core.ticks import Dot
-from kvnode.node.acks import parse_ack
 from kvnode.node.driver import Driver
 
 from .streams import FRAME_BYTES
-from .validation import RequestError
+from .validation import RequestError, checked_level
 
 MOST_TIMEOUT_MS: Final = 3_600_000
 
@@ -48,10 +47,7 @@ class SetAside:
 
         The write is conditional on the current versions, so it never overwrites an intervening change.
         """
-        try:
-            ack = parse_ack(request.ack)
-        except ValueError as err:
-            raise RequestError("bad_request", str(err)) from None
+        ack = checked_level(request.ack)
         held = self._find(request.number)
         wall = self._driver.now().wall
         present = live(self._driver.replica.tree.get(held.key), wall)

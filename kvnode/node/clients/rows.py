@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import Any, Final, Protocol
+from typing import Any, Final
 
 import msgspec
 
@@ -12,9 +12,8 @@ from kvnode.codec.client_messages import CONFLICT, CUT, EXPIRED, KEYS, STALE, Go
 from kvnode.codec.values import ValueCodecError, pack, unpack
 from kvnode.core.entry import LAZY, NIL, PLAIN, VALUE, Siblings, Version
 from kvnode.core.path import Path, Pattern, key_range_end, path_key
-from kvnode.core.policy import Policy, in_conflict, live, read
-from kvnode.core.ticks import Known
-from kvnode.core.tree import Tree
+from kvnode.core.policy import in_conflict, live, read
+from kvnode.core.replica import Replica
 
 MAX_ROW_BYTES: Final = 4 * 1024 * 1024
 """In a row larger than this, only the winning sibling keeps its value."""
@@ -27,25 +26,6 @@ View = Callable[[tuple[str | int, ...]], bool]
 """A predicate for the paths that a user may read."""
 _GOT: Final = Got.__struct_config__.tag
 _JOINING: Final = frozenset({"union", "merge"})
-
-
-class Readable(Protocol):
-    """The replica interface needed to serve clients, for use between its owner's turns."""
-
-    @property
-    def tree(self) -> Tree:
-        """The entries."""
-
-    @property
-    def known(self) -> Known:
-        """The ticks that the node knows."""
-
-    @property
-    def is_current(self) -> bool:
-        """True if the node may serve as current (R5)."""
-
-    def policy_of(self, path: tuple[str | int, ...]) -> Policy:
-        """Return the conflict policy of a path."""
 
 
 class Scope:
@@ -100,7 +80,7 @@ class RowEncoder:
 
     def __init__(
         self,
-        replica: Readable,
+        replica: Replica,
         wall_ms: Callable[[], int],
         *,
         values: bool = True,

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from typing import Any, Final
 
 import anyio
@@ -18,19 +18,14 @@ from kvnode.transport.base import Connection
 from kvnode.transport.frame_reader import Frames
 
 from .admin import Inspector
-from .follow import Followers, Sender
 from .limits import ClientLimits
-from .recent_events import RecentEvents
-from .rows import RowEncoder
 from .session import ClientSession
 from .shared import Shared
-from .streams import EventStream, event_row
-from .type_guard import TypeGuard
-from .watch import WatchIndex
+from .streams import event_row
 
 
-class ClientServer:
-    """Serves clients from `driver`. `wall_ms` is the clock used for expiry, by default the driver's."""
+class ClientServer(Shared):
+    """Serves clients from `driver`."""
 
     def __init__(
         self,
@@ -39,32 +34,19 @@ class ClientServer:
         limits: ClientLimits | None = None,
         inspector: Inspector | None = None,
         membership: Membership | None = None,
-        wall_ms: Callable[[], int] | None = None,
     ) -> None:
-        self.driver: Final = driver
-        self.limits: Final = limits or ClientLimits()
-        wall_ms = wall_ms or driver.wall_ms
-        self.encoder: Final = RowEncoder(driver.replica, wall_ms, is_stale=driver.is_stale)
-        self.key_encoder: Final = RowEncoder(driver.replica, wall_ms, values=False, is_stale=driver.is_stale)
-        self.watches: Final = WatchIndex()
-        self.followers: Final = Followers()
-        self.events: Final[dict[EventStream, None]] = {}
-        self._recent: Final = RecentEvents()
-        self._senders: Final[dict[int, Sender]] = {}
-        """The local senders of undelivered events, by sequence number."""
-        self.inspector: Final = inspector or Inspector(driver)
-        self._membership: Final = membership or Membership(None, driver.replica.name, None)
-        self._types: Final = TypeGuard(driver.replica.state)
+        membership = membership or Membership(None, driver.replica.name, None)
+        super().__init__(driver, limits or ClientLimits(), inspector or Inspector(driver), membership)
         self._sessions: Final[dict[ClientSession, None]] = {}
-        self._membership.on_change(lambda news: self._rights_changed())
+        self.membership.on_change(lambda news: self._rights_changed())
         self._remove: Final = (driver.on_notify(self._notify), driver.on_deliver(self._deliver))
 
     async def serve(
         self, connection: Connection, frames: Frames, hello: p.ClientHello, caller: Caller = OPERATOR
     ) -> None:
         """Serve an accepted connection whose first frame is a client's hello, until it closes."""
-        if hello.auth is not None and self._membership.is_secured:
-            caller = await self._membership.log_in(caller, hello.auth, connection.peer)
+        if hello.auth is not None and self.membership.is_secured:
+            caller = await self.membership.log_in(caller, hello.auth, connection.peer)
         if not caller.is_known:
             why = "this cluster is secured: log in, or use the node's Unix socket (sudo kv, on its host)"
             await _refuse(connection, "login_required", why if hello.auth is None else "this login is not known here")
@@ -78,23 +60,8 @@ class ClientServer:
             full = f"this node already serves {counted(self.limits.connections, 'client')}"
             await _refuse(connection, "limit", f"{full}: close some connections, or raise its limits.max_connections")
             return
-        encoders = (self.encoder, self.key_encoder)
-        shared = Shared(
-            self.driver,
-            self.limits,
-            encoders,
-            self.watches,
-            self.followers,
-            self.events,
-            self._senders,
-            self.status,
-            self.inspector,
-            self._membership,
-            self._types,
-            self._recent,
-        )
         async with anyio.create_task_group() as tasks:
-            session = ClientSession(shared, connection, frames, hello, tasks, caller)
+            session = ClientSession(self, connection, frames, hello, tasks, caller)
             self._sessions[session] = None
             try:
                 await session.run(version)
@@ -140,8 +107,8 @@ class ClientServer:
             self.followers.notify(changes)
 
     def _deliver(self, event: Event) -> None:
-        sender = self._senders.pop(event.seq, None) if event.session == self.driver.replica.session else None
-        self._recent.add(event, self.driver.turn_time.mono)
+        sender = self.senders.pop(event.seq, None) if event.session == self.driver.replica.session else None
+        self.recent.add(event, self.driver.turn_time.mono)
         row = event_row(event)
         for stream in self.events:
             if stream.deliver(event, row):

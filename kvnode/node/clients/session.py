@@ -31,7 +31,7 @@ from .open_streams import OpenStreams
 from .outside_view import check_read
 from .shared import Shared
 from .trust import TrustCalls
-from .validation import RequestError, checked_path
+from .validation import RequestError, checked_path, failure
 from .writes import ClientWrites
 
 SOFTWARE: Final = "kvnode"
@@ -65,30 +65,12 @@ class ClientSession:
         self._connection: Final = connection
         self._frames: Final = frames
         self._tasks: Final = tasks
-        self._writes: Final = ClientWrites(
-            self._driver,
-            self._send,
-            self._author_of,
-            most=shared.limits.writes,
-            timeout_ms=shared.limits.timeout_ms,
-            principal=caller.user,
-            types=shared.types,
-            may_read=lambda path: self._gate.rights.reads(path),
-        )
+        self._writes: Final = ClientWrites(shared, self._gate, self._send, self._author_of, caller.user)
         self._read_at = 0
         self._rest: list[bytes] = []
         """Requests that have been received but not yet handled."""
         self._heard = True
-        self._calls: Final = ClientCalls(
-            self._driver,
-            shared.inspector,
-            tasks,
-            self._send,
-            self._author_of,
-            shared.limits,
-            shared.senders,
-            caller.user,
-        )
+        self._calls: Final = ClientCalls(shared, tasks, self._send, self._author_of, caller.user)
         self._calls.answer(self._trust.answers)
         self._streams: Final = OpenStreams(shared, connection, tasks, self._gate, self._send, self._calls)
         self._handlers: Final[dict[type[p.Message], Callable[[Any], None]]] = {
@@ -244,12 +226,12 @@ class ClientSession:
                 check_read(self._node_view, request)
             self._handlers[kind](request)
         except RequestError as refused:
-            self._send(p.Fail(request.id, refused.code, str(refused)))
+            self._send(failure(request.id, refused))
         return kind
 
     def _get(self, request: p.Get) -> None:
         id, key = request.id, request.key
-        self._send_encoded(id, self._shared.encoders[0].got(id, key, self._driver.replica.tree.get(key)))
+        self._send_encoded(id, self._shared.encoder.got(id, key, self._driver.replica.tree.get(key)))
 
     def _status(self, request: p.Status) -> None:
         status = self._shared.status()

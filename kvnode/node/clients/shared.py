@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from typing import Any, NamedTuple
+from abc import ABC, abstractmethod
+from typing import Any, Final
 
 from kvnode.node.driver import Driver
 from kvnode.node.membership import Membership
@@ -18,20 +18,24 @@ from .type_guard import TypeGuard
 from .watch import WatchIndex
 
 
-class Shared(NamedTuple):
-    """State shared by a node's sessions."""
+class Shared(ABC):
+    """The part of the server that its sessions use."""
 
-    driver: Driver
-    limits: ClientLimits
-    encoders: tuple[RowEncoder, RowEncoder]
-    """The encoder for full rows, and the one for key-only rows."""
-    watches: WatchIndex
-    followers: Followers
-    events: dict[EventStream, None]
-    senders: dict[int, Sender]
-    """The local senders of undelivered events, by sequence number."""
-    status: Callable[[], dict[str, Any]]
-    inspector: Inspector
-    membership: Membership
-    types: TypeGuard
-    recent: RecentEvents
+    def __init__(self, driver: Driver, limits: ClientLimits, inspector: Inspector, membership: Membership) -> None:
+        self.driver: Final = driver
+        self.limits: Final = limits
+        self.inspector: Final = inspector
+        self.membership: Final = membership
+        self.encoder: Final = RowEncoder(driver.replica, driver.wall_ms, is_stale=driver.is_stale)
+        self.key_encoder: Final = RowEncoder(driver.replica, driver.wall_ms, values=False, is_stale=driver.is_stale)
+        self.watches: Final = WatchIndex()
+        self.followers: Final = Followers()
+        self.events: Final[dict[EventStream, None]] = {}
+        self.recent: Final = RecentEvents()
+        self.senders: Final[dict[int, Sender]] = {}
+        """The local senders of undelivered events, by sequence number."""
+        self.types: Final = TypeGuard(driver.replica.state)
+
+    @abstractmethod
+    def status(self) -> dict[str, Any]:
+        """Return the node's status, including client statistics."""

@@ -16,11 +16,12 @@ from kvnode.codec.client_messages import Chunk, Done, DumpRows, EventRow, EventR
 from kvnode.core.entry import Siblings, encode_record
 from kvnode.core.messages import Event
 from kvnode.core.policy import is_undecided
+from kvnode.core.replica import Replica
 from kvnode.core.ticks import Known
 from kvnode.node.errors import NodeError
 from kvnode.store.base import StoreError
 
-from .rows import Readable, RowEncoder, Scope
+from .rows import RowEncoder, Scope
 
 Emit = Callable[[Message], int]
 """Sends a message and returns the size of its payload in bytes."""
@@ -56,9 +57,9 @@ class Stream(ABC):
         self.credits = min(self.credits + credits, MAX_CREDITS)
 
     @property
-    @abstractmethod
     def ready(self) -> bool:
         """True if produce() would emit something now."""
+        return not self.ended and self.credits > 0
 
     @abstractmethod
     def produce(self, emit: Emit) -> None:
@@ -73,7 +74,7 @@ class Cursor:
         self.at = scope.low if after is None else max(scope.low, after + b"\0")
         self.done = False
 
-    def next(self, replica: Readable) -> Iterator[tuple[bytes, Siblings]]:
+    def next(self, replica: Replica) -> Iterator[tuple[bytes, Siblings]]:
         """Yield the next entries in the scope, examining at most :data:`TURN_KEYS`.
 
         Consume the iterator within one turn. If the caller stops early, the cursor is left just past the last entry
@@ -95,18 +96,13 @@ class TreeStream(Stream):
     """A subtree in path order; with `conflicts`, only the entries in conflict."""
 
     def __init__(
-        self, id: int, credits: int, cursor: Cursor, replica: Readable, encoder: RowEncoder, *, conflicts: bool
+        self, id: int, credits: int, cursor: Cursor, replica: Replica, encoder: RowEncoder, *, conflicts: bool
     ) -> None:
         super().__init__(id, credits)
         self._cursor = cursor
         self._replica = replica
         self._encoder = encoder
         self._conflicts = conflicts
-
-    @property
-    def ready(self) -> bool:
-        """True if there is something to send."""
-        return not self.ended and self.credits > 0
 
     def produce(self, emit: Emit) -> None:
         """Emit some rows."""
@@ -133,16 +129,11 @@ class TreeStream(Stream):
 class DumpStream(Stream):
     """All records, then the known ticks frozen at the start, each of which the records contain or supersede."""
 
-    def __init__(self, id: int, credits: int, cursor: Cursor, replica: Readable) -> None:
+    def __init__(self, id: int, credits: int, cursor: Cursor, replica: Replica) -> None:
         super().__init__(id, credits)
         self._cursor = cursor
         self._replica = replica
         self._known: Final[Known] = replica.known.copy()
-
-    @property
-    def ready(self) -> bool:
-        """True if there is something to send."""
-        return not self.ended and self.credits > 0
 
     def produce(self, emit: Emit) -> None:
         """Emit some records."""

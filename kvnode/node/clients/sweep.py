@@ -9,9 +9,10 @@ from typing import Final
 from kvnode.core.entry import Siblings
 from kvnode.core.path import Path, Pattern, key_range_end
 from kvnode.core.pattern_index import PatternIndex
+from kvnode.core.replica import Replica
 
 from .passes import Entry
-from .rows import Readable, View
+from .rows import View
 from .streams import TURN_KEYS
 
 
@@ -44,7 +45,7 @@ class Sweep:
         """The key ranges left to scan, as (start, end). The end is None for a single path."""
         return list(self._ranges)
 
-    def next(self, replica: Readable) -> Iterator[Entry]:
+    def next(self, replica: Replica) -> Iterator[Entry]:
         """Yield the next entries, examining at most :data:`TURN_KEYS`, like :meth:`.streams.Cursor.next`."""
         left = TURN_KEYS
         tree, ranges = replica.tree, self._ranges

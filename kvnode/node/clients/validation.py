@@ -12,12 +12,13 @@ from kvnode.core.effects import Change
 from kvnode.core.path import Path, PathError, Pattern, checked_key, pattern
 from kvnode.core.replica import Replica
 from kvnode.core.ticks import Dot, Incarnation, Known, durable_twin, is_volatile, name_of
+from kvnode.node.acks import AckLevel, parse_ack
 from kvnode.node.errors import AckTimeout, NodeError, RefusedError, StoreUnavailable
 
 from .rows import Scope, View
 
 
-class RequestError(Exception):
+class RequestError(NodeError):
     """A request that is answered with Fail."""
 
     def __init__(self, code: str, message: str) -> None:
@@ -111,6 +112,14 @@ def checked_known(ranges: p.Ranges) -> Known:
     try:
         return known_of(ranges)
     except WireError as err:
+        raise RequestError("bad_request", str(err)) from None
+
+
+def checked_level(text: str) -> AckLevel:
+    """Validate an ack level from the wire. Raises RequestError."""
+    try:
+        return parse_ack(text)
+    except ValueError as err:
         raise RequestError("bad_request", str(err)) from None
 
 

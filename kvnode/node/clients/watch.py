@@ -18,10 +18,11 @@ from typing import Final
 
 from kvnode.codec.client_messages import FULL, GAP, Begin, Marker
 from kvnode.core.entry import Siblings
+from kvnode.core.replica import Replica
 from kvnode.core.ticks import Known
 
 from .passes import Pass, news_for, send_rows
-from .rows import Readable, RowEncoder, Scope
+from .rows import RowEncoder, Scope
 from .streams import Cursor, Emit, Stream
 
 MAX_QUEUE: Final = 10_000
@@ -47,7 +48,7 @@ class WatchStream(Stream):
         id: int,
         credits: int,
         scope: Scope,
-        replica: Readable,
+        replica: Replica,
         encoder: RowEncoder,
         *,
         latest: bool = False,

@@ -13,6 +13,8 @@ from typing import Final
 import anyio
 from anyio.abc import TaskGroup
 
+from kvnode.data.system.wakeup import Wakeup
+
 Job = Callable[[], Awaitable[None]]
 
 
@@ -26,7 +28,7 @@ class Jobs:
         self._waiting: deque[Job] = deque()
         self._idle: deque[anyio.Event] = deque()
         self._workers = 0
-        self._roomy: anyio.Event | None = None
+        self._roomy: Final = Wakeup()
 
     def add(self, job: Job) -> None:
         """Queue a job, which must not raise."""
@@ -45,17 +47,15 @@ class Jobs:
     async def room(self) -> None:
         """Wait until the queue has room."""
         while self.full:
-            if self._roomy is None:
-                self._roomy = anyio.Event()
+            self._roomy.clear()
             await self._roomy.wait()
 
     async def _work(self) -> None:
         while True:
             while self._waiting:
                 job = self._waiting.popleft()
-                if self._roomy is not None and not self.full:
+                if not self.full:
                     self._roomy.set()
-                    self._roomy = None
                 await job()
             free = anyio.Event()
             self._idle.append(free)

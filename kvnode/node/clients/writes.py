@@ -9,18 +9,17 @@ import anyio
 
 from kvnode.codec import client_messages as p
 from kvnode.core.effects import Change
-from kvnode.core.path import Path
 from kvnode.data.checking.budget import Budget
 from kvnode.data.clock import until_next
 from kvnode.data.system.wakeup import Wakeup
 from kvnode.data.value_types import MAX_STEPS
-from kvnode.node.acks import LAZY, MEMORY, parse_ack
-from kvnode.node.driver import Driver
+from kvnode.node.acks import LAZY, MEMORY
 from kvnode.node.errors import RefusedError
 from kvnode.node.pending import PendingWrite
 
-from .type_guard import TypeGuard
-from .validation import RequestError, checked_changes, failure
+from .gate import Gate
+from .shared import Shared
+from .validation import RequestError, checked_changes, checked_level, failure
 
 PAUSE_STEPS: Final = 10_000
 """After this much type checking, other clients and peers get a turn."""
@@ -33,31 +32,26 @@ MOST_HELD: Final = 24
 class ClientWrites:
     """Passes writes to the driver, and their replies to `send`.
 
-    At most `most` writes are pending at once: the request reader pauses while :attr:`is_full`. Every write is answered
-    within `timeout_ms`. `author` turns the author that a request names, if any, into the one to record.
+    The request reader pauses while :attr:`is_full`. `author` turns the author that a request names, if any, into the
+    one to record. `principal` is the authenticated user.
     """
 
     def __init__(
         self,
-        driver: Driver,
+        shared: Shared,
+        gate: Gate,
         send: Callable[[p.Message], object],
         author: Callable[[str | None], str],
-        *,
-        most: int,
-        timeout_ms: int,
-        principal: str | None = None,
-        types: TypeGuard | None = None,
-        may_read: Callable[[Path], bool] = lambda path: True,
+        principal: str | None,
     ) -> None:
-        self._types: Final = types
-        self._may_read: Final = may_read
-        self._steps = 0
-        self._principal: Final = principal
-        self._driver: Final = driver
+        self._driver: Final = shared.driver
+        self._limits: Final = shared.limits
+        self._types: Final = shared.types
+        self._gate: Final = gate
         self._send: Final = send
         self._author: Final = author
-        self._most: Final = most
-        self._timeout_ms: Final = timeout_ms
+        self._principal: Final = principal
+        self._steps = 0
         self._waiting: Final[dict[int, PendingWrite]] = {}
         self._held: list[PendingWrite] = []
         self._holds: Final = Wakeup()
@@ -65,7 +59,7 @@ class ClientWrites:
     @property
     def is_full(self) -> bool:
         """True if the caller should pause submitting writes."""
-        return len(self._waiting) >= self._most or self._driver.is_full or self._steps > PAUSE_STEPS
+        return len(self._waiting) >= self._limits.writes or self._driver.is_full or self._steps > PAUSE_STEPS
 
     async def room(self) -> None:
         """Wait until there is room for more writes."""
@@ -87,26 +81,23 @@ class ClientWrites:
         if id in self._waiting:
             raise RequestError("bad_request", f"the id {id} is in use")
         author = self._author(request.author)
-        try:
-            level = parse_ack(request.ack)
-        except ValueError as err:
-            raise RequestError("bad_request", str(err)) from None
+        level = checked_level(request.ack)
         if request.lazy and level is MEMORY:
             level = LAZY
         changes = checked_changes(request.ops, author, self._principal, lazy=level is LAZY)
         if not changes:
             raise RequestError("bad_request", "the batch is empty")
-        if self._types is not None and self._types.concerns(changes) and not self._fit(self._types, id, changes):
+        if self._types.concerns(changes) and not self._fit(id, changes):
             return
-        due = mono + min(max(request.timeout_ms, 0), self._timeout_ms)
+        due = mono + min(max(request.timeout_ms, 0), self._limits.timeout_ms)
         done = self._answer_quietly if request.quiet else self._answer
         write = self._waiting[id] = PendingWrite(changes, level, due, done, id)
         self._driver.submit(write)
 
-    def _fit(self, types: TypeGuard, id: int, changes: list[Change]) -> bool:
+    def _fit(self, id: int, changes: list[Change]) -> bool:
         """Return whether the changes match their types, and send the refusal if not."""
         budget = Budget(MAX_STEPS)
-        found = types.mismatch(changes, budget, self._may_read)
+        found = self._types.mismatch(changes, budget, self._gate.rights.reads)
         self._steps += MAX_STEPS - budget.left
         if found is not None:
             self._driver.counters["refused"] += 1

@@ -6,12 +6,13 @@ meaningless and may lead to an unrelated process, so only nodes that listen excl
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from ipaddress import ip_address
 from typing import Final
 
-from kvnode.core.entry import Siblings, plain
+from kvnode.core.entry import Siblings
 from kvnode.core.path import path_key
+from kvnode.core.system import maps_in
 from kvnode.core.tree import Tree
 from kvnode.transport.address import Address, AddressError, parse_address
 
@@ -41,9 +42,8 @@ def learned(tree: Tree, own_name: str, *, loopback: bool) -> dict[str, tuple[Add
 def _addresses(siblings: Siblings) -> list[Address]:
     """Return the addresses of all siblings, newest first. If records conflict, one of them is right."""
     found: dict[Address, None] = {}
-    for version in sorted(siblings, key=lambda v: v.order, reverse=True):
-        value = None if version.is_tombstone else plain(bytes(version.details.value))
-        texts = value.get("addresses") if isinstance(value, Mapping) else None
+    for record in maps_in(sorted(siblings, key=lambda v: v.order, reverse=True)):
+        texts = record.get("addresses")
         for text in texts if isinstance(texts, list) else ():
             address = _read(text)
             if address is not None:

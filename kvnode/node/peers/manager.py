@@ -72,11 +72,9 @@ class Peers:
         dial: DialLimits | None = None,
         membership: Membership | None = None,
     ) -> None:
-        self._membership: Final = membership
-        if membership is not None:
-            membership.on_change(self.tell_trust)
+        self._membership: Final = membership or Membership(None, driver.replica.name, None)
+        self._membership.on_change(self.tell_trust)
         self._driver: Final = driver
-        self._name: Final = driver.replica.name
         self._transport: Final = transport
         self._clock: Final = clock
         self._liveness: Final = Liveness(liveness)
@@ -181,20 +179,17 @@ class Peers:
             first = None
             try:
                 with anyio.fail_after(GREETING_TIMEOUT_S + GREETING_BYTES / (connection.bytes_per_s or math.inf)):
-                    if connection.leads or self._membership is None:
+                    if connection.leads:
                         proven, frames = await self._greet(connection, address)
                     else:
                         proven, frames, first = await self._membership.answer(connection)
             except (ConnectionClosed, FrameError, TimeoutError) as err:
-                if self._membership is not None:
-                    self._membership.forget(connection)
+                self._membership.forget(connection)
                 raise DialFailed(f"{address}: {str(err) or 'no greeting'}") from None
             return await self._run_link(connection, frames, first=first, target=target, proven=proven)
 
     async def _greet(self, connection: Connection, address: Address) -> tuple[str | None, Frames]:
         """Authenticate the dialled node, if required. Raises DialFailed."""
-        if self._membership is None:
-            return None, Frames(connection)
         try:
             return await self._membership.dial(connection, address)
         except ConnectionClosed as err:
@@ -279,7 +274,7 @@ class Peers:
                 self._kick.set()
             return
         if isinstance(message, TrustNews):
-            answer = self._membership.hear(message.data) if self._membership and link.proven else None
+            answer = self._membership.hear(message.data) if link.proven else None
             if answer is not None:
                 link.tell(TrustNews(answer))
             return
@@ -338,8 +333,7 @@ class Peers:
 
     def _gone(self, link: PeerLink) -> None:
         del self._links[link.id]
-        if self._membership is not None:
-            self._membership.forget(link.connection)
+        self._membership.forget(link.connection)
         self._clocks.look()
         self._liveness.down(link.id)
         self._driver.unlink(link.id)

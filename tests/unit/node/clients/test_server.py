@@ -352,7 +352,7 @@ async def test_who_is_no_operator_any_more_begins_anew(monkeypatch: pytest.Monke
     async with raw_client() as (node, network, client):
         await node.set("open", 1)
         await node.set("secret", 1)
-        membership = node.clients._membership
+        membership = node.clients.membership
         rights = Rights([Rule(Pattern("open"), (), "read")])
         monkeypatch.setattr(type(membership), "rights", lambda self, caller: rights)
         node.clients._rights_changed()
