@@ -156,8 +156,8 @@ class Acks:
             self.beat_at = now.mono + self._state.limits.beat_ms
             self.grown((), now)
         due = [k for k in self._links.values() if k.ack_at is not None and k.ack_at <= now.mono]
-        self.beat += bool(due)
         if due:
+            self.beat += 1
             own = self._own(now)
             for link in due:
                 self._flush(link, own, now)

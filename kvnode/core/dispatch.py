@@ -206,7 +206,10 @@ class Inbound:
             return
         equal = self._settle.compared(link, message, now)
         if message.settle:
-            self._settle.complete(link) if equal else self._settle.begin(link)
+            if equal:
+                self._settle.complete(link)
+            else:
+                self._settle.begin(link)
         elif message.known_hash == self._state.known.hash():
             link.mismatches = 0
             if not equal:

@@ -450,9 +450,12 @@ class State:
         if self.doubted_changed:
             meta[DOUBTED_META] = b"1" if self.doubted else b"0"
         if self.view_changed:
-            meta[VIEW_META], self.view_changed = encode_view(self.view), False
-        self._rows, self.known_changed, self._marks_changed, self.doubted_changed = {}, {}, False, False
-        dense, self.store_at, self._lazy_bytes = self.store_at is not None, None, 0
+            meta[VIEW_META] = encode_view(self.view)
+        dense = self.store_at is not None
+        self._rows, self.known_changed = {}, {}
+        self._marks_changed = self.doubted_changed = self.view_changed = False
+        self.store_at = None
+        self._lazy_bytes = 0
         return Persist(self._token, rows, known, meta, self.quarantine.take_changed(), self.history.take(), dense)
 
     def rewrite(self, key: bytes) -> None:

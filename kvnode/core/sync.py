@@ -114,7 +114,8 @@ class Sync:
             lacking = [v for v in self._state.tree.get(sending.keys[0]) if not link.estimate.has(v.inc, v.tick)]
             if len(lacking) <= 1:
                 sending.keys.popleft()
-            for version in lacking[:1]:
+            if lacking:
+                version = lacking[0]
                 link.has_now(version)
                 chunk.append(version)
                 size += size_of(version)

@@ -227,13 +227,11 @@ class Batch:
     __slots__ = ("known", "meta", "past", "quarantine", "rows")
 
     def __init__(self, batches: Sequence[Persist]) -> None:
-        self.rows: Mapping[bytes, bytes | None]
-        self.known: Mapping[Incarnation, Ticks | None]
-        self.meta: Mapping[str, bytes]
-        self.quarantine: Mapping[int, bytes | None]
-        self.past: Sequence[Past]
         whole = batches[0] if len(batches) == 1 else _joined(batches)
-        self.rows, self.known, self.meta, self.quarantine = whole.rows, whole.known, whole.meta, whole.quarantine
+        self.rows = whole.rows
+        self.known = whole.known
+        self.meta = whole.meta
+        self.quarantine = whole.quarantine
         self.past = whole.past
         for name in self.meta:
             if name.startswith(RESERVED):

@@ -93,7 +93,8 @@ class Wal:
     @property
     def spare(self) -> Segment:
         """The segment that commits are not appended to."""
-        return self._segments[self._active is self._segments[0]]
+        first, second = self._segments
+        return second if self._active is first else first
 
     @property
     def active_bytes(self) -> int:
