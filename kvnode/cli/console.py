@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Iterable, Sequence
+from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from typing import TYPE_CHECKING, Any
 
@@ -19,6 +19,9 @@ if TYPE_CHECKING:
     from .progress import Progress
     from .render import Output
     from .session import CommandSession
+
+Columns = Mapping[str, str | Callable[[Any], object]] | Sequence[str]
+"""The headings of a table. As a map, it also has the key of each column in a row, or a function of the row."""
 
 
 class Console(GlobalOptions):
@@ -65,14 +68,25 @@ class Console(GlobalOptions):
                 if item is not None:
                     yield item.path, item.value
 
-    def show(self, headings: Sequence[str], rows: Iterable[tuple[Sequence[str], Any]], *, empty: str = "") -> None:
-        """Print rows as table cells or machine-readable values. `empty` replaces an empty table."""
+    def show(self, columns: Columns, rows: Iterable[Any], *, empty: str = "") -> None:
+        """Print rows as a table, or in a machine format. `empty` replaces an empty table.
+
+        If `columns` is a map, it picks the cells from each row. If it has only headings, a row is a pair of its cells
+        and its value for machine formats.
+        """
         from kvnode.data.text.value_text import to_data
 
         from .table import print_rows
+        from .text import cell_text
 
-        data = ((cells, to_data(value)) for cells, value in rows)
-        print_rows(self.output(), headings, data, empty=empty)
+        def shown(row: Any) -> tuple[list[str], Any]:
+            if isinstance(columns, Mapping):
+                cells = [row.get(pick) if isinstance(pick, str) else pick(row) for pick in columns.values()]
+            else:
+                cells, row = row
+            return [cell_text(cell) for cell in cells], to_data(row)
+
+        print_rows(self.output(), list(columns), map(shown, rows), empty=empty)
 
     def answer(self, value: Any, text: str) -> None:
         """Print a single result: `text`, which may have several lines, or `value` in a machine format."""

@@ -1,4 +1,4 @@
-"""Sanitizes untrusted text so that control characters never reach a terminal."""
+"""Formats the cells of tables, and sanitizes untrusted text so that control characters never reach a terminal."""
 
 from __future__ import annotations
 
@@ -17,3 +17,10 @@ def _escape(match: re.Match[str]) -> str:
 def printable(text: str, *, multiline: bool = False) -> str:
     """Make `text` safe for a terminal. Line breaks and tabs are kept only with `multiline`."""
     return (_CONTROL if multiline else ANY_CONTROL).sub(_escape, text)
+
+
+def cell_text(value: object) -> str:
+    """Format a cell: a dash for None, and true or false for a boolean."""
+    if value is None:
+        return "-"
+    return str(value).lower() if isinstance(value, bool) else str(value)

@@ -20,9 +20,10 @@ from kvagents.cal.config import Calendar
 from kvagents.cal.events import DAY, Event, effective, expand, localized
 from kvagents.framework import Config, Failed, Machine, shown
 from kvagents.framework.cli.console import Console, ConsoleSession, Unreachable, usage_errors
+from kvagents.framework.cli.listing import Rows, listing
 from kvagents.framework.cli.named_entries import find_named, maps_below
+from kvagents.framework.cli.storing import store
 from kvagents.framework.toolbox.http_client import ALLOW, HttpClient, Origin, parse_allowed
-from kvagents.framework.toolbox.mirror import batches
 from kvagents.framework.toolbox.steps import Ack, Record
 from kvagents.framework.toolbox.text import printable
 from kvnode.client import Del, Put
@@ -64,12 +65,6 @@ async def _sources(session: ConsoleSession, calendar: Calendar) -> tuple[dict[st
     return await _children(session, calendar.at("source")), await _children(session, calendar.at("local"))
 
 
-async def _write(session: ConsoleSession, values: Mapping[Path, Any]) -> None:
-    for batch in batches(values):
-        with session.limit():
-            await session.client.batch([Put(path, value) for path, value in batch.items()])
-
-
 def _clock(time: datetime, calendar: Calendar) -> str:
     return f"{time.astimezone(calendar.zone):%a %Y-%m-%d %H:%M}"
 
@@ -95,7 +90,8 @@ class _Prompted(Machine):
         return {"password": self.password} if name == self.host and self.password else {}
 
 
-async def scan(console: Console, url: str, user: str | None, secrets: FilePath | None, allow: Sequence[str]) -> None:
+@listing({"CALENDAR": "calendar", "URL": "url"}, empty="the account has no calendars")
+async def scan(console: Console, url: str, user: str | None, secrets: FilePath | None, allow: Sequence[str]) -> Rows:
     """List the calendars of an account."""
     with usage_errors():
         host = str(Origin.of(url))
@@ -110,11 +106,11 @@ async def scan(console: Console, url: str, user: str | None, secrets: FilePath |
             found = await CalDavAccount(http, url, user).calendars()
     except Failed as error:
         raise Unreachable(error.message.replace("start the agent with", "add")) from None
-    rows = [((name, where), {"calendar": name, "url": where}) for where, name in found.items()]
-    console.show(("CALENDAR", "URL"), rows, empty="the account has no calendars")
+    return [{"calendar": name, "url": where} for where, name in found.items()]
 
 
-async def agenda(console: Console, name: str | None, days: int, start: str) -> None:
+@listing(("DAY", "TIME", "CALENDAR", "EVENT"), empty="no events")
+async def agenda(console: Console, name: str | None, days: int, start: str) -> Rows:
     """List the events of a period."""
     now, found = datetime.now(UTC), []
     async with console.session() as session:
@@ -132,11 +128,10 @@ async def agenda(console: Console, name: str | None, days: int, start: str) -> N
                     if expansion.problem:
                         _warn(f"{title}: skipped {expansion.problem}")
                     found += [(event, title, calendar) for event in expansion.events.values()]
-    rows = [
+    return [
         ((*_when(event, calendar), title, event.summary), to_data({"calendar": title, **event.value(now)}))
         for event, title, calendar in sorted(found, key=lambda row: (row[0].start, row[0].summary))
     ]
-    console.show(("DAY", "TIME", "CALENDAR", "EVENT"), rows, empty="no events")
 
 
 async def _alarms(session: ConsoleSession) -> list[tuple[Record, str, str, Calendar]]:
@@ -149,7 +144,8 @@ async def _alarms(session: ConsoleSession) -> list[tuple[Record, str, str, Calen
     return sorted(found, key=lambda row: row[0].due)
 
 
-async def alarms(console: Console, everything: bool) -> None:
+@listing(("KEY", "DUE", "CALENDAR", "EVENT", "STATE"), empty="no alarms")
+async def alarms(console: Console, everything: bool) -> Rows:
     """List the alarms."""
     async with console.session() as session:
         found = await _alarms(session)
@@ -161,7 +157,7 @@ async def alarms(console: Console, everything: bool) -> None:
                 state += " (overdue: is the agent running?)"
             cells = key, _clock(record.due, calendar), title, record.summary, state
             rows.append((cells, to_data({"key": key, "calendar": title, **record.value()})))
-    console.show(("KEY", "DUE", "CALENDAR", "EVENT", "STATE"), rows, empty="no alarms")
+    return rows
 
 
 async def ack(console: Console, key: str | None, snooze: float | None, author: str | None) -> None:
@@ -186,7 +182,7 @@ async def ack(console: Console, key: str | None, snooze: float | None, author: s
             rows.append(((title, record.summary, state), {"key": name, "calendar": title, "state": state}))
         if key is not None and not rows:
             raise click.UsageError(f"there is no open alarm {shown(key)}; see kv cal alarms")
-        await _write(session, writes)
+        await store(console, session, writes)
     console.show(("CALENDAR", "EVENT", "STATE"), rows, empty="no alarm is ringing")
 
 
@@ -204,7 +200,7 @@ async def add(console: Console, name: str, summary: str, start: str, **details: 
         expansion = expand(uid, text, calendar, first, first + DAY)
         if not expansion.events:
             raise click.UsageError(expansion.problem or "the rule ends before the event starts")
-        await _write(session, {calendar.at("local", uid): text})
+        await store(console, session, {calendar.at("local", uid): text})
     event = min(expansion.events.values(), key=lambda event: event.start)
     console.answer(event.value(now), f"added {summary} to {title}: {' '.join(_when(event, calendar))}")
 
@@ -263,7 +259,7 @@ async def import_file(console: Console, name: str, file: FilePath, dry_run: bool
                 else:
                     good[calendar.at("local", uid)] = text
         if not dry_run:
-            await _write(session, good)
+            await store(console, session, good)
     text = f"{'would import' if dry_run else 'imported'} {len(good)} of {len(sources)} events into {title}"
     console.answer({"imported": len(good), "skipped": len(sources) - len(good), "dry_run": dry_run}, text)
     return int(len(good) < len(sources))

@@ -6,12 +6,14 @@ from collections.abc import AsyncGenerator
 from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING, Any, Final
 
+import anyio
 import asyncclick as click
 
 from kvagents.framework.cli.console import AgentGroup, Console, DurationParam, failures_as, parameters
+from kvagents.framework.cli.listing import Report, Rows, listing, watching
 
 if TYPE_CHECKING:
-    from kvagents.gpio.chip import Chip, Edge, GpioLine, LineInfo, LineSettings
+    from kvagents.gpio.chip import Chip, GpioLine, LineInfo, LineSettings
 
 USER: Final = "kv gpio"
 
@@ -62,7 +64,17 @@ def _settings(given: dict[str, Any], *, is_output: bool = False, edges: str = "b
 
 @gpio.subcommand("list", examples=("kv gpio list", "kv gpio list pinctrl-rp1 --format json"))
 @click.argument("chip", nargs=-1)
-async def _list(console: Console, chip: tuple[str, ...]) -> None:
+@listing(
+    {
+        "CHIP": lambda row: f"{row['chip']} [{row['label']}]" if row["label"] else row["chip"],
+        "LINE": "line",
+        "NAME": lambda row: row["name"] or "-",
+        "DIRECTION": "direction",
+        "USED BY": "used_by",
+    },
+    empty="no accessible GPIO chip; check the permissions with `ls -l /dev/gpiochip*`",
+)
+async def _list(console: Console, chip: tuple[str, ...]) -> Rows:
     """List the lines of all chips, or of those given, with their names and who uses them."""
     labels = dict.fromkeys(chip, "")
     if not chip:
@@ -75,31 +87,24 @@ async def _list(console: Console, chip: tuple[str, ...]) -> None:
             for line in await opened.lines():
                 way = "output" if line.is_output else "input"
                 about = {"chip": name, "label": label or None, "line": line.number, "name": line.name, "direction": way}
-                cells = (
-                    f"{name} [{label}]" if label else name,
-                    str(line.number),
-                    line.name or "-",
-                    way,
-                    line.used_by or "-",
-                )
-                rows.append((cells, {**about, "used_by": line.used_by or None}))
-    empty = "no accessible GPIO chip; check the permissions with `ls -l /dev/gpiochip*`"
-    console.show(("CHIP", "LINE", "NAME", "DIRECTION", "USED BY"), rows, empty=empty)
+                rows.append({**about, "used_by": line.used_by or None})
+    return rows
 
 
 @gpio.subcommand(
     "read", examples=("kv gpio read pinctrl-rp1 17 27", "kv gpio read pinctrl-rp1 GPIO17 --active-low --bias up")
 )
 @parameters(CHIP, LINES, ACTIVE_LOW, BIAS)
-async def _read(console: Console, chip: str, line: tuple[str, ...], **given: Any) -> None:
+@listing(("LINE", "VALUE"))
+async def _read(console: Console, chip: str, line: tuple[str, ...], **given: Any) -> Rows:
     """Read lines. Outputs remain outputs unless --bias is given."""
     rows = []
     async with _opened(chip) as opened:
         for name in line:
             async with _requested(opened, chip, name, _settings(given, edges="none")) as (found, requested):
                 level = await requested.get()
-            rows.append(((name, str(level).lower()), {"line": found.number, "name": found.name, "value": level}))
-    console.show(("LINE", "VALUE"), rows)
+            rows.append(((name, level), {"line": found.number, "name": found.name, "value": level}))
+    return rows
 
 
 @gpio.subcommand("write", examples=("kv gpio write pinctrl-rp1 17 true", "kv gpio write pinctrl-rp1 17 on --for 2s"))
@@ -110,8 +115,6 @@ async def _read(console: Console, chip: str, line: tuple[str, ...], **given: Any
 @parameters(ACTIVE_LOW)
 async def _write(console: Console, chip: str, line: str, value: bool, hold: float | None, **given: Any) -> None:
     """Set a line. Some chips reset it when the command exits; a Raspberry Pi keeps the level."""
-    import anyio
-
     settings = _settings(given, is_output=True)
     async with _opened(chip) as opened, _requested(opened, chip, line, settings) as (found, requested):
         await requested.set(value)
@@ -128,22 +131,17 @@ async def _write(console: Console, chip: str, line: str, value: bool, hold: floa
 
 @gpio.subcommand("watch", examples=("kv gpio watch pinctrl-rp1 17 27 --bias up",))
 @parameters(CHIP, LINES, ACTIVE_LOW, BIAS)
-async def _watch(console: Console, chip: str, line: tuple[str, ...], **given: Any) -> None:
+@watching
+async def _watch(console: Console, report: Report, chip: str, line: tuple[str, ...], **given: Any) -> None:
     """Show the levels of lines, now and whenever they change, until Ctrl-C."""
-    import anyio
-
-    console.endless = True
-
-    def report(name: str, level: bool, edge: Edge | None = None) -> None:
-        at = {} if edge is None else {"time": edge.time_s}
-        console.record({"line": name, "value": level, **at}, f"{name}  {str(level).lower()}")
 
     async def follow(name: str) -> None:
         async with _requested(opened, chip, name, _settings(given)) as (_, requested):
-            report(name, await requested.get())
+            level = await requested.get()
+            report((name, level), {"line": name, "value": level})
             while True:
                 for edge in await requested.edges():
-                    report(name, edge.is_active, edge)
+                    report((name, edge.is_active), {"line": name, "value": edge.is_active, "time": edge.time_s})
 
     async with _opened(chip) as opened, anyio.create_task_group() as tasks:
         for name in line:

@@ -10,6 +10,7 @@ import asyncclick as click
 
 from kvagents.framework import ROOT, Config, reading_at, values_below
 from kvagents.framework.cli.console import AgentGroup, Console, PathParam, command, lazily, parameters, usage_errors
+from kvagents.framework.cli.listing import Rows, listing
 from kvagents.framework.cli.systemd import DRY_RUN, MODE, START
 from kvagents.hass.adopted.command import adopt
 from kvagents.hass.checks import problems_of
@@ -217,12 +218,12 @@ async def _move(console: Console, old: Path, new: Path) -> None:
 
 @hass.subcommand("list", examples=("kv hass list", "kv hass list --format jsonl"))
 @parameters(_AGENT)
-async def _list(console: Console, agent: str) -> None:
+@listing(("PATH", "ENTITY", "NAME", "DEVICE", "AREA", "SET"), empty="Home Assistant shows nothing")
+async def _list(console: Console, agent: str) -> Rows:
     """List what Home Assistant shows: each value with its entity, name, device and area, and where it is set."""
     async with console.client() as client:
         view = await _view(client, await _spec(client, agent))
-    rows = [_listed(device, entity) for device in view.devices for entity in device.entities]
-    console.show(("PATH", "ENTITY", "NAME", "DEVICE", "AREA", "SET"), rows, empty="Home Assistant shows nothing")
+    return [_listed(device, entity) for device in view.devices for entity in device.entities]
 
 
 def _listed(device: HassDevice, entity: Entity) -> tuple[tuple[str, ...], dict[str, Any]]:
@@ -247,7 +248,7 @@ async def _check(console: Console, agent: str) -> int:
     async with console.client() as client:
         view = await _view(client, await _spec(client, agent))
         found = await problems_of(client, view, agent, datetime.now(UTC))
-    rows = [((item.about, item.message), {"about": item.about, "message": item.message}) for item in found]
-    entities = sum(len(device.entities) for device in view.devices)
-    console.show(("ABOUT", "PROBLEM"), rows, empty=f"no problems; Home Assistant shows {counted(entities, 'value')}")
+    rows = [{"about": item.about, "message": item.message} for item in found]
+    entities = counted(sum(len(device.entities) for device in view.devices), "value")
+    console.show({"ABOUT": "about", "PROBLEM": "message"}, rows, empty=f"no problems; Home Assistant shows {entities}")
     return 1 if found else 0

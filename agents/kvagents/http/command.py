@@ -21,6 +21,7 @@ from kvagents.framework.cli.console import (
     load_kind,
     parameters,
 )
+from kvagents.framework.cli.listing import Rows, listing
 from kvagents.http.chart import chart
 from kvagents.http.fields import leaves, parse_field
 from kvagents.http.forecast import Forecast
@@ -42,14 +43,14 @@ http: Final = AgentGroup(
 
 
 @http.subcommand("list", examples=("kv http list", "kv http list --format json"))
-async def _list(console: Console) -> None:
+@listing({"SERVICE": "service", "PROVIDES": "provides", "HOST": "host", "NEEDS": lambda row: ", ".join(row["needs"])})
+async def _list(console: Console) -> Rows:
     """List the built-in services, the host to allow for each, and the attributes it needs."""
     rows = []
     for name, service in SERVICES.items():
         host = service.base.removeprefix("https://")
-        record = {"service": name, "provides": service.summary, "host": host, "needs": list(service.needs)}
-        rows.append(((name, service.summary, host, ", ".join(service.needs)), record))
-    console.show(("SERVICE", "PROVIDES", "HOST", "NEEDS"), rows)
+        rows.append({"service": name, "provides": service.summary, "host": host, "needs": list(service.needs)})
+    return rows
 
 
 async def _fetch(entry: Any, secrets: FilePath | None) -> tuple[Resource, Any]:
@@ -75,7 +76,8 @@ async def _fetch(entry: Any, secrets: FilePath | None) -> tuple[Resource, Any]:
 )
 @click.argument("url")
 @parameters(_SECRETS)
-async def _scan(console: Console, url: str, secrets: FilePath | None) -> None:
+@listing(("FIELD", "VALUE"))
+async def _scan(console: Console, url: str, secrets: FilePath | None) -> Rows:
     """Fetch URL and list the fields of its JSON. Needs no node."""
     _, document = await _fetch({"url": url}, secrets)
     rows = []
@@ -83,7 +85,7 @@ async def _scan(console: Console, url: str, secrets: FilePath | None) -> None:
         dotted = ".".join(field)
         text = dotted if dotted.isprintable() and parse_field(dotted) == field else json.dumps(field)
         rows.append(((text, shown(value)), {"field": list(field), "value": value}))
-    console.show(("FIELD", "VALUE"), rows)
+    return rows
 
 
 @http.subcommand(

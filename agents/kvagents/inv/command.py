@@ -80,8 +80,8 @@ async def _free(console: Console, net: str) -> None:
     net, rows = existing("net", net, inventory.nets), []
     for gap in inventory.free(net):
         first, last = (str(inventory.nets[net].addresses(number)[0]) for number in (gap[0], gap[-1]))
-        rows.append(((first, last, str(size_of(gap))), {"first": first, "last": last, "count": size_of(gap)}))
-    console.show(("FIRST", "LAST", "COUNT"), rows, empty=f"net {net} has no free address")
+        rows.append({"first": first, "last": last, "count": size_of(gap)})
+    console.show({"FIRST": "first", "LAST": "last", "COUNT": "count"}, rows, empty=f"net {net} has no free address")
 
 
 async def _trace(console: Console, source: str, target: str | None) -> None:
@@ -92,8 +92,8 @@ async def _trace(console: Console, source: str, target: str | None) -> None:
         cables = [cable for port in ports for cable in cabling.cable_run(inventory, port)]
     else:
         cables = cabling.trace(inventory, host, views.find_host(inventory, target))
-    rows = [((str(one), str(other)), {"from": str(one), "to": str(other)}) for one, other in cables]
-    console.show(("FROM", "TO"), rows, empty=f"{source} has no cable")
+    rows = [{"from": str(one), "to": str(other)} for one, other in cables]
+    console.show({"FROM": "from", "TO": "to"}, rows, empty=f"{source} has no cable")
 
 
 async def _check(console: Console, reports: Sequence[str]) -> int:
@@ -105,8 +105,8 @@ async def _check(console: Console, reports: Sequence[str]) -> int:
         if not file:
             raise click.UsageError("--lldp expects HOST=FILE, such as server=lldp.json")
         found += lldp.compare(inventory, views.find_host(inventory, host), lldp.read(_read_file(file)))
-    rows = [((one.severity, str(one.path), one.message), {**one._asdict(), "path": str(one.path)}) for one in found]
-    console.show(("SEVERITY", "ENTRY", "PROBLEM"), rows, empty="no problems")
+    rows = [{**one._asdict(), "path": str(one.path)} for one in found]
+    console.show({"SEVERITY": "severity", "ENTRY": "path", "PROBLEM": "message"}, rows, empty="no problems")
     return int(any(one.severity == "error" for one in found))
 
 

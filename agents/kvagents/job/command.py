@@ -10,6 +10,7 @@ import asyncclick as click
 
 from kvagents.framework import Failed, ask
 from kvagents.framework.cli.console import AgentGroup, Console, Unreachable, parameters
+from kvagents.framework.cli.listing import Rows, listing
 from kvagents.framework.cli.named_entries import find_named, maps_below, nearest, open_errors
 from kvagents.framework.toolbox.text import printable
 from kvagents.job.config import EACH
@@ -50,6 +51,11 @@ class _Row:
         if self.problem or (last and last.problem):
             return "failed"
         return "ok" if last else "waiting"
+
+    def cells(self, now: datetime) -> tuple[object, ...]:
+        times = (self.record.started, None if self.obstacle else self.record.next)
+        ages = [time and age(time, now) for time in times]
+        return self.name, self.record.host or None, self.state, *ages, self.problem
 
     def value(self) -> Any:
         return to_data({"job": str(self.name), "state": self.state, "problem": self.problem, **self.record.value()})
@@ -99,18 +105,11 @@ async def _chosen(client: Client, text: str, host: str | None) -> list[_Row]:
 
 
 @job.subcommand("list", examples=("kv job list",))
-async def _list(console: Console) -> None:
+@listing(("JOB", "HOST", "STATE", "LAST RUN", "NEXT RUN", "PROBLEM"), empty="no jobs yet; add one below agent.job.NAME")
+async def _list(console: Console) -> Rows:
     """List the jobs with their hosts, states and run times."""
     async with console.client() as client:
-        rows = await _rows(client)
-    table = []
-    for row in rows:
-        record = row.record
-        now = datetime.now(UTC)
-        times = (age(time, now) if time else "-" for time in (record.started, None if row.obstacle else record.next))
-        table.append(((str(row.name), record.host or "-", row.state, *times, row.problem or "-"), row.value()))
-    headings = ("JOB", "HOST", "STATE", "LAST RUN", "NEXT RUN", "PROBLEM")
-    console.show(headings, table, empty="no jobs yet; add one below agent.job.NAME")
+        return [(row.cells(datetime.now(UTC)), row.value()) for row in await _rows(client)]
 
 
 def _print(console: Console, rows: list[_Row]) -> None:

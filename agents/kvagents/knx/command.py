@@ -24,7 +24,8 @@ from kvagents.framework.cli.console import (
     usage_errors,
 )
 from kvagents.framework.cli.into import INTO, write_into
-from kvnode.client import Put
+from kvagents.framework.cli.listing import Report, Rows, listing, watching
+from kvagents.framework.cli.storing import store
 from kvnode.core.path import Path
 from kvnode.data.text.encodings import decode_export
 
@@ -35,8 +36,6 @@ if TYPE_CHECKING:
 
 ANSWER_S: Final = 3.0
 FIND_S: Final = 3
-BATCH: Final = 100
-"""Entries that an import writes at a time."""
 HOST: Final = click.Option(
     ["--host"], envvar="KV_KNX", metavar="HOST:PORT", help="The KNX/IP gateway (default: $KV_KNX, or else discovered)."
 )
@@ -95,7 +94,7 @@ def _number(address: str) -> int:
 @knx.subcommand("read", examples=("kv knx read 4/0/1 --dpt 9.001 --host gateway.lan",))
 @click.argument("address")
 @parameters(HOST, DPT)
-async def _read(console: Console, address: str, host: str | None, dpt: str | None) -> int:
+async def _read(console: Console, address: str, host: str | None, dpt: str | None) -> None:
     """Read the value of a group address."""
     from kvagents.knx.telegrams import shown
 
@@ -116,7 +115,6 @@ async def _read(console: Console, address: str, host: str | None, dpt: str | Non
     if not answers:
         raise Unreachable(f"no device answers at {address}; check its read flag")
     console.answer({"address": address, "value": answers[0]}, _text(answers[0]))
-    return 0
 
 
 @knx.subcommand("write", examples=("kv knx write 1/0/1 true", "kv knx write 1/2/1 40 --dpt percent"))
@@ -141,7 +139,8 @@ async def _write(console: Console, address: str, value: Any, host: str | None, d
 @knx.subcommand("monitor", examples=("kv knx monitor --agent house",))
 @parameters(HOST)
 @click.option("--agent", metavar="NAME", help="Use this agent's names and types.")
-async def _monitor(console: Console, host: str | None, agent: str | None) -> None:
+@watching
+async def _monitor(console: Console, report: Report, host: str | None, agent: str | None) -> None:
     """Print all telegrams until Ctrl-C."""
     from kvagents.knx.telegrams import record
 
@@ -154,7 +153,7 @@ async def _monitor(console: Console, host: str | None, agent: str | None) -> Non
             row = record(heard, now, *names.get(heard.address, (None, None)))
             text = "" if heard.payload is None else _text(row["value"])
             line = f"{now:%H:%M:%S.%f}"[:12] + f"  {row['source']:9} {row['telegram']:6} {row['address']:9} {text}"
-            console.record(row, f"{line}  {row['name'] or ''}".rstrip())
+            report((line, row["name"]) if row["name"] else (line.rstrip(),), row)
 
 
 async def _names(console: Console, agent: str) -> dict[int, tuple[str, Datapoint]]:
@@ -178,14 +177,16 @@ async def _entries(console: Console, root: Path) -> dict[Path, Any]:
 
 
 @knx.subcommand("scan", examples=("kv knx scan",))
-async def _scan(console: Console) -> None:
+@listing(
+    {"HOST": "host", "NAME": "name", "SUPPORTS": lambda row: ", ".join(row["supports"])}, empty="no gateway answers"
+)
+async def _scan(console: Console) -> Rows:
     """Find KNX/IP gateways on the network."""
     rows = []
     for found in await _gateways():
-        where = f"{found.ip_addr}:{found.port}"
         ways = [name for name in ("tunnelling", "routing") if getattr(found, f"supports_{name}")]
-        rows.append(((where, found.name, ", ".join(ways)), {"host": where, "name": found.name, "supports": ways}))
-    console.show(("HOST", "NAME", "SUPPORTS"), rows, empty="no gateway answers")
+        rows.append({"host": f"{found.ip_addr}:{found.port}", "name": found.name, "supports": ways})
+    return rows
 
 
 @knx.subcommand(
@@ -328,13 +329,8 @@ async def _label(
 
 
 async def _write_all(console: Console, values: dict[Path, Any]) -> None:
-    puts = [Put(path, value) for path, value in values.items()]
     async with console.session() as session:
-        with console.progress(len(values)) as progress:
-            for done in range(0, len(puts), BATCH):
-                progress.show(f"{done} of {len(values)} written", done)
-                with session.limit():
-                    await session.client.batch(puts[done : done + BATCH], timeout=console.timeout_s)
+        await store(console, session, values)
 
 
 def _text(value: Any) -> str:

@@ -18,15 +18,5 @@ modbus: Final = AgentGroup(
         "kv modbus read meter.lan --device eastron-sdm630",
         "kv modbus bind house meter meter.lan --device eastron-sdm630 --dest home.meter",
     ),
-    commands={
-        "scan": scan,
-        "identify": identify,
-        "devices": devices,
-        "read": read,
-        "write": write,
-        "dump": dump,
-        "import": import_,
-        "bind": bind,
-    },
+    commands=[scan, identify, devices, read, write, dump, import_, bind],
 )
-"""The command group."""

@@ -9,6 +9,7 @@ import asyncclick as click
 
 from kvagents.framework import AttributeProblem, Failed, ask
 from kvagents.framework.cli.console import AgentGroup, Console, PathParam, Unreachable
+from kvagents.framework.cli.listing import Rows, listing
 from kvagents.framework.cli.named_entries import find_named, maps_below, nearest, open_errors
 from kvagents.notify.message import DEFAULT_EVENTS, METHODS, PRIORITIES, STATES
 from kvnode.client import Client
@@ -41,7 +42,11 @@ async def _running(client: Client) -> set[object]:
 
 
 @notify.subcommand("list", examples=("kv notify list",))
-async def _list(console: Console) -> None:
+@listing(
+    ("CHANNEL", "METHOD", "SENT", "WAITING", "DROPPED", "LAST", "PROBLEM"),
+    empty="no channels yet; add one below agent.notify.NAME",
+)
+async def _list(console: Console) -> Rows:
     """List the channels, with their counts and problems."""
     async with console.client() as client:
         channels, running = await _channels(client), await _running(client)
@@ -58,9 +63,8 @@ async def _list(console: Console) -> None:
         last = state.get("last")
         ago = age(last["time"], datetime.now(UTC)) if last else "-"
         value = {"channel": str(name), "method": method, **counts, "last": to_data(last), "problem": problem}
-        rows.append(((str(name), method, *map(str, counts.values()), ago, problem or "-"), value))
-    headings = ("CHANNEL", "METHOD", "SENT", "WAITING", "DROPPED", "LAST", "PROBLEM")
-    console.show(headings, rows, empty="no channels yet; add one below agent.notify.NAME")
+        rows.append(((name, method, *counts.values(), ago, problem), value))
+    return rows
 
 
 @notify.subcommand("send", examples=("kv notify send 'Water in the cellar' --title Alarm --priority urgent",))

@@ -9,6 +9,7 @@ import asyncclick as click
 
 from kvagents.framework import ROOT, Config, reading_at, values_below
 from kvagents.framework.cli.console import AgentGroup, Console, ParsedParam, PathParam, Unreachable, usage_errors
+from kvagents.framework.cli.listing import Rows, listing
 from kvagents.onewire.agent import OneWire
 from kvagents.onewire.bus import DeviceError, OwserverSession, ServerError, open_session
 from kvagents.onewire.config import DEFAULT_PORT, DEFAULT_SERVER, parse_server
@@ -41,7 +42,8 @@ onewire: Final = AgentGroup(
     "--server", metavar="HOST:PORT", default=f"{DEFAULT_SERVER}:{DEFAULT_PORT}", show_default=True, help="The owserver."
 )
 @click.option("--dest", type=PATH, help="Suggest paths below this one.")
-async def _scan(console: Console, server: str, dest: Path | None) -> None:
+@listing(("DEVICE", "BUS", "TYPE", "READS", "SETS", "ENTRY"), empty="no devices")
+async def _scan(console: Console, server: str, dest: Path | None) -> Rows:
     """List an owserver's devices, including those behind hubs, with their readable and writable quantities and a
     suggested path. Needs no node.
     """
@@ -54,8 +56,7 @@ async def _scan(console: Console, server: str, dest: Path | None) -> None:
     except ServerError as error:
         raise Unreachable(f"{error.message}; use --server to choose another") from None
     in_order = sorted(found.items(), key=lambda item: (item[1], item[0]))
-    rows = [_found(rom, bus, types[rom], dest) for rom, bus in in_order]
-    console.show(("DEVICE", "BUS", "TYPE", "READS", "SETS", "ENTRY"), rows, empty="no devices")
+    return [_found(rom, bus, types[rom], dest) for rom, bus in in_order]
 
 
 async def _type(rom: Rom, bus: str, session: OwserverSession) -> str:
@@ -126,7 +127,7 @@ async def _bind(console: Console, agent: str, device: Rom, dest: Path, name: Pat
     async with console.client() as client:
         expect = await _check(client, path, entry)
         await client.set(path, entry, timeout=console.timeout_s, expect=expect)
-    console.show(("ENTRY", "VALUE"), [((str(path), str(entry)), {"path": str(path), "value": entry})])
+    console.show({"ENTRY": "path", "VALUE": "value"}, [{"path": str(path), "value": entry}])
 
 
 async def _check(client: Client, path: Path, entry: dict[str, Any]) -> Expect:

@@ -12,6 +12,7 @@ import asyncclick as click
 
 from kvagents.framework import Failed, ask, reading_at
 from kvagents.framework.cli.console import AgentGroup, Console, DurationParam, failures_as, parameters
+from kvagents.framework.cli.listing import Rows, listing
 from kvagents.rules.importing import import_
 from kvagents.rules.overview import RuleView, find, read_rules
 from kvagents.rules.replay_command import test
@@ -39,19 +40,18 @@ async def _find(client: Client, name: str) -> RuleView:
 
 
 @rules.subcommand("list", examples=("kv rules list", "kv rules list --format jsonl"))
-async def _list(console: Console) -> None:
+@listing(("RULE", "STATE", "LAST RUN", "CAUSE OR PROBLEM"), empty="no rules yet; docs/how-to/automate.md has examples")
+async def _list(console: Console) -> Rows:
     """List the rules with their state, last run, and cause or problem."""
     async with console.client() as client:
         rules = await read_rules(client)
     now = datetime.now(UTC)
     rows = []
     for one in rules:
-        value = to_data(one.value(now))
-        last = one.state.runs[0].time if one.state is not None and one.state.runs else None
-        cells = (one.name, one.condition(now), "-" if last is None else age(last, now), one.problem or one.cause)
-        rows.append((cells, value))
-    empty = "no rules yet; docs/how-to/automate.md has examples"
-    console.show(("RULE", "STATE", "LAST RUN", "CAUSE OR PROBLEM"), rows, empty=empty)
+        value = one.value(now)
+        last = value["last_run"] and age(value["last_run"], now)
+        rows.append(((one.name, value["state"], last, one.problem or one.cause), to_data(value)))
+    return rows
 
 
 @rules.subcommand("show", examples=("kv rules show hall",))

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import AsyncGenerator, Callable, Iterator
 from contextlib import asynccontextmanager, contextmanager
 from pathlib import Path as FilePath
@@ -13,6 +12,7 @@ import asyncclick as click
 
 from kvagents.framework import Failed, ask
 from kvagents.framework.cli.console import AgentGroup, Console, PathParam, Unreachable, parameters
+from kvagents.framework.cli.listing import Report, Rows, listing, watching
 from kvagents.framework.cli.named_entries import find_named
 from kvagents.satellite.image import MAX_DRIVER_BYTES
 from kvagents.satellite.messages import printable
@@ -98,19 +98,19 @@ async def _install(console: Console, port: str, name: Path, **given: Any) -> Non
         await pair(console, port, name, given)
 
 
+def _problem(board: dict[str, Any]) -> str | None:
+    return next(iter(board["errors"]), None)
+
+
 @satellite.subcommand("list", examples=("kv satellite list",))
-async def _list(console: Console) -> None:
+@listing(
+    {"NAME": "name", "STATE": "state", "PORT": "port", "PLATFORM": "platform", "FIRMWARE": "app", "PROBLEM": _problem},
+    empty="no satellites are configured; start with kv satellite install",
+)
+async def _list(console: Console) -> Rows:
     """List the satellites and their states."""
     async with console.client() as client:
-        boards = await read_boards(client)
-    keys = ("name", "state", "port", "platform", "app")
-    rows = []
-    for board in boards.values():
-        cells = [str(board.get(key, "-")) for key in keys]
-        problem = board["errors"][0] if board["errors"] else "-"
-        rows.append(([*cells, problem], board))
-    empty = "no satellites are configured; start with kv satellite install"
-    console.show(("NAME", "STATE", "PORT", "PLATFORM", "FIRMWARE", "PROBLEM"), rows, empty=empty)
+        return list((await read_boards(client)).values())
 
 
 @satellite.subcommand("show", examples=("kv satellite show house.attic",))
@@ -126,14 +126,8 @@ async def _show(console: Console, name: str) -> None:
     lines += [f"{'problem':11} {text}" for text in board["errors"]]
     console.answer({**board, "channels": channels}, "\n".join(map(printable, lines)))
     if console.format == "human":
-        rows = [([_cell(value) for value in row.values()], row) for row in channels]
-        console.show(("CHANNEL", "DRIVER", "PIN", "PATH", "VALUE"), rows, empty="no channels")
-
-
-def _cell(value: Any) -> str:
-    if value is None:
-        return "-"
-    return json.dumps(value) if isinstance(value, bool) else str(value)
+        columns = {"CHANNEL": "name", "DRIVER": "driver", "PIN": "pin", "PATH": "dest", "VALUE": "value"}
+        console.show(columns, channels, empty="no channels")
 
 
 @satellite.subcommand(
@@ -209,12 +203,12 @@ async def _await_commit(kv: Client, name: Path, app: str, since: Any) -> None:
 
 @satellite.subcommand("console", examples=("kv satellite console house.attic",))
 @parameters(NAME)
-async def _console(console: Console, name: str) -> None:
+@watching
+async def _console(console: Console, report: Report, name: str) -> None:
     """Follow what a satellite prints, until Ctrl-C."""
-    console.endless = True
     async with _board(console, name) as (kv, path, _), kv.events(CONSOLES / path) as events:
         async for event in events:
-            console.record({"text": event.value}, printable(str(event.value)))
+            report([printable(str(event.value))], {"text": event.value})
 
 
 @satellite.subcommand("restart", examples=("kv satellite restart house.attic",))

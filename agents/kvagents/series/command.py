@@ -63,8 +63,8 @@ series = AgentGroup(
 
     PATH may be a pattern: + stands for one element, # for any number of them.""",
     examples=["kv series plot home.attic.temp", "kv series query home.meter --since 7d --by day"],
-    commands={
-        "query": command(
+    commands=[
+        command(
             "query",
             lazily("kvagents.series.commands.query:query"),
             help="""Show recorded points, or statistics by hour, day or month.
@@ -90,7 +90,7 @@ series = AgentGroup(
                 _OFFSET,
             ],
         ),
-        "plot": command(
+        command(
             "plot",
             lazily("kvagents.series.commands.draw:draw"),
             help="""Plot recorded values in the terminal, or to an image file.
@@ -115,14 +115,14 @@ series = AgentGroup(
                 _OFFSET,
             ],
         ),
-        "list": command(
+        command(
             "list",
             lazily("kvagents.series.commands.query:inventory"),
             help="List the series in the embedded store.",
             examples=["kv series list", "kv series list home.+.temp --format json"],
             params=[click.Argument(["path"], nargs=-1, metavar="[PATH]..."), _AGENT],
         ),
-        "export": command(
+        command(
             "export",
             lazily("kvagents.series.commands.export:export"),
             help="Write points as CSV, JSON lines or InfluxDB line protocol.",
@@ -139,7 +139,7 @@ series = AgentGroup(
                 click.Option(["--file"], type=_FILE, help="Write here instead of to standard output."),
             ],
         ),
-        "import": command(
+        command(
             "import",
             lazily("kvagents.series.commands.edit:import_"),
             help="""Add points from a file to the embedded store.
@@ -182,7 +182,7 @@ series = AgentGroup(
                 _AGENT,
             ],
         ),
-        "correct": command(
+        command(
             "correct",
             lazily("kvagents.series.commands.rewrite:correct"),
             help="""Set what a counter gained in one hour. Days and months follow, and the readings stay as they are.
@@ -200,21 +200,21 @@ series = AgentGroup(
                 _AGENT,
             ],
         ),
-        "rename": command(
+        command(
             "rename",
             lazily("kvagents.series.commands.rewrite:rename"),
             help="Move the series at and below OLD to NEW, and merge them with what is recorded there.",
             examples=["kv series rename home.temp home.attic.temp", "kv series rename home.office home.nursery"],
             params=[click.Argument(["old"], type=PathParam()), click.Argument(["new"], type=PathParam()), _AGENT],
         ),
-        "backup": command(
+        command(
             "backup",
             lazily("kvagents.series.commands.rewrite:backup"),
             help="Copy the store in DATA, the folder of an agent that may be running, to the new folder TARGET.",
             examples=["kv series backup ./series ./series-copy", "kv series backup ./series /mnt/backup/series"],
             params=[click.Argument(["data"], type=_FOLDER), click.Argument(["target"], type=_FOLDER)],
         ),
-        "delete": command(
+        command(
             "delete",
             lazily("kvagents.series.commands.edit:delete"),
             help="""Delete points from the embedded store, and recompute the statistics.
@@ -233,5 +233,5 @@ series = AgentGroup(
                 _AGENT,
             ],
         ),
-    },
+    ],
 )

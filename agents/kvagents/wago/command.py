@@ -21,6 +21,7 @@ from kvagents.framework.cli.console import (
     parameters,
     usage_errors,
 )
+from kvagents.framework.cli.listing import Report, Rows, listing, watching
 from kvagents.wago.protocol import PORT, Card, Channel, parse_host
 
 if TYPE_CHECKING:
@@ -47,11 +48,14 @@ async def _connected(console: Console, host: str, poll_s: float | None = None) -
             yield controller
 
 
-def _card_row(card: Card) -> tuple[tuple[str, ...], dict[str, Any]]:
-    bits = "".join("?" if level is None else str(int(level)) for level in card.levels)
-    grouped = " ".join(bits[start : start + 4] for start in range(0, len(bits), 4))
+def _bits(row: dict[str, Any]) -> str:
+    bits = "".join("?" if level is None else str(int(level)) for level in row["levels"])
+    return " ".join(bits[start : start + 4] for start in range(0, len(bits), 4)) or "-"
+
+
+def _card_row(card: Card) -> dict[str, Any]:
     about = {"card": card.number, "type": card.type, "model": card.model, "channels": card.channels}
-    return (*map(str, about.values()), grouped or "-"), {**about, "levels": list(card.levels)}
+    return {**about, "levels": list(card.levels)}
 
 
 def _record(channel: Channel, level: bool) -> dict[str, Any]:
@@ -71,22 +75,25 @@ wago: Final = AgentGroup(
 
 @wago.subcommand("list", examples=("kv wago list wago.lan", "kv wago list wago.lan --format json"))
 @parameters(HOST)
-async def _list(console: Console, host: str) -> None:
+@listing(
+    {"CARD": "card", "TYPE": "type", "MODEL": "model", "CHANNELS": "channels", "LEVELS": _bits},
+    empty="the controller has no cards",
+)
+async def _list(console: Console, host: str) -> Rows:
     """List the cards and the levels of their channels, channel 1 first."""
     async with _connected(console, host) as controller:
-        rows = [_card_row(card) for card in controller.cards.values()]
-    console.show(("CARD", "TYPE", "MODEL", "CHANNELS", "LEVELS"), rows, empty="the controller has no cards")
+        return [_card_row(card) for card in controller.cards.values()]
 
 
 @wago.subcommand("read", examples=("kv wago read wago.lan 1:2 2:4",))
 @parameters(HOST)
 @click.argument("channel", type=CHANNEL, nargs=-1, required=True)
-async def _read(console: Console, host: str, channel: tuple[Channel, ...]) -> None:
+@listing(("CHANNEL", "VALUE"))
+async def _read(console: Console, host: str, channel: tuple[Channel, ...]) -> Rows:
     """Read inputs or outputs."""
     async with _connected(console, host) as controller:
         levels = {each: await controller.read(each) for each in channel}
-    rows = [((str(each), str(level).lower()), _record(each, level)) for each, level in levels.items()]
-    console.show(("CHANNEL", "VALUE"), rows)
+    return [((each, level), _record(each, level)) for each, level in levels.items()]
 
 
 @wago.subcommand("write", examples=("kv wago write wago.lan 2:4 off", "kv wago write wago.lan 2:4 on --for 2s"))
@@ -108,16 +115,16 @@ async def _write(console: Console, host: str, channel: Channel, value: bool, hol
 @parameters(HOST)
 @click.argument("channel", type=CHANNEL, nargs=-1)
 @click.option("--poll", type=DurationParam(), help="Set the controller's sampling interval, for all clients.")
-async def _watch(console: Console, host: str, channel: tuple[Channel, ...], poll: float | None) -> None:
+@watching
+async def _watch(console: Console, report: Report, host: str, channel: tuple[Channel, ...], poll: float | None) -> None:
     """Print the levels of inputs, then every change, until Ctrl-C. Watches all inputs by default."""
-    console.endless = True
 
-    def report(each: Channel, level: bool) -> None:
-        console.record(_record(each, level), f"{each}  {str(level).lower()}")
+    def changed(each: Channel, level: bool) -> None:
+        report((each, level), _record(each, level))
 
     async with _connected(console, host, poll) as controller, anyio.create_task_group() as tasks:
         cards = [card for card in controller.cards.values() if card.direction == "input"]
         if not cards:
             raise Failed("no_channel", f"{controller.name} has no digital inputs")
         for each in channel or [Channel(card.number, n + 1) for card in cards for n in range(card.channels)]:
-            tasks.start_soon(controller.levels, each, partial(report, each))
+            tasks.start_soon(controller.levels, each, partial(changed, each))

@@ -5,18 +5,18 @@ from __future__ import annotations
 import json
 from collections.abc import Sequence
 from datetime import UTC, datetime
-from importlib.metadata import EntryPoint
 from typing import Any, Final
 
 import asyncclick as click
 
 from kvagents.framework.cli.console import AgentGroup, Console, PathParam, command, nodes_of, usage_errors
 from kvagents.framework.cli.install import install, uninstall
+from kvagents.framework.cli.listing import Rows, listing
 from kvagents.framework.cli.new import new
 from kvagents.framework.cli.overview import read_status
 from kvagents.framework.cli.run_options import Kinds, params_of
 from kvagents.framework.cli.take import take
-from kvagents.framework.planning.config import Config, Problem
+from kvagents.framework.planning.config import Config
 from kvagents.framework.running import registry
 from kvagents.framework.running.agent import ROOT, AgentKind
 from kvagents.framework.running.bindings import planned
@@ -63,18 +63,14 @@ agent: Final = AgentGroup(
 
 
 @agent.subcommand("list", examples=("kv agent list", "kv agent list --format jsonl"))
-async def _list(console: Console) -> None:
+@listing({"KIND": "kind", "PACKAGE": "package", "VERSION": "version"}, empty="no agents are installed")
+async def _list(console: Console) -> Rows:
     """List the installed kinds of agents and their packages."""
-    console.show(
-        ("KIND", "PACKAGE", "VERSION"),
-        [_listed(name, entry) for name, entry in registry.known().items()],
-        empty="no agents are installed",
-    )
-
-
-def _listed(name: str, entry: EntryPoint) -> tuple[tuple[str, ...], dict[str, str]]:
-    package, version = (entry.dist.name, entry.dist.version) if entry.dist else (entry.module, "")
-    return (name, package, version), {"kind": name, "package": package, "version": version}
+    rows = []
+    for name, entry in registry.known().items():
+        package, version = (entry.dist.name, entry.dist.version) if entry.dist else (entry.module, "")
+        rows.append({"kind": name, "package": package, "version": version})
+    return rows
 
 
 @agent.subcommand("status", examples=("kv agent status", "kv agent status onewire.house --values"))
@@ -141,8 +137,8 @@ async def _check(
     if not alone and not plan.problems:
         await _warn_of_unknown_paths(console, root, entries)
     console.show(
-        ("PATH", "KEY", "PROBLEM"),
-        [((str(p.path), p.key or "-", p.message), _problem(p)) for p in plan.problems],
+        {"PATH": "path", "KEY": lambda row: row["key"] or "-", "PROBLEM": "message"},
+        [{"path": str(one.path), "key": one.key, "code": one.code, "message": one.message} for one in plan.problems],
         empty=f"{root}: no problems, {counted(len(plan.bindings), 'binding')}",
     )
     return 1 if plan.problems else 0
@@ -186,7 +182,3 @@ async def _in_file(console: Console, file: str, root: Path) -> dict[Path, Any]:
     if not found:
         raise click.UsageError(f"--file: {file} has nothing at or below {root}")
     return found
-
-
-def _problem(problem: Problem) -> dict[str, Any]:
-    return {"path": str(problem.path), "key": problem.key, "code": problem.code, "message": problem.message}

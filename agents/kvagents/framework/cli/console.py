@@ -27,10 +27,13 @@ from kvagents.framework.errors import Unreachable as Unreachable
 from kvnode.cli.command import Callback, KvCommand, KvGroup
 from kvnode.cli.command import command as command
 from kvnode.cli.command import parameters as parameters
+from kvnode.cli.console import Columns as Columns
 from kvnode.cli.console import Console as Console
 from kvnode.cli.console import console_of as console_of
 from kvnode.cli.errors import unwrap
+from kvnode.cli.session import WRITE_GRACE_S as WRITE_GRACE_S
 from kvnode.cli.session import CommandSession
+from kvnode.cli.text import cell_text as cell_text
 from kvnode.client import Address, parse_address
 from kvnode.core.path import Path
 from kvnode.data.text.times import parse_duration

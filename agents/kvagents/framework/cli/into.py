@@ -35,7 +35,7 @@ def section_text(name: str, items: Mapping[Path, Any]) -> str:
     return f"{name}:\n{''.join(lines)}" if lines else ""
 
 
-def write_new(folder: FilePath, stem: str, text: str) -> FilePath:
+def _write_new(folder: FilePath, stem: str, text: str) -> FilePath:
     """Create STEM.yaml or, if that exists, STEM-2.yaml and so on. Raises OSError."""
     stem = re.sub(r"[^\w-]", "-", stem)
     file, number = folder / f"{stem}.yaml", 1
@@ -52,6 +52,18 @@ def write_into(console: Console, folder: FilePath, stem: str, entries: Mapping[P
     if not entries:
         console.answer({"file": None, "entries": 0}, "nothing to write")
         return
-    file = write_new(folder, stem, section_text("entries", entries))
-    text = f"wrote {counted(len(entries), 'entry', 'entries')} to {file}; next: kv plan {folder}"
-    console.answer({"file": str(file), "entries": len(entries)}, text)
+    file = _write_new(folder, stem, section_text("entries", entries))
+    _say_written(console, file, counted(len(entries), "entry", "entries"), len(entries))
+
+
+def write_devices(
+    console: Console, folder: FilePath, stem: str, values: Mapping[Path, Any], entries: Mapping[Path, Any]
+) -> None:
+    """Like :func:`write_into`, with one line of `values` for each device."""
+    if text := section_text("values", values) + section_text("entries", entries):
+        file = _write_new(folder, stem, text)
+        _say_written(console, file, counted(len(values), "device"), len(values) + len(entries))
+
+
+def _say_written(console: Console, file: FilePath, what: str, count: int) -> None:
+    console.answer({"file": str(file), "entries": count}, f"wrote {what} to {file}; next: kv plan {file.parent}")

@@ -4,16 +4,17 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from datetime import datetime
 from typing import Any
 
+from kvagents.framework.cli.console import cell_text
 from kvnode.client import Client, Reading
 from kvnode.client.points import load_points_below, visible
 from kvnode.core.path import ROOT, Path
 from kvnode.data.errors import ERRORS, ErrorRecord
 from kvnode.data.points import Points
-from kvnode.data.quality import AgentStatus, covering, judge
+from kvnode.data.quality import AgentStatus, judge
 from kvnode.data.sources import STATUS, Source, is_device_status, state_of
 
 
@@ -29,8 +30,7 @@ class AgentState:
         """Return the human- and machine-readable forms."""
         state = state_of(self.status, now)
         seen, since, bindings = (self.status.get(key) for key in ("seen", "since", "bindings"))
-        count = "-" if bindings is None else str(bindings)
-        cells = (self.name, state, _ago(seen, now), _ago(since, now), count, str(self.errors))
+        cells = (self.name, state, _ago(seen, now), _ago(since, now), cell_text(bindings), str(self.errors))
         row = {"agent": self.name, "state": state, "seen": seen, "since": since, "bindings": bindings}
         note = {"note": self.status["note"]} if isinstance(self.status.get("note"), str) else {}
         return cells, {**row, "errors": self.errors, **note}
@@ -44,8 +44,7 @@ class ValueState:
     source: Source
     reading: Reading | None
     status: Mapping[str, Any]
-    connection_is_down: bool = False
-    points: Points = field(default_factory=Points, compare=False)
+    points: Points
 
     def shown(self, now: datetime) -> tuple[tuple[str, ...], dict[str, Any]]:
         """Return the human- and machine-readable forms."""
@@ -80,9 +79,7 @@ async def read_status(client: Client, only: Path = ROOT) -> Overview:
     points, values = await load_points_below(client, ROOT), []
     for path, source in points.sources.items():
         if source.agent in found:
-            status = points.status(source.agent)
-            is_down = status is not None and covering(status.down or {}, source.config) is not None
-            values.append(ValueState(path, source, await visible(client, path), found[source.agent], is_down, points))
+            values.append(ValueState(path, source, await visible(client, path), found[source.agent], points))
     agents = (AgentState(name, status, counts[name]) for name, status in found.items())
     return Overview(tuple(agents), tuple(values))
 

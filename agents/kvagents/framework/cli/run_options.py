@@ -7,7 +7,7 @@ from typing import Any
 
 import asyncclick as click
 
-from kvagents.framework.cli.console import LOG_LEVEL, AgentGroup
+from kvagents.framework.cli.console import LOG_LEVEL, AgentGroup, load_kind
 from kvagents.framework.running import registry
 from kvagents.framework.running.agent import AgentKind, Option
 from kvagents.framework.running.run import MACHINE_OPTIONS
@@ -26,12 +26,7 @@ class Kinds(AgentGroup):
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
         """The command for this kind of agent."""
-        if cmd_name not in registry.known():
-            return None
-        try:
-            return self._make(registry.load(cmd_name))
-        except registry.RegistryError as error:
-            raise click.ClickException(str(error)) from None
+        return self._make(load_kind(cmd_name)) if cmd_name in registry.known() else None
 
     def _sections(self, ctx: click.Context) -> dict[str, list[str]]:
         return {"Kinds": self.list_commands(ctx)}

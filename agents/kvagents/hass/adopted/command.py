@@ -4,24 +4,22 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from pathlib import Path as FilePath
-from typing import Any, Final, NamedTuple
+from typing import Any, NamedTuple
 
 import asyncclick as click
 
 from kvagents.framework import ROOT, Config, Failed, Machine, default_data, values_below
 from kvagents.framework.cli.console import Console, PathParam, command, failures_as, parameters
 from kvagents.framework.cli.into import INTO, write_into
+from kvagents.framework.cli.storing import store
 from kvagents.hass.adopted.api import Login, connected, login_for
 from kvagents.hass.adopted.config import ADOPTED, TRIGGERS, read_plan
 from kvagents.hass.adopted.entries import Adoption, Entity, choose, entities_of, is_named, trigger_entries
 from kvagents.hass.adopted.parts import EntityState
-from kvnode.client import Put
 from kvnode.core.path import Path
 from kvnode.data.about import ABOUT
 from kvnode.data.sources import SOURCES
 from kvnode.data.text.plural import counted
-
-BATCH: Final = 200
 
 
 class _Found(NamedTuple):
@@ -110,10 +108,9 @@ async def adopt(console: Console, agent: str, below: Path, into: FilePath | None
         new = {path: value for path, value in adoption.entries.items() if path.is_below(root) or path not in old}
         if into is not None:
             return write_into(console, into, f"hass-{agent}", {root: server, **new})
-        writes = [Put(path, value) for path, value in {root: server, **new}.items() if old.get(path) != value]
         if not dry_run:
-            for start in range(0, len(writes), BATCH):
-                await client.batch(writes[start : start + BATCH], timeout=console.timeout_s)
+            changed = {path: value for path, value in {root: server, **new}.items() if old.get(path) != value}
+            await store(console, session, changed)
     paths = {name: str(path) for name, path in adoption.paths.items()}
     rows: list[dict[str, Any]] = [
         {"entity": one.name, "path": paths.get(one.name), "skipped": adoption.skipped.get(one.name)} for one in chosen
@@ -124,7 +121,6 @@ async def adopt(console: Console, agent: str, below: Path, into: FilePath | None
         for name, trigger in named.items()
         if trigger["device_id"] in asked
     ]
-    cells = [((row["entity"], str(row["path"] or "-"), row["skipped"] or "-"), row) for row in rows]
-    console.show(("ENTITY", "PATH", "SKIPPED"), cells, empty="no entities")
+    console.show({"ENTITY": "entity", "PATH": "path", "SKIPPED": "skipped"}, rows, empty="no entities")
     points = counted(len(adoption.paths), "entity", "entities")
     click.echo(f"{'would adopt' if dry_run else 'adopted'} {points}; {len(adoption.skipped)} skipped", err=True)

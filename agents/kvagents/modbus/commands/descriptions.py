@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 import asyncclick as click
 
-from kvagents.framework.cli.console import Console, PathParam, command, parameters
+from kvagents.framework.cli.console import Columns, Console, PathParam, command, parameters
 from kvagents.framework.cli.into import INTO, write_into
 from kvagents.modbus.commands.lines import ADDRESS, LINE, address_of, attributes_of, device_of, points_of
 from kvnode.core.path import Path
@@ -28,8 +28,8 @@ async def devices(console: Console, device: str | None) -> None:
     from kvagents.modbus.descriptions import DescriptionError, describe, known, named
 
     if device is None:
-        rows = [_row(name, named(name)) for name in known()]
-        console.show(("DEVICE", "KIND", "POINTS", "STATE", "TITLE"), rows)
+        columns: Columns = {"DEVICE": "device", "KIND": "kind", "POINTS": "points", "STATE": _state, "TITLE": "title"}
+        console.show(columns, [_row(name, named(name)) for name in known()])
         return
     try:
         data = device_of(device)
@@ -56,14 +56,13 @@ def _grouped(device: Description) -> Iterator[tuple[tuple[str, ...], dict[str, A
             yield (path, f"group {name}", "-", "-", sets), {"point": path, "group": name, "write": True}
 
 
-def _row(name: str, found: Description) -> tuple[tuple[str, ...], dict[str, Any]]:
-    state = "tried" if found.tried else "untried"
+def _row(name: str, found: Description) -> dict[str, Any]:
     row = {"device": name, "title": found.title, "kind": found.kind, "points": len(found.points), "tried": found.tried}
-    return (name, found.kind, str(len(found.points)), state, found.title), {
-        **row,
-        "manual": found.manual,
-        "revision": found.revision,
-    }
+    return {**row, "manual": found.manual, "revision": found.revision}
+
+
+def _state(row: dict[str, Any]) -> str:
+    return "tried" if row["tried"] else "untried"
 
 
 def _point(device: Description, path: Path) -> tuple[tuple[str, ...], dict[str, Any]]:

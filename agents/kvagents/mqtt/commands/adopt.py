@@ -10,9 +10,10 @@ import anyio
 import asyncclick as click
 
 from kvagents.framework import values_below
-from kvagents.framework.cli.adoption import write_devices
-from kvagents.framework.cli.console import Console, PathParam, command, parameters, usage_errors
-from kvagents.framework.cli.into import INTO
+from kvagents.framework.cli.adoption import SELECTION, replacing
+from kvagents.framework.cli.console import Console, command, parameters, usage_errors
+from kvagents.framework.cli.into import INTO, write_devices
+from kvagents.framework.cli.listing import Rows, listing
 from kvnode.core.path import Path
 from kvnode.data.about import ABOUT
 
@@ -38,8 +39,9 @@ async def _announced(kv: Client, prefix: str, *, dry_run: bool) -> tuple[list[tu
     with usage_errors("--prefix"):
         found = {path: value for place in places(prefix) for path, value in (await values_below(kv, place)).items()}
     described, silent = await _interview(kv, found)
-    for path, value in described.items() if not dry_run else ():
-        await kv.set(path, value, if_changed=True)
+    if not dry_run:
+        for path, value in described.items():
+            await kv.set(path, value, if_changed=True)
     return list((found | described).items()), silent
 
 
@@ -111,9 +113,7 @@ def _planned(
         "kv mqtt adopt house 'shellies/#' home --dry-run",
     ),
 )
-@click.argument("agent")
-@click.argument("filter")
-@click.argument("dest", type=PathParam())
+@parameters(*SELECTION)
 @click.option("--device", metavar="NAME", multiple=True, help="Adopt only this device, by name or id.")
 @click.option("--auto", is_flag=True, help="Also have the agent adopt matching devices that come later.")
 @parameters(_PREFIX, INTO)
@@ -213,7 +213,18 @@ def _shown(row: ProposedEntry) -> tuple[tuple[str, ...], dict[str, Any]]:
 @command("discovered", examples=("kv mqtt discovered",))
 @click.option("--all", is_flag=True, help="Include adopted devices.")
 @parameters(_PREFIX)
-async def discovered(console: Console, prefix: str, all: bool) -> None:
+@listing(
+    {
+        "DEVICE": "name",
+        "MAKER": lambda row: row["maker"] or "",
+        "MODEL": lambda row: row["model"] or "",
+        "ENTITIES": lambda row: len(row["entities"]),
+        "ID": "id",
+        "ADOPTED": lambda row: "yes" if row["adopted"] else "no",
+    },
+    empty="no new device has announced itself",
+)
+async def discovered(console: Console, prefix: str, all: bool) -> Rows:
     """List the devices that have announced themselves and are not adopted yet."""
     from kvagents.mqtt.adoption.devices import devices_in
     from kvagents.mqtt.adoption.entries import Adoption
@@ -222,22 +233,14 @@ async def discovered(console: Console, prefix: str, all: bool) -> None:
         with session.limit():
             adopted = Adoption(_AGENTS, await values_below(session.client, _AGENTS)).adopted
         announced, _ = await _announced(session.client, prefix, dry_run=True)
-    rows = []
-    for device in devices_in(_messages(announced), prefix)[0]:
-        if all or device.id not in adopted:
-            row = {**device.row(), "adopted": device.id in adopted}
-            texts = (row["name"], row["maker"] or "", row["model"] or "", str(len(device.entities)), device.id)
-            rows.append(((*texts, "yes" if row["adopted"] else "no"), row))
-    console.show(
-        ("DEVICE", "MAKER", "MODEL", "ENTITIES", "ID", "ADOPTED"), rows, empty="no new device has announced itself"
-    )
+    devices, _ = devices_in(_messages(announced), prefix)
+    return [{**one.row(), "adopted": one.id in adopted} for one in devices if all or one.id not in adopted]
 
 
 @command("replace", examples=("kv mqtt replace home.hall_lamp 'New lamp'",))
-@click.argument("path", type=PathParam())
-@click.argument("device")
+@replacing
 @parameters(_PREFIX)
-async def replace(console: Console, path: Path, device: str, prefix: str) -> None:
+async def replace(console: Console, path: Path, device: str, prefix: str) -> tuple[str, str] | None:
     """Put DEVICE in the place of the adopted device at PATH. It takes over the paths, and so the rules and the history.
 
     DEVICE is a name or id from kv mqtt discovered --all. The running agent makes the change.
@@ -251,7 +254,7 @@ async def replace(console: Console, path: Path, device: str, prefix: str) -> Non
             known = await values_below(session.client, _AGENTS)
         old = next((one for one in adopted_devices(known).values() if one.path == path), None)
         if old is None:
-            raise click.UsageError(f"no device is adopted at {path}")
+            return None
         announced, _ = await _announced(session.client, prefix, dry_run=False)
         ids = [one.id for one in devices_in(_messages(announced), prefix)[0] if device in (one.id, one.name)]
         if len(ids := [id for id in ids if id != old.id]) != 1:
@@ -261,4 +264,4 @@ async def replace(console: Console, path: Path, device: str, prefix: str) -> Non
         writes: list[Put | Del] = [Put(at, {**known.get(at, {}), "adopt_device": ids[0], "dest": str(path)})]
         writes += [Del(requests[id]) for id in ids if id in requests]
         await session.client.batch(writes, timeout=console.timeout_s)
-    console.answer({"path": str(path), "old": old.id, "new": ids[0]}, f"{ids[0]} replaces {old.id} at {path}")
+    return old.id, ids[0]

@@ -34,10 +34,10 @@ async def import_(console: Console, file: str, agent: str, dry_run: bool) -> Non
     for name, entry in list(found.bridges.items()):
         _drop_bad_topics(name, entry, found)
     root = Path(("agent", "mqtt", agent))
-    rows: list[tuple[tuple[str, ...], Any]] = []
+    rows = []
 
     def say(what: str, text: str) -> None:
-        rows.append(((what, text), {"what": what, "text": text}))
+        rows.append({"what": what, "text": text})
 
     say("broker", command_line(found))
     if found.bridges and not dry_run:
@@ -54,7 +54,7 @@ async def import_(console: Console, file: str, agent: str, dry_run: bool) -> Non
             say(what, text)
     for number, key, why in found.not_taken:
         say("not taken", f"line {number}, {key}: {why}" if number else f"{key}: {why}")
-    console.show(("WHAT", ""), rows)
+    console.show({"WHAT": "what", "": "text"}, rows)
 
 
 def _drop_bad_topics(name: str, entry: dict[str, Any], found: Imported) -> None:

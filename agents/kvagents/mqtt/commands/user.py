@@ -11,6 +11,7 @@ from typing import Final
 import asyncclick as click
 
 from kvagents.framework.cli.console import AgentGroup, Console, parameters
+from kvagents.framework.cli.listing import Rows, listing
 from kvagents.mqtt.passwords import (
     SALT_BYTES,
     Hash,
@@ -93,12 +94,10 @@ async def _remove(console: Console, name: str, users: str) -> None:
 
 @user.subcommand("list", examples=("kv mqtt user list --users mqtt-users",))
 @parameters(USERS)
-async def _list(console: Console, users: str) -> None:
+@listing({"USER": "user", "HASH": "hash"}, empty="no users")
+async def _list(console: Console, users: str) -> Rows:
     """List the users and the strength of their password hashes. Anyone who obtains the file can crack a weak hash
     quickly; set that password again to replace it.
     """
-    rows = []
-    for name, hashed in _read(FilePath(users)).items():
-        strength = "weak" if hashed.is_weak else "good"
-        rows.append(((name, strength), {"user": name, "hash": strength}))
-    console.show(("USER", "HASH"), rows, empty="no users")
+    known = _read(FilePath(users))
+    return [{"user": name, "hash": "weak" if hashed.is_weak else "good"} for name, hashed in known.items()]

@@ -10,6 +10,7 @@ from typing import Any, Final
 import asyncclick as click
 
 from kvagents.framework.cli.console import Console, usage_errors
+from kvagents.framework.cli.listing import Rows, listing
 from kvagents.framework.past import By, Past, Span, Spans
 from kvagents.framework.past.track import HOUR, SECOND, micros
 from kvagents.series.commands.common import check_period, inventories, local, opened, shown
@@ -22,8 +23,6 @@ MOST_ROWS: Final = 200_000
 USUAL: Final = {"gauge": ("mean", "low", "high"), "counter": ("gain",), "amount": ("gain",), "state": ("share",)}
 _FORMS: Final = {"hour": "%Y-%m-%d %H:%M", "day": "%Y-%m-%d %a", "month": "%Y-%m"}
 _EMPTY: Final = "nothing is recorded in this period"
-
-Rows = list[tuple[Sequence[str], Any]]
 
 
 async def query(
@@ -48,7 +47,7 @@ async def query(
             earlier = await past.spans(paths, before(since, offset), before(until, offset), by) if offset else {}
     records = {spans.record for spans in found.values()}
     names = as_ or [name for record, usual in USUAL.items() if record in records for name in usual]
-    rows: Rows = []
+    rows = []
     for where, spans in found.items():
         then = {_label(span, by): span for span in earlier[where].spans} if offset else {}
         for span in _known(spans):
@@ -65,7 +64,7 @@ async def query(
 
 
 async def _points(past: Past, paths: Sequence[Path], since: datetime, until: datetime) -> Rows:
-    rows: Rows = []
+    rows = []
     async with aclosing(past.changes(paths, since, until)) as changes:
         async for change in changes:
             row = {"time": rfc3339(change.time), "path": str(change.path), "value": change.value}
@@ -96,13 +95,13 @@ def _statistic(name: str, span: Span) -> float | None:
     return found
 
 
-async def inventory(console: Console, *, path: Sequence[str], agent: str | None) -> None:
+@listing(("PATH", "RECORD", "UNIT", "POINTS", "SINCE", "LAST"), empty="nothing is recorded")
+async def inventory(console: Console, *, path: Sequence[str], agent: str | None) -> Rows:
     """List the series."""
     async with console.session() as session:
         found = await inventories(session.client, path or ["#"], agent)
     nearest = {row["path"]: row for rows in reversed(found.values()) for row in rows}
-    headings = ("PATH", "RECORD", "UNIT", "POINTS", "SINCE", "LAST")
-    console.show(headings, [_listed(nearest[key]) for key in sorted(nearest)], empty="nothing is recorded")
+    return [_listed(nearest[key]) for key in sorted(nearest)]
 
 
 def _listed(row: Mapping[str, Any]) -> tuple[Sequence[str], Any]:
