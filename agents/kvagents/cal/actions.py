@@ -29,7 +29,6 @@ from kvagents.framework.toolbox.text import printable
 from kvnode.client import Del, Put
 from kvnode.core.path import Path
 from kvnode.data.system.prompts import ask_secret
-from kvnode.data.text.value_text import to_data
 
 
 async def _calendars(session: ConsoleSession, name: str | None = None) -> dict[str, Calendar]:
@@ -129,7 +128,7 @@ async def agenda(console: Console, name: str | None, days: int, start: str) -> R
                         _warn(f"{title}: skipped {expansion.problem}")
                     found += [(event, title, calendar) for event in expansion.events.values()]
     return [
-        ((*_when(event, calendar), title, event.summary), to_data({"calendar": title, **event.value(now)}))
+        ((*_when(event, calendar), title, event.summary), {"calendar": title, **event.value(now)})
         for event, title, calendar in sorted(found, key=lambda row: (row[0].start, row[0].summary))
     ]
 
@@ -156,7 +155,7 @@ async def alarms(console: Console, everything: bool) -> Rows:
             if record.deadline and now - record.deadline > timedelta(minutes=1):
                 state += " (overdue: is the agent running?)"
             cells = key, _clock(record.due, calendar), title, record.summary, state
-            rows.append((cells, to_data({"key": key, "calendar": title, **record.value()})))
+            rows.append((cells, {"key": key, "calendar": title, **record.value()}))
     return rows
 
 

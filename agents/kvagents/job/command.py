@@ -19,7 +19,6 @@ from kvnode.client import Client
 from kvnode.core.path import Element, Path
 from kvnode.data.sources import STATUS, state_of
 from kvnode.data.text.times import age
-from kvnode.data.text.value_text import to_data
 
 JOBS: Final = Path(("agent", "job"))
 JOB: Final = click.Argument(["name"], metavar="JOB")
@@ -58,7 +57,7 @@ class _Row:
         return self.name, self.record.host or None, self.state, *ages, self.problem
 
     def value(self) -> Any:
-        return to_data({"job": str(self.name), "state": self.state, "problem": self.problem, **self.record.value()})
+        return {"job": str(self.name), "state": self.state, "problem": self.problem, **self.record.value()}
 
 
 async def _rows(client: Client) -> list[_Row]:

@@ -16,7 +16,6 @@ from kvnode.client import Client
 from kvnode.core.path import Path
 from kvnode.data.sources import STATUS, state_of
 from kvnode.data.text.times import age
-from kvnode.data.text.value_text import to_data
 
 CHANNELS: Final = Path(("agent", "notify"))
 TEST_S: Final = 40.0
@@ -62,7 +61,7 @@ async def _list(console: Console) -> Rows:
         }
         last = state.get("last")
         ago = age(last["time"], datetime.now(UTC)) if last else "-"
-        value = {"channel": str(name), "method": method, **counts, "last": to_data(last), "problem": problem}
+        value = {"channel": str(name), "method": method, **counts, "last": last, "problem": problem}
         rows.append(((name, method, *counts.values(), ago, problem), value))
     return rows
 

@@ -50,7 +50,7 @@ async def _list(console: Console) -> Rows:
     for one in rules:
         value = one.value(now)
         last = value["last_run"] and age(value["last_run"], now)
-        rows.append(((one.name, value["state"], last, one.problem or one.cause), to_data(value)))
+        rows.append(((one.name, value["state"], last, one.problem or one.cause), value))
     return rows
 
 
@@ -66,7 +66,7 @@ async def _show(console: Console, rule: str) -> None:
         lines.append(f"since    {_clock(found.state.since)}")
     if found.problem is not None:
         lines.append(f"problem  {found.problem}")
-    console.answer(to_data({**found.value(now), "entry": dict(found.entry)}), "\n".join(lines))
+    console.answer({**found.value(now), "entry": dict(found.entry)}, "\n".join(lines))
 
 
 @rules.subcommand("trace", examples=("kv rules trace hall", "kv rules trace house.hall --format json"))
@@ -81,7 +81,7 @@ async def _trace(console: Console, rule: str) -> None:
     for run in runs:
         lines += ["", *_run_lines(run)]
     value = {"rule": found.name, "now": view, "runs": [run.value() for run in runs]}
-    console.answer(to_data(value), "\n".join(lines))
+    console.answer(value, "\n".join(lines))
 
 
 async def _ask(client: Client, rule: RuleView) -> Mapping[str, Any] | None:

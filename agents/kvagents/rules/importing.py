@@ -145,9 +145,9 @@ def _print(
     console: Console, root: Path, new: Mapping[Path, Any], translations: Sequence[Translation], needs: Needs
 ) -> None:
     rules = {str(Path(path[len(root) :])): rule for path, rule in new.items() if path != root}
-    document = to_data({**new.get(root, {}), **rules})
+    document = {**new.get(root, {}), **rules}
     comments = [f"# {line}" for line in (*_skipped(translations), *_first_steps(needs), *_warnings(needs))]
-    console.answer(document, "\n".join([*comments, to_yaml(document)]))
+    console.answer(document, "\n".join([*comments, to_yaml(to_data(document))]))
 
 
 async def _needs(

@@ -89,7 +89,7 @@ def _report(console: Console, lines: Sequence[ReplayLine], length: timedelta, mi
         keys = ("time", "value", "rule", "happened", "is_event")
         changes = [{"path": str(line.path), **{key: getattr(line, key) for key in keys}} for line in lines]
         per_day = {str(path): {"would": would, "happened": did} for path, (would, did) in rates.items()}
-        console.answer(to_data({"changes": changes, "per_day": per_day, "not_recorded": list(missing)}), "")
+        console.answer({"changes": changes, "per_day": per_day, "not_recorded": list(missing)}, "")
         return
     rows = [(_cells(line), None) for line in lines]
     console.show(("TIME", "PATH", "WOULD", "HAPPENED", "RULE"), rows, empty="nothing would have happened")

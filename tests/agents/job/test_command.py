@@ -40,8 +40,9 @@ def test_jobs_are_run_and_listed_and_die_with_their_agent(secured: SecuredHouse,
         assert "there is no job 'god'" in kv("job", "show", "god", code=2).err
         secured.wait_for("@.jobs.house.bad", lambda record: record["failures"] == 1)
         assert "house.bad manual" in kv("job", "show", "bad").out
-        states = [row["state"] for row in kv("job", "list", "--format", "jsonl").lines]
-        assert states == ["failed", "running", "ok", "no host"]
+        rows = kv("job", "list", "--format", "jsonl").lines
+        assert [row["state"] for row in rows] == ["failed", "running", "ok", "no host"]
+        assert rows[0]["started"].keys() == {"$time"}
         for pattern in ("agent.#", "@.jobs.#", "@.status.#"):
             kv("grant", "guest", "read", pattern)
         assert "right to write agent.job.house" in kv("job", "run", "good", user="guest", code=3).err
