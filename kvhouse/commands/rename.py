@@ -26,7 +26,7 @@ from kvnode.core.path import Path
 async def rename(console: Console, old: Path, new: Path, folder: FilePath, yes: bool) -> None:
     """Rename the value OLD, and everything below it, to NEW.
 
-    Bindings, rules, boards, grants, values, counters, recorded series and Home Assistant's entities all follow. The
+    Bindings, rules, dashboards, grants, values, counters, recorded series and Home Assistant's entities all follow. The
     files of the house are edited, with their comments kept, and applied. Without such files, only the tree changes.
     """
     from kvhouse.folder import files_in, read_texts

@@ -15,7 +15,7 @@ from kvnode.core.path import Path
 @command("uses", examples=("kv uses home.hall.lamp", "kv uses home.hall --format json"))
 @click.argument("path", type=PATH)
 async def uses(console: Console, path: Path) -> Exit:
-    """List the bindings, rules and boards that read or write PATH, or anything below it.
+    """List the bindings, rules and dashboards that read or write PATH, or anything below it.
 
     Patterns with wildcards count only if PATH exists. The exit code is 1 if nothing uses it.
     """

@@ -17,7 +17,7 @@ from kvnode.data.system.folder_lock import FolderLock
 from kvnode.data.system.private_files import make_private_folder
 from kvnode.data.system.prompts import ask_secret
 
-from .errors import CliError, Exit
+from .errors import CliError, Exit, reported
 from .key_files import admin_folder
 from .session import CommandSession, open_session
 from .settings import GlobalOptions
@@ -77,10 +77,8 @@ def load_admin() -> Identity:
     from kvnode.security.identity import Identity, IdentityError
 
     folder = admin_folder()
-    try:
+    with reported(IdentityError, code=Exit.REFUSED):
         found = Identity.load(folder, lambda: read_secret("passphrase of the admin key").encode())
-    except IdentityError as error:
-        raise CliError(str(error), Exit.REFUSED) from None
     if found is None:
         raise CliError(
             f"no admin key in {folder}; run this on the host and as the user that secured the cluster; "
@@ -129,10 +127,8 @@ def catch_up(admin: Identity, held: Sequence[TrustSet]) -> None:
     """
     from kvnode.security.identity import IdentityError
 
-    try:
+    with reported(IdentityError, code=Exit.REFUSED):
         admin.reload()
-    except IdentityError as error:
-        raise CliError(str(error), Exit.REFUSED) from None
     for trust in held:
         if trust.cluster != admin.trust.cluster:
             raise CliError(f"the admin key in {admin.folder} belongs to another cluster", Exit.REFUSED)
@@ -201,10 +197,8 @@ class Admin:
         """Sign values for a name (None removes it) and hand them to the node together. Raises CliError."""
         from kvnode.security.statements import StatementError
 
-        try:
+        with reported(StatementError, code=Exit.REFUSED):
             statements = [self.trust.sign(self._identity.key, kind, name, value, now_us()) for value in values]
-        except StatementError as error:
-            raise CliError(str(error), Exit.REFUSED) from None
         self._identity.save()
         with self._link.limit():
             refused = await self._link.client.trust.put(statements)

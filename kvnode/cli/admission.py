@@ -30,7 +30,7 @@ from kvnode.transport.base import ConnectionClosed, DialFailed
 from kvnode.transport.tcp import TcpTransport
 
 from .admin import Admin, now_us, own_label, owner_of, refuse_second_admin
-from .errors import CliError, Exit, complain, usage
+from .errors import CliError, Exit, complain, reported, usage
 from .session import CommandSession
 
 KNOCK_S: Final = 15.0
@@ -132,10 +132,8 @@ async def enclosures_for(link: CommandSession, name: str) -> Enclosures:
 
 async def read_code(given: str | None) -> bytes:
     """Decode a join code, prompting for it if none was given."""
-    try:
+    with reported(CodeError):
         return read(given if given is not None else await ask("code"))
-    except CodeError as error:
-        raise usage(str(error)) from None
 
 
 async def knock(places: Sequence[str], secret: bytes, name: str) -> tuple[PrivateKey, TrustSet]:

@@ -60,7 +60,8 @@ class Console(GlobalOptions):
 
     async def entries(self, file: str) -> AsyncIterator[tuple[Path, Any]]:
         """Yield the paths and values of a file as ``kv load`` reads it (``-``: standard input). Raises CliError."""
-        from .lines import item_of, opened, rows_of
+        from .file_rows import rows_of
+        from .lines import item_of, opened
 
         with opened(file) as (fd, name):
             async for where, row in rows_of(fd, name):

@@ -2,28 +2,18 @@
 
 from __future__ import annotations
 
-from typing import Any, Final
-
-import asyncclick as click
+from typing import Final
 
 from kvnode.data.text.times import DurationError, parse_duration
 
-
-class DurationType(click.ParamType[float]):
-    """A positive duration, in seconds."""
-
-    name = "duration"
-
-    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> float:
-        """Parse a duration, or fail with the expected syntax."""
-        if isinstance(value, float):
-            return value
-        try:
-            if found := parse_duration(str(value)):
-                return found
-            raise DurationError(value)
-        except DurationError as error:
-            self.fail(str(error), param, ctx)
+from .parsed import ParsedParam
 
 
-DURATION: Final = DurationType()
+def _positive(text: str) -> float:
+    if seconds := parse_duration(text):
+        return seconds
+    raise DurationError(text)
+
+
+DURATION: Final = ParsedParam("duration", _positive)
+"""A positive duration, in seconds."""

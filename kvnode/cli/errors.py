@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import sys
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from enum import IntEnum
 from typing import TYPE_CHECKING, Final
 
@@ -73,6 +73,15 @@ class CliError(Exception):
 def usage(message: str) -> CliError:
     """Build the error for an invalid command line, value or file."""
     return CliError(message, Exit.USAGE)
+
+
+@contextlib.contextmanager
+def reported(*sorts: type[Exception], code: Exit = Exit.USAGE, subject: str = "") -> Iterator[None]:
+    """Turn these exceptions into a CliError with their message, which follows the option or file `subject`."""
+    try:
+        yield
+    except sorts as error:
+        raise CliError(f"{subject}: {error}" if subject else str(error), code) from None
 
 
 def unwrap(exc: BaseException) -> BaseException:

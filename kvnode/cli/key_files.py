@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from .errors import CliError
+from .errors import Exit, reported
 
 if TYPE_CHECKING:
     from kvnode.security.identity import Identity
@@ -38,7 +38,5 @@ def own_identity() -> Identity | None:
         return None  # the usual case, which needs no imports
     from kvnode.security.identity import Identity, IdentityError
 
-    try:
+    with reported(IdentityError, code=Exit.FAILED):
         return Identity.load(folder)
-    except IdentityError as error:
-        raise CliError(str(error)) from None

@@ -17,18 +17,14 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Any
 
-import asyncclick as click
 import msgspec
 
-from kvnode.codec.values import ValueCodecError, from_json, pack
-from kvnode.core.path import Path, PathError, typed
+from kvnode.codec.values import from_json, pack
+from kvnode.core.path import Path, typed
 
-from .errors import usage
-from .file_rows import rows_of
-from .rows import DOT
+from .errors import reported, usage
+from .rows import parse_dot
 from .stdin import STDIN_FD
-
-__all__ = ["Item", "item_of", "opened", "record_of", "rows_of"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -100,13 +96,11 @@ def item_of(where: str, row: dict[str, Any]) -> Item | None:
         path = Path.parse(typed(line.path))
         if not line.versions:
             return None
-        best = max(line.versions, key=lambda v: (v.stamp, DOT.convert(v.dot, None, None)))
+        best = max(line.versions, key=lambda v: (v.stamp, parse_dot(v.dot)))
         value = from_json(best.value)
         return Item(path, value, pack(value), best.expiry, None if best.lease is None else best.lease[1])
-    except (msgspec.ValidationError, PathError, ValueCodecError) as exc:
+    except (msgspec.ValidationError, ValueError) as exc:
         raise usage(f"{where}: not a line of a dump: {exc}") from None
-    except click.UsageError as exc:
-        raise usage(f"{where}: not a line of a dump: {exc.message}") from None
 
 
 def record_of(where: str, row: dict[str, Any]) -> bytes:
@@ -114,7 +108,5 @@ def record_of(where: str, row: dict[str, Any]) -> bytes:
     text = row.get("record")
     if not isinstance(text, str):
         raise usage(f"{where}: no record; --versions needs a dump made with kv dump --records")
-    try:
+    with reported(binascii.Error, subject=f"{where}: record is not base64"):
         return base64.b64decode(text, validate=True)
-    except binascii.Error as exc:
-        raise usage(f"{where}: record is not base64: {exc}") from None

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sys
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kvnode.core.path import Path
 from kvnode.data.system.prompts import confirm
@@ -13,9 +13,6 @@ from .errors import CliError, Exit, usage
 from .progress import Progress
 from .render import Output
 from .session import WRITE_GRACE_S, CommandSession
-
-if TYPE_CHECKING:
-    from kvnode.client import Del
 
 BATCH_PATHS: Final = 5_000
 """The number of paths in one atomic batch."""
@@ -27,6 +24,8 @@ async def delete_below(link: CommandSession, out: Output, path: Path, ack: str, 
 
     Raises CliError if there is nothing to delete or the user declines.
     """
+    from kvnode.client import Del
+
     paths = await _paths(link, path)
     if not paths:
         raise CliError(f"no value at or below {path}", Exit.NOT_FOUND)
@@ -36,16 +35,11 @@ async def delete_below(link: CommandSession, out: Output, path: Path, ack: str, 
     with Progress(len(paths)) as progress:
         for at in batches:
             progress.show(f"{at} of {len(paths)} values deleted", at)
+            deletes = [Del(one) for one in paths[at : at + BATCH_PATHS]]
             with link.limit(extra_s=WRITE_GRACE_S):
-                await link.client.batch(_deletes(paths[at : at + BATCH_PATHS]), ack=ack, timeout=link.timeout_s)
+                await link.client.batch(deletes, ack=ack, timeout=link.timeout_s)
     row = {"path": str(path), "deleted": len(paths), "batches": len(batches)}
     out.one(row, lambda: f"{counted(len(paths), 'value')} at and below {path} deleted")
-
-
-def _deletes(paths: list[Path]) -> list[Del]:
-    from kvnode.client import Del
-
-    return [Del(path) for path in paths]
 
 
 async def _paths(link: CommandSession, path: Path) -> list[Path]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 import re
 from collections.abc import Sequence
+from contextlib import suppress
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Final
 
@@ -16,7 +17,8 @@ from kvnode.core.ticks import Dot, check_name, is_incarnation
 from kvnode.data.text.times import age
 from kvnode.data.text.value_text import ValueTextError, parse_text, parse_value
 
-from .errors import usage
+from .errors import reported, usage
+from .parsed import ParsedParam
 from .settings import settings_of
 from .stdin import read_text
 
@@ -77,54 +79,34 @@ class PatternType(click.ParamType[Pattern]):
             raise usage(f"{exc}; {PATH_FORM}, + for any element, # for any number of them") from None
 
 
-class DotType(click.ParamType[Dot]):
-    """The name of one change, as ``kv`` prints it: ``NODE~0123456789abcdef:7``."""
-
-    name = "dot"
-
-    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Dot:
-        """Parse a dot."""
-        if isinstance(value, Dot):
-            return value
-        inc, _, tick = str(value).rpartition(":")
-        if not (is_incarnation(inc) and tick.isascii() and tick.isdigit()):
-            self.fail(f"{value!r} is not a dot; a dot looks like NODE~0123456789abcdef:7", param, ctx)
-        return Dot(inc, int(tick))
+def parse_dot(text: str) -> Dot:
+    """Parse the name of one change, as ``kv`` prints it. Raises ValueError."""
+    inc, _, tick = text.rpartition(":")
+    if not (is_incarnation(inc) and tick.isascii() and tick.isdigit()):
+        raise ValueError(f"{text!r} is not a dot; a dot looks like NODE~0123456789abcdef:7")
+    return Dot(inc, int(tick))
 
 
-class AckType(click.ParamType[str]):
-    """The ack level that a write must reach before the command exits."""
-
-    name = "ack"
-
-    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> str:
-        """Validate an ack level."""
-        if not _ACK.fullmatch(value):
-            self.fail(f"{value!r} is not one of memory, disk, peer:N, all", param, ctx)
-        return str(value)
+def _ack_level(text: str) -> str:
+    if not _ACK.fullmatch(text):
+        raise ValueError(f"{text!r} is not one of memory, disk, peer:N, all")
+    return text
 
 
-class NumberType(click.ParamType[float]):
-    """A finite number. Integers are not converted to floats."""
-
-    name = "number"
-
-    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> float:
-        """Parse a number."""
-        try:
-            number = parse_value(str(value))
-        except ValueTextError:
-            number = None
+def _number(text: str) -> float:
+    """Parse a finite number. Integers are not converted to floats."""
+    with suppress(ValueTextError):
+        number = parse_value(text)
         if type(number) is int or (type(number) is float and math.isfinite(number)):
             return number
-        self.fail(f"{value!r} is not a number such as 3 or -0.5", param, ctx)
+    raise ValueError(f"{text!r} is not a number such as 3 or -0.5")
 
 
-NUMBER: Final = NumberType()
+NUMBER: Final = ParsedParam("number", _number)
 PATH: Final = PathType()
 PATTERN: Final = PatternType()
-DOT: Final = DotType()
-ACK: Final = AckType()
+DOT: Final = ParsedParam("dot", parse_dot)
+ACK: Final = ParsedParam("ack", _ack_level)
 
 path_argument: Final = click.argument("path", type=PATH)
 below_argument: Final = click.argument("path", type=PATH, default=":")
@@ -149,10 +131,8 @@ ack_option: Final = click.option(
 def check_names(names: Sequence[str]) -> None:
     """Raise a usage error unless all of these are valid node names."""
     for name in names:
-        try:
+        with reported(ValueError):
             check_name(name)
-        except ValueError as error:
-            raise usage(str(error)) from None
 
 
 async def value_of(text: str, as_text: bool) -> Any:
@@ -163,10 +143,8 @@ async def value_of(text: str, as_text: bool) -> Any:
             text = text.removesuffix("\n").removesuffix("\r")
         elif not text.strip():  # an earlier command in the pipeline has probably failed
             raise usage("standard input is empty; write null as null, and empty text as '\"\"'")
-    try:
+    with reported(ValueTextError):
         return parse_text(text) if as_text else parse_value(text)
-    except ValueTextError as exc:
-        raise usage(str(exc)) from None
 
 
 def lease_text(reading: Reading, now: datetime) -> str:

@@ -114,11 +114,9 @@ async def agenda(console: Console, name: str | None, days: int, start: str) -> R
     now, found = datetime.now(UTC), []
     async with console.session() as session:
         for title, calendar in (await _calendars(session, name)).items():
-            try:
+            with usage_errors(sorts=(ValueError, OverflowError)):
                 first = localized(parse_start(start, now.astimezone(calendar.zone)), calendar.zone)
                 last = first + days * DAY
-            except (ValueError, OverflowError) as error:
-                raise click.UsageError(str(error)) from None
             sources = effective(*await _sources(session, calendar))
             with console.progress(len(sources)) as progress:
                 for done, (uid, text) in enumerate(sources.items()):
@@ -190,12 +188,10 @@ async def add(console: Console, name: str, summary: str, start: str, **details: 
     now, uid = datetime.now(UTC), str(uuid.uuid4())
     async with console.session() as session:
         ((title, calendar),) = (await _calendars(session, name)).items()
-        try:
+        with usage_errors(sorts=(ValueError, OverflowError)):
             begins = parse_start(start, now.astimezone(calendar.zone))
             text = ics.split(compose(uid, summary, begins, now, **details))[uid]
             first = localized(begins, calendar.zone)
-        except (ValueError, OverflowError) as error:
-            raise click.UsageError(str(error)) from None
         expansion = expand(uid, text, calendar, first, first + DAY)
         if not expansion.events:
             raise click.UsageError(expansion.problem or "the rule ends before the event starts")

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, Final
 import anyio
 import asyncclick as click
 
-from kvagents.framework import values_below
+from kvagents.framework import AttributeProblem, Config, checker_for, values_below
 from kvagents.framework.cli.console import (
     AgentGroup,
     Console,
@@ -26,7 +26,9 @@ from kvagents.framework.cli.console import (
 from kvagents.framework.cli.into import INTO, write_into
 from kvagents.framework.cli.listing import Report, Rows, listing, watching
 from kvagents.framework.cli.storing import store
+from kvnode.client import Refused
 from kvnode.core.path import Path
+from kvnode.data.about import ABOUT
 from kvnode.data.text.encodings import decode_export
 
 if TYPE_CHECKING:
@@ -158,7 +160,6 @@ async def _monitor(console: Console, report: Report, host: str | None, agent: st
 
 async def _names(console: Console, agent: str) -> dict[int, tuple[str, Datapoint]]:
     """Return the name and type of each group address in the agent's configuration."""
-    from kvagents.framework import Config, checker_for
     from kvagents.knx.config import KnxPoint, plan
 
     root = Path(("agent", "knx", agent))
@@ -216,7 +217,6 @@ async def _import(
     """Write entries for the agent AGENT from an ETS project, or from its group addresses exported as CSV or XML.
     Importing again only writes what has changed, and keeps what you added.
     """
-    from kvagents.framework import Config
     from kvagents.knx.ets import EtsError, read_file
     from kvagents.knx.ets_entries import addresses, as_before, changes, commands, entries, labels, lamps
 
@@ -229,10 +229,8 @@ async def _import(
         password = None if password_file is None else decode_export(FilePath(password_file).read_bytes()).rstrip("\r\n")
         return read_file(FilePath(file), password)
 
-    try:
+    with usage_errors(sorts=(EtsError, OSError)):
         groups = await anyio.to_thread.run_sync(read)
-    except (EtsError, OSError) as error:
-        raise click.UsageError(str(error)) from None
     there = {} if into is not None else await _entries(console, root)
     groups = as_before(groups, there)
     wanted = entries(groups, root, src)
@@ -313,10 +311,7 @@ async def _label(
     console: Console, groups: list[Group], root: Path, entries: dict[Path, Any], *, dry_run: bool
 ) -> dict[Path, Any]:
     """Write names and rooms, and return them by entry. The entries work without them, so a refusal is a warning."""
-    from kvagents.framework import AttributeProblem, Config
     from kvagents.knx.ets_entries import labels
-    from kvnode.client import Refused
-    from kvnode.data.about import ABOUT
 
     try:
         found = labels(groups, Config(root, entries), await _entries(console, ABOUT))

@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+import secrets
 from contextlib import asynccontextmanager
+from importlib.util import find_spec
 from typing import TYPE_CHECKING, Any, Final
 
+import anyio
 import asyncclick as click
 
+from kvnode.cli import session as sessions
 from kvnode.cli.address import node_address
 from kvnode.cli.command import AfterLoop, command
 from kvnode.cli.console import Console
@@ -14,6 +18,8 @@ from kvnode.cli.progress import Progress
 from kvnode.cli.render import Output
 from kvnode.cli.rows import ack_option
 from kvnode.cli.settings import GlobalOptions
+from kvnode.cli.table import print_rows
+from kvnode.core.path import Path
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator
@@ -53,51 +59,40 @@ async def bench(console: Console, far: str | None, ack: str, quick: bool) -> Aft
 
 def _run(settings: GlobalOptions, far: str | None, ack: str, divisor: int) -> int:
     """Run the benchmarks on the same kind of event loop as a node, if it is installed."""
-    import importlib.util
-
-    import anyio
-
     from kvnode.cli.benchmark.measures import Sizes
 
-    uvloop = importlib.util.find_spec("uvloop") is not None
+    uvloop = find_spec("uvloop") is not None
     anyio.run(_bench, settings, far, ack, Sizes().divided(divisor), backend_options={"use_uvloop": uvloop})
     return 0
 
 
 async def _bench(settings: GlobalOptions, far: str | None, ack: str, sizes: Sizes) -> None:
-    import secrets
-
     from kvnode.cli.benchmark.kv import KvStore
-    from kvnode.cli.session import open_client
-    from kvnode.core.path import Path
 
     root = Path((f"{NAME}-{secrets.token_hex(4)}",))
-    async with open_client(node_address(settings.node), settings.timeout_s) as client:
+    async with sessions.open_client(node_address(settings.node), settings.timeout_s) as client:
         near = KvStore(client, root, ack)
         async with _other(client, far, settings.timeout_s) as other, _cleared(near):
             out = Output(settings.format)
             if out.human:
                 out.line(f"writes at {client.node}, acknowledged at level {ack}; watcher at {other.node}")
-            _show(out, await _measured(near, KvStore(other, root, ack), sizes))
+            found = await _measured(near, KvStore(other, root, ack), sizes)
+            print_rows(out, ("MEASURE", "VALUE", "CPU"), [(_cells(*one), _row(*one)) for one in found])
 
 
 @asynccontextmanager
 async def _other(client: Client, far: str | None, timeout_s: float) -> AsyncIterator[Client]:
     """Yield the client for the watcher."""
-    from kvnode.cli.session import open_client
-
     if far is None:
         yield client
         return
-    async with open_client(node_address(far), timeout_s) as other:
+    async with sessions.open_client(node_address(far), timeout_s) as other:
         yield other
 
 
 @asynccontextmanager
 async def _cleared(store: KvStore) -> AsyncIterator[None]:
     """Delete the benchmark's data when the block ends, even on failure."""
-    import anyio
-
     try:
         yield
     finally:
@@ -118,17 +113,9 @@ async def _measured(near: KvStore, far: KvStore, sizes: Sizes) -> list[tuple[Mea
     return found
 
 
-def _show(out: Output, found: list[tuple[Measure, Sample]]) -> None:
-    if not out.human:
-        out.many(_row(measure, sample) for measure, sample in found)
-        return
-    from kvnode.cli.table import Table
-
-    table = Table(out, ("MEASURE", "VALUE", "CPU"))
-    for measure, sample in found:
-        unit = "a second" if measure.unit == "/s" else measure.unit
-        table.add(measure.title, f"{_digits(sample.value)} {unit}", f"{_digits(sample.cpu_total_us)} us")
-    table.end()
+def _cells(measure: Measure, sample: Sample) -> tuple[str, ...]:
+    unit = "a second" if measure.unit == "/s" else measure.unit
+    return measure.title, f"{_digits(sample.value)} {unit}", f"{_digits(sample.cpu_total_us)} us"
 
 
 def _digits(value: float) -> str:

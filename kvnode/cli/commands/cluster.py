@@ -15,7 +15,8 @@ from kvnode.cli.errors import CliError, Exit, complain, usage
 from kvnode.cli.key_files import admin_folder
 from kvnode.cli.rows import check_names
 from kvnode.cli.session import CommandSession
-from kvnode.cli.table import print_rows
+from kvnode.cli.text import printable
+from kvnode.core.path import Path as TreePath
 
 cluster: Final = KvGroup(
     "cluster",
@@ -52,7 +53,7 @@ async def members(console: Console) -> None:
             status = await link.client.status()
         others = await _other_nodes(link) if "peers" in status else []
     linked = _linked(status)
-    rows: list[tuple[tuple[str, ...], dict[str, Any]]] = []
+    rows = []
     for kind in (NODE, USER):
         for name in trust.names(kind):
             value = trust.value(kind, name) or {}
@@ -60,18 +61,15 @@ async def members(console: Console) -> None:
             state = ""
             if kind == NODE:
                 state = "here" if name == status.get("node") else "linked" if name in linked else "not linked"
-            rows.append(((kind, name, state, key or "-"), {"kind": kind, "name": name, "state": state, "key": key}))
+            rows.append({"kind": kind, "name": name, "state": state, "key": key})
     outside = {(NODE, name): "has not joined" for name in others if trust.value(NODE, name) is None}
     outside |= {(NODE, name): "no longer admitted" for name in trust.withdrawn(NODE)}
     outside |= {("client", label): "not encrypted" for label in status.get("plain_clients", ())}
-    for (kind, name), state in outside.items():
-        rows.append(((kind, name, state, "-"), {"kind": kind, "name": name, "state": state, "key": ""}))
+    rows += [{"kind": kind, "name": name, "state": state, "key": ""} for (kind, name), state in outside.items()]
     for id, value in trust.admins().items():
-        label = str(value.get("label", ""))
-        rows.append((("admin", label, "", id.hex()), {"kind": "admin", "name": label, "state": "", "key": id.hex()}))
-    out = console.output()
-    print_rows(out, ("KIND", "NAME", "STATE", "KEY"), rows)
-    if out.human and (trust.value(SETTING, "plain") or {}).get("allowed"):
+        rows.append({"kind": "admin", "name": str(value.get("label", "")), "state": "", "key": id.hex()})
+    console.show({"KIND": "kind", "NAME": "name", "STATE": "state", "KEY": lambda row: row["key"] or "-"}, rows)
+    if console.format == "human" and (trust.value(SETTING, "plain") or {}).get("allowed"):
         complain("unencrypted connections are still accepted; run kv cluster lock to refuse them")
 
 
@@ -235,8 +233,6 @@ async def certificates(console: Console) -> None:
 
     An MQTT client that trusts this file can connect by TLS to any of them.
     """
-    from kvnode.cli.text import printable
-
     async with console.client() as client, client.tree("@.mqtt.certificates") as rows:
         found = {str(row.path[-1]): row.value async for row in rows if isinstance(row.value, str)}
     if not found:
@@ -246,11 +242,8 @@ async def certificates(console: Console) -> None:
 
 async def _other_nodes(link: CommandSession) -> list[str]:
     """Return the cluster's members, except the connected node."""
-    from kvnode.core.path import Path
-
-    nodes = Path(("@", "nodes"))
     with link.limit():
-        children = await link.client.children(nodes)
+        children = await link.client.children(TreePath(("@", "nodes")))
     return [name for child in children if (name := str(child.path[-1])) != link.client.node]
 
 

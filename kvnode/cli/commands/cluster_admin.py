@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 import asyncclick as click
@@ -20,7 +21,7 @@ from kvnode.cli.admin import (
 )
 from kvnode.cli.command import KvGroup, Lazy, command
 from kvnode.cli.console import Console
-from kvnode.cli.errors import CliError, Exit, usage
+from kvnode.cli.errors import CliError, Exit, reported, usage
 from kvnode.cli.key_files import admin_folder
 from kvnode.cli.render import Output
 from kvnode.cli.table import print_rows
@@ -98,8 +99,6 @@ async def _become_admin(console: Console, *, check: bool, members: str | None = 
 
 
 def _read_members(file: str) -> TrustSet:
-    from pathlib import Path
-
     from kvnode.security.identity import set_of
     from kvnode.security.statements import StatementError, decode_all
 
@@ -184,10 +183,8 @@ async def _owner(trust: TrustSet) -> PrivateKey:
     """Read the recovery code from the terminal or a pipe, and derive the owner's key."""
     from kvnode.security.codes import RECOVERY_BYTES, CodeError, read
 
-    try:
+    with reported(CodeError):
         owner = owner_of(read(read_secret("recovery code"), RECOVERY_BYTES))
-    except CodeError as error:
-        raise usage(str(error)) from None
     if owner.id != trust.cluster:
         raise CliError("this is the recovery code of another cluster", Exit.REFUSED)
     return owner

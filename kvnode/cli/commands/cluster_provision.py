@@ -16,7 +16,7 @@ from kvnode.cli.admin import catch_up, load_admin, now_us
 from kvnode.cli.admission import issue_key, new_cluster
 from kvnode.cli.command import command
 from kvnode.cli.console import Console
-from kvnode.cli.errors import CliError, Exit, complain, usage
+from kvnode.cli.errors import CliError, Exit, complain, reported
 from kvnode.cli.key_files import admin_folder
 from kvnode.cli.session import CommandSession, open_session
 from kvnode.cli.settings import GlobalOptions
@@ -117,7 +117,7 @@ async def _connect(stack: AsyncExitStack, settings: GlobalOptions) -> CommandSes
 def _rules(users: Sequence[tuple[str, str, Path]], grants: Sequence[tuple[str, str, str]]) -> dict[str, list[Any]]:
     """Check the options, and return each user's first rules."""
     rules = {}
-    try:
+    with reported(ValueError):
         for name, role, _ in users:
             check_name(name)
             kind, _, agent = role.partition("/")
@@ -130,8 +130,6 @@ def _rules(users: Sequence[tuple[str, str, Path]], grants: Sequence[tuple[str, s
             if name not in rules:
                 raise ValueError(f"--grant {name}: there is no such --user")
             rules[name].append([[Pattern(typed(pattern)).text], [], mode])
-    except ValueError as error:
-        raise usage(str(error)) from None
     return rules
 
 

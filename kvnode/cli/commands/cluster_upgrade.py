@@ -16,7 +16,6 @@ from kvnode.cli.command import command
 from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit, complain
 from kvnode.cli.session import CommandSession
-from kvnode.cli.table import print_rows
 from kvnode.client import ABSENT, AckTimeout, CasFailed, Del, KvError, NotFound, Unavailable
 from kvnode.data.upgrade import CLAIM, UpgradeState
 
@@ -65,8 +64,7 @@ async def upgrade(
         {"node": name, "before": versions[name], "after": answer.get("version"), "state": answer["state"]}
         for name, answer in answers.items()
     ]
-    cells = (([text or "-" for text in row.values()], row) for row in rows)
-    print_rows(console.output(), ("NODE", "BEFORE", "AFTER", "STATE"), cells)
+    console.show({"NODE": "node", "BEFORE": "before", "AFTER": "after", "STATE": "state"}, rows)
 
 
 def _plan(status: dict[str, Any], names: Sequence[str]) -> dict[str, str | None]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any, Final
 
@@ -10,7 +11,7 @@ import asyncclick as click
 from kvnode.cli.command import KvGroup, Lazy, command
 from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit, usage
-from kvnode.cli.render import short_value
+from kvnode.cli.render import Output, short_value
 from kvnode.cli.rows import ack_option, path_argument, string_option, value_of
 from kvnode.cli.session import CommandSession
 from kvnode.cli.table import Table
@@ -19,7 +20,7 @@ from kvnode.core.path import Path
 from kvnode.data.text.times import age
 
 if TYPE_CHECKING:
-    from kvnode.client import Reading, Sibling, Written
+    from kvnode.client import Reading, Sibling
 
 conflicts: Final = KvGroup(
     "conflicts",
@@ -43,17 +44,17 @@ def conflict_row(reading: Reading) -> dict[str, Any]:
     return {"path": str(reading.path), "siblings": siblings_rows(reading)}
 
 
-def _add(table: Table, path: str, reading: Reading, now: datetime) -> None:
-    for at, sibling in enumerate(reading.siblings):
-        value = "(deleted)" if sibling.deleted else short_value(sibling.value)
-        if reading.cut and at:
-            value = "(too large to show)"
-        reads = "reads" if at == 0 else ""
-        table.add(path, reads, value, str(sibling.dot), age(sibling.time, now), sibling.author or "-")
-        path = ""
-
-
-_HEADINGS: Final = ("PATH", "", "VALUE", "DOT", "AGE", "AUTHOR")
+def _print(out: Output, readings: Sequence[Reading]) -> None:
+    now = datetime.now(UTC)
+    table = Table(out, ("PATH", "", "VALUE", "DOT", "AGE", "AUTHOR"))
+    for reading in readings:
+        for at, sibling in enumerate(reading.siblings):
+            value = "(deleted)" if sibling.deleted else short_value(sibling.value)
+            if reading.cut and at:
+                value = "(too large to show)"
+            first = ("", "") if at else (str(reading.path), "reads")
+            table.add(*first, value, str(sibling.dot), age(sibling.time, now), sibling.author or "-")
+    table.end()
 
 
 @command("list", examples=("kv conflicts list", "kv conflicts list --format jsonl"))
@@ -64,20 +65,19 @@ async def list_(console: Console) -> None:
         found = await client.conflicts()
     if not out.human:
         out.many(conflict_row(reading) for reading in found)
-        return
-    table = Table(out, _HEADINGS)
-    now = datetime.now(UTC)
-    for reading in found:
-        _add(table, str(reading.path), reading, now)
-    table.end()
-    if not found:
+    elif found:
+        _print(out, found)
+    else:
         out.line("no conflicts")
 
 
 async def _find(link: CommandSession, path: Path) -> Reading:
-    """Read the versions at `path`. A write that raced a delete is found too, because the path still has a value."""
+    """Read the conflict at `path`. A write that raced a delete is found too, because the path still has a value."""
     with link.limit():
-        return await link.client.get(path)
+        reading = await link.client.get(path)
+    if not reading.conflict:
+        raise CliError(f"no conflict at {path}", Exit.NOT_FOUND)
+    return reading
 
 
 @command("show", examples=("kv conflicts show home.heating.set", "kv conflicts show home.heating.set --format json"))
@@ -87,14 +87,10 @@ async def show(console: Console, path: Path) -> None:
     out = console.output()
     async with console.session() as link:
         reading = await _find(link, path)
-    if not reading.conflict:
-        raise CliError(f"no conflict at {path}", Exit.NOT_FOUND)
-    if not out.human:
+    if out.human:
+        _print(out, [reading])
+    else:
         out.one(conflict_row(reading), str)
-        return
-    table = Table(out, _HEADINGS)
-    _add(table, str(path), reading, datetime.now(UTC))
-    table.end()
 
 
 @command(
@@ -128,22 +124,16 @@ async def resolve(
     out = console.output()
     async with console.session() as link:
         reading = await _find(link, path)
-        if not reading.conflict:
-            raise CliError(f"no conflict at {path}", Exit.NOT_FOUND)
         if take is not None:
             taken = _taken(reading, take)
             remove, wanted = taken.deleted, taken.value
         with write_limit(link, out, path):
-            written = await _end(link, reading, None if remove else (wanted,), ack)
+            if remove:
+                written = await link.client.delete(path, ack=ack, timeout=link.timeout_s, expect=reading.dots)
+            else:
+                written = await link.client.set(path, wanted, ack=ack, timeout=link.timeout_s, expect=reading.dots)
     said = "deleted" if remove else f"= {short_value(wanted)}"
     out.one(written_row(path, written), lambda: f"{path} {said}  ({written.dot})")
-
-
-async def _end(link: CommandSession, reading: Reading, value: tuple[Any] | None, ack: str) -> Written:
-    client, dots = link.client, reading.dots
-    if value is None:
-        return await client.delete(reading.path, ack=ack, timeout=link.timeout_s, expect=dots)
-    return await client.set(reading.path, value[0], ack=ack, timeout=link.timeout_s, expect=dots)
 
 
 def _taken(reading: Reading, text: str) -> Sibling:

@@ -22,11 +22,9 @@ from kvnode.cli.ending import in_order
 from kvnode.cli.errors import CliError
 from kvnode.data.system.entry_points import DEMOS, installed
 
-from .demo_cluster import NOTE, ROOMS, TARGET, Follower, Story
+from .demo_cluster import Story
 from .demo_simulation import simulate
-from .demo_stage import LIMIT_S, POLL_S, Stage
-
-__all__ = ["LIMIT_S", "NOTE", "POLL_S", "ROOMS", "TARGET", "AgentOption", "Follower", "Story", "demo"]
+from .demo_stage import LIMIT_S, Stage
 
 DEFAULT: Final = "house"
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+from dataclasses import asdict
 from pathlib import Path as FilePath
 from typing import TYPE_CHECKING, Any, Final
 
@@ -76,8 +78,6 @@ def _check_free(bundle: FilePath) -> None:
 
 def _configuration(file: FilePath | None) -> tuple[list[dict[str, Any]], NodeConfig | None]:
     """Return the configuration's problems and contents, if there is a configuration."""
-    import os
-
     if file is None and not any(os.environ.get(name) for name in _CONFIG_VARIABLES):
         return [], None
     from kvnode.node.config.load import ConfigError, load
@@ -121,8 +121,6 @@ def _address_of(config: NodeConfig) -> str:
 
 
 async def _stopped(address: str, why: str, config: NodeConfig | None, *, bundle: bool) -> dict[str, Any]:
-    from dataclasses import asdict
-
     from kvnode.node.diagnosis.doctor import about, config_of, examine_stopped
 
     way = "start it with kv node run or systemctl start"

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
@@ -13,10 +12,9 @@ import asyncclick as click
 from kvnode.cli.command import KvGroup, Lazy, command
 from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit
-from kvnode.cli.render import Output
 from kvnode.cli.rows import PATH
 from kvnode.cli.session import AUTHOR, WRITE_GRACE_S, CommandSession
-from kvnode.cli.table import Table
+from kvnode.cli.table import Table, print_rows
 from kvnode.core.path import Path
 from kvnode.data.errors import ACKNOWLEDGED, ERRORS, Acknowledgement, ErrorRecord, Severity, acknowledgement_of
 from kvnode.data.text.times import age, rfc3339
@@ -100,6 +98,11 @@ class Trouble:
             "acknowledged": known,
         }
 
+    def cells(self) -> tuple[str, ...]:
+        """Return its row in a table."""
+        r = self.record
+        return str(r.severity), self.state, age(r.last, datetime.now(UTC)), str(r.count), str(self.name), r.message
+
     def line(self) -> str:
         """Return a human-readable line for streaming output."""
         time = self.record.resolved or self.record.last
@@ -112,19 +115,13 @@ def place_of(name: Path) -> Path:
     return name if name.is_below(ERRORS) else ERRORS / name
 
 
-async def _known(link: CommandSession) -> dict[Path, Any]:
-    """Return the acknowledgements, keyed by the paths of their records."""
-    async with link.client.tree(ACKNOWLEDGED) as rows:
-        return {ERRORS / row.path[len(ACKNOWLEDGED) :]: row.value async for row in rows}
-
-
-async def _troubles(link: CommandSession, top: Path) -> AsyncIterator[Trouble]:
-    known = await _known(link)
-    async with link.client.tree(top) as rows:
-        async for row in rows:
-            trouble = Trouble.of(row.path, row.value, known.get(row.path))
-            if trouble is not None:
-                yield trouble
+async def _troubles(console: Console, top: Path) -> list[Trouble]:
+    async with console.client() as client:
+        async with client.tree(ACKNOWLEDGED) as rows:
+            known = {ERRORS / row.path[len(ACKNOWLEDGED) :]: row.value async for row in rows}
+        async with client.tree(top) as rows:
+            found = [Trouble.of(row.path, row.value, known.get(row.path)) async for row in rows]
+    return [trouble for trouble in found if trouble is not None]
 
 
 _name_argument: Final = click.argument("error", type=PATH)
@@ -150,29 +147,14 @@ async def list_(console: Console, subsystem: Path, everything: bool, severity: s
     """
     out = console.output()
     least = Severity.parse(severity) or Severity.INFO
-    async with console.session() as link:
-        with link.limit():
-            found = [t async for t in _troubles(link, place_of(subsystem)) if t.record.severity >= least]
+    found = [t for t in await _troubles(console, place_of(subsystem)) if t.record.severity >= least]
     shown = [t for t in found if everything or t.state == "open"]
     shown.sort(key=lambda t: (t.record.is_open, t.record.severity, t.record.last), reverse=True)
-    if not out.human:
-        out.many(trouble.row() for trouble in shown)
-        return
-    _print(out, shown)
-    hidden = sum(t.state == "known" for t in found) - sum(t.state == "known" for t in shown)
-    if hidden:
+    headings = ("SEVERITY", "STATE", "LAST", "COUNT", "ERROR", "MESSAGE")
+    hidden = 0 if everything else sum(t.state == "known" for t in found)
+    print_rows(out, headings, [(t.cells(), t.row()) for t in shown], empty="" if hidden else "no errors")
+    if hidden and out.human:
         out.line(f"({hidden} acknowledged, see --all)")
-    elif not shown:
-        out.line("no errors")
-
-
-def _print(out: Output, troubles: list[Trouble]) -> None:
-    now = datetime.now(UTC)
-    table = Table(out, ("SEVERITY", "STATE", "LAST", "COUNT", "ERROR", "MESSAGE"))
-    for t in troubles:
-        last = age(t.record.last, now)
-        table.add(str(t.record.severity), t.state, last, str(t.record.count), str(t.name), t.record.message)
-    table.end()
 
 
 async def _find(link: CommandSession, name: Path) -> Trouble:
@@ -180,14 +162,12 @@ async def _find(link: CommandSession, name: Path) -> Trouble:
     from kvnode.client import NotFound
 
     place = place_of(name)
-    known: Any = None
+    known = value = None
     with link.limit():
         with suppress(NotFound):
             known = (await link.client.get(acknowledgement_of(place))).value
-        try:
+        with suppress(NotFound):
             value = (await link.client.get(place)).value
-        except NotFound:
-            value = None
     trouble = Trouble.of(place, value, known)
     if trouble is None:
         raise CliError(f"no error record {name}; kv errors list --all shows all records", Exit.NOT_FOUND)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
 import asyncclick as click
@@ -10,7 +11,7 @@ from kvnode.cli.command import KvGroup, Lazy, command
 from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit, complain
 from kvnode.cli.hints import how_written
-from kvnode.cli.render import Output, short_value
+from kvnode.cli.render import short_value
 from kvnode.cli.rows import below_argument, path_argument, pattern_option, string_option, value_of
 from kvnode.cli.stdout import while_read
 from kvnode.core.path import Path, Pattern
@@ -60,15 +61,11 @@ async def watch(console: Console, path: Path, pattern: Pattern | None, count: in
         if out.human and (hint := how_written(path, pattern)):
             complain(f"{path} is taken literally: {hint}")
         async for item in events:
-            _print(out, item)
+            out.record(_row(item), partial(_human, item))
             seen += 1
             if seen == count:
                 return
     raise CliError("the node closed the watch", Exit.UNREACHABLE)
-
-
-def _print(out: Output, item: EventItem) -> None:
-    out.record(_row(item), lambda: _human(item))
 
 
 def _row(item: EventItem) -> dict[str, Any]:

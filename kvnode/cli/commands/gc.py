@@ -21,11 +21,7 @@ async def gc(console: Console, path: Path | None) -> None:
     """
     if path is None:
         raise usage("give the path to explain: kv gc --explain PATH")
-    out = console.output()
     async with console.client() as client:
         found = await client.gc_explain(path)
-    if not out.human:
-        out.one({"path": str(path), "explanation": found}, str)
-        return
-    for line in found or [f"nothing is kept for {path}: it was forgotten, or never deleted"]:
-        out.line(printable(line))
+    lines = found or [f"nothing is kept for {path}: it was forgotten, or never deleted"]
+    console.answer({"path": str(path), "explanation": found}, "\n".join(map(printable, lines)))

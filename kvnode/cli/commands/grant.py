@@ -10,7 +10,7 @@ import asyncclick as click
 from kvnode.cli.admin import administering, held_by
 from kvnode.cli.command import command
 from kvnode.cli.console import Console
-from kvnode.cli.errors import CliError, Exit, complain, usage
+from kvnode.cli.errors import CliError, Exit, complain, reported, usage
 from kvnode.cli.rows import PATH, check_names
 from kvnode.core.path import Path, PathError, Pattern, typed
 from kvnode.data.text.plural import counted
@@ -148,7 +148,5 @@ def _warn_if_unknown(trust: TrustSet, name: str) -> None:
 
 def _check(*patterns: str) -> None:
     for text in patterns:
-        try:
+        with reported(PathError, subject=text):
             Pattern(text)
-        except PathError as error:
-            raise usage(f"{text}: {error}") from None

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Final
 
 import asyncclick as click
 
 from kvnode.cli.command import command
 from kvnode.cli.console import Console
+from kvnode.cli.parsed import ParsedParam
 from kvnode.cli.render import Output, short_value
 from kvnode.cli.rows import path_argument
 from kvnode.cli.table import Table
@@ -27,21 +28,16 @@ if not TYPE_CHECKING:
 LIMIT: Final = 20
 
 
-class SinceType(click.ParamType[datetime]):
-    """A point in time: a duration ago, or a date and time."""
+def _time(text: str) -> datetime:
+    try:
+        return typed_time(text, datetime.now(UTC)).astimezone(UTC)
+    except (ValueError, OverflowError):
+        forms = "write how long ago (2h, 7d), or 2026-01-31 or 2026-01-31T12:30"
+        raise ValueError(f"{text!r} is not a time; {forms}") from None
 
-    name = "time"
 
-    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> datetime:
-        """Parse a time, or fail with the expected syntax."""
-        if isinstance(value, datetime):
-            return value
-        try:
-            return typed_time(value, datetime.now(UTC)).astimezone(UTC)
-        except (ValueError, OverflowError):
-            self.fail(
-                f"{value!r} is not a time; write how long ago (2h, 7d), or 2026-01-31 or 2026-01-31T12:30", param, ctx
-            )
+TIME: Final = ParsedParam("time", _time)
+"""A point in time: a duration ago, or a date and time."""
 
 
 @command(
@@ -61,7 +57,7 @@ class SinceType(click.ParamType[datetime]):
     metavar="N",
     help="Show at most N versions.",
 )
-@click.option("--since", type=SinceType(), metavar="TIME", help="Only versions written since then: 2h, 7d, 2026-01-31.")
+@click.option("--since", type=TIME, metavar="TIME", help="Only versions written since then: 2h, 7d, 2026-01-31.")
 async def history(console: Console, path: Path, limit: int, since: datetime | None) -> None:
     """Show the current and earlier values of PATH, newest first.
 

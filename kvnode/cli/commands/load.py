@@ -19,8 +19,9 @@ import asyncclick as click
 from kvnode.cli.command import command
 from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit, complain
+from kvnode.cli.file_rows import rows_of
 from kvnode.cli.hints import DOTS, has_slash
-from kvnode.cli.lines import Item, item_of, opened, record_of, rows_of
+from kvnode.cli.lines import Item, item_of, opened, record_of
 from kvnode.cli.progress import Progress
 from kvnode.cli.rows import ack_option
 from kvnode.cli.session import WRITE_GRACE_S, CommandSession

@@ -8,7 +8,7 @@ import asyncclick as click
 
 from kvnode.cli.command import command
 from kvnode.cli.console import Console
-from kvnode.cli.errors import CliError, Exit, usage
+from kvnode.cli.errors import CliError, Exit, reported, usage
 from kvnode.cli.readings import readings
 from kvnode.cli.rows import PATH, ack_option
 from kvnode.cli.session import WRITE_GRACE_S
@@ -68,11 +68,9 @@ async def _plan(console: Console, source: Path, dest: Path, force: bool) -> tupl
     old, new, size = {}, {}, 0
     async with readings(console, source, None, None) as rows:
         async for reading in rows:
-            try:
+            with reported(PathError, ValueCodecError, subject=f"{reading.path} cannot be moved"):
                 old[reading.path] = new[Path((*dest, *reading.path[len(source) :]))] = reading
                 size += len(pack(reading.value))
-            except (PathError, ValueCodecError) as error:
-                raise usage(f"{reading.path} cannot be moved: {error}") from None
             if len(old) > MAX_VALUES or size > MAX_MIB << 20:
                 limit = f"{MAX_VALUES} values or {MAX_MIB} MiB"
                 raise CliError(f"{source} holds more than {limit}; move it in parts", Exit.REFUSED)

@@ -184,10 +184,8 @@ async def retire(console: Console, name: str) -> None:
     but appear as conflicts or reports.
     """
     check_names([name])
-    out = console.output()
-    async with console.session() as link:
-        with link.limit():
-            await link.client.retire(name)
-        itself = link.client.node == name
+    async with console.client() as client:
+        await client.retire(name)
+        itself = client.node == name
     done = f"{name} is retired; stop it now, and delete its data folder" if itself else f"{name} is retired"
-    out.one({"retired": name}, lambda: done)
+    console.answer({"retired": name}, done)

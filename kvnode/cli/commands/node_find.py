@@ -5,9 +5,8 @@ from __future__ import annotations
 import asyncclick as click
 
 from kvnode.cli.command import command
-from kvnode.cli.console import Console
-from kvnode.cli.errors import CliError
-from kvnode.cli.table import print_rows
+from kvnode.cli.console import Columns, Console
+from kvnode.cli.errors import Exit, reported
 
 
 @command("find", local=True, examples=("kv node find", "kv node find --seconds 10 --cluster house --format jsonl"))
@@ -29,17 +28,12 @@ async def find(console: Console, seconds: float, cluster: str | None, interfaces
     """
     from kvnode.node.peers import mdns
 
-    out = console.output()
-    try:
+    with reported(mdns.MdnsUnavailable, code=Exit.FAILED):
         found = await mdns.find(seconds, interfaces=interfaces or None)
-    except mdns.MdnsUnavailable as err:
-        raise CliError(str(err)) from None
-    rows = (
-        (
-            (node.name, node.cluster, ", ".join(node.addresses)),
-            {"name": node.name, "cluster": node.cluster, "addresses": list(node.addresses)},
-        )
+    rows = [
+        {"name": node.name, "cluster": node.cluster, "addresses": list(node.addresses)}
         for node in found
         if cluster is None or node.cluster == cluster
-    )
-    print_rows(out, ("NAME", "CLUSTER", "ADDRESSES"), rows, empty="no nodes found")
+    ]
+    columns: Columns = {"NAME": "name", "CLUSTER": "cluster", "ADDRESSES": lambda row: ", ".join(row["addresses"])}
+    console.show(columns, rows, empty="no nodes found")

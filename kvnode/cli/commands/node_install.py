@@ -6,6 +6,7 @@ The code shared by all services is in :mod:`kvnode.service`.
 from __future__ import annotations
 
 import grp
+import json
 import platform
 import sys
 from collections.abc import Mapping, Sequence
@@ -22,7 +23,6 @@ from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit, usage
 from kvnode.cli.rows import check_names
 from kvnode.service import install as service
-from kvnode.service.errors import ServiceError
 from kvnode.service.install import InstallPlan, Places, is_below_home
 from kvnode.service.unit import STATE, Unit
 from kvnode.service.whereabouts import code, sudo
@@ -62,8 +62,6 @@ def plan_install(
 
 def _yaml(settings: Mapping[str, Any]) -> str:
     """Render the settings as a configuration file, quoting each value so that it is read literally."""
-    import json
-
     rows = [f"{key}: {json.dumps(settings[key])}" for key in _ORDER if key in settings]
     return "\n".join(["# Settings of the node, see `kv node run --show-config`.", *rows]) + "\n"
 
@@ -73,14 +71,6 @@ def check_data(places: Places, data: str) -> None:
     if places.user or FilePath(data).is_relative_to(places.state):
         return
     raise usage(f"{data}: a system service must keep its store below {places.state}; mount or link the disk there")
-
-
-def check_readable(config: FilePath | None) -> None:
-    """Raise CliError if a system service, which runs as another user, could not read this program or file."""
-    try:
-        service.check_readable(config)
-    except ServiceError as exc:
-        raise usage(str(exc)) from None
 
 
 _mode = click.option(
@@ -141,7 +131,7 @@ async def install(
     if securing.is_wanted and not options["listen"] and find_spec("zeroconf") is not None:
         given["mdns"] = True
     if not places.user and service.RUNNING.is_dir():  # else the files are for another machine
-        check_readable(config)
+        service.check_readable(config)
     devices = ["serial"] if any(peer.kind == "serial" for peer in settings.peer_addresses) else []
     plan = plan_install(places, given, config, name, start=start, program=sys.executable, code=code(), devices=devices)
     out = console.output()

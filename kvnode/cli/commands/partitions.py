@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from datetime import UTC, datetime, timedelta
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import asyncclick as click
 import msgspec
@@ -11,15 +12,11 @@ import msgspec
 from kvnode.cli.command import KvGroup, Lazy, command
 from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit
-from kvnode.cli.session import CommandSession
-from kvnode.cli.table import Table
+from kvnode.cli.table import print_rows
 from kvnode.core.path import Path
 from kvnode.data.text.times import age, rfc3339
 
 from .why import REASONS
-
-if TYPE_CHECKING:
-    from kvnode.client import Reading
 
 WHERE: Final = Path(("@", "status", "partition"))
 _MINUTE_S: Final = 60
@@ -67,22 +64,12 @@ class Partition(msgspec.Struct, frozen=True):
         return datetime.fromtimestamp(self.since / 1000, UTC)
 
 
-def _read(reading: Reading) -> Partition | None:
-    """Parse a report, or return None if the value is not one."""
-    try:
-        return msgspec.convert(reading.value, Partition)
-    except msgspec.ValidationError:
-        return None
-
-
-async def _all(link: CommandSession) -> list[tuple[str, Partition]]:
+async def _all(console: Console) -> list[tuple[str, Partition]]:
     found = []
-    with link.limit():
-        async with link.client.tree(WHERE) as rows:
-            async for reading in rows:
-                report = _read(reading)
-                if report is not None:
-                    found.append((str(Path(reading.path[len(WHERE) :])), report))
+    async with console.client() as client, client.tree(WHERE) as rows:
+        async for reading in rows:
+            with suppress(msgspec.ValidationError):  # the value is not a report
+                found.append((str(Path(reading.path[len(WHERE) :])), msgspec.convert(reading.value, Partition)))
     return sorted(found, key=lambda item: item[1].since)
 
 
@@ -96,33 +83,25 @@ def partition_row(name: str, report: Partition) -> dict[str, Any]:
 @command("list", examples=("kv partitions list", "kv partitions list --format jsonl"))
 async def list_(console: Console) -> None:
     """List past partitions, oldest first. Each side has its own report."""
-    out = console.output()
-    async with console.session() as link:
-        found = await _all(link)
-    if not out.human:
-        out.many(partition_row(name, report) for name, report in found)
-        return
-    now = datetime.now(UTC)
-    table = Table(out, ("BEGAN", "LASTED", "HERE", "AWAY", "WROTE HERE", "WROTE THERE", "CONFLICTS", "ID"))
-    for name, report in found:
+    rows = []
+    for name, report in await _all(console):
+        began = age(report.start, datetime.now(UTC))
         wrote = (str(sum(side.values())) for side in (report.wrote_here, report.wrote_there))
         sides = (", ".join(report.here), ", ".join(report.there))
-        table.add(age(report.start, now), _lasted(report), *sides, *wrote, str(report.conflicts), name)
-    table.end()
-    if not found:
-        out.line("no partitions")
+        cells = (began, _lasted(report), *sides, *wrote, str(report.conflicts), name)
+        rows.append((cells, partition_row(name, report)))
+    headings = ("BEGAN", "LASTED", "HERE", "AWAY", "WROTE HERE", "WROTE THERE", "CONFLICTS", "ID")
+    print_rows(console.output(), headings, rows, empty="no partitions")
 
 
 @command("show", examples=("kv partitions show attic.:1767225600000",))
 @click.argument("id")
 async def show(console: Console, id: str) -> None:
     """Show a report. ID is as printed by kv partitions list."""
-    out = console.output()
-    async with console.session() as link:
-        report = dict(await _all(link)).get(id)
+    report = dict(await _all(console)).get(id)
     if report is None:
         raise CliError(f"no partition report {id}; see kv partitions list", Exit.NOT_FOUND)
-    out.one(partition_row(id, report), lambda: "\n".join(_lines(report)))
+    console.output().one(partition_row(id, report), lambda: "\n".join(_lines(report)))
 
 
 def _lines(report: Partition) -> list[str]:

@@ -85,14 +85,13 @@ plugins: Final = KvGroup(
 
 def show(console: Console, found: list[Plugin], *, check: bool) -> int:
     """Print the plug-ins, and return the exit code."""
-    from kvnode.cli.table import print_rows
-
-    headings = ("KIND", "NAME", "PACKAGE", "WHERE", *(["STATE"] if check else []))
-    rows = ((_cells(plugin, check), plugin._asdict() | {"checked": check}) for plugin in found)
-    print_rows(console.output(), headings, rows)
+    columns: dict[str, Any] = {
+        "KIND": "kind",
+        "NAME": "name",
+        "PACKAGE": lambda row: f"{row['package']} {row['version']}".rstrip(),
+        "WHERE": "where",
+    }
+    if check:
+        columns["STATE"] = lambda row: row["problem"] or "ok"
+    console.show(columns, [plugin._asdict() | {"checked": check} for plugin in found])
     return Exit.NOT_FOUND if any(plugin.problem for plugin in found) else Exit.OK
-
-
-def _cells(plugin: Plugin, check: bool) -> list[str]:
-    state = [plugin.problem or "ok"] if check else []
-    return [plugin.kind, plugin.name, f"{plugin.package} {plugin.version}".rstrip(), plugin.where, *state]

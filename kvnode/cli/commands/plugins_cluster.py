@@ -17,8 +17,7 @@ _FACTS: Final = ("host", "package", "version")
 
 async def show_cluster(console: Console) -> int:
     """Print a row for each instance of an agent, and for each configured agent without one."""
-    async with console.client() as client:
-        kv = client
+    async with console.client() as kv:
         kinds = await kv.children(Path(("agent",)))
         configured = [tuple(agent.path[1:]) for kind in kinds for agent in await kv.children(kind.path)]
         async with kv.tree(STATUS) as entries:

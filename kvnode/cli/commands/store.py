@@ -248,17 +248,13 @@ async def restore(console: Console, source: str, data: str | None, force: bool) 
 
     if data is None:
         raise usage("give the folder to restore to with --data DIR")
-    out = console.output()
     with store_errors():
         kept = put_back(source, data, force=force)
     where = _file_in(data)
-    if not out.human:
-        out.one({"restored": where, "from": source, "kept": kept}, str)
-        return
-    out.line(printable(f"{where}: restored from {source}"))
+    lines = [f"{where}: restored from {source}"]
     if kept is not None:
-        out.line(printable(f"the previous store is kept as {kept}"))
-    out.line(_REJOIN)
+        lines.append(f"the previous store is kept as {kept}")
+    console.answer({"restored": where, "from": source, "kept": kept}, "\n".join([*map(printable, lines), _REJOIN]))
 
 
 # -- compact -------------------------------------------------------------------------------------------------
@@ -275,7 +271,6 @@ async def compact(console: Console, data: str | None) -> None:
     from kvnode.store.fsck import present
     from kvnode.store.wal_store import WalStore
 
-    out = console.output()
     if data is None:
         async with console.session() as link:
             before, after = await link.client.compact()
@@ -288,5 +283,4 @@ async def compact(console: Console, data: str | None) -> None:
                 before, after = offline.compact()
             finally:
                 offline.close()
-    found = {"before": before, "after": after}
-    out.one(found, lambda: f"{size_text(before)} before, {size_text(after)} after")
+    console.answer({"before": before, "after": after}, f"{size_text(before)} before, {size_text(after)} after")

@@ -9,7 +9,7 @@ import asyncclick as click
 
 from kvnode.cli.command import KvGroup, Lazy, command
 from kvnode.cli.console import Console
-from kvnode.cli.errors import CliError, Exit, complain, usage
+from kvnode.cli.errors import CliError, Exit, complain, reported
 from kvnode.cli.hints import DOTS
 from kvnode.cli.lines import opened
 from kvnode.cli.progress import Progress
@@ -18,7 +18,7 @@ from kvnode.cli.render import short_value
 from kvnode.cli.rows import NUMBER, PATH, PATTERN, ack_option, below_argument, value_of
 from kvnode.cli.session import CommandSession
 from kvnode.cli.stdin import read_text
-from kvnode.cli.table import Table
+from kvnode.cli.table import print_rows
 from kvnode.cli.text import printable
 from kvnode.cli.writing import write_one
 from kvnode.codec.values import ValueCodecError, pack
@@ -73,12 +73,10 @@ async def set_(console: Console, /, name: Path, pattern: Pattern, ack: str, **gi
     for samples in ("good", "bad"):
         if given[samples]:
             definition[samples] = [await value_of(text, as_text=False) for text in given[samples]]
-    try:
+    with reported(ValueError, subject="the type was not saved"):
         if given["schema"] is not None:
             definition["schema"] = await _schema(given["schema"])
         ValueType(definition).try_samples(Budget(MAX_STEPS))
-    except ValueError as error:
-        raise usage(f"the type was not saved: {error}") from None
     path = Path((*TYPES, *name))
 
     async def write(link: CommandSession) -> Written:
@@ -118,20 +116,17 @@ async def delete(console: Console, name: Path, ack: str) -> None:
 @command("list", examples=("kv type list", "kv type list --format yaml"))
 async def list_(console: Console) -> None:
     """List the types."""
-    out = console.output()
     rows = [
         {"name": name_of(path)} | ({"problem": problem} if (problem := _invalid(found)) else to_data(found))
         for path, definitions in (await _definitions(console)).items()
         for found in definitions
     ]
-    if not out.human:
-        out.many(rows)
-        return
-    table = Table(out, ("NAME", "PATTERN", "RULE"))
-    for row in rows:
-        rule = ", ".join(f"{key} {short_value(row[key])}" for key in ("kind", "min", "max", "schema") if key in row)
-        table.add(row["name"], row.get("pattern", "-"), rule or f"ignored: {row['problem']}")
-    table.end()
+    print_rows(console.output(), ("NAME", "PATTERN", "RULE"), [(_cells(row), row) for row in rows])
+
+
+def _cells(row: dict[str, Any]) -> tuple[str, ...]:
+    rule = ", ".join(f"{key} {short_value(row[key])}" for key in ("kind", "min", "max", "schema") if key in row)
+    return row["name"], row.get("pattern", "-"), rule or f"ignored: {row['problem']}"
 
 
 @command("check", examples=("kv type check", "kv type check home.attic --format jsonl"))

@@ -11,7 +11,7 @@ import asyncclick as click
 from kvnode.cli.admin import administering, held_by, read_secret
 from kvnode.cli.command import KvGroup, Lazy, command
 from kvnode.cli.console import Console
-from kvnode.cli.errors import CliError, Exit, complain, usage
+from kvnode.cli.errors import CliError, Exit, complain, reported, usage
 from kvnode.cli.rows import check_names
 from kvnode.cli.table import print_rows
 
@@ -111,10 +111,8 @@ async def password(console: Console, name: str, label: str) -> None:
     """Set a password of at least 12 characters for the user NAME. It is read from the terminal or a pipe."""
     from kvnode.security.logins import WeakPassword, new_password
 
-    try:
+    with reported(WeakPassword):
         login = new_password(read_secret("password", confirm=True))
-    except WeakPassword as error:
-        raise usage(str(error)) from None
     await _add_login(console, name, label, login)
     console.output().one({"user": name, "login": label}, lambda: f"the password of {name} is set")
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import getpass
 import os
+from pathlib import Path
 
 import asyncclick as click
 
@@ -23,8 +24,6 @@ async def join(console: Console, code: str | None, name: str | None, folder: str
 
     The key is saved in your configuration folder. Use --folder to save it elsewhere, such as in an agent's data folder.
     """
-    from pathlib import Path
-
     from kvnode.cli.admission import knock, read_code
     from kvnode.security.identity import Identity
 

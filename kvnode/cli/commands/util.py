@@ -11,7 +11,7 @@ import asyncclick as click
 
 from kvnode.cli.command import KvGroup, Lazy, command
 from kvnode.cli.console import Console
-from kvnode.cli.errors import usage
+from kvnode.cli.errors import reported, usage
 from kvnode.cli.lines import opened
 from kvnode.cli.render import is_terminal
 from kvnode.cli.stdin import read_bytes
@@ -70,11 +70,9 @@ async def until(
     if sleep and backwards:
         raise usage("--sleep and --backwards cannot be combined")
     now = _local_now()
-    try:
+    with reported(UntilError):
         fields = parse(when, now.replace(tzinfo=None))
         found = next_time(fields, now, inverted=inverted, backwards=backwards)
-    except UntilError as exc:
-        raise usage(str(exc)) from None
     if sleep:
         await sleep_until(found)
         return
@@ -195,10 +193,8 @@ async def convert(console: Console, file: str, source: str | None, target: str, 
     with opened(file) as (fd, name):
         data = await read_bytes(MAX_INPUT_BYTES, fd, name)
     change: Any = Shorten() if shorten else Lengthen() if lengthen else lambda value: value
-    try:
+    with reported(ConvertError, subject=name):
         done = convert_values(data, source, target, change)
-    except ConvertError as exc:
-        raise usage(f"{name}: {exc}") from None
     sys.stdout.flush()
     sys.stdout.buffer.write(done)
     sys.stdout.buffer.flush()

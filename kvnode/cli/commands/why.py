@@ -17,7 +17,7 @@ from kvnode.data.holds import DEVICE
 from kvnode.data.text.times import age, rfc3339
 from kvnode.data.text.value_text import to_data
 
-from .history import SinceType, no_past, shown
+from .history import TIME, no_past, shown
 from .why_cause import cause_of
 
 if TYPE_CHECKING:
@@ -42,7 +42,7 @@ REASONS: Final = {
     examples=("kv why home.heating.set", "kv why home.hall.lamp --at 03:00", "kv why home.heating.set --format json"),
 )
 @path_argument
-@click.option("--at", type=SinceType(), metavar="TIME", help="Explain an earlier time: 03:00, yesterday 23:15, 2h.")
+@click.option("--at", type=TIME, metavar="TIME", help="Explain an earlier time: 03:00, yesterday 23:15, 2h.")
 async def why(console: Console, path: Path, at: datetime | None) -> None:
     """Show why PATH has its value: who wrote it, on which node, when, and after which other changes.
 

@@ -5,13 +5,13 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Sequence
 from functools import partial
+from importlib.util import find_spec
 from typing import TYPE_CHECKING, TypeVar
 
 import anyio.from_thread
 import anyio.to_thread
 import asyncclick as click
 
-from kvagents.energy.ems.extras import require
 from kvagents.energy.ems.live import entries_of, site_of
 from kvagents.energy.schedule.config import read_settings
 from kvagents.energy.schedule.history import read_quarters
@@ -29,6 +29,11 @@ if TYPE_CHECKING:
     from kvagents.energy.schedule.backtest import Backtest
 
 T = TypeVar("T")
+
+
+def _require_solver() -> None:
+    if find_spec("highspy") is None:
+        raise click.ClickException("a library is missing: pip install 'kvnode[schedule]'")
 
 
 async def _compute(
@@ -60,7 +65,7 @@ async def simulate(
 ) -> int:
     """Run the simulated home."""
     if not no_plan:
-        require("schedule")
+        _require_solver()
     plant = Plant(Scenario(seed, days, tariff), has_car=car is not None)
     if car is not None:
         plant.cars["car"].phases = car_phases
@@ -95,7 +100,7 @@ async def backtest(console: Console, name: str | None, length_s: float, seed: in
         raise click.UsageError("give either the NAME of an ems, or --seed for the simulated home")
     if not 1 <= (days := int(length_s // DAY_S)) <= 366:
         raise click.UsageError("--since: expected 1d to 366d")
-    require("schedule")
+    _require_solver()
     from kvagents.energy.schedule.backtest import PERFECT, SELF, Backtest
 
     test = Backtest.of(Scenario(seed or 0, days, tariff)) if name is None else await _recorded(console, name, days)

@@ -46,26 +46,27 @@ async def _decision(session: ConsoleSession, plant: Plant, name: str) -> Row:
     return value
 
 
-async def status(console: Console, name: str) -> int:
-    """Print the state of each part."""
+async def _read(console: Console, name: str) -> tuple[Plant, Row]:
     async with console.session() as session:
         plant = await _plant(session, name)
-        why = await _decision(session, plant, name)
+        return plant, await _decision(session, plant, name)
+
+
+async def status(console: Console, name: str) -> int:
+    """Print the state of each part."""
+    plant, why = await _read(console, name)
     rows = [*why["parts"], {"name": "outside", "readings": {}, "temp": why["outside"], "problem": why["problem"]}]
     console.show(("PART", "STATE", "SINCE", "DETAILS"), [(status_cells(row, plant.zone), row) for row in rows])
     return int(any(row["problem"] for row in rows))
 
 
-async def why(console: Console, name: str) -> int:
+async def why(console: Console, name: str) -> None:
     """Print the last decision."""
-    async with console.session() as session:
-        plant = await _plant(session, name)
-        why = await _decision(session, plant, name)
+    plant, why = await _read(console, name)
     console.answer(why, "\n".join(why_lines(why, plant.zone)))
-    return 0
 
 
-async def set_(console: Console, name: str, mode: str, length_s: float | None) -> int:
+async def set_(console: Console, name: str, mode: str, length_s: float | None) -> None:
     """Write the mode."""
     if length_s is not None and not 1 <= length_s <= 366 * DAY_S:
         raise click.UsageError("--for must be between 1s and 366d")
@@ -76,7 +77,6 @@ async def set_(console: Console, name: str, mode: str, length_s: float | None) -
             await session.client.batch([Put(plant.dest / "mode", mode, ttl_ms=ttl_ms)])
     until = None if ttl_ms is None else moment(time.time() + ttl_ms / 1000).astimezone(plant.zone)
     console.answer({"mode": mode, "until": until}, f"{mode} until {until:%a %d %b %H:%M}" if until else mode)
-    return 0
 
 
 async def test(console: Console, name: str, source: str) -> int:

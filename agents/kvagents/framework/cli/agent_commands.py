@@ -65,7 +65,7 @@ agent: Final = AgentGroup(
 @agent.subcommand("list", examples=("kv agent list", "kv agent list --format jsonl"))
 @listing({"KIND": "kind", "PACKAGE": "package", "VERSION": "version"}, empty="no agents are installed")
 async def _list(console: Console) -> Rows:
-    """List the installed kinds of agents and their packages."""
+    """List the installed agent types and their packages."""
     rows = []
     for name, entry in registry.known().items():
         package, version = (entry.dist.name, entry.dist.version) if entry.dist else (entry.module, "")
@@ -122,10 +122,8 @@ async def _check(
     """Check the configuration of agent NAME without running it. Prints the path and key of each problem, and exits with
     1 if there are any. Also warns of paths that it needs and that nothing provides.
     """
-    try:
+    with usage_errors(sorts=(registry.RegistryError,)):
         loaded = registry.load(kind)
-    except registry.RegistryError as error:
-        raise click.UsageError(str(error)) from None
     root = ROOT / (kind, name)
     entries, others = ({}, {}) if alone else await _in_tree(console, root, loaded.reads)
     if file is not None:

@@ -15,7 +15,7 @@ A command is an entry point of the group ``kvnode.commands``. Its module imports
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from importlib import import_module
 from typing import TYPE_CHECKING, Any, Final
@@ -31,6 +31,7 @@ from kvnode.cli.console import Columns as Columns
 from kvnode.cli.console import Console as Console
 from kvnode.cli.console import console_of as console_of
 from kvnode.cli.errors import unwrap
+from kvnode.cli.parsed import ParsedParam as ParsedParam
 from kvnode.cli.session import WRITE_GRACE_S as WRITE_GRACE_S
 from kvnode.cli.session import CommandSession
 from kvnode.cli.text import cell_text as cell_text
@@ -88,11 +89,11 @@ def nodes_of(ctx: click.Context, given: Sequence[str]) -> list[str]:
 
 
 @contextmanager
-def usage_errors(subject: str = "") -> Iterator[None]:
-    """Turn a ValueError into a UsageError, whose message begins with the option or file `subject`."""
+def usage_errors(subject: str = "", *, sorts: tuple[type[Exception], ...] = (ValueError,)) -> Iterator[None]:
+    """Turn these exceptions into a UsageError, whose message begins with the option or file `subject`."""
     try:
         yield
-    except ValueError as error:
+    except sorts as error:
         raise click.UsageError(f"{subject}: {error}" if subject else str(error)) from None
 
 
@@ -115,21 +116,6 @@ def address_option(option: str, text: str, port: int | None) -> Address:
     """Parse the address given for `option`, with a default `port`. Raises UsageError."""
     with usage_errors(option):
         return parse_address(text, port)
-
-
-class ParsedParam(click.ParamType[Any]):
-    """The type of a parameter whose text `parse` converts, or refuses with a ValueError that gives the reason."""
-
-    def __init__(self, name: str, parse: Callable[[str], Any]) -> None:
-        self.name = name
-        self._parse: Final = parse
-
-    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
-        """Parse text. Anything else is a default, or has been converted already."""
-        try:
-            return self._parse(value) if isinstance(value, str) else value
-        except ValueError as error:
-            self.fail(str(error), param, ctx)
 
 
 class PathParam(ParsedParam):

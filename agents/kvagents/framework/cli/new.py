@@ -48,7 +48,7 @@ def _renamed(text: str, name: str) -> str:
 @click.argument("name")
 @click.option("--folder", metavar="DIR", help="The folder to create (default kvnode-agent-NAME).")
 async def new(console: Console, name: str, folder: str | None) -> None:
-    """Create a package for a new kind of agent, NAME.
+    """Create a package for a new agent type, NAME.
 
     It is ready to run, and includes a simulated device, a command kv NAME, a configuration schema, and tests.
     """

@@ -9,6 +9,7 @@ from datetime import datetime
 from typing import Any
 
 from kvagents.framework.cli.console import cell_text
+from kvagents.framework.tree.reads import values_below
 from kvnode.client import Client, Reading
 from kvnode.client.points import load_points_below, visible
 from kvnode.core.path import ROOT, Path
@@ -68,8 +69,8 @@ class Overview:
 
 async def read_status(client: Client, only: Path = ROOT) -> Overview:
     """The agents below ``@.status.agent`` and the path `only`, and their values. Raises KvError."""
-    errors = await _open_errors(client)
-    counts = Counter(record.subsystem for record in errors)
+    records = map(ErrorRecord.from_value, (await values_below(client, ERRORS)).values())
+    counts = Counter(record.subsystem for record in records if record is not None and record.is_open)
     found: dict[str, Mapping[str, Any]] = {}
     async with client.tree(STATUS / only) as rows:
         async for row in rows:
@@ -82,12 +83,6 @@ async def read_status(client: Client, only: Path = ROOT) -> Overview:
             values.append(ValueState(path, source, await visible(client, path), found[source.agent], points))
     agents = (AgentState(name, status, counts[name]) for name, status in found.items())
     return Overview(tuple(agents), tuple(values))
-
-
-async def _open_errors(client: Client) -> list[ErrorRecord]:
-    async with client.tree(ERRORS) as rows:
-        records = [ErrorRecord.from_value(row.value) async for row in rows]
-    return [record for record in records if record is not None and record.is_open]
 
 
 def _ago(time: Any, now: datetime) -> str:

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 import asyncclick as click
 
-from kvagents.framework.cli.console import Columns, Console, PathParam, command, parameters
+from kvagents.framework.cli.console import Columns, Console, PathParam, command, parameters, usage_errors
 from kvagents.framework.cli.into import INTO, write_into
 from kvagents.modbus.commands.lines import ADDRESS, LINE, address_of, attributes_of, device_of, points_of
 from kvnode.core.path import Path
@@ -31,11 +31,9 @@ async def devices(console: Console, device: str | None) -> None:
         columns: Columns = {"DEVICE": "device", "KIND": "kind", "POINTS": "points", "STATE": _state, "TITLE": "title"}
         console.show(columns, [_row(name, named(name)) for name in known()])
         return
-    try:
+    with usage_errors(sorts=(DescriptionError,)):
         data = device_of(device)
         found = named(data) if isinstance(data, str) else describe(data, "device")
-    except DescriptionError as error:
-        raise click.UsageError(str(error)) from None
     if console.format == "human":
         tried = f"tried: {found.tried}" if found.tried else "untried: made from the manual alone"
         click.echo(f"{found.title}\n{found.manual}, {found.revision}; {tried}\n{found.notes}".rstrip() + "\n")

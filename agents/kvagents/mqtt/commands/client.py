@@ -15,7 +15,7 @@ import anyio
 import asyncclick as click
 from anyio import to_thread
 
-from kvagents.framework.cli.console import Console, Unreachable, address_option, command, parameters
+from kvagents.framework.cli.console import Console, Unreachable, address_option, command, parameters, usage_errors
 from kvagents.framework.toolbox.tls import client_context
 from kvagents.mqtt.codec import Connect, Publish, Subscription
 from kvagents.mqtt.formats import LETTERS, FormatError, check_format, formatted
@@ -193,13 +193,11 @@ async def _payloads(message: str | None, file: str | None, *, lines: bool) -> As
 @parameters(*_SHARED)
 async def sub(console: Console, topic: tuple[str, ...], **given: Any) -> int:
     """Print the messages that match."""
-    try:
+    with usage_errors(sorts=(FilterError, FormatError)):
         for text in topic:
             parse_filter(text)
         left_out = [parse_filter(text).levels for text in given["filter_out"]]
         check_format(given["form"] or "")
-    except (FilterError, FormatError) as error:
-        raise click.UsageError(str(error)) from None
     async with _client(given) as client:
         with anyio.move_on_after(given["wait"]) as scope:
             await client.subscribe([Subscription(text, given["qos"]) for text in topic])
