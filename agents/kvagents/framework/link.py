@@ -8,7 +8,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mappin
 from contextlib import AbstractAsyncContextManager, AbstractContextManager
 from dataclasses import dataclass
 from datetime import datetime
-from typing import TYPE_CHECKING, Any, Final, cast
+from typing import TYPE_CHECKING, Any, Final
 
 import anyio
 import anyio.lowlevel
@@ -26,7 +26,7 @@ from kvagents.framework.supervision.supervise import Run, keep_trying
 from kvagents.framework.tree.followed_points import FollowedPoints
 from kvagents.framework.tree.follower import Follower, Hear
 from kvagents.framework.tree.grants import Grants
-from kvagents.framework.tree.kv import FullKv, WatchItem
+from kvagents.framework.tree.kv import WatchItem
 from kvagents.framework.tree.questions import Answer, Explain, Questions
 from kvagents.framework.tree.reporter import Reporter
 from kvagents.framework.tree.volatile import Volatile
@@ -62,7 +62,7 @@ class Life:
 class Services:
     """The services shared by all bindings of an agent."""
 
-    kv: FullKv
+    kv: Client
     reporter: Reporter
     writer: Writer
     follower: Follower
@@ -394,7 +394,7 @@ class Link:
             return None
         dots = dict(zip(writes, (one.dot for one in written), strict=False))
         sent = {path: dots[targets[path]] for path, value in paths.items() if dots and value is not ABSENT}
-        return await outcomes(cast("Client", self.kv), self._services.targets.points, sent, timeout)
+        return await outcomes(self.kv, self._services.targets.points, sent, timeout)
 
     async def command_paths(self, paths: Iterable[Path], *, volatile: bool = False) -> dict[Path, Path] | None:
         """Return the path that takes commands for each of these values, or None if no node is reachable.
@@ -423,7 +423,7 @@ class Link:
     async def _command_path(self, path: Path) -> Path:
         source = self._services.targets.points.sources.get(path)
         if source is None and path not in self._plain:
-            _, meant = await load_commanded(cast("Client", self.kv), path)
+            _, meant = await load_commanded(self.kv, path)
             if meant != path:
                 raise Failed("read_only", f"{path} is a device: name its part, {meant}")
             self._plain.add(path)

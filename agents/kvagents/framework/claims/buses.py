@@ -23,8 +23,7 @@ import anyio
 from anyio.abc import TaskGroup
 
 from kvagents.framework.claims.keeper import Keeper
-from kvagents.framework.tree.kv import Kv
-from kvnode.client import KvError
+from kvnode.client import Client, KvError
 from kvnode.core.path import Path
 
 BUSES: Final = Path(("@", "buses"))
@@ -87,7 +86,7 @@ class Buses:
                 self._keepers[bus] = keeper, scope
                 tasks.start_soon(_run, keeper, scope)
 
-    async def keep_only(self, buses: Iterable[Path], kv: Kv) -> None:
+    async def keep_only(self, buses: Iterable[Path], kv: Client) -> None:
         """Release all buses except these."""
         kept = set(buses)
         for bus in [bus for bus in self._keepers if bus not in kept]:

@@ -17,8 +17,8 @@ import anyio
 import msgspec
 
 from kvagents.framework.claims.seat import AGAIN_S, CATCH_UP_S, Seat
-from kvagents.framework.tree.kv import FullKv, WatchItem
-from kvnode.client import EventItem, KvError
+from kvagents.framework.tree.kv import WatchItem
+from kvnode.client import Client, EventItem, KvError
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM
 from kvnode.data.hosts import CLAIMS, SILENCE_S
@@ -45,7 +45,7 @@ class _Late(msgspec.Struct, frozen=True):
 class Courier:
     """Serves an instance of the agent `kind`/`name`. Late events travel as events at `place`."""
 
-    def __init__(self, kv: FullKv, kind: str, name: str, seat: Seat) -> None:
+    def __init__(self, kv: Client, kind: str, name: str, seat: Seat) -> None:
         self._kv: Final = kv
         self._agent: Final = f"{kind}/{name}"
         self._seat: Final = seat

@@ -16,8 +16,7 @@ from typing import Any, Final
 import anyio
 
 from kvagents.framework.claims.claim import CLAIMS
-from kvagents.framework.tree.kv import Kv
-from kvnode.client import ABSENT, CasFailed, Change, KvError, NotFound, Uptodate
+from kvnode.client import ABSENT, CasFailed, Change, Client, KvError, NotFound, Uptodate
 from kvnode.core.path import Path
 
 log = logging.getLogger(__name__)
@@ -37,7 +36,7 @@ class Home:
     `here` returns the name of the first node it was given.
     """
 
-    def __init__(self, kv: Kv, root: Path, place: Path, here: Callable[[], Awaitable[str]]) -> None:
+    def __init__(self, kv: Client, root: Path, place: Path, here: Callable[[], Awaitable[str]]) -> None:
         self._kv: Final = kv
         self._root: Final = root
         self._place: Final = place

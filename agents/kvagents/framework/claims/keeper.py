@@ -18,8 +18,8 @@ import anyio
 
 from kvagents.framework.claims.claim import WRITE_TIMEOUT_S, Claim, Claimant, Terms
 from kvagents.framework.claims.seat import Seat
-from kvagents.framework.tree.kv import Kv, WatchItem
-from kvnode.client import ABSENT, AckTimeout, CasFailed, Change, Expect, KvError, NotFound, Reading, Written
+from kvagents.framework.tree.kv import WatchItem
+from kvnode.client import ABSENT, AckTimeout, CasFailed, Change, Client, Expect, KvError, NotFound, Reading, Written
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM
 from kvnode.data.system.wakeup import Wakeup
@@ -98,7 +98,7 @@ class Keeper:
 
     def __init__(
         self,
-        kv: Kv,
+        kv: Client,
         path: Path,
         holder: str,
         terms: Terms,
@@ -198,7 +198,7 @@ class Keeper:
         elif not self._drives:
             self._changed.set()
 
-    async def release(self, kv: Kv) -> None:
+    async def release(self, kv: Client) -> None:
         """Give the claim up, after :meth:`run`. Raises KvError."""
         claim = self._claimant.released(self._wall())
         if claim is not None:
@@ -274,8 +274,7 @@ class Keeper:
 
         If even that misleads, the claim changes hands once, because only the first read counts.
         """
-        node = getattr(self._kv, "node", "")
-        claims = (Claim.from_value(one.value) for one in reading.siblings if one.node == node)
+        claims = (Claim.from_value(one.value) for one in reading.siblings if one.node == self._kv.node)
         return [claim for claim in claims if claim is not None and self._process.ran_before_boot(claim)]
 
     async def _write(self) -> bool:

@@ -17,8 +17,7 @@ from typing import Final
 import anyio
 
 from kvagents.framework.claims.claim import Claim
-from kvagents.framework.tree.kv import FullKv
-from kvnode.client import Change, KvError, Refused, Uptodate
+from kvnode.client import Change, Client, KvError, Refused, Uptodate
 from kvnode.data.clock import SYSTEM, until_next
 from kvnode.data.hosts import ANNOUNCE_EVERY_S, CLAIMS, HOSTS, INSTANCE, SILENCE_S, Standing
 from kvnode.data.system.wakeup import Wakeup
@@ -38,7 +37,7 @@ STALL_EVERY_S: Final = 300.0
 class Seat:
     """The place of one instance of the agent `kind`/`name` in the election."""
 
-    def __init__(self, kv: FullKv, kind: str, name: str, role: str = "") -> None:
+    def __init__(self, kv: Client, kind: str, name: str, role: str = "") -> None:
         self._kv: Final = kv
         self._agent: Final = f"{kind}/{name}"
         self._place: Final = CLAIMS / (kind, name, INSTANCE)
@@ -114,9 +113,9 @@ class Seat:
                 elif node:  # a fallback, which is not its host
                     self._take(Standing(agents=(self._agent,)))
 
-    async def leave(self, kv: FullKv) -> None:
+    async def leave(self, kv: Client) -> None:
         """Let another host take over at once."""
-        if self._is_known and getattr(kv, "node", "") == self.node:
+        if self._is_known and kv.node == self.node:
             with suppress(KvError):
                 await kv.send(self._place, {"ready": False, "role": self._role})
 

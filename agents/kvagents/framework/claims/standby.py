@@ -9,8 +9,7 @@ from typing import Final
 import anyio
 
 from kvagents.framework.claims.claim import WRITE_TIMEOUT_S
-from kvagents.framework.tree.kv import FullKv, Kv
-from kvnode.client import KvError, Put
+from kvnode.client import Client, KvError, Put
 from kvnode.core.path import Path
 
 log: Final = logging.getLogger(__name__)
@@ -28,7 +27,7 @@ class Standby:
         self._path: Final = claim / ("standby", session)
         self._is_marked = False
 
-    async def mark(self, kv: FullKv) -> None:
+    async def mark(self, kv: Client) -> None:
         """Keep the mark until cancelled."""
         await anyio.sleep(AFTER_S)
         while True:
@@ -39,7 +38,7 @@ class Standby:
                 log.debug("cannot mark this instance as standing by: %s", error)
             await anyio.sleep(RENEW_S)
 
-    async def unmark(self, kv: Kv) -> None:
+    async def unmark(self, kv: Client) -> None:
         """Remove the mark. If that fails, its lease ends it."""
         if self._is_marked:
             self._is_marked = False

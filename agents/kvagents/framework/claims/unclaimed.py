@@ -9,7 +9,7 @@ from typing import Final
 import anyio
 
 from kvagents.framework.claims.claim import Claim
-from kvagents.framework.tree.kv import Kv
+from kvnode.client import Client
 
 
 class Unclaimed:
@@ -35,5 +35,5 @@ class Unclaimed:
         """Wait until cancelled."""
         await anyio.sleep_forever()
 
-    async def release(self, kv: Kv) -> None:
+    async def release(self, kv: Client) -> None:
         """Do nothing."""

@@ -23,10 +23,9 @@ from kvagents.framework.planning.attributes import Input, Output
 from kvagents.framework.planning.habits import MAIN, place_of
 from kvagents.framework.supervision.retry import RetryPolicy
 from kvagents.framework.tree.declarations import is_below_any
-from kvagents.framework.tree.kv import Kv
 from kvagents.framework.tree.volatile import Volatile
 from kvagents.framework.tree.writer import Writer, write_all
-from kvnode.client import ABSENT, KvError, NotFound, Refused
+from kvnode.client import ABSENT, Client, KvError, NotFound, Refused
 from kvnode.core.path import Path
 from kvnode.data.holds import MANUAL, Decision
 from kvnode.data.outcomes import COMMANDS as COMMANDS
@@ -54,7 +53,7 @@ class Outputs:
     def __init__(
         self,
         tasks: TaskGroup,
-        kv: Kv,
+        kv: Client,
         agent: tuple[str, str],
         writer: Writer,
         volatile: Volatile,

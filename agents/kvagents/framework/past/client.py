@@ -7,14 +7,13 @@ from collections.abc import AsyncGenerator, Callable, Iterable, Iterator, Mappin
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from heapq import heapify, heappop, heappush
-from typing import Any, Final, cast
+from typing import Any, Final
 
 from kvagents.framework.errors import Failed
 from kvagents.framework.past import wire
 from kvagents.framework.past.from_node import meaning_of, paths_of, recorded
 from kvagents.framework.past.points import MOST, Points, points_of
 from kvagents.framework.past.track import HOUR, SECOND, By, Span, edges_of, micros, summarized, with_held
-from kvagents.framework.tree.kv import FullKv
 from kvagents.framework.tree.questions import ask
 from kvnode.client import Client, KvError
 from kvnode.core.path import Path, Pattern
@@ -84,8 +83,8 @@ def is_answering(status: Any, now: datetime) -> bool:
 class Past:
     """History queries over the connection `kv`. Methods raise KvError, or ValueError for bad arguments."""
 
-    def __init__(self, kv: FullKv, *, wall: Callable[[], datetime] = SYSTEM.now) -> None:
-        self._kv: Final = cast("Client", kv)
+    def __init__(self, kv: Client, *, wall: Callable[[], datetime] = SYSTEM.now) -> None:
+        self._kv: Final = kv
         self._wall: Final = wall
         self.failures: Final[dict[str, str]] = {}
         """Agents that failed to answer, with the reason; they are asked last."""

@@ -18,7 +18,8 @@ from collections.abc import Awaitable, Callable, Mapping
 from contextlib import ExitStack, suppress
 from datetime import datetime
 from functools import cache, partial
-from typing import Any, Final, Generic, cast
+from itertools import count
+from typing import Any, Final, Generic
 
 import anyio
 from anyio.abc import TaskGroup
@@ -41,12 +42,11 @@ from kvagents.framework.running.config_watch import CAS_ATTEMPTS, QUIET_S, Confi
 from kvagents.framework.running.recent_log import LOG_CALL, recent_log
 from kvagents.framework.running.relay import Relay
 from kvagents.framework.supervision.connection import Connections
-from kvagents.framework.supervision.retry import DEFAULT_POLICY, UNTRIED, RetryPolicy
+from kvagents.framework.supervision.retry import DEFAULT_POLICY, RetryPolicy
 from kvagents.framework.tree.disputed import settle_disputes
 from kvagents.framework.tree.followed_points import FollowedPoints
 from kvagents.framework.tree.follower import Follower
 from kvagents.framework.tree.grants import Grants
-from kvagents.framework.tree.kv import FullKv, Kv
 from kvagents.framework.tree.questions import Questions
 from kvagents.framework.tree.reporter import Reporter
 from kvagents.framework.tree.volatile import Volatile
@@ -79,7 +79,7 @@ class Agent(Generic[Spec]):
         self,
         kind: AgentKind[Spec],
         name: str,
-        kv: Kv,
+        kv: Client,
         *,
         overrides: Mapping[str, Any] | None = None,
         wall: Callable[[], datetime] = SYSTEM.now,
@@ -104,10 +104,10 @@ class Agent(Generic[Spec]):
         self._writer = Writer(kv)
         role = "" if kind.role is None else kind.role.name.lower()
         is_electable = here is not None and instance is None
-        self._seat = Seat(cast("FullKv", kv), kind.kind, name, role) if is_electable else None
+        self._seat = Seat(kv, kind.kind, name, role) if is_electable else None
         self._courier: Courier | None = None
         if self._seat is not None and kind.role is Role.RECORDER:
-            self._courier = Courier(cast("FullKv", kv), kind.kind, name, self._seat)
+            self._courier = Courier(kv, kind.kind, name, self._seat)
         self._caught_up_on: datetime | None = None
         holder, terms = f"{kind.kind}/{name}", terms or kind.terms
         claim = partial(Keeper, kv, holder=holder, terms=terms, wall=wall, process=process, seat=self._seat)
@@ -156,7 +156,7 @@ class Agent(Generic[Spec]):
             tasks.start_soon(self._keeper.run)
             while True:
                 async with anyio.create_task_group() as waiting:
-                    waiting.start_soon(self._standby.mark, cast("FullKv", self._kv))
+                    waiting.start_soon(self._standby.mark, self._kv)
                     if self._seat is not None and self.kind.tie is Tie.DIALLED:
                         relay = Relay(self._kv, self.kind, self.root, self._seat)
                         waiting.start_soon(relay.run, partial(self._retry, what="watch the configuration"))
@@ -175,7 +175,7 @@ class Agent(Generic[Spec]):
             with anyio.move_on_after(RELEASE_S), suppress(KvError):
                 await self._keeper.release(self._kv)
 
-    async def farewell(self, kv: Kv) -> None:
+    async def farewell(self, kv: Client) -> None:
         """Record that the agent has stopped, if a node is reachable. Call after :meth:`run`. Raises KvError.
 
         `kv` is a connection of its own: the one that :meth:`run` used was cancelled along with it.
@@ -184,9 +184,9 @@ class Agent(Generic[Spec]):
         if self._keeper.drives:
             await self._record_shutdown(kv)
         if self._seat is not None:
-            await self._seat.leave(cast("FullKv", kv))
+            await self._seat.leave(kv)
 
-    async def _record_shutdown(self, kv: Kv) -> None:
+    async def _record_shutdown(self, kv: Client) -> None:
         # The bindings' final values are newer than the queued ones.
         self._reporter.last_words = {**self._writer.take(), **self._reporter.last_words}
         try:
@@ -222,9 +222,8 @@ class Agent(Generic[Spec]):
                 services.follower.subscribe(self._courier.place, receive, config=self.root)
             points = self._reporter.points
             if self._seat is not None and self.kind.role in (Role.DRIVER, None):
-                tasks.start_soon(settle_disputes, cast("Client", self._kv), services.follower, self.root, points)
-            if hasattr(self._kv, "link_changes"):
-                tasks.start_soon(self._writer.unsynced.restore, services.kv, lambda path: path in points.sources)
+                tasks.start_soon(settle_disputes, self._kv, services.follower, self.root, points)
+            tasks.start_soon(self._writer.unsynced.restore, services.kv, lambda path: path in points.sources)
             tasks.start_soon(configuration.follow, partial(self._retry, what="watch the configuration"))
             open = partial(self.kind.open_with, machine=self._machine)
             connections = Connections(tasks, open, self._reporter, random=self._random, policy=self._policy)
@@ -247,9 +246,10 @@ class Agent(Generic[Spec]):
                 await changed.wait()
                 changed.clear()
                 before, unheard = unheard, set(seat.standing.unheard)
-                for pause_s in (1.0, CATCH_UP_S) if before - unheard else ():
-                    await anyio.sleep(pause_s)
-                    await self._reporter.restate()
+                if before - unheard:
+                    for pause_s in (1.0, CATCH_UP_S):
+                        await anyio.sleep(pause_s)
+                        await self._reporter.restate()
 
     def _taken_over(self) -> datetime | None:
         """Return since when nothing has been handled, if the agent has just moved here."""
@@ -271,7 +271,6 @@ class Agent(Generic[Spec]):
             policy=self._policy,
             recorded={one.set for one in self._reporter.points.sources.values() if one.set and one.accepts},
         )
-        kv = cast("FullKv", self._kv)  # the framework itself uses only the Kv subset
         author = f"{self.kind.kind}/{self.name}"
         taken_over = self._taken_over()
         follower = Follower(
@@ -282,12 +281,12 @@ class Agent(Generic[Spec]):
             missed_since=None if taken_over is None else SYSTEM.steady() - (self._wall() - taken_over).total_seconds(),
         )
         return Services(
-            kv=kv,
+            kv=self._kv,
             reporter=self._reporter,
             writer=self._writer,
             follower=follower,
             outputs=outputs,
-            questions=Questions(tasks, kv, follower, self._reporter.agent, self.root),
+            questions=Questions(tasks, self._kv, follower, self._reporter.agent, self.root),
             machine=self._machine,
             author=as_program(author) if self.kind.role in (Role.CONTROLLER, None) else author,
             session=self._keeper.session,
@@ -304,16 +303,14 @@ class Agent(Generic[Spec]):
 
     async def _retry(self, call: Callable[[], Awaitable[object]], what: str) -> None:
         """Retry the call, with backoff, until it no longer raises KvError."""
-        health = UNTRIED
-        while True:
+        for attempt in count(1):
             try:
                 await call()
                 return
             except KvError as error:
-                health = health.failed()
-                if health.failures == 1:
+                if attempt == 1:
                     log.warning("cannot %s yet: %s", what, error)
-            await anyio.sleep(self._policy.delay_s(health.failures, self._random))
+            await anyio.sleep(self._policy.delay_s(attempt, self._random))
 
 
 @cache

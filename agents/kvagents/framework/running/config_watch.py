@@ -6,14 +6,14 @@ import logging
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
 from functools import partial
-from typing import Any, Final, cast
+from typing import Any, Final
 
 import anyio
 
 from kvagents.framework.planning.config import Config
-from kvagents.framework.tree.kv import FullKv, Kv, WatchItem
+from kvagents.framework.tree.kv import WatchItem
 from kvagents.framework.tree.reads import reading_at
-from kvnode.client import ABSENT, AckTimeout, CasFailed, Change, Unavailable, Uptodate
+from kvnode.client import ABSENT, AckTimeout, CasFailed, Change, Client, Unavailable, Uptodate
 from kvnode.core.path import ROOT, Path, Pattern
 
 log = logging.getLogger(__name__)
@@ -27,7 +27,7 @@ WRITE_TIMEOUT_S: Final = 5.0
 class Configuration:
     """The entries at and below `root`, and those elsewhere that match a pattern in `reads`."""
 
-    def __init__(self, kv: Kv, root: Path, reads: Sequence[str] = ()) -> None:
+    def __init__(self, kv: Client, root: Path, reads: Sequence[str] = ()) -> None:
         self._kv: Final = kv
         self._root: Final = root
         self._parts: Final[dict[str | None, dict[Path, Any] | None]] = dict.fromkeys([None, *reads])
@@ -69,10 +69,10 @@ class Configuration:
         raise Unavailable("unavailable", "the watch ended")
 
     def _open(self, pattern: str | None) -> AbstractAsyncContextManager[AsyncIterator[WatchItem]]:
-        return self._kv.watch(self._root) if pattern is None else cast("FullKv", self._kv).watch(ROOT, Pattern(pattern))
+        return self._kv.watch(self._root) if pattern is None else self._kv.watch(ROOT, Pattern(pattern))
 
 
-async def override(kv: Kv, root: Path, attributes: Mapping[str, Any]) -> None:
+async def override(kv: Client, root: Path, attributes: Mapping[str, Any]) -> None:
     """Apply the startup overrides to the agent's own entry. Raises KvError."""
     if not attributes:
         return

@@ -15,8 +15,7 @@ from kvagents.framework.claims.seat import Seat
 from kvagents.framework.kind import AgentKind
 from kvagents.framework.running.bindings import planned
 from kvagents.framework.running.config_watch import Configuration
-from kvagents.framework.tree.kv import Kv
-from kvnode.client import Address, KvError, parse_address
+from kvnode.client import Address, Client, KvError, parse_address
 from kvnode.core.path import Path
 from kvnode.data.system.wakeup import Wakeup
 
@@ -34,7 +33,7 @@ Insist = Callable[[Callable[[], Awaitable[None]]], Coroutine[Any, Any, None]]
 class Relay:
     """The relay of the agent at `root`. Its ports are the connections whose ``spec`` is a wildcard address."""
 
-    def __init__(self, kv: Kv, kind: AgentKind[Any], root: Path, seat: Seat) -> None:
+    def __init__(self, kv: Client, kind: AgentKind[Any], root: Path, seat: Seat) -> None:
         self._kv: Final = kv
         self._kind: Final = kind
         self._root: Final = root

@@ -21,9 +21,9 @@ import anyio.lowlevel
 from anyio.abc import TaskGroup
 
 from kvagents.framework.supervision.supervise import Watcher, first_error
-from kvagents.framework.tree.kv import Kv, WatchItem
+from kvagents.framework.tree.kv import WatchItem
 from kvagents.framework.tree.takeover import HOLD_S, MissedEvents, VoidChanges, VoidEvents
-from kvnode.client import Change, EventItem, Gap, KvError, Refused, Uptodate
+from kvnode.client import Change, Client, EventItem, Gap, KvError, Refused, Uptodate
 from kvnode.core.path import Path, Pattern
 from kvnode.data.clock import SYSTEM
 from kvnode.data.hosts import agent_of
@@ -34,8 +34,6 @@ AGAIN_S: Final = 1.0
 """The delay before a failed stream is reopened."""
 LINGER_S: Final = 1.0
 """A path without subscribers stays in the stream for up to this long, because a restarted binding subscribes again."""
-LOOK_S: Final = 1.0
-"""The polling interval for a client that does not report connection changes."""
 STARTING_S: Final = 10.0
 """After a takeover, bindings that subscribe within this time get the missed events."""
 MANY: Final = 10_000
@@ -80,7 +78,7 @@ class Follower:
 
     def __init__(
         self,
-        kv: Kv,
+        kv: Client,
         watcher: Watcher,
         *,
         agent: str = "",
@@ -95,7 +93,7 @@ class Follower:
         self._void_callbacks: Final[set[Callable[[Change], None]]] = set()
         self._missed_since: Final = missed_since
         self._missed = None if missed_since is None else MissedEvents()
-        self._kv: Final[Any] = kv  # methods beyond Kv are detected at run time
+        self._kv: Final = kv
         self._watcher: Final = watcher
         self._tasks: TaskGroup | None = None
         self._connection_callbacks: set[Callable[[bool], None]] = set()
@@ -111,7 +109,7 @@ class Follower:
         """The current entries, which are replayed to new subscribers."""
         self._stream: Any = None
         self._changed = anyio.Event()
-        self._singly: bool = not hasattr(kv, "follow")
+        self._singly = False
         """True if each path has a stream of its own."""
         self._refused: set[Path] = set()
         self.revision = 0
@@ -123,11 +121,11 @@ class Follower:
             self._tasks = tasks
             if self._missed_since is not None:
                 tasks.start_soon(self._catch_up, self._missed_since)
-            if self._singly:
-                self._watch_singly()
-            else:
-                tasks.start_soon(self._follow_all)
-            await self._track_connection()
+            tasks.start_soon(self._follow_all)
+            async for node in self._kv.link_changes():
+                self._set_connected(bool(node))
+            self._set_connected(False)  # the client has been closed
+            await anyio.sleep_forever()
 
     # -- changes of host ---------------------------------------------------------------------------------------
 
@@ -200,14 +198,6 @@ class Follower:
         tell(self._lags)
         self._lag_callbacks.add(tell)
         return lambda: self._lag_callbacks.discard(tell)
-
-    async def _track_connection(self) -> None:
-        if hasattr(self._kv, "link_changes"):
-            async for node in self._kv.link_changes():
-                self._set_connected(bool(node))
-        while True:
-            self._set_connected(self._kv.is_connected)
-            await anyio.sleep(LOOK_S)
 
     def _set_connected(self, is_up: bool) -> None:
         if is_up != self._is_connected:

@@ -9,13 +9,13 @@ from __future__ import annotations
 import shlex
 from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import contextmanager, suppress
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Final
 
 import anyio
 
 from kvagents.framework.tree.follower import Follower
 from kvagents.framework.tree.reporter import Reporter
-from kvnode.client import KvError
+from kvnode.client import Client, KvError
 from kvnode.core.path import Path, Pattern
 from kvnode.data.clock import until_next
 
@@ -30,7 +30,7 @@ MAX_PATTERNS: Final = 3
 class Grants:
     """Keeps one error record that lists the missing grants. Does nothing without a login."""
 
-    def __init__(self, kv: Any, reporter: Reporter, follower: Follower) -> None:
+    def __init__(self, kv: Client, reporter: Reporter, follower: Follower) -> None:
         self._kv: Final = kv
         self._reporter: Final = reporter
         self._follower: Final = follower
@@ -56,7 +56,7 @@ class Grants:
 
     async def load(self, *, wait: bool = False) -> None:
         """Fetch the agent's rights if they have changed. If no node answers, keep the previous ones."""
-        user = getattr(self._kv, "user", None)
+        user = self._kv.user
         if not user:
             return
         with suppress(KvError):

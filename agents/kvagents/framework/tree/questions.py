@@ -24,7 +24,7 @@ import secrets
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, asynccontextmanager, contextmanager
 from itertools import count
-from typing import Any, Final, cast
+from typing import Any, Final
 
 import anyio
 from anyio.abc import TaskGroup
@@ -32,13 +32,10 @@ from anyio.abc import TaskGroup
 from kvagents.framework.errors import Failed, shown
 from kvagents.framework.supervision.supervise import describe, first_error
 from kvagents.framework.tree.follower import Follower
-from kvagents.framework.tree.kv import FullKv, WatchItem
+from kvagents.framework.tree.kv import WatchItem
 from kvnode.client import Client, EventItem, KvError, Uptodate
 from kvnode.core.path import Path
-from kvnode.data.questions import ANSWER as ANSWER
-from kvnode.data.questions import ANYBODY as ANYBODY
-from kvnode.data.questions import ASK as ASK
-from kvnode.data.questions import CAUSE
+from kvnode.data.questions import ANSWER, ANYBODY, ASK, CAUSE
 
 log = logging.getLogger(__name__)
 
@@ -51,10 +48,10 @@ MAX_AT_ONCE: Final = 16
 class Question(dict[str, Any]):
     """The arguments of a call. `user` is the asker as the node authenticated them; None has all rights."""
 
-    def __init__(self, arguments: Mapping[str, Any], user: str | None, kv: FullKv) -> None:
+    def __init__(self, arguments: Mapping[str, Any], user: str | None, kv: Client) -> None:
         super().__init__(arguments)
         self.user: Final = user
-        self._kv: Final = cast("Client", kv)
+        self._kv: Final = kv
 
     async def permitted(self, paths: Sequence[Path], *, write: bool = False) -> list[Path]:
         """Those of `paths` that the asker may read, or write. Raises KvError."""
@@ -72,7 +69,7 @@ Explain = Callable[[Path], str | None]
 
 @asynccontextmanager
 async def ask(
-    kv: FullKv, agent: str, call: str, arguments: Mapping[str, Any], *, timeout_s: float = TIMEOUT_S
+    kv: Client, agent: str, call: str, arguments: Mapping[str, Any], *, timeout_s: float = TIMEOUT_S
 ) -> AsyncGenerator[AsyncGenerator[Any]]:
     """Query the agent ``KIND/NAME`` and provide the parts of its answer.
 
@@ -110,7 +107,7 @@ async def ask(
 class Questions:
     """Answers an agent's questions in `tasks`. `agent` is its path below ``@.status.agent``."""
 
-    def __init__(self, tasks: TaskGroup, kv: FullKv, follower: Follower, agent: Path, root: Path) -> None:
+    def __init__(self, tasks: TaskGroup, kv: Client, follower: Follower, agent: Path, root: Path) -> None:
         self._tasks: Final = tasks
         self._kv: Final = kv
         self._follower: Final = follower

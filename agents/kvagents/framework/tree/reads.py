@@ -4,12 +4,11 @@ from __future__ import annotations
 
 from typing import Any
 
-from kvagents.framework.tree.kv import Kv
-from kvnode.client import NotFound, Reading
+from kvnode.client import Client, NotFound, Reading
 from kvnode.core.path import Path
 
 
-async def reading_at(kv: Kv, path: Path) -> Reading | None:
+async def reading_at(kv: Client, path: Path) -> Reading | None:
     """The entry at `path`, or None if there is none."""
     try:
         return await kv.get(path)
@@ -17,13 +16,13 @@ async def reading_at(kv: Kv, path: Path) -> Reading | None:
         return None
 
 
-async def value_at(kv: Kv, path: Path, default: Any = None) -> Any:
+async def value_at(kv: Client, path: Path, default: Any = None) -> Any:
     """The value at `path`, or `default` if there is none."""
     reading = await reading_at(kv, path)
     return default if reading is None else reading.value
 
 
-async def values_below(kv: Kv, top: Path) -> dict[Path, Any]:
+async def values_below(kv: Client, top: Path) -> dict[Path, Any]:
     """The values at and below `top`, by path."""
     async with kv.tree(top) as rows:
         return {row.path: row.value async for row in rows}

@@ -19,11 +19,10 @@ from kvagents.framework.planning.config import Config, Problem
 from kvagents.framework.supervision.supervise import Watcher
 from kvagents.framework.tree.declarations import Declarations
 from kvagents.framework.tree.declarations import is_below_any as is_below_any
-from kvagents.framework.tree.kv import Kv
 from kvagents.framework.tree.reads import values_below
 from kvagents.framework.tree.source_writes import load_sources, source_writes
 from kvagents.framework.tree.writer import write_all
-from kvnode.client import ABSENT, KvError
+from kvnode.client import ABSENT, Client, KvError
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM, loop_time
 from kvnode.data.errors import ErrorBook, Severity, acknowledgement_of
@@ -51,7 +50,7 @@ class Reporter(Watcher):
 
     def __init__(
         self,
-        kv: Kv,
+        kv: Client,
         kind: str,
         name: str,
         root: Path,
@@ -319,7 +318,7 @@ class Reporter(Watcher):
             if now - heard_at > source.stale_after_s and not is_reported and not is_explained:
                 self.failed(place, "silent", f"no reading of {point} for more than {source.stale_after_s:g} s")
 
-    async def farewell(self, kv: Kv) -> None:
+    async def farewell(self, kv: Client) -> None:
         """Mark the agent as stopped and flush pending reports. Raises KvError."""
         await self._write_all(kv, self.book.take_changed(), "stopped", self.last_words)
 
@@ -339,7 +338,7 @@ class Reporter(Watcher):
 
     async def _write_all(
         self,
-        kv: Kv,
+        kv: Client,
         records: Mapping[Path, dict[str, Any] | None],
         state: str,
         values: Mapping[Path, Any] | None = None,

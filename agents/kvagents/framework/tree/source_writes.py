@@ -7,15 +7,14 @@ from datetime import datetime
 from typing import Any
 
 from kvagents.framework.tree.declarations import Declarations
-from kvagents.framework.tree.kv import Kv
 from kvagents.framework.tree.reads import reading_at, value_at
-from kvnode.client import ABSENT, Refused
+from kvnode.client import ABSENT, Client, Refused
 from kvnode.core.path import Path
 from kvnode.data.outcomes import unmarked
 from kvnode.data.sources import SOURCES, Source, Withdrawn, source_of
 
 
-async def load_sources(kv: Kv, agent: str, declarations: Declarations) -> None:
+async def load_sources(kv: Client, agent: str, declarations: Declarations) -> None:
     """Take over what an earlier run of `agent` declared or withdrew. Raises KvError."""
     async with kv.tree(SOURCES) as rows:
         async for row in rows:
@@ -24,7 +23,9 @@ async def load_sources(kv: Kv, agent: str, declarations: Declarations) -> None:
                 declarations.adopt(Path(row.path[len(SOURCES) :]), found if isinstance(found, Source) else None)
 
 
-async def source_writes(kv: Kv, agent: str, changed: Mapping[Path, Source | None], now: datetime) -> dict[Path, Any]:
+async def source_writes(
+    kv: Client, agent: str, changed: Mapping[Path, Source | None], now: datetime
+) -> dict[Path, Any]:
     """Return the writes for changed declarations. Raises KvError."""
     writes: dict[Path, Any] = {}
     for path, source in changed.items():
@@ -38,7 +39,7 @@ async def source_writes(kv: Kv, agent: str, changed: Mapping[Path, Source | None
     return writes
 
 
-async def _withdrawal(kv: Kv, agent: str, path: Path, now: datetime) -> dict[Path, Any]:
+async def _withdrawal(kv: Client, agent: str, path: Path, now: datetime) -> dict[Path, Any]:
     """The value itself stays, since it may be a counter's total. A mark keeps it from being taken for a reading."""
     entry = await value_at(kv, source_of(path))
     found = Source.from_value(entry) or Withdrawn.from_value(entry)

@@ -8,8 +8,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Any, Final, NamedTuple
 
-from kvagents.framework.tree.kv import FullKv
-from kvnode.client import KvError, NotFound, Refused, Written
+from kvnode.client import Client, KvError, NotFound, Refused, Written
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM
 
@@ -41,7 +40,7 @@ class Unsynced:
         """Note that a newer value is on its way."""
         self._readings.pop(path, None)
 
-    async def restore(self, kv: FullKv, is_fed: Callable[[Path], bool]) -> None:
+    async def restore(self, kv: Client, is_fed: Callable[[Path], bool]) -> None:
         """After each reconnect, restore the lost readings of the points that the agent still feeds."""
         last_node = ""
         async for node in kv.link_changes():
@@ -59,7 +58,7 @@ class Unsynced:
                             await kv.set(path, reading.value, ack="lazy", if_changed=True, idempotent=True)
 
 
-async def _may_be_lost(kv: FullKv, path: Path, reading: _Reading) -> bool:
+async def _may_be_lost(kv: Client, path: Path, reading: _Reading) -> bool:
     try:
         return (await kv.get(path)).stamp < reading.stamp
     except (NotFound, Refused):

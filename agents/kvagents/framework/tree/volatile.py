@@ -7,9 +7,8 @@ from functools import partial
 from typing import Final
 
 from kvagents.framework.supervision.supervise import Watcher
-from kvagents.framework.tree.kv import Kv
 from kvagents.framework.tree.writer import Writer
-from kvnode.client import ABSENT, KvError
+from kvnode.client import ABSENT, Client, KvError
 from kvnode.core.path import Path
 from kvnode.data.errors import Severity
 
@@ -19,7 +18,7 @@ VOLATILE: Final = Path(("@", "volatile"))
 class Volatile:
     """Keeps the volatile patterns in sync with the configuration at `root`."""
 
-    def __init__(self, kv: Kv, writer: Writer, watcher: Watcher, agent: tuple[str, str], root: Path) -> None:
+    def __init__(self, kv: Client, writer: Writer, watcher: Watcher, agent: tuple[str, str], root: Path) -> None:
         self._kv: Final = kv
         self._writer: Final = writer
         self._watcher: Final = watcher

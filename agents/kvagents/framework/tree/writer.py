@@ -13,17 +13,26 @@ from __future__ import annotations
 import logging
 import math
 from collections import deque
-from collections.abc import Callable, Iterable, Mapping
-from contextlib import suppress
+from collections.abc import Callable, Mapping
 from itertools import islice
 from typing import Any, Final, NamedTuple
 
 import anyio
 import anyio.lowlevel
 
-from kvagents.framework.tree.kv import Kv
 from kvagents.framework.tree.unsynced import Unsynced
-from kvnode.client import ABSENT, AckTimeout, Closed, Del, KvError, NotFound, ProtocolError, Put, Unavailable, Written
+from kvnode.client import (
+    ABSENT,
+    AckTimeout,
+    Client,
+    Closed,
+    Del,
+    KvError,
+    ProtocolError,
+    Put,
+    Unavailable,
+    Written,
+)
 from kvnode.client.posted import PostedBatch
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM
@@ -54,10 +63,9 @@ class _Pending(NamedTuple):
 class Writer:
     """An agent's queue of pending writes."""
 
-    def __init__(self, kv: Kv) -> None:
+    def __init__(self, kv: Client) -> None:
         self._kv = kv
         self._pending: dict[Path, _Pending] = {}
-        self._post_batch: Final[Callable[..., PostedBatch] | None] = getattr(kv, "post_batch", None)
         self._posted: Final[deque[tuple[PostedBatch, dict[Path, _Pending]]]] = deque()
         self._unanswered: dict[Path, _Pending] = {}
         """The posted values that no newer one has replaced."""
@@ -118,13 +126,13 @@ class Writer:
 
     def _post(self, batch: dict[Path, _Pending]) -> bool:
         """Send these values without waiting, if all are readings and the node keeps up."""
-        if self._post_batch is None or len(self._posted) >= MOST_POSTED or self._is_away or not self._kv.is_connected:
+        if len(self._posted) >= MOST_POSTED or self._is_away or not self._kv.is_connected:
             return False
         puts = [Put(path, one.value) for path, one in batch.items() if one.is_lazy and one.value is not ABSENT]
         if len(puts) < len(batch) or not self._failing.isdisjoint(batch):
             return False
         try:
-            self._posted.append((self._post_batch(puts, self._wake.set), batch))
+            self._posted.append((self._kv.post_batch(puts, self._wake.set), batch))
         except KvError:
             return False
         self._unanswered |= batch
@@ -161,7 +169,7 @@ class Writer:
         values = [(path, pending.value) for path, pending in batch.items()]
         is_lazy = all(pending.is_lazy for pending in batch.values())
         try:
-            outcomes = await _write_some(self._kv, values, None, "lazy" if is_lazy else "disk")
+            outcomes = await _write_some(self._kv, values, "lazy" if is_lazy else "disk")
         except KvError as error:
             if not self._is_away:
                 log.warning("values wait for a node: %s", error)
@@ -189,9 +197,7 @@ class Writer:
         return True
 
 
-async def write_all(
-    kv: Kv, values: Mapping[Path, Any], *, author: str | None = None, lazy: bool = False
-) -> dict[Path, KvError]:
+async def write_all(kv: Client, values: Mapping[Path, Any], *, lazy: bool = False) -> dict[Path, KvError]:
     """Write the values, in one batch if the node accepts it; ABSENT deletes. Idempotent.
 
     Returns the node's refusals by path. Raises Unavailable, Closed or ProtocolError if no node is reachable.
@@ -199,16 +205,15 @@ async def write_all(
     outcomes: dict[Path, Written | KvError] = {}
     items = list(values.items())
     for start in range(0, len(items), MAX_BATCH):
-        outcomes |= await _write_some(kv, items[start : start + MAX_BATCH], author, "lazy" if lazy else "disk")
+        outcomes |= await _write_some(kv, items[start : start + MAX_BATCH], "lazy" if lazy else "disk")
     return {path: outcome for path, outcome in outcomes.items() if isinstance(outcome, KvError)}
 
 
-async def _write_some(
-    kv: Kv, items: list[tuple[Path, Any]], author: str | None, ack: str
-) -> dict[Path, Written | KvError]:
+async def _write_some(kv: Client, items: list[tuple[Path, Any]], ack: str) -> dict[Path, Written | KvError]:
     """Write the values, bisecting on a refusal so that one bad value does not block the others."""
+    writes = [Del(path) if value is ABSENT else Put(path, value) for path, value in items]
     try:
-        written = await _write_together(kv, items, author, ack)
+        written = await kv.batch(writes, ack=ack, timeout=WRITE_TIMEOUT_S, idempotent=True)
     except AckTimeout:
         return {}  # the write stands
     except AWAY:
@@ -217,19 +222,5 @@ async def _write_some(
         if len(items) == 1:
             return {items[0][0]: error}
         middle = len(items) // 2
-        return await _write_some(kv, items[:middle], author, ack) | await _write_some(kv, items[middle:], author, ack)
+        return await _write_some(kv, items[:middle], ack) | await _write_some(kv, items[middle:], ack)
     return {path: one for (path, _), one in zip(items, written, strict=False)}
-
-
-async def _write_together(kv: Kv, items: Iterable[tuple[Path, Any]], author: str | None, ack: str) -> list[Written]:
-    batch = getattr(kv, "batch", None)
-    if batch is not None:
-        writes = [Del(path) if value is ABSENT else Put(path, value) for path, value in items]
-        return list(await batch(writes, ack=ack, timeout=WRITE_TIMEOUT_S, idempotent=True, author=author))
-    for path, value in items:  # a tree that knows only what Kv has
-        with suppress(NotFound):  # it was never written
-            if value is ABSENT:
-                await kv.delete(path, timeout=WRITE_TIMEOUT_S, idempotent=True)
-            else:
-                await kv.set(path, value, timeout=WRITE_TIMEOUT_S, idempotent=True)
-    return []

@@ -28,12 +28,7 @@ async def running(kv: VirtualNode) -> AsyncIterator[Writer]:
         tasks.cancel_scope.cancel()
 
 
-@pytest.mark.parametrize("has_batches", [True, False])
-async def test_of_values_told_while_no_node_is_there_the_newest_of_each_path_is_written(
-    has_batches: bool, monkeypatch: pytest.MonkeyPatch
-):
-    if not has_batches:  # the protocol Kv does not ask for them
-        monkeypatch.delattr(Client, "batch")
+async def test_of_values_told_while_no_node_is_there_the_newest_of_each_path_is_written():
     kv = VirtualNode()
     async with running(kv) as writer:
         kv.away = True
