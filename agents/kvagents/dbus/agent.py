@@ -30,6 +30,7 @@ from kvagents.framework import (
     checker_for,
     network_bus,
     path_text,
+    valid_text,
 )
 from kvnode.core.path import Path
 
@@ -37,11 +38,6 @@ from kvnode.core.path import Path
 class _Endpoint(NamedTuple):
     address: Address
     is_venus: bool
-
-
-def _valid_address(text: str) -> str:
-    Address.parse(text)
-    return text
 
 
 def open_venus(address: Address, machine: Machine | None = None) -> AbstractAsyncContextManager[Venus]:
@@ -60,7 +56,7 @@ class Dbus(AgentKind[Binding]):
     tie = Tie.DIALS
     schema: ClassVar[str | None] = "agent-dbus"
     options: ClassVar[Sequence[Option]] = (
-        Option("bus", "ADDRESS", "system, session, tcp:host=HOST,port=78 or mqtt:host=HOST", _valid_address),
+        Option("bus", "ADDRESS", "system, session, tcp:host=HOST,port=78 or mqtt:host=HOST", valid_text(Address.parse)),
         Option("dest", "PATH", "where the items of a GX device are mirrored", path_text),
         Option(
             "allow",

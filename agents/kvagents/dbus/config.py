@@ -28,7 +28,7 @@ from kvagents.framework import (
     read_path,
     shown,
 )
-from kvagents.framework.planning.time_attributes import duration_of
+from kvagents.framework.planning.time_attributes import seconds_of
 from kvnode.core.path import Path, Pattern
 
 HINT: Final = '{"bus": "mqtt:host=venus.local", "dest": "home.victron"}'
@@ -194,13 +194,11 @@ def _target(attributes: Mapping[str, Any], role: str) -> tuple[str, str, str, st
 
 
 def _call(attributes: Mapping[str, Any]) -> tuple[list[Any], str | None, float]:
-    interval_s = duration_of("interval", attributes.get("interval", DEFAULT_INTERVAL_S))
+    interval_s = seconds_of(attributes, "interval", DEFAULT_INTERVAL_S, least=MIN_INTERVAL_S)
     try:
         SignatureTree(attributes.get("signature", ""))
     except ValueError:
         raise AttributeProblem("signature", "expected a D-Bus signature, such as ss") from None
-    if interval_s < MIN_INTERVAL_S:
-        raise AttributeProblem("interval", f"must be at least {MIN_INTERVAL_S} s")
     return attributes.get("args", []), attributes.get("signature"), interval_s
 
 

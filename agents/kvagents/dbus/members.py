@@ -48,7 +48,8 @@ class _Binding:
     async def _read(self, feed: Feed) -> None:
         failures = 0
         while True:
-            self.wake, wait_s = anyio.Event(), self.spec.interval_s
+            self.wake = anyio.Event()
+            wait_s = self.spec.interval_s
             try:
                 await self.refresh(feed)
                 failures = 0

@@ -59,6 +59,7 @@ if TYPE_CHECKING:
     from kvagents.framework.kind import AgentKind as AgentKind
     from kvagents.framework.kind import Option as Option
     from kvagents.framework.kind import path_text as path_text
+    from kvagents.framework.kind import valid_text as valid_text
     from kvagents.framework.link import Link as Link
     from kvagents.framework.machine import SECRETS as SECRETS
     from kvagents.framework.machine import Machine as Machine
@@ -140,7 +141,7 @@ _PUBLIC: Final = {
     "claims.claim": ("WRITE_TIMEOUT_S", "Terms"),
     "driving.turns": ("Turn",),
     "errors": ("CannotServe", "Failed", "shown"),
-    "kind": ("AgentKind", "Option", "path_text"),
+    "kind": ("AgentKind", "Option", "path_text", "valid_text"),
     "link": ("Link",),
     "machine": ("SECRETS", "Machine", "default_data"),
     "planning.attributes": (

@@ -43,6 +43,16 @@ def path_text(text: str) -> str:
     return str(Path.parse(text))
 
 
+def valid_text(parse: Callable[[str], object]) -> Callable[[str], str]:
+    """Return a reader for an :class:`Option` that keeps its text, if `parse` raises no ValueError for it."""
+
+    def read(text: str) -> str:
+        parse(text)
+        return text
+
+    return read
+
+
 class AgentKind(ABC, Generic[Spec]):
     """One kind of agent. Subclasses are found by entry points of the group ``kvnode.agents``."""
 

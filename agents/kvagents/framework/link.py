@@ -35,6 +35,7 @@ from kvnode.client import ABSENT, AckTimeout, Change, Client, Del, EventItem, Kv
 from kvnode.client.points import command_path, load_commanded, outcomes
 from kvnode.core.path import Path, Pattern
 from kvnode.data.errors import Severity
+from kvnode.data.sources import Source
 
 if TYPE_CHECKING:
     from kvagents.framework.readings.inputs import Inputs
@@ -313,7 +314,7 @@ class Link:
 
         Points that are known from the plan are declared by :meth:`~kvagents.framework.kind.AgentKind.flows` instead.
         """
-        self.reporter.feeds(dest, config, stale_after_s, kind=kind, unit=unit, set=set)
+        self.reporter.discover(dest, Source(self.reporter.book.subsystem, config, stale_after_s, kind, unit, set))
 
     def tell(
         self, path: Path, value: Any, *, config: Path | None = None, good_s: float = math.inf, lazy: bool = False

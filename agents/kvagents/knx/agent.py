@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, Callable
-from contextlib import AbstractAsyncContextManager, asynccontextmanager
+from collections.abc import Callable
+from contextlib import AbstractAsyncContextManager
 from typing import Any, ClassVar
 
 from kvagents.framework import (
@@ -19,18 +19,13 @@ from kvagents.framework import (
     Tie,
     checker_for,
     network_bus,
+    valid_text,
 )
-from kvagents.knx.bus import Connection as BusConnection
 from kvagents.knx.bus import connected
 from kvagents.knx.config import Bus, KnxPoint, TelegramLog, parse_host, plan
-from kvagents.knx.point import listen, serve
+from kvagents.knx.point import ServedPoint
 from kvagents.knx.telegrams import keep_log
 from kvnode.core.path import Path
-
-
-def _read_host(text: str) -> str:
-    parse_host(text)
-    return text
 
 
 class Knx(AgentKind[KnxPoint | TelegramLog]):
@@ -41,7 +36,7 @@ class Knx(AgentKind[KnxPoint | TelegramLog]):
     role = Role.DRIVER
     tie = Tie.DIALS
     options: ClassVar[tuple[Option, ...]] = (
-        Option("host", "HOST:PORT", "the KNX/IP gateway (default port 3671)", _read_host),
+        Option("host", "HOST:PORT", "the KNX/IP gateway (default port 3671)", valid_text(parse_host)),
     )
     schema: ClassVar[str | None] = "agent-knx"
     # A duplicate telegram is harmless, but two agents that obey different commands make a lamp flicker.
@@ -61,8 +56,9 @@ class Knx(AgentKind[KnxPoint | TelegramLog]):
 
     def open_with(self, connection: Connection, machine: Machine) -> AbstractAsyncContextManager[Any]:
         """Connect to a bus."""
-        assert isinstance(connection.spec, Bus)
-        return _open(connection.spec, machine)
+        bus = connection.spec
+        assert isinstance(bus, Bus)
+        return connected(bus, machine.secret(bus.host or "routing") if bus.secure else {})
 
     def is_passive(self, spec: KnxPoint | TelegramLog) -> bool:
         """A point that sends nothing but read requests."""
@@ -71,18 +67,11 @@ class Knx(AgentKind[KnxPoint | TelegramLog]):
     def listen(self, path: Path, spec: KnxPoint | TelegramLog, link: Link) -> Callable[[], None]:
         """Write the telegrams of one group address to the tree."""
         assert isinstance(spec, KnxPoint)
-        return listen(spec, link, link.shared)
+        return ServedPoint(spec, link, link.shared).begin()
 
     async def run(self, path: Path, spec: KnxPoint | TelegramLog, link: Link) -> None:
         """Serve one group address, or keep the log."""
         if isinstance(spec, TelegramLog):
             await keep_log(spec, link, link.shared)
         else:
-            await serve(spec, link, link.shared)
-
-
-@asynccontextmanager
-async def _open(bus: Bus, machine: Machine) -> AsyncGenerator[BusConnection]:
-    secrets = machine.secret(bus.host or "routing") if bus.secure else {}
-    async with connected(bus, secrets) as connection:
-        yield connection
+            await ServedPoint(spec, link, link.shared).run()

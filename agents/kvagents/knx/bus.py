@@ -7,7 +7,6 @@ minute, and a lamp must not wait for that.
 from __future__ import annotations
 
 import heapq
-import logging
 import math
 from collections import defaultdict
 from collections.abc import AsyncGenerator, Callable, Mapping
@@ -32,8 +31,6 @@ from kvagents.knx.config import Bus
 from kvagents.knx.datapoints import Payload
 from kvnode.data.clock import SYSTEM, until_next
 from kvnode.data.hosts import SILENCE_S
-
-log = logging.getLogger(__name__)
 
 START_S: Final = 10.0
 STOP_S: Final = 3.0

@@ -21,19 +21,9 @@ TRIGGER: Final = "1.017"
 """The type of which both values mean the same."""
 
 
-async def serve(point: KnxPoint, link: Link, bus: KnxConnection) -> None:
-    """Serve one group address until cancelled."""
-    await _Served(point, link, bus).run()
+class ServedPoint:
+    """One group address on an open bus. For one that has no output and does not respond, :meth:`begin` is enough."""
 
-
-def listen(point: KnxPoint, link: Link, bus: KnxConnection) -> Callable[[], None]:
-    """Serve a group address that has no output and does not respond, and return the function that ends this."""
-    served = _Served(point, link, bus)
-    served.begin()
-    return served.end
-
-
-class _Served:
     def __init__(self, point: KnxPoint, link: Link, bus: KnxConnection) -> None:
         self._point: Final = point
         self._link: Final = link
@@ -54,8 +44,8 @@ class _Served:
         self._patience_s: Final = PATIENCE_S[kind] if kind is not None and is_slow else 0.0
         """For a slow device. No write waits for its report."""
 
-    def begin(self) -> None:
-        """Subscribe to the point's addresses, and have its state read."""
+    def begin(self) -> Callable[[], None]:
+        """Subscribe to the point's addresses, and have its state read. Returns the function that ends this."""
         point, ends = self._point, self._ends
         ends.append(self._bus.on(point.state_address, self._hear))
         if point.output is not None or point.siblings:
@@ -67,13 +57,14 @@ class _Served:
                 ends.append(self._link.subscribe(point.output.src, self._hear_tree, config=point.path))
         if self._feed is not None and point.read_s is not None:
             ends.append(self._bus.keep_reading(point.state_address, self._next_read_s))
+        return self._end
 
-    def end(self) -> None:
-        """Undo :meth:`begin`."""
+    def _end(self) -> None:
         for end in self._ends:
             end()
 
     async def run(self) -> None:
+        """Serve the address until cancelled."""
         point = self._point
         try:
             self.begin()
@@ -92,7 +83,7 @@ class _Served:
                     )
                 await anyio.sleep_forever()
         finally:
-            self.end()
+            self._end()
 
     # -- from the bus ------------------------------------------------------------------------------------------
 

@@ -103,7 +103,8 @@ class Meter(AgentKind[MeterSpec]):
                 if part not in feeds:
                     feeds[part] = Feed(link, spec.input(part))
                 feeds[part].tell(value)
-            before, refusal = refusal, "" if "power" in readings or not spec.is_grid else telegram.why_no_power()
+            before = refusal
+            refusal = telegram.why_no_power() if spec.is_grid and "power" not in readings else ""
             if refusal and refusal != before:
                 link.failed(path / "power", "no_power", refusal)
             return True

@@ -11,7 +11,8 @@ from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 from typing import Final, NamedTuple
 
-from kvagents.meter.telegram import Garbled, Obis, Telegram, crc16, obis_of
+from kvagents.framework.toolbox.crc import crc_of
+from kvagents.meter.telegram import Garbled, Obis, Telegram, obis_of
 
 _SEVEN_BITS: Final = bytes(byte & 0x7F for byte in range(256))
 _HEADER: Final = re.compile(rb"/[A-Za-z]{3}[^\r\n/]{0,96}\r?\n")
@@ -60,7 +61,7 @@ class _Volume(NamedTuple):
 
 def checksum(frame: bytes) -> int:
     """The CRC of a frame from its slash to its exclamation mark."""
-    return crc16(frame, polynomial=0xA001, start=0)
+    return crc_of(frame, polynomial=0xA001)
 
 
 def split(data: bytes) -> tuple[bytes, bytes] | None:

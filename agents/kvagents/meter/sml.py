@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any, Final, NamedTuple
 
-from kvagents.meter.telegram import Garbled, Obis, Telegram, crc16, obis_of
+from kvagents.framework.toolbox.crc import crc_of
+from kvagents.meter.telegram import Garbled, Obis, Telegram, obis_of
 
 ESCAPE: Final = b"\x1b" * 4
 START: Final = ESCAPE + b"\x01" * 4
@@ -28,7 +29,7 @@ class _Integer(NamedTuple):
 
 def checksum(frame: bytes) -> bytes:
     """The CRC of a frame up to its last two bytes."""
-    return (crc16(frame, polynomial=0x8408, start=0xFFFF) ^ 0xFFFF).to_bytes(2, "little")
+    return (crc_of(frame, polynomial=0x8408, start=0xFFFF) ^ 0xFFFF).to_bytes(2, "little")
 
 
 def split(data: bytes) -> tuple[bytes, bytes] | None:
@@ -48,7 +49,7 @@ def _is_escaped(data: bytes, at: int) -> bool:
 
 def parse(frame: bytes) -> Telegram:
     """Check and read a frame. Raises :class:`Garbled`."""
-    kermit = crc16(frame[:-2], polynomial=0x8408, start=0).to_bytes(2, "big")  # some Holley meters use this one
+    kermit = crc_of(frame[:-2], polynomial=0x8408).to_bytes(2, "big")  # some Holley meters use this one
     if frame[-2:] not in (checksum(frame[:-2]), kermit):
         raise Garbled("wrong CRC")
     data, at = frame[len(START) : -_TRAILER].replace(ESCAPE * 2, ESCAPE), 0

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from functools import cache
 from typing import Final
 
 Obis = tuple[int, int, int]
@@ -88,21 +87,3 @@ def obis_of(quantity: int, measurement: int, tariff: int) -> Obis:
 def kind_of(part: str) -> str:
     """The kind of a reading, such as ``power`` for ``power.l1``."""
     return KINDS.get(part, part.partition(".")[0])
-
-
-def crc16(data: bytes, polynomial: int, start: int) -> int:
-    """A 16-bit CRC that takes the lowest bit first."""
-    table, crc = _crc_table(polynomial), start
-    for byte in data:
-        crc = crc >> 8 ^ table[(crc ^ byte) & 0xFF]
-    return crc
-
-
-@cache
-def _crc_table(polynomial: int) -> list[int]:
-    table = []
-    for crc in range(256):
-        for _ in range(8):
-            crc = crc >> 1 ^ (polynomial if crc & 1 else 0)
-        table.append(crc)
-    return table

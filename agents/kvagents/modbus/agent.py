@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, Iterable, Iterator
-from contextlib import AbstractAsyncContextManager, asynccontextmanager
-from functools import cached_property
+from collections.abc import Iterable, Iterator
+from contextlib import AbstractAsyncContextManager
+from functools import partial
 from typing import Any, ClassVar, Final
 
 from kvagents.framework import (
@@ -28,6 +28,7 @@ from kvagents.framework import (
     network_bus,
     path_text,
     uses_of,
+    valid_text,
 )
 from kvagents.modbus.bus import open_master
 from kvagents.modbus.clients import tls_context
@@ -38,7 +39,7 @@ from kvagents.modbus.groups import GroupDriver
 from kvagents.modbus.plan import Spec, read_plan
 from kvagents.modbus.point import run_point
 from kvagents.modbus.poll import Poller
-from kvagents.modbus.serve import Port, listening
+from kvagents.modbus.serve import listening
 from kvagents.modbus.served import LISTEN, serve_unit
 from kvagents.modbus.served_config import Served
 from kvagents.modbus.shared import SharedLines
@@ -47,15 +48,8 @@ from kvnode.core.path import Path
 from kvnode.data.text.host_port import split_host
 
 LISTEN_PORT: Final = 1502
-
-
-def _read_host(text: str) -> str:
-    split_host(text, DEFAULT_PORT)
-    return text
-
-
-def _read_listen(text: str) -> tuple[str, int]:
-    return split_host(text, LISTEN_PORT)
+_read_host: Final = valid_text(partial(split_host, default_port=DEFAULT_PORT))
+_read_listen: Final = partial(split_host, default_port=LISTEN_PORT)
 
 
 class Modbus(AgentKind[Spec]):
@@ -79,14 +73,10 @@ class Modbus(AgentKind[Spec]):
 
     terms: ClassVar[Terms] = Terms(two_holders="safe")
 
-    @cached_property
-    def _flash_budgets(self) -> dict[Path, FlashBudget]:
+    def __init__(self) -> None:
+        self._lines: Final = SharedLines()
+        self._flash_budgets: Final[dict[Path, FlashBudget]] = {}
         """The flash write budgets, which outlive bindings and connections."""
-        return {}
-
-    @cached_property
-    def _lines(self) -> SharedLines:
-        return SharedLines()
 
     def plan(self, config: Config) -> Plan[Spec]:
         """Turn the configuration entries into bindings."""
@@ -121,7 +111,9 @@ class Modbus(AgentKind[Spec]):
         if isinstance(line := connection.spec, ModbusLine):
             tls = tls_context(machine.secret(line.host or "")) if line.framing == "tls" else None
             return self._lines.use(line, lambda line: open_master(line, tls))
-        return _listen(machine)
+        if LISTEN not in machine.options:
+            raise Failed("not_listening", "to serve units, start the agent with --listen HOST:PORT")
+        return listening(*machine.options[LISTEN])
 
     def uses(self, path: Path, spec: Spec) -> Iterator[Use]:
         """The commands of a group, and the values behind a served unit's registers."""
@@ -150,12 +142,3 @@ class Modbus(AgentKind[Spec]):
         else:
             budget = self._flash_budgets.setdefault(path, FlashBudget()) if spec.is_flash else None
             await run_point(spec, poller, link, budget)
-
-
-@asynccontextmanager
-async def _listen(machine: Machine) -> AsyncGenerator[Port]:
-    if LISTEN not in machine.options:
-        raise Failed("not_listening", "to serve units, start the agent with --listen HOST:PORT")
-    host, port = machine.options[LISTEN]
-    async with listening(host, port) as units:
-        yield units

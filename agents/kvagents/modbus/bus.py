@@ -126,8 +126,6 @@ class Master:
         self._asked_at = self._heard_at = self._connected_at = 0.0
         self._is_lost = False
         self._asking = anyio.CancelScope()
-        self.requests = 0
-        """The number of requests made."""
         self.arrivals = 0
         """How often bytes have arrived, valid or not."""
 
@@ -280,7 +278,6 @@ class Master:
 
     async def _ask(self, request: ModbusPDU) -> ModbusPDU:
         answer: ModbusPDU | None = None
-        self.requests += 1
         if self._line.connect_delay_s:
             await anyio.sleep_until(self._connected_at + self._line.connect_delay_s)
         if self._line.silence_s:

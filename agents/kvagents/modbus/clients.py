@@ -88,10 +88,9 @@ def tls_context(files: Mapping[str, Any]) -> ssl.SSLContext:
     `certificate` is a file with the client certificate and key. Raises :class:`Failed`.
     """
     try:
-        context = client_context(files.get("ca"), files.get("certificate"), files.get("key"))
+        return client_context(files.get("ca"), files.get("certificate"), files.get("key"))
     except (OSError, TypeError) as error:
         raise Failed("tls", f"the certificates of the secrets file cannot be used: {_reason(error)}") from None
-    return context
 
 
 async def connect_client(client: ModbusBaseClient, line: ModbusLine) -> None:

@@ -111,7 +111,7 @@ def read_yaml(text: str, name: str) -> Any:
         raise DescriptionError(f"{error.place(name)}: {error.problem}") from None
 
 
-def describe(data: Any, name: str, *, above: tuple[str, ...] = ()) -> Description:
+def describe(data: Any, name: str) -> Description:
     """Validate a description, and resolve its includes, defaults and repeats. Raises :class:`DescriptionError`."""
     here = Path((name,))
     if problem := _first_problem(checker_for("modbus-device"), here, data):
@@ -126,7 +126,7 @@ def describe(data: Any, name: str, *, above: tuple[str, ...] = ()) -> Descriptio
     writable: set[Path] = set()
     unreadable: set[Path] = set()
     for other in data.get("include", ()):
-        if other in (*above, name):
+        if other == name:
             raise DescriptionError(f"{name}: include: {other} includes itself")
         included = named(other)
         points |= included.points
@@ -221,9 +221,7 @@ def _path(text: str, name: str) -> Path:
 
 def _check(name: str, place: str, given: Any, allowed: frozenset[str]) -> None:
     """Validate attributes against the `allowed` keys and the agent's schema."""
-    if not isinstance(given, dict):
-        raise DescriptionError(f"{name}: {place}: expected a map of attributes")
-    for key in given:
+    for key in _as_map(given, name, place):
         if key not in allowed:
             raise DescriptionError(f"{name}: {place}: {key}: unknown key; known are {', '.join(sorted(allowed))}")
     if given.get(WRITE, False) not in (True, False, ONLY):

@@ -21,7 +21,7 @@ from kvagents.modbus.layout import Layouts, WrongDevice
 from kvagents.modbus.once import read_cells, words_of
 from kvagents.modbus.plausible import check_plausible
 from kvagents.modbus.poll import GATHER_S, TRIES
-from kvagents.modbus.reads import Limits, Reads
+from kvagents.modbus.reads import Reads
 from kvagents.modbus.registers import Register, ValueProblem
 from kvagents.modbus.writes import evaluate, write_words
 
@@ -80,9 +80,9 @@ def requests_for(words: Mapping[Register, Sequence[int]]) -> list[tuple[Register
 class GroupDriver:
     """Runs one group. A command that is released counts as None."""
 
-    def __init__(self, group: Group, master: Master, link: Link, layouts: Layouts | None = None) -> None:
+    def __init__(self, group: Group, master: Master, link: Link, layouts: Layouts) -> None:
         self._group: Final = group
-        self._layouts: Final = layouts or Layouts(master)
+        self._layouts: Final = layouts
         self._master: Final = master
         self._link: Final = link
         self._lock: Final = anyio.Lock()
@@ -99,13 +99,14 @@ class GroupDriver:
             await self._poll()
 
     async def _poll(self) -> None:
-        group, link, failures = self._group, self._link, 0
+        group, link = self._group, self._link
+        failures = 0
         feeds = [(Feed(link, input), input, expression) for input, expression in group.values]
         contested = group.contested and Feed(link, group.contested)
         while True:
             began = anyio.current_time()
             try:
-                values = await self._values()
+                values = await read_values(group, self._master, self._layouts)
                 for feed, input, expression in feeds:
                     self._publish(feed, input, computed(expression, values))
                 if contested:
@@ -132,22 +133,19 @@ class GroupDriver:
         else:
             feed.tell(value)
 
-    async def _read(self, registers: Iterable[Register], limits: Limits) -> dict[Register, Sequence[int]]:
+    async def _read(self, registers: Iterable[Register]) -> dict[Register, Sequence[int]]:
         words: dict[Register, Sequence[int]] = {}
-        for request in Reads().plan(registers, limits):
+        for request in Reads().plan(registers, self._group.limits):
             answer = await self._master.read(request.unit, request.table, request.address, request.count)
             words |= {register: request.words_of(register, answer) for register in request.registers}
         return words
-
-    async def _values(self) -> dict[str, Any]:
-        return await read_values(self._group, self._master, self._layouts)
 
     async def _words(self, values: Mapping[str, Any]) -> dict[Register, Sequence[int]]:
         """Work out what to write."""
         words: dict[Register, Sequence[int]] = {}
         for index, (register, expression) in enumerate(self._group.write):
             cell = await _cell(self._group, index, register, self._layouts)
-            factor = await self._read(cell.parts[1:], self._group.limits)
+            factor = await self._read(cell.parts[1:])
             words[cell.register] = cell.encode(evaluate(expression, values), factor)
         return words
 
@@ -162,18 +160,13 @@ class GroupDriver:
             has_settled = anyio.current_time() >= self._written_at + SETTLE_S
             if commands == self._applied and (is_released or not has_settled):
                 return  # a released device is left to whatever else controls it
-            words = await self._words(await self._values() | commands)
-            if (
-                self._group.contested
-                and has_settled
-                and await self._read(self._written, self._group.limits) != self._written
-            ):
+            values = await read_values(self._group, self._master, self._layouts)
+            words = await self._words(values | commands)
+            if self._group.contested and has_settled and await self._read(self._written) != self._written:
                 self._overwritten_at = anyio.current_time()
             self._applied, self._written = None, {}
             for first, held in requests_for(words):
                 await write_words(self._master, first, held)
-            self._applied, self._written, self._written_at = (
-                commands,
-                {} if is_released else words,
-                anyio.current_time(),
-            )
+            self._applied = commands
+            self._written = {} if is_released else words
+            self._written_at = anyio.current_time()

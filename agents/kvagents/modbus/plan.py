@@ -43,7 +43,9 @@ def read_plan(config: Config, checker: Checker) -> Plan[Spec]:
     problems += found.problems
     commanded: set[Path] = set()
     for path, device in devices.items():
-        for part in device_parts(own, path, device) if path in entries else ():
+        if path not in entries:
+            continue  # it is served
+        for part in device_parts(own, path, device):
             found = plan_bindings(part, checker, read_point)
             bindings |= {place: _as_part(point, path, device) for place, point in found.bindings.items()}
             problems += found.problems

@@ -77,7 +77,7 @@ class Reader:
         """Process a completed read."""
         words, self.words, self.failures = self.words, {}, 0
         self.link.outputs.away(self.point.path, None)
-        value = value_of(self.point, words)
+        value = self.point.cell.value(words)
         if value is None:
             self.feed.unavailable()
             return
@@ -104,16 +104,12 @@ class Reader:
                 self.link.tell(input.dest, ABSENT, config=input.path)
 
 
-def value_of(point: ModbusPoint, words: dict[Register, Sequence[int]]) -> Any:
-    """Decode these registers. Return None if the device has no such value."""
-    return point.cell.value(words)
-
-
 class Poller:
     """Reads points by their schedule, and sets them."""
 
     def __init__(self, master: Master, *, random: Callable[[], float]) -> None:
-        self._master: Final = master
+        self.master: Final = master
+        """The connection. Groups make their own requests on it."""
         self._schedule: Final = Schedule[Path](anyio.current_time(), random=random)
         self._reads: Final = Reads()
         self._readers: Final[dict[Path, Reader]] = {}
@@ -124,11 +120,6 @@ class Poller:
         self._renewing: Final = anyio.Lock()
         self._unanswered = 0
         self._changed = anyio.Event()
-
-    @property
-    def master(self) -> Master:
-        """The connection, for groups, which make their own requests."""
-        return self._master
 
     @contextmanager
     def reading(self, point: ModbusPoint, link: Link) -> Iterator[None]:
@@ -165,17 +156,17 @@ class Poller:
             return await self.layouts.locate(point)
         except NoAnswer:
             async with self._renewing:
-                if not self._readers and not self._master.may_be_waking:
-                    await self._master.renew()
+                if not self._readers and not self.master.may_be_waking:
+                    await self.master.renew()
             raise
 
     async def set(self, point: ModbusPoint, raw: Any, budget: FlashBudget | None = None) -> Any:
         """Write a point and return the value read back. Raises :class:`Failed`."""
         try:
-            return await write_point(self._master, point, raw, budget)
+            return await write_point(self.master, point, raw, budget)
         except NoAnswer:
             if point.output is not None and point.output.rules.is_action:  # a door must not open after the failure
-                await self._master.withdraw()
+                await self.master.withdraw()
             raise
         finally:
             same = [path for path, reader in self._readers.items() if overlap(reader.point.register, point.register)]
@@ -191,11 +182,11 @@ class Poller:
         readers = [reader for reader in due if reader.point.register.unit == number]
         unit = self._units.setdefault(number, Unit())
         request = self._choose(unit, readers)
-        if self._unanswered >= RENEW_AFTER and not self._master.may_be_waking:
-            await self._master.renew()
+        if self._unanswered >= RENEW_AFTER and not self.master.may_be_waking:
+            await self.master.renew()
         began = anyio.current_time()
         try:
-            words = await self._master.read(number, request.table, request.address, request.count)
+            words = await self.master.read(number, request.table, request.address, request.count)
         except NoAnswer as error:
             self._no_answer(unit, request, error, began)
         except Refused as error:
@@ -211,9 +202,8 @@ class Poller:
 
     def _choose(self, unit: Unit, readers: list[Reader]) -> ReadRequest:
         if unit.unanswered:
-            return ReadRequest(
-                (unit.choose([reader.needed[0] for reader in self._of_unit(readers[0].point.register.unit)]),)
-            )
+            registers = [reader.needed[0] for reader in self._of_unit(readers[0].point.register.unit)]
+            return ReadRequest((unit.choose(registers),))
         limits = Limits(
             min(reader.point.limits.registers for reader in readers), min(reader.point.limits.gap for reader in readers)
         )

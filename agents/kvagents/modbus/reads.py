@@ -12,7 +12,7 @@ from __future__ import annotations
 from bisect import bisect_left, insort
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
-from itertools import groupby, pairwise
+from itertools import accumulate, groupby
 from typing import Final
 
 from kvagents.modbus.registers import Register, Table
@@ -96,7 +96,7 @@ class Reads:
 
         Returns the first address of the second part, or None if the request cannot be split.
         """
-        ends = _ends(request.registers)
+        ends = list(accumulate((register.end for register in request.registers), max))  # registers may overlap
         places = [
             (after.address - end, -abs(2 * index - len(ends)), after.address)
             for index, (end, after) in enumerate(zip(ends, request.registers[1:], strict=False), 1)
@@ -109,19 +109,11 @@ class Reads:
         return border
 
 
-def _ends(registers: Sequence[Register]) -> list[int]:
-    """Return the running end address after each register, as registers may overlap."""
-    ends: list[int] = []
-    for register in registers:
-        ends.append(max(register.end, ends[-1] if ends else 0))
-    return ends
-
-
 def _joined(registers: list[Register], borders: Sequence[int], size: int, gap: int) -> list[ReadRequest]:
     """Merge the sorted registers of one table into requests. Overlapping ones stay together if they fit."""
     parts: list[list[Register]] = [[registers[0]]]
     first, end = registers[0].address, registers[0].end
-    for _, register in pairwise(registers):
+    for register in registers[1:]:
         fits = max(end, register.end) - first <= size and register.address - end <= gap
         if fits and not _is_between(borders, end, register.address):
             parts[-1].append(register)

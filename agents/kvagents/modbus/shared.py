@@ -13,7 +13,7 @@ from typing import Final
 
 import anyio
 
-from kvagents.modbus.bus import Master, open_master
+from kvagents.modbus.bus import Master
 from kvagents.modbus.config import ModbusLine
 from kvagents.modbus.poll import Poller
 
@@ -50,7 +50,7 @@ class SharedLines:
         self._lines: Final[dict[ModbusLine, _Shared]] = {}
 
     @asynccontextmanager
-    async def use(self, line: ModbusLine, open: Open = open_master) -> AsyncGenerator[Poller]:
+    async def use(self, line: ModbusLine, open: Open) -> AsyncGenerator[Poller]:
         """Keep a line open and polled for the duration of the block. Raises :class:`Lost`."""
         if line not in self._lines:
             self._lines[line] = _Shared()

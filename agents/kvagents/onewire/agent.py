@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Iterable
-from contextlib import asynccontextmanager
+from collections.abc import Iterable
+from contextlib import AbstractAsyncContextManager
 from functools import partial
 from typing import ClassVar
 
@@ -24,17 +24,13 @@ from kvagents.framework import (
     checker_for,
     network_bus,
     path_text,
+    valid_text,
 )
 from kvagents.framework.driving.drive import drive
 from kvagents.onewire.bindings import Polled, Reads, bindings
 from kvagents.onewire.config import parse_server, plan
 from kvagents.onewire.owserver import Owserver
 from kvnode.core.path import Path
-
-
-def _read_server(text: str) -> str:
-    parse_server(text)
-    return text
 
 
 def _read_seconds(text: str) -> float:
@@ -52,7 +48,7 @@ class OneWire(AgentKind[Reads]):
     role = Role.DRIVER
     tie = Tie.DIALS
     options: ClassVar[tuple[Option, ...]] = (
-        Option("server", "HOST:PORT", "the owserver to read (default port 4304)", _read_server),
+        Option("server", "HOST:PORT", "the owserver to read (default port 4304)", valid_text(parse_server)),
         Option("dest", "PATH", "write every sensor found below this path, under its id", path_text),
         Option("interval", "SECONDS", "time from one measurement to the next", _read_seconds),
     )
@@ -78,12 +74,10 @@ class OneWire(AgentKind[Reads]):
         """Return the owserver, whose polling is shared by all its bindings."""
         return Connection(spec.server, spec.polled)
 
-    @asynccontextmanager
-    async def open(self, connection: Connection) -> AsyncIterator[Owserver]:
+    def open(self, connection: Connection) -> AbstractAsyncContextManager[Owserver]:
         """Poll an owserver. Raises :class:`~.bus.ServerError` when it is gone."""
         assert isinstance(connection.spec, Polled)
-        async with Owserver.polling(connection.spec) as server:
-            yield server
+        return Owserver.polling(connection.spec)
 
     async def run(self, path: Path, spec: Reads, link: Link) -> None:
         """Read devices, and set those that have outputs."""

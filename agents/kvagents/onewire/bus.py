@@ -120,10 +120,11 @@ class OwserverSession:
                 log.debug("no search on %s: %s", bus, error)  # its devices are reported as missing
                 continue
             further = [name for name in names if name.startswith("bus.")]
-            for rom in _roms(names) if not further else ():
-                found.setdefault(rom, bus)
-                family = family_of(rom)
-                further += [f"{rom}/{branch}" for branch in family.branches] if family is not None else []
+            if not further:
+                for rom in _roms(names):
+                    found.setdefault(rom, bus)
+                    if (family := family_of(rom)) is not None:
+                        further += [f"{rom}/{branch}" for branch in family.branches]
             buses += [(f"{bus}/{name}", left - 1) for name in further if left]
         return found
 

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from enum import Enum
 from typing import Final
 
+from kvagents.framework.toolbox.crc import crc_of
 from kvnode.core.path import Path
 
 _F_I: Final = re.compile(r"([0-9A-F]{2})\.([0-9A-F]{12})(?:\.([0-9A-F]{2}))?\Z")
@@ -22,21 +23,12 @@ class RomError(ValueError):
 
 def crc8(data: bytes) -> int:
     """The 1-Wire checksum (x^8 + x^5 + x^4 + 1, least significant bit first) of `data`."""
-    return _crc(data, 0x8C)
+    return crc_of(data, 0x8C)
 
 
 def crc16(data: bytes) -> int:
     """The 16-bit 1-Wire checksum (x^16 + x^15 + x^2 + 1, least significant bit first) of `data`."""
-    return _crc(data, 0xA001)
-
-
-def _crc(data: bytes, polynomial: int) -> int:
-    crc = 0
-    for byte in data:
-        crc ^= byte
-        for _ in range(8):
-            crc = crc >> 1 ^ (polynomial if crc & 1 else 0)
-    return crc
+    return crc_of(data, 0xA001)
 
 
 @dataclass(frozen=True, slots=True, order=True)

@@ -17,6 +17,7 @@ from kvagents.framework import (
     Output,
     Plan,
     Problem,
+    not_configured,
     read_converter,
     read_input,
     read_output,
@@ -88,7 +89,7 @@ class Board:
 def plan_boards(config: Config, checker: Checker) -> Plan[Board]:
     """One binding for each board."""
     if not list(config):
-        return Plan({}, (Problem(config.root, f"nothing is configured; for example: {HINT}", code="not_configured"),))
+        return not_configured(config, HINT)
     problems = checker.problems(config)
     bad = {problem.path for problem in problems}
     members: dict[Path, list[Path]] = {}

@@ -5,12 +5,7 @@ from __future__ import annotations
 from types import NoneType
 from typing import Any, Final, NamedTuple
 
-from kvsat.board.protocol import (
-    MSG_HELLO,
-    MSG_LOG,
-    MSG_REPLY,
-    MSG_VALUE,
-)
+from kvsat.board.protocol import MSG_HELLO, MSG_LOG, MSG_REPLY, MSG_VALUE
 from kvsat.wire.pack import unpack
 
 

@@ -14,9 +14,7 @@ from kvagents.framework.toolbox.counter import stored_count
 from kvagents.satellite.config import Board, Channel, output_value
 from kvagents.satellite.layout import Wiring
 from kvagents.satellite.session import BoardSession
-from kvsat.board.protocol import (
-    MSG_SET,
-)
+from kvsat.board.protocol import MSG_SET
 
 
 class ChannelMirror:

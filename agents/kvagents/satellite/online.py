@@ -17,11 +17,7 @@ from kvagents.satellite.mirror import ChannelMirror
 from kvagents.satellite.session import BoardSession
 from kvagents.satellite.transfer import CHUNK_BYTES, read_config, stage
 from kvnode.data.errors import Severity
-from kvsat.board.protocol import (
-    MSG_CONTROL,
-    MSG_PING,
-    PROTOCOL,
-)
+from kvsat.board.protocol import MSG_CONTROL, MSG_PING, PROTOCOL
 
 UPDATE: Final = "@update"
 """Errors about updates are recorded below the board, where they do not mark its values as lost."""

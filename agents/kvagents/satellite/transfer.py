@@ -7,10 +7,7 @@ from typing import Final
 
 from kvagents.framework import Failed
 from kvagents.satellite.session import BoardSession
-from kvsat.board.protocol import (
-    MSG_CONTROL,
-    MSG_WRITE,
-)
+from kvsat.board.protocol import MSG_CONTROL, MSG_WRITE
 
 CHUNK_BYTES: Final = 128
 MAX_CONFIG_BYTES: Final = 64 * 1024

@@ -8,8 +8,8 @@ from typing import Any, Final
 
 import anyio
 
-from kvagents.framework import IDENTITY, Failed, Link, shown
-from kvagents.framework.driving.drive import LAST_ACT_S, Feed, drive
+from kvagents.framework import IDENTITY, Failed, Feed, Link, shown
+from kvagents.framework.driving.drive import LAST_ACT_S, drive
 from kvagents.wago.bus import ControllerLink, Monitor
 from kvagents.wago.config import Switching, WagoPoint
 from kvagents.wago.protocol import MAX_TIME_S

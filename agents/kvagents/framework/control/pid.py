@@ -53,22 +53,16 @@ class Pid:
         lowest, highest = exact if self.output > self.low else -math.inf, exact if self.output < self.high else math.inf
         self.integral = clamp(self.integral, lowest, highest)
 
-    def retune(self, gains: Gains) -> None:
-        """Change the gains without a jump, unless the output is at a limit."""
-        before, self.gains = self.gains, gains
-        self._compensate(before.kp)
-
-    def _compensate(self, former_kp: float) -> None:
-        if self.low < self.output < self.high:  # at a limit the error can be large, and would wind up the integral
-            self.integral += (former_kp - self.gains.kp) * self._error
-
     def saved(self) -> dict[str, float | None]:
         """The state, for :meth:`restore`."""
         state = {"integral": self.integral, "filtered": self._filtered, "output": self.output}
         return state | {"error": self._error, "kp": self.gains.kp}
 
     def restore(self, saved: object) -> bool:
-        """Continue from :meth:`saved`, with other gains as in :meth:`retune`. False if `saved` is something else."""
+        """Continue from :meth:`saved`. False if `saved` is something else.
+
+        Other gains cause no jump, unless the output is at a limit.
+        """
         if not isinstance(saved, dict):
             return False
         integral, output, error, kp = (finite(saved.get(key)) for key in ("integral", "output", "error", "kp"))
@@ -77,5 +71,6 @@ class Pid:
         self.integral = integral
         self.output = clamp(output, self.low, self.high)
         self._filtered, self._error = finite(saved.get("filtered")), error
-        self._compensate(kp)
+        if self.low < self.output < self.high:  # at a limit the error can be large, and would wind up the integral
+            self.integral += (kp - self.gains.kp) * self._error
         return True

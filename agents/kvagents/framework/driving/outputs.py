@@ -28,8 +28,7 @@ from kvagents.framework.tree.writer import Writer, write_all
 from kvnode.client import ABSENT, Client, KvError, NotFound, Refused
 from kvnode.core.path import Path
 from kvnode.data.holds import MANUAL, Decision
-from kvnode.data.outcomes import COMMANDS as COMMANDS
-from kvnode.data.outcomes import Last
+from kvnode.data.outcomes import COMMANDS, Last
 
 AGAIN_S: Final = 1.0
 

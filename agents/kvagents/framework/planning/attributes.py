@@ -22,7 +22,7 @@ from functools import lru_cache
 from typing import Any, Final, TypeVar
 
 from kvagents.framework.planning.config import Config, Plan, Problem
-from kvagents.framework.planning.convert import AttributeProblem, Converter, domain_of, read_converter
+from kvagents.framework.planning.convert import AttributeProblem, Converter, attribute_errors, domain_of, read_converter
 from kvagents.framework.planning.deadband import Filter
 from kvagents.framework.planning.output_rules import (
     DEFAULT_COMMAND_AGE_S,
@@ -235,17 +235,15 @@ def as_path(value: Any) -> Path:
 def attribute_path(key: str, value: Any) -> Path:
     """Like :func:`as_path`, for the value of the attribute `key`. Raises :class:`AttributeProblem`."""
     try:
-        return value if isinstance(value, Path) else _parsed(value)
+        return as_path(value)
     except PathError as error:
         raise AttributeProblem(key, str(error)) from None
 
 
 def attribute_pattern(key: str, text: str) -> Pattern:
     """Parse a pattern in the attribute `key`. Raises :class:`AttributeProblem`."""
-    try:
+    with attribute_errors(key):
         return Pattern(text)
-    except PathError as error:
-        raise AttributeProblem(key, str(error)) from None
 
 
 _parsed: Final = lru_cache(1024)(Path.parse)

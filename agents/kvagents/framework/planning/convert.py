@@ -26,7 +26,7 @@ from kvnode.data.kinds import kinds
 from kvnode.data.literals import Domain, Misfit, word_of
 from kvnode.data.units import unit_in_force
 
-KEYS: Final = ("table", "scale", "offset", "expr", "digits", "inverse")
+_ATTRIBUTES: Final = frozenset({"table", "scale", "offset", "expr", "digits", "inverse"})
 """The attributes that this module reads."""
 
 MAX_BITS: Final = 64
@@ -113,7 +113,6 @@ class Converter:
 
 
 IDENTITY: Final = Converter()
-_ATTRIBUTES: Final = frozenset({"table", "scale", "offset", "expr", "inverse", "digits"})
 
 
 def read_converter(attributes: Mapping[str, Any], *, both_ways: bool, takes_text: bool = True) -> Converter:
@@ -156,10 +155,8 @@ def _meant(key: str) -> str:
 
 def _read_expression(attributes: Mapping[str, Any], key: str) -> Expression | None:
     text = attributes.get(key)
-    try:
+    with attribute_errors(key):
         return None if text is None else Expression(text)
-    except ExpressionError as error:
-        raise AttributeProblem(key, str(error)) from None
 
 
 def _read_table(table: Any, both_ways: bool) -> tuple[tuple[tuple[str, Any], ...], Curve]:

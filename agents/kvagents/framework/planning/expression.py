@@ -263,11 +263,9 @@ class Expression:
         return result
 
     def __eq__(self, other: object) -> bool:
-        return isinstance(other, Expression) and (other.text, other.names, other.meaning) == (
-            self.text,
-            self.names,
-            self.meaning,
-        )
+        if not isinstance(other, Expression):
+            return False
+        return (other.text, other.names, other.meaning) == (self.text, self.names, self.meaning)
 
     def __hash__(self) -> int:
         return hash((self.text, self.names))

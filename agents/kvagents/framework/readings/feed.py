@@ -52,7 +52,7 @@ class Feed:
         except Failed as error:
             self._link.failed(self._input.path, error.code, error.message, error.severity)
         else:
-            self._heard(value)
+            self._heard()
 
     def tell(self, raw: Any) -> None:
         """Write a reading that the device will not repeat. The newest one is kept until a node is reachable."""
@@ -63,7 +63,7 @@ class Feed:
             return
         self._is_news_for_output(value)
         self._queue(value)
-        self._heard(value)
+        self._heard()
 
     def _queue(self, value: Any) -> None:
         if self._is_wanted(value) or self._link.is_refused(self._input.path):
@@ -93,7 +93,7 @@ class Feed:
             self._written = None
         return self._written is None
 
-    def _heard(self, value: Any) -> None:
+    def _heard(self) -> None:
         input = self._input
         self._link.works(input.path)
         if input.stale_after_s is not None:

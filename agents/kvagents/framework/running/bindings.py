@@ -199,12 +199,7 @@ class Bindings(Generic[Spec]):
             )
             await self._kind.run(path, spec, link)
 
-        reporter = self._services.reporter
-        if run.first:
-            reporter.points.doubt(path)
-        reporter.points.activate(path)
-        if reporter.points.has_changed:
-            reporter.status_changed()
+        self._services.reporter.activate(path, is_new=run.first)
         connection = self._kind.connection(spec)
         if connection is None:
             await self._kind.run(path, spec, Link(self._services, path, run, drives=drives, token=keeper.token))

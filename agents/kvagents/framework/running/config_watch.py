@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import logging
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
 from functools import partial
@@ -15,8 +14,6 @@ from kvagents.framework.tree.kv import WatchItem
 from kvagents.framework.tree.reads import reading_at
 from kvnode.client import ABSENT, AckTimeout, CasFailed, Change, Client, Unavailable, Uptodate
 from kvnode.core.path import ROOT, Path, Pattern
-
-log = logging.getLogger(__name__)
 
 QUIET_S: Final = 0.05
 """Changes within this time are applied together."""

@@ -71,7 +71,8 @@ class PassiveBindings(Generic[Spec]):
             new = [path for path in specs if path not in members]
             members.update(specs)  # also the equal ones, so that the earlier plan can be freed
             if group in self._driven:
-                self._declare(new)
+                for path in new:
+                    self._reporter.activate(path, is_new=True)
             if group in self._linkers:
                 for path in new:
                     self._begin(group, path)
@@ -81,7 +82,8 @@ class PassiveBindings(Generic[Spec]):
         """Declare the points of a group's bindings, including those that are added during the block."""
         self._driven.add(group)
         try:
-            self._declare(list(self._members.get(group, ())))
+            for path in self._members.get(group, ()):
+                self._reporter.activate(path, is_new=True)
             yield
         finally:
             self._driven.discard(group)
@@ -102,13 +104,6 @@ class PassiveBindings(Generic[Spec]):
             del self._linkers[group]
             for path in self._members.get(group, ()):
                 self._end(path)
-
-    def _declare(self, paths: list[Path]) -> None:
-        for path in paths:
-            self._reporter.points.doubt(path)
-            self._reporter.points.activate(path)
-        if self._reporter.points.has_changed:
-            self._reporter.status_changed()
 
     def _begin(self, group: PassiveGroup, path: Path) -> None:
         try:

@@ -5,12 +5,14 @@ Each kind declares them, by :meth:`~kvagents.framework.kind.AgentKind.flows` and
 
 from __future__ import annotations
 
+import operator
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any, Final
 
 from kvagents.framework.kind import AgentKind
+from kvagents.framework.planning.attributes import as_path
 from kvagents.framework.planning.config import Config, Problem
 from kvagents.framework.planning.use import ADOPTS, Role, Tie, uses_of
 from kvagents.framework.planning.use import READS as READS
@@ -87,16 +89,12 @@ def _hint(path: Path, known: Collection[Path]) -> str:
         return f"; paths with dots are written in full, such as {min(longer)}"
     if below := [str(one) for one in known if one[:-1] == path]:
         return f"; name a value below it, such as {min(below)}, or a kind, as in light in {path}"
-    near = [one for one in known if len(one) == len(path) and sum(map(_differ, one, path)) == 1]
+    near = [one for one in known if len(one) == len(path) and sum(map(operator.ne, one, path)) == 1]
     for at in reversed(range(len(path))):
         by_element = {str(one[at]): one for one in near if one[at] != path[at]}
         if hint := did_you_mean(str(path[at]), by_element):
             return f"; did you mean {by_element[hint.removeprefix('; did you mean ')[:-1]]}?"
     return ""
-
-
-def _differ(one: object, other: object) -> bool:
-    return one != other
 
 
 def by_agent(entries: Mapping[Path, Any]) -> dict[Path, dict[Path, Any]]:
@@ -153,7 +151,7 @@ def _below_dests(entries: Mapping[Path, Any], points: Mapping[Path, Source], nam
             continue
         if isinstance(dest := value.get("dest"), (str, Path)):
             with suppress(PathError):  # the plan reports it
-                path = dest if isinstance(dest, Path) else Path.parse(dest)
+                path = as_path(dest)
                 if path and path not in points:
                     yield Use(entry, WRITES, path, below=True, name=name)
                     if isinstance(src := value.get("src"), str):
@@ -165,7 +163,7 @@ def _tiles(board: Any) -> Iterator[Path]:
     if isinstance(board, dict):
         if isinstance(path := board.get("path"), (str, Path)):
             with suppress(PathError):
-                yield path if isinstance(path, Path) else Path.parse(path)
+                yield as_path(path)
         board = list(board.values())
     for inner in board if isinstance(board, list) else ():
         yield from _tiles(inner)

@@ -8,7 +8,6 @@ binding leaves the connection open.
 
 from __future__ import annotations
 
-import logging
 import math
 from collections.abc import Awaitable, Callable, Hashable, Iterator
 from contextlib import AbstractAsyncContextManager, contextmanager
@@ -22,8 +21,6 @@ from kvagents.framework.errors import Failed
 from kvagents.framework.supervision.retry import UNTRIED, RetryPolicy
 from kvagents.framework.supervision.supervise import Watcher, describe, first_error
 from kvnode.core.path import Path
-
-log = logging.getLogger(__name__)
 
 LINGER_S: Final = 1.0
 """An unused connection stays open this long, so that it survives the restart of an edited binding."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Awaitable, Callable, Coroutine, Mapping
 from dataclasses import dataclass
+from functools import partial
 from typing import Any, Final, Generic, NoReturn, TypeVar
 
 import anyio
@@ -34,6 +35,7 @@ class Watcher:
         """Report that the binding or part works."""
 
 
+@dataclass(eq=False)
 class Run:
     """One attempt at running a binding, through which it reports to the supervisor.
 
@@ -41,26 +43,19 @@ class Run:
     configured unchanged.
     """
 
-    def __init__(
-        self,
-        tasks: TaskGroup,
-        works: Callable[[], Coroutine[Any, Any, None]],
-        first: bool,
-        is_wanted: Callable[[], bool],
-    ) -> None:
-        self.first = first
-        self.is_wanted = is_wanted
-        self._tasks = tasks
-        self._works = works
-        self.is_up = False
-        self.has_reported = False
-        """True once this attempt has reported an error of the binding itself. Staying up does not resolve that."""
+    tasks: TaskGroup
+    count_as_working: Callable[[], Coroutine[Any, Any, None]]
+    first: bool
+    is_wanted: Callable[[], bool]
+    is_up: bool = False
+    has_reported: bool = False
+    """True once this attempt has reported an error of the binding itself. Staying up does not resolve that."""
 
     def up(self) -> None:
         """Report that the binding is up. It counts as working once it has stayed up for a while."""
         if not self.is_up:
             self.is_up = True
-            self._tasks.start_soon(self._works)
+            self.tasks.start_soon(self.count_as_working)
 
 
 @dataclass
@@ -93,11 +88,6 @@ class Supervisor(Generic[Spec]):
         self._policy = policy
         self._running: dict[Path, _Running[Spec]] = {}
 
-    @property
-    def bindings(self) -> int:
-        """The number of bindings."""
-        return len(self._running)
-
     async def apply(self, wanted: Mapping[Path, Spec]) -> None:
         """Stop obsolete bindings and start new ones. A binding ends before its successor starts."""
         diff = difference({path: running.spec for path, running in self._running.items()}, wanted)
@@ -114,19 +104,16 @@ class Supervisor(Generic[Spec]):
     async def _keep(self, path: Path, running: _Running[Spec]) -> None:
         try:
             with running.scope:
-                await self._try_for_ever(path, running)
+                await keep_trying(
+                    path,
+                    partial(self._run, path, running.spec),
+                    self._watcher,
+                    random=self._random,
+                    policy=self._policy,
+                    is_wanted=lambda: running.is_wanted,
+                )
         finally:
             running.ended.set()
-
-    async def _try_for_ever(self, path: Path, running: _Running[Spec]) -> None:
-        await keep_trying(
-            path,
-            lambda run: self._run(path, running.spec, run),
-            self._watcher,
-            random=self._random,
-            policy=self._policy,
-            is_wanted=lambda: running.is_wanted,
-        )
 
 
 async def keep_trying(

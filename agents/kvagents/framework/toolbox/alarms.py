@@ -41,7 +41,9 @@ class Alarms:
     def __init__(
         self, link: Link, base: Path, steps: Sequence[AlarmStep], changed: Callable[[], None] = lambda: None
     ) -> None:
-        self._link, self._steps, self._changed = link, steps, changed
+        self._link = link
+        self._steps = steps
+        self._changed = changed
         self._records, self._acks = base / ("alarm",), base / ("ack",)
         self._author = f"{_AUTHOR}{str(base)[-30:]}/{zlib.crc32(base.key):08x}"
         self._tree = SubtreeMirror(link, self._author)
@@ -108,8 +110,9 @@ class Alarms:
         return step.state is None or bool(self._tree.value(step.state) == step.value)
 
     async def _advance(self, alarms: Mapping[str, Alarm], now: datetime) -> None:
-        tree, records, taken = self._tree, {}, []
-        stepped, doubt, timed = SYSTEM.stepped(), timedelta(seconds=SYSTEM.doubt_s()), {}
+        tree = self._tree
+        stepped, doubt = SYSTEM.stepped(), timedelta(seconds=SYSTEM.doubt_s())
+        records, taken, timed = {}, [], {}
         for key, alarm in alarms.items():
             old = self._stored(key, now, stepped)
             if new := advance(

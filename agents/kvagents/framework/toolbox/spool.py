@@ -120,7 +120,7 @@ class Spool:
     def _begin_segment(self) -> _Segment:
         segment = _Segment(self._folder / f"{self._end:020}{_SUFFIX}", self._end, 0, 0)
         segment.path.touch(mode=0o600)
-        sync_folder(self._folder)
+        sync_directory(str(self._folder))
         self._segments.append(segment)
         return segment
 
@@ -180,8 +180,3 @@ def _records(data: bytes) -> Iterator[bytes]:
             return
         yield record
         at += _HEAD.size + size
-
-
-def sync_folder(folder: Path) -> None:
-    """Flush the folder's directory entries to disk."""
-    sync_directory(str(folder))

@@ -17,8 +17,7 @@ import anyio
 
 from kvagents.framework.planning.config import Config, Problem
 from kvagents.framework.supervision.supervise import Watcher
-from kvagents.framework.tree.declarations import Declarations
-from kvagents.framework.tree.declarations import is_below_any as is_below_any
+from kvagents.framework.tree.declarations import Declarations, is_below_any
 from kvagents.framework.tree.reads import values_below
 from kvagents.framework.tree.source_writes import load_sources, source_writes
 from kvagents.framework.tree.writer import write_all
@@ -237,18 +236,13 @@ class Reporter(Watcher):
         self.points.plan(bindings, broken)
         self._wake.set()
 
-    def feeds(
-        self,
-        dest: Path,
-        config: Path,
-        stale_after_s: float | None,
-        *,
-        kind: str | None = None,
-        unit: str | None = None,
-        set: Path | None = None,
-    ) -> None:
-        """Declare the source of the values at `dest`."""
-        self.discover(dest, Source(self.book.subsystem, config, stale_after_s, kind, unit, set))
+    def activate(self, binding: Path, *, is_new: bool) -> None:
+        """Declare the planned points of a binding. One that `is_new` has to discover its other points again."""
+        if is_new:
+            self.points.doubt(binding)
+        self.points.activate(binding)
+        if self.points.has_changed:
+            self._wake.set()
 
     def discover(self, dest: Path, source: Source) -> None:
         """Declare a point that the plan does not have."""
@@ -266,10 +260,6 @@ class Reporter(Watcher):
         if told != self.facts:
             self.facts = told
             self._wake.set()
-
-    def status_changed(self) -> None:
-        """Write the status soon."""
-        self._wake.set()
 
     async def load(self) -> None:
         """Load the records and sources of an earlier run. Raises KvError."""

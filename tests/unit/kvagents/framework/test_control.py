@@ -48,7 +48,8 @@ def test_take_over_retune_and_restore_are_bumpless():
     pid, restored = Pid(Gains(8)), Pid(Gains(1))
     pid.take_over(40, 22, 20)
     assert pid.step(22, 20, 1) == 40
-    pid.retune(Gains(3))
+    saved, pid = pid.saved(), Pid(Gains(3))
+    assert pid.restore(saved)
     assert pid.step(22, 20, 1) == pid.step(22, 0, 0) == pid.step(22, math.nan, 1) == 40
     assert not restored.restore({"integral": "much"})
     assert restored.restore(pid.saved())

@@ -10,6 +10,7 @@ import pytest
 from kvagents.framework.errors import Failed
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
+from kvnode.data.sources import Source
 from tests.support.virtual_node import T0, VirtualNode, on_trio
 from tests.unit.kvagents.toy import Toy, running
 
@@ -310,14 +311,14 @@ async def test_sources_follow_what_is_fed(toy: Toy):
     kv = VirtualNode({"agent.toy.t.a": {}})
     async with running(kv, toy) as agent:
         await anyio.sleep(1)
-        agent._reporter.feeds(Path.parse("here"), ROOT / "a", 60)
-        agent._reporter.feeds(Path.parse("there"), ROOT / ("a", "part"), None)
+        agent._reporter.discover(Path.parse("here"), Source("toy/t", ROOT / "a", 60))
+        agent._reporter.discover(Path.parse("there"), Source("toy/t", ROOT / ("a", "part"), None))
         await anyio.sleep(1)
         assert kv.at("@.sources.here")["stale_after"] == 60
         assert kv.at("@.sources.there")["agent"] == "toy/t"
     async with running(kv, toy) as agent:
         await anyio.sleep(1)
-        agent._reporter.feeds(Path.parse("here"), ROOT / "a", 60)
+        agent._reporter.discover(Path.parse("here"), Source("toy/t", ROOT / "a", 60))
         await anyio.sleep(3)
         assert kv.at("@.sources.there") is not None, "the binding may not have come to it yet"
         await anyio.sleep(3)
