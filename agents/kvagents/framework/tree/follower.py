@@ -158,7 +158,7 @@ class Follower:
         with anyio.move_on_after(STARTING_S), suppress(KvError):
             async with self._kv.events(back=SYSTEM.steady() - since) as items:
                 async for item in items:
-                    if not isinstance(item, EventItem) or self.is_void(item):
+                    if self.is_void(item):
                         continue
                     if self._missed and agent_of(item.author) != self._agent:
                         self._missed.events.append(item)

@@ -6,4 +6,5 @@ from kvnode.client import Change, Client, EventItem, Gap, Uptodate
 
 WatchItem = Change | Uptodate | Gap | EventItem
 
-Kv = FullKv = Client  # the former names of the type of ``link.kv``
+Kv = Client  # the former names of the type of ``link.kv``
+FullKv = Client
