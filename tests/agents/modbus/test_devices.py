@@ -13,7 +13,6 @@ from kvagents.framework.planning.schema_check import Checker
 from kvagents.modbus.config import ModbusPoint
 from kvagents.modbus.descriptions import DescriptionError, describe, known, named, read_yaml
 from kvagents.modbus.plan import read_plan
-from kvagents.modbus.poll import value_of
 from kvagents.modbus.registers import Table
 from kvnode.core.path import Path
 from tests.agents.modbus.test_with_ems import BATTERIES, METERS, WALLBOXES
@@ -213,7 +212,7 @@ def test_it_reads_what_a_device_has_sent(vector: Vector):
         point = points[name]
         assert point.register.table is vector.table
         needed = [register for register in (point.register, point.factor) if register is not None]
-        raw = value_of(point, {r: [memory[place] for place in range(r.address, r.end)] for r in needed})
+        raw = point.cell.value({r: [memory[place] for place in range(r.address, r.end)] for r in needed})
         assert point.input is not None
         assert (None if raw is None else point.input.converter.to_tree(raw)) == wanted, name
 
