@@ -48,7 +48,6 @@ from kvagents.series.remote.names import Names
 from kvagents.series.remote.outbox import Outbox, open_outbox
 from kvagents.series.remote.sender import send_forever
 from kvagents.series.store import Store
-from kvnode.client import Client
 from kvnode.core.path import Path, Pattern
 from kvnode.data.clock import CLOCK, SYSTEM
 from kvnode.data.errors import Severity
@@ -145,7 +144,7 @@ class Series(AgentKind[Target]):
                 await (self._forward if spec.server else self._keep)(spec, sink, recorder, link)
 
     async def _keep(self, spec: Target, file: File, recorder: Recorder, link: Link) -> None:
-        recorder.configure(spec.rules, cast("Client", link.kv))
+        recorder.configure(spec.rules, link.kv)
         link.up()
         await recorder.ready.wait()
         admin, peers = Admin(file, recorder), Peers(file)
@@ -212,7 +211,7 @@ class Series(AgentKind[Target]):
         async with HttpClient(link.machine) as http:
             remote = load(spec.server.store)(spec.server, http, link.machine)
             outbox.names = names = Names(recorder.recording.catalogue.rule_of, remote.default_name, remote.default_tags)
-            recorder.configure(spec.rules, cast("Client", link.kv))
+            recorder.configure(spec.rules, link.kv)
             link.up()
             await recorder.ready.wait()
             with ExitStack() as stack:

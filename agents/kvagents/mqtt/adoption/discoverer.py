@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 from collections import deque
 from collections.abc import Mapping, Sequence
-from typing import Any, Final, cast
+from typing import Any, Final
 
 import anyio
 import anyio.lowlevel
@@ -19,7 +19,7 @@ from kvagents.mqtt.discovery import is_meant
 from kvagents.mqtt.fields import message_of
 from kvagents.mqtt.tree.large import PARTS, is_head, joined
 from kvagents.mqtt.tree.paths import path_of, topic_of
-from kvnode.client import ABSENT, Change, Client, EventItem, KvError, Quality, Uptodate
+from kvnode.client import ABSENT, Change, EventItem, KvError, Quality, Uptodate
 from kvnode.core.path import Path, Pattern
 from kvnode.data.errors import Severity
 
@@ -85,7 +85,7 @@ class _Discoverer:
         """Raises :class:`Failed`."""
         tops = [self._spec.root, self._listed_at, *self._places]
         patterns = [*(f"{Pattern.exact(top).text}.#" for top in tops), *shelly.PATTERNS, *gateways.PATTERNS]
-        kv = cast("Client", self._link.kv)
+        kv = self._link.kv
         try:
             with self._shared.events.tapped(self.hear):
                 async with kv.follow(patterns) as stream, anyio.create_task_group() as tasks:
