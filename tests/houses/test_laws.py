@@ -32,6 +32,12 @@ def test_the_command_ends_with_its_counts(capsys: pytest.CaptureFixture[str], mo
     assert checks.startswith(f"law checks: {2 * len(LAWS + failover_laws.LAWS + device_laws.LAWS)}, ")
 
 
+def test_malformed_seeds_are_a_usage_error(capsys: pytest.CaptureFixture[str]) -> None:
+    with pytest.raises(SystemExit, match=r"^2$"):
+        main(["--seeds", "many"])
+    assert "'many' is not a range of numbers" in capsys.readouterr().err
+
+
 def test_the_command_names_a_failing_line(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -53,13 +53,17 @@ def main(argv: list[str] | None = None) -> int:
     parser.add_argument("--shrink", type=int, default=60, metavar="RUNS", help="default: %(default)s")
     parser.add_argument("--log", action="store_true", help="show the log of all programs")
     args = parser.parse_args(argv)
+    try:
+        seeds = seed_range(args.seeds)
+    except SystemExit as refusal:
+        parser.error(str(refusal))
     _set_up_logging(args.log)
     if args.files:
         return max([_play(file, args.seed or 0) for file in args.files])
     make = _FAMILIES.get(args.only, generate_any)
     if args.seed is not None:
         return _one(make(args.seed), args.seed, args.shrink)
-    return _many(make, seed_range(args.seeds), args.jobs)
+    return _many(make, seeds, args.jobs)
 
 
 class _Log(logging.Handler):
