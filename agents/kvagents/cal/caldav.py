@@ -211,3 +211,6 @@ class Collection:
                 return
             await self.pull()
         raise Failed("rejected", "the event keeps changing on the server")
+
+
+Server = CalDavAccount  # its former name

@@ -81,3 +81,6 @@ def shortened(text: str, max_bytes: int) -> str:
 def headline(text: str) -> str:
     """The start of a text, fit for a title or a header."""
     return one_line(shortened(text, MAX_TITLE_BYTES))
+
+
+Message = Notification  # its former name

@@ -249,3 +249,6 @@ class Outbox:
 
 def _rank(message: Notification) -> int:
     return PRIORITIES.index(message.priority) if message.priority in PRIORITIES else 0
+
+
+Item = Pending  # its former name

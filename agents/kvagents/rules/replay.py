@@ -116,3 +116,6 @@ def _is_same(recorded: ReplayLine, simulated: ReplayLine) -> bool:
 
 def _pattern(one: Path | Aggregate) -> Pattern:
     return one.pattern if isinstance(one, Aggregate) else Pattern.exact(one)
+
+
+Line = ReplayLine  # its former name

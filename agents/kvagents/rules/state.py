@@ -193,3 +193,6 @@ def _time(value: Any) -> datetime:
 
 def _paths(value: Mapping[str, Any] | None) -> dict[Path, Any]:
     return {Path.parse(path): found for path, found in (value or {}).items()}
+
+
+Run = TracedRun  # its former name
