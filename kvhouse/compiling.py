@@ -62,8 +62,8 @@ def agent_path(key: str, kinds: Collection[str], others: Collection[str] = ()) -
     """Return the path for an agent key. `others` are the other keys that would be valid. Raises Mistake."""
     path = _path(key)
     if path[0] not in kinds:
-        hint = did_you_mean(str(path[0]), [*kinds, *others]) or "; kv agent list shows the kinds of agents"
-        raise Mistake(f"unknown {'key' if others else 'kind of agent'}{hint}")
+        hint = did_you_mean(str(path[0]), [*kinds, *others]) or "; kv agent list shows the agent types"
+        raise Mistake(f"unknown {'key' if others else 'agent type'}{hint}")
     return Path(("agent", *path, DEFAULT_NAME) if len(path) == 1 else ("agent", *path))
 
 

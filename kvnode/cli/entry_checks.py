@@ -122,7 +122,7 @@ async def _agent_mistakes(client: Client, path: Path) -> list[str]:
     entries = {entry.name: entry for entry in installed(AGENTS)}
     names = [str(child.path[-1]) for child in await client.children(STATUS / (name,))]
     if name not in entries:
-        return [] if names else [f"no kind of agent called {name} is installed here{did_you_mean(name, entries)}"]
+        return [] if names else [f"no agent type called {name} is installed here{did_you_mean(name, entries)}"]
     lines = []
     if str(root[2]) not in names and (hint := did_you_mean(str(root[2]), names)):
         lines.append(f"the agent {name}/{root[2]} has never run{hint}")

@@ -74,3 +74,6 @@ def missing(level: AckLevel, dot: Dot, replica: Replica) -> Set[str] | None:
     if level.kind == "peer":
         return None if len(have) >= level.peers else others - have
     return (own | (others - have)) or None
+
+
+Acknowledged = Replica  # its former name

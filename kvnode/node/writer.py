@@ -324,3 +324,6 @@ def merged(batch: Sequence[Persist]) -> Persist:
     """Merge a sequence of transactions into one with the same effect on the store."""
     whole = Batch(batch)
     return Persist(batch[-1].token, whole.rows, whole.known, whole.meta, whole.quarantine, whole.past, _is_dense(batch))
+
+
+Commits = Store  # its former name

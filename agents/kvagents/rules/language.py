@@ -18,6 +18,7 @@ from kvagents.rules.actions import Actions
 from kvagents.rules.every import Every, read_schedule
 from kvagents.rules.names import Names
 from kvagents.rules.rule import DEFAULT_LATE_S, TIME_NAMES, Aggregate, Rule, Step, Write
+from kvagents.rules.rule import Send as Send
 from kvagents.rules.times import MAX_SPREAD_S, FromValue, scattered_moment, scattered_span
 from kvnode.core.path import Path
 from kvnode.data.literals import ANYTHING, Domain

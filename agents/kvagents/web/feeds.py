@@ -234,3 +234,6 @@ def stream_row(path: str, change: Change) -> bytes:
         del row["value"]
         return _encode(row | {"cut": True})
     return data
+
+
+Listener = Watching  # its former name

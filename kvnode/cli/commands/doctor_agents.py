@@ -65,7 +65,7 @@ async def _unread(client: Client) -> AsyncIterator[Finding]:
             if not found and kind in kinds:
                 way += did_you_mean(str(name), [agent[-1] for agent in states if agent[0] == kind])
             elif not found:
-                way = f"no such kind of agent is installed here{did_you_mean(kind, kinds)}"
+                way = f"no such agent type is installed here{did_you_mean(kind, kinds)}"
             yield "warning", "agents", f"no agent reads {child.path}: {kind}/{name} {what}", way
 
 

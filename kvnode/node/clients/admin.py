@@ -7,7 +7,6 @@ requests the rest.
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Mapping
-from functools import partial
 from typing import Any, Final
 
 from kvnode.codec import admin_messages as ip
@@ -19,7 +18,7 @@ from kvnode.core.reconcile import MOST_RANGES, tell_prints
 from kvnode.node.driver import Driver
 from kvnode.store.base import StoreError
 
-from .history import recall
+from .history import Recall
 from .quarantine import SetAside
 from .streams import FRAME_BYTES
 from .validation import RequestError, checked_known, checked_path, lacking, obtainable
@@ -52,7 +51,7 @@ class Inspector:
         self._examine: Final = examine
         aside = SetAside(driver)
         self.answers: Final[Mapping[type[Message], Answer]] = {
-            ip.History: partial(recall, driver),
+            ip.History: Recall(driver).answer,
             ip.Prints: self.prints,
             ip.Held: self.held,
             ip.Lacks: self.lacks,

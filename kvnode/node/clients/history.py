@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Final
 
 import msgspec
@@ -23,34 +24,40 @@ TRIES: Final = 3
 """The number of attempts to read the history without the path changing in the meantime."""
 
 
-async def recall(driver: Driver, request: ip.History, author: str) -> ip.Recalled:
-    """Return the path's current and past versions. Raises RequestError, NodeError."""
-    path = checked_path(request.path)
-    key, replica = path_key(path), driver.replica
-    limit = min(max(request.limit, 0), MOST_ROWS)
-    low = row_key(key, place_at(request.since_ms or 0))
-    high = rows_end(key) if request.before is None else row_key(key, request.before)
-    for _ in range(TRIES):
-        siblings = replica.tree.get(key)
-        try:
-            rows = await driver.past(low, high, limit + 1)
-        except StoreError as err:
-            raise RequestError("store_unavailable", str(err)) from None
-        if replica.tree.holds(key, siblings):
-            break
-    else:
-        siblings = replica.tree.get(key)
-    past = _fitting([_past_row(row, record) for row, record in rows[:limit]])
-    keep = replica.state.history.keep_of(path)
-    encoder = RowEncoder(replica, driver.wall_ms, is_stale=driver.is_stale)
-    return ip.Recalled(
-        encoder.encode(key, siblings) if siblings else None,
-        {str(v.dot): dict(v.vector) for v in siblings},
-        str(replica.policy_of(path)),
-        (keep.versions, keep.ms) if keep.versions else None,
-        past,
-        len(rows) > len(past),
-    )
+class Recall:
+    """Handler for :class:`~kvnode.codec.admin_messages.History`. `wall_ms` replaces the driver's clock for expiry."""
+
+    def __init__(self, driver: Driver, wall_ms: Callable[[], int] | None = None) -> None:
+        self._driver: Final = driver
+        self._encoder: Final = RowEncoder(driver.replica, wall_ms or driver.wall_ms, is_stale=driver.is_stale)
+
+    async def answer(self, request: ip.History, author: str) -> ip.Recalled:
+        """Return the path's current and past versions. Raises RequestError, NodeError."""
+        path = checked_path(request.path)
+        key, replica = path_key(path), self._driver.replica
+        limit = min(max(request.limit, 0), MOST_ROWS)
+        low = row_key(key, place_at(request.since_ms or 0))
+        high = rows_end(key) if request.before is None else row_key(key, request.before)
+        for _ in range(TRIES):
+            siblings = replica.tree.get(key)
+            try:
+                rows = await self._driver.past(low, high, limit + 1)
+            except StoreError as err:
+                raise RequestError("store_unavailable", str(err)) from None
+            if replica.tree.holds(key, siblings):
+                break
+        else:
+            siblings = replica.tree.get(key)
+        past = _fitting([_past_row(row, record) for row, record in rows[:limit]])
+        keep = replica.state.history.keep_of(path)
+        return ip.Recalled(
+            self._encoder.encode(key, siblings) if siblings else None,
+            {str(v.dot): dict(v.vector) for v in siblings},
+            str(replica.policy_of(path)),
+            (keep.versions, keep.ms) if keep.versions else None,
+            past,
+            len(rows) > len(past),
+        )
 
 
 def _past_row(key: bytes, record: bytes) -> ip.PastRow:

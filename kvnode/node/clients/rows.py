@@ -195,3 +195,6 @@ class RowEncoder:
 
 def _without_value(version: Version) -> bytes:
     return encode_part(msgspec.structs.replace(version.details, value=NIL))
+
+
+Readable = Replica  # its former name

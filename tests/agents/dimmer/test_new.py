@@ -44,7 +44,7 @@ def test_a_new_package_works_at_once(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(
     ("name", "says"),
-    [("my agent", "cannot be a kind of agent"), ("onewire", "already"), ("full", "not an empty folder")],
+    [("my agent", "cannot be an agent type"), ("onewire", "already"), ("full", "not an empty folder")],
 )
 def test_names_that_would_not_work(tmp_path: Path, name: str, says: str) -> None:
     (tmp_path / "kvnode-agent-full").mkdir()

@@ -54,7 +54,7 @@ async def new(console: Console, name: str, folder: str | None) -> None:
     """
     if not _NAME.fullmatch(name) or keyword.iskeyword(name):
         raise click.UsageError(
-            f"{name!r} cannot be a kind of agent: use up to 30 lowercase letters and digits, starting with a letter"
+            f"{name!r} cannot be an agent type: use up to 30 lowercase letters and digits, starting with a letter"
         )
     if name in registry.known():
         raise click.UsageError(f"there is an agent {name!r} already; choose another name")
