@@ -3,13 +3,11 @@
 from __future__ import annotations
 
 import gc
-import importlib.metadata
 import os
 import signal
 import sys
 from collections.abc import Generator, Iterator
 from contextlib import closing
-from functools import cache
 from typing import Any
 
 import pytest
@@ -17,6 +15,7 @@ import trio
 from hypothesis import HealthCheck, settings
 
 from kvnode.data.system.versions import software
+from tests.support.entry_points import cache_entry_points
 from tests.support.fork_server import ForkServer
 from tests.support.logs import logging_restored
 from tests.support.programs import pytest_configure
@@ -43,6 +42,8 @@ if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
     signal.signal(signal.SIGINT, signal.default_int_handler)
 if signal.getsignal(signal.SIGQUIT) is signal.SIG_IGN:
     signal.signal(signal.SIGQUIT, signal.SIG_DFL)
+
+cache_entry_points()
 
 _FORK_SERVER = pytest.StashKey[ForkServer]()
 
@@ -77,24 +78,6 @@ def _logging_as_before() -> Iterator[None]:
 def _no_service_of_this_machine(monkeypatch: pytest.MonkeyPatch) -> None:
     """``kv`` in this process finds only nodes that the test has started."""
     monkeypatch.setattr("kvnode.cli.address.SERVICE_DIR", "/nonexistent")
-
-
-def _modified(folder: str) -> int:
-    return os.stat(folder).st_mtime_ns if os.path.exists(folder) else 0
-
-
-def _entry_points(**selection: str) -> Any:
-    return _read_entry_points(tuple((folder, _modified(folder)) for folder in sys.path), **selection)
-
-
-@cache
-def _read_entry_points(folders: object, **selection: str) -> Any:
-    return _UNCACHED(**selection)
-
-
-# Each `kv` in this process would read the metadata of all installed packages again, often several times.
-_UNCACHED = importlib.metadata.entry_points
-importlib.metadata.entry_points = _entry_points
 
 
 @pytest.hookimpl(wrapper=True, optionalhook=True)

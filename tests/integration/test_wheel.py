@@ -99,7 +99,7 @@ def test_it_works_installed(wheel: Path, tmp_path: Path) -> None:
     listed = run([kv, "node", "run", "--name", "a", "--data", "a", "--show-config", "--format", "jsonl"], tmp_path)
     assert {"key": "name", "value": "a", "origin": "--name"} in map(json.loads, listed.splitlines())
     run([*uv, f"{wheel}[all]"], tmp_path)
-    run([python, "-B", "-c", IMPORT_ALL], tmp_path)
+    run([python, "-c", IMPORT_ALL], tmp_path)
     assert "seed 1: ok" in run([python, "-m", "kvnode.testing.sim", "--seed", "1"], tmp_path)
     run([python, "-m", "kvnode.testing.torture", "--help"], tmp_path)
     run([python, "-P", offered.__file__, "check"], tmp_path)  # nothing that a release has offered is gone

@@ -7,6 +7,7 @@ Any start that asks for more than that, such as a terminal or another ``PYTHONPA
 
 from __future__ import annotations
 
+import atexit
 import ctypes
 import gc
 import inspect
@@ -25,21 +26,31 @@ from pathlib import Path
 from typing import Any
 from unittest.mock import patch
 
+from kvnode.data.system.entry_points import AGENTS, COMMANDS, installed
+from tests.support.entry_points import cache_entry_points
+
 ROOT = str(Path(__file__).parents[2])
-MODULES = re.compile(r"kvnode|kvagents\..*|tests\..*")
+MODULES = re.compile(r"kvnode|kvnode\.testing\..*|kvagents\..*|tests\..*")
 PRELOADED = (
     "anyio._backends._asyncio",
     "kvagents.framework.cli.agent_commands",
     "kvagents.framework.running.run",
     "kvagents.framework.driving.drive",
     "kvagents.framework.running.server",
+    "kvagents.gpio.agent",
+    "kvagents.knx.agent",
+    "kvagents.modbus.agent",
+    "kvagents.mqtt.agent",
     "kvagents.mqtt.commands.serve_run",
     "kvagents.rules.agent",
+    "kvagents.series.agent",
     "kvagents.web.serve",
+    "kvhouse.commands.apply",
     "kvhouse.foreground",
     "kvhouse.running",
     "kvnode.cli.main",
     "ruamel.yaml",
+    "yaml",
     "cryptography.hazmat.backends.openssl.backend",
     "kvnode.cli.session",
     "kvnode.client.trust",
@@ -170,12 +181,32 @@ def _run(request: bytes, files: list[int]) -> None:
     os.environ.clear()
     os.environ.update(env)
     sys.argv[:] = words
-    runpy.run_module(words[0], run_name="__main__", alter_sys=True)
+    try:
+        runpy.run_module(words[0], run_name="__main__", alter_sys=True)
+    except SystemExit as ending:
+        if isinstance(ending.code, int):
+            _end_quickly(ending.code)
+        raise
+
+
+def _end_quickly(code: int) -> None:
+    """End as the children of multiprocessing do. Freeing all modules would cost more than most commands."""
+    threading._shutdown()
+    atexit._run_exitfuncs()
+    try:
+        sys.stdout.flush()
+        sys.stderr.flush()
+    except (OSError, ValueError):
+        return
+    os._exit(code)
 
 
 def main() -> None:
     for name in PRELOADED:
         import_module(name)
+    cache_entry_points()
+    for group in (AGENTS, COMMANDS):
+        installed(group)
     gc.freeze()
     with socket.socket(fileno=int(sys.argv[1])) as line:
         request, files = _serve(line)
