@@ -130,9 +130,15 @@ class Settings(msgspec.Struct, frozen=True):
             return None
 
     @property
+    def peers(self) -> list[str]:
+        """The addresses that the node dials first."""
+        given = self.servers[NODE].get("peer") or []
+        return [given] if isinstance(given, str) else list(map(str, given))
+
+    @property
     def has_peer(self) -> bool:
         """True if the host joins a cluster, rather than founding one."""
-        return self.is_invited or bool(self.servers[NODE].get("peer"))
+        return self.is_invited or bool(self.peers)
 
     def at(self, listeners: Mapping[str, str]) -> Settings:
         """Return the settings with each server on one address only, and without the house's."""

@@ -77,11 +77,17 @@ def _lives(pid: int | None) -> bool:
     return True
 
 
-async def wait_for_record(client: Client) -> None:
-    """Give a host that has just joined some time to receive the house."""
+async def wait_for_record(client: Client, peers: Collection[str]) -> None:
+    """Give a host that has just joined some time to receive the house from its `peers`, and warn if it has not."""
     with anyio.move_on_after(PATIENCE_S):
         while await visible(client, RECORD) is None:  # noqa: ASYNC110  # once in a host's life
             await anyio.sleep(POLL_S)
+        return
+    if peers:
+        remedy = f"check that a host is up at {' or '.join(peers)}, and that no firewall is in the way"
+    else:
+        remedy = 'its invitation names no address, so give it one in the files: node: {peer: "HOST:27590"}'
+    complain(f"{client.node} has not received the house yet; {remedy}")
 
 
 async def acknowledgement(client: Client, host: str) -> dict[str, Any] | None:

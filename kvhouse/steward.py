@@ -209,7 +209,7 @@ class Steward:
     async def _plan(self) -> tuple[Tree, Survey, Lineup]:
         async with self._session() as link:
             if self._before is None and self._settings.has_peer:
-                await readiness.wait_for_record(link.client)
+                await readiness.wait_for_record(link.client, self._settings.peers)
             record = await visible(link.client, RECORD)  # before the files, so that a later apply brings another round
             if self._before is not None and not await readiness.is_followed(link.client, self.layout.name):
                 self._has_read = True

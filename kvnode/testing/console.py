@@ -33,7 +33,7 @@ def timed_say() -> Say:
 
 
 def command_parser(module: str, about: str | None) -> ArgumentParser:
-    """Return a parser for ``python -m kvnode.testing.MODULE``."""
+    """Return a parser for the command of a module in this package."""
     return ArgumentParser(
         f"python -m kvnode.testing.{module}", description=about, formatter_class=RawDescriptionHelpFormatter
     )

@@ -18,6 +18,7 @@ import pytest
 
 from kvnode.cli.ports import free_port
 from kvnode.client import KvError, sync
+from kvnode.security.identity import enclosures_of
 from tests.support.nodes import wait_for
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(400)]
@@ -224,6 +225,37 @@ def test_a_second_host_joins_by_invitation_and_its_counter_survives_a_rename(roo
                     attic.kv("get", "home.pulses", code=1)
         finally:
             chip.terminate()
+
+
+IMPATIENT = """
+from kvhouse import readiness
+from kvnode.__main__ import run
+
+readiness.PATIENCE_S = 0.5
+run()
+"""
+
+
+@pytest.mark.parametrize(
+    ("advertised", "remedy"),
+    [
+        (True, "check that a host is up at 127.0.0.1:"),
+        pytest.param(False, "its invitation names no address", marks=pytest.mark.proof),
+    ],
+)
+def test_a_new_host_says_why_it_lacks_the_house(
+    root: Path, advertised: bool, remedy: str, monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]
+) -> None:
+    attic, cellar = Machine(root / "a", "attic"), Machine(root / "b", "cellar")
+    (root / "house.yaml").write_text("hosts: {attic: {}, cellar: {}}\n")
+    with attic.up(root, "--host", "attic", "--free-ports"):
+        attic.kv("cluster", "invite", "cellar", "--file", root / "invitation")
+    if not advertised:
+        whole = (root / "invitation").read_bytes()
+        (root / "invitation").write_bytes(whole.removesuffix(enclosures_of(whole).lines()))
+    monkeypatch.setitem(globals(), "KV", (sys.executable, "-c", IMPATIENT))
+    with cellar.up(root, "--host", "cellar", "--invitation", root / "invitation", "--free-ports"):
+        assert f"cellar has not received the house yet; {remedy}" in capfd.readouterr().err
 
 
 def test_a_host_that_is_renamed_in_the_file_keeps_its_house(root: Path) -> None:
