@@ -310,8 +310,14 @@ async def connected(bus: Bus, secrets: Mapping[str, Any]) -> AsyncGenerator[KnxC
             tunnel.communication_channel = None  # or xknx would wait for an answer to its request to disconnect
         # xknx first flushes its queue, to a gateway that may be gone.
         with anyio.move_on_after(STOP_S, shield=True):
-            with suppress(XKNXException, OSError):
-                await xknx.stop()
+            async with anyio.create_task_group() as stopping:
+                stopping.start_soon(_stop, xknx)
+
+
+async def _stop(xknx: XKNX) -> None:
+    """Needs a task of its own: before Python 3.11.3, as in Debian 12, xknx's time limits fail in a cancelled task."""
+    with suppress(XKNXException, OSError):
+        await xknx.stop()
 
 
 def _settings(bus: Bus, secrets: Mapping[str, Any]) -> ConnectionConfig:
