@@ -53,6 +53,12 @@ def services_of(*arguments: str) -> dict[str, Any]:
     return found
 
 
+def services_in(profile: str) -> dict[str, Any]:
+    """Select as ``--profile`` does, which spares a start of Compose for each agent."""
+    everything = services_of("--profile", "*")
+    return {name: one for name, one in everything.items() if profile in one.get("profiles", [profile])}
+
+
 @pytest.fixture
 def services() -> dict[str, Any]:
     return services_of()
@@ -103,14 +109,16 @@ def test_without_a_profile_the_nodes_have_a_bus_to_show() -> None:
 @pytest.mark.parametrize("kind", AGENTS)
 def test_an_agent_comes_with_its_profile(kind: str) -> None:
     assert set(services_of("--profile", "none")) == set(NODES)
-    service = services_of("--profile", kind)[kind]
+    services = services_in(kind)
+    assert {name for one in services.values() for name in one.get("depends_on", ())} <= set(services)
+    service = services[kind]
     assert service["build"]["target"] == "agent"
     assert service["build"]["args"] == {"KIND": kind}
 
 
 @pytest.mark.parametrize("kind", AGENTS)
 def test_an_agent_takes_its_command(kind: str) -> None:
-    services = services_of("--profile", kind)
+    services = services_in(kind)
     assert services[kind]["entrypoint"] is None, "the image's own: kv"
     command = services[kind]["command"]
     asyncio.run(parsed(command))

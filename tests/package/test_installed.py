@@ -27,7 +27,8 @@ def install(folder: Path, *packages: str | Path) -> partial[str]:
     return partial(run, folder / "venv/bin/kv", cwd=folder, PYTHONPATH="")
 
 
-@pytest.mark.parametrize("source", ["wheel", pytest.param("git", marks=pytest.mark.proof)])
+@pytest.mark.proof
+@pytest.mark.parametrize("source", ["wheel", "git"])
 def test_two_installed_nodes_replicate(source: str, tmp_path: Path) -> None:
     kv = install(tmp_path, build_python(ROOT, tmp_path)[1] if source == "wheel" else f"git+{ROOT.as_uri()}")
     a = InstalledNode("a", tmp_path, env={"PYTHONPATH": ""})
