@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import errno
 import json
-from collections.abc import AsyncGenerator, Sequence
+from collections.abc import AsyncGenerator, Mapping, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import asdict
 from itertools import count
@@ -90,6 +90,7 @@ class RemoteChip:
             self._waiting.pop(number, None)
         answer = self._answers.pop(number, None)
         if answer is None:
+            self.check()
             raise OSError(errno.ENODEV, "the simulator ended")
         if "error" in answer:
             raise OSError(getattr(errno, answer["error"]), answer["text"])
@@ -122,6 +123,11 @@ class RemoteChip:
         """Wait until the simulator ends."""
         await self._gone.wait()
         self.check()
+
+    async def pull(self, levels: Mapping[int, bool]) -> None:
+        """Drive inputs as external hardware would."""
+        for line, level in levels.items():
+            await self.ask("pull", line=line, level=level)
 
 
 class RemoteLine:
