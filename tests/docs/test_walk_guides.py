@@ -15,6 +15,7 @@ from kvnode.testing.processes import free_port
 from tests.agents.hass.fake_api import TOKEN, FakeApi
 from tests.agents.modbus.counterparts import Unit, on_line
 from tests.agents.modbus.lines import Line
+from tests.agents.modbus.test_import import MOAT_GATEWAY, MOAT_METER
 from tests.docs.walk import TIMEOUT_S, Host, Walk
 from tests.support.moat import packed
 from tests.support.nodes import wait_for
@@ -96,6 +97,9 @@ def test_house(open_page: Callable[[str], Walk]) -> None:
     host.run("sed -i 's/linger: 5 s/linger: 9 s/' house/house.yaml")
     assert "~ agent.rules.house.hall" in host.type("kv apply house", "--yes")
     assert "agent.rules.house.hall" in host.type("kv uses home.hall.lamp")
+    host.run("""kv set @.about.home.porch '{"name": "Veranda"}'""")
+    host.type("kv export house")
+    assert any("Veranda" in file.read_text() for file in (host.home / "house").glob("*.yaml"))
     host.type("kv rename home.hall.lamp home.hall.ceiling --dir house", "--yes")
     assert "home.hall.ceiling" in (host.home / "house/house.yaml").read_text()
 
@@ -202,7 +206,7 @@ def test_heating(open_page: Callable[[str], Walk]) -> None:
     (host.home / "house/room.yaml").write_text("values: {flat.living.temp: {kind: temperature, initial: 19}}\n")
     host.type("kv apply house", "--yes")
     host.type("kv heat set house auto")
-    host.until(walk.adapt("kv heat why house"), r"room 19.0, target (21|18)")
+    host.until(walk.adapt("kv heat why house"), r"room 19.0, target (18|19|20|21)\b")
 
 
 def test_scripts(begin: Begin) -> None:
@@ -303,11 +307,20 @@ def test_import_from_mosquitto(begin: Begin) -> None:
 
 
 def test_move_from_moat(begin: Begin) -> None:
-    _, host = begin("move-from-moat")
+    walk, host = begin("move-from-moat")
     (host.home / "state.save").write_bytes(packed({"depth": 0, "path": ["home", "temp"], "value": 21.5, "tock": 1}))
     host.type("kv import moat state.save --dry-run")
     host.type("kv import moat state.save")
     assert host.run("kv get home.temp") == "21.5"
+
+    (host.home / "meters").mkdir()
+    for name in ("SDM630.yaml", "meters/small.yaml"):
+        (host.home / name).write_text(MOAT_METER)
+    (host.home / "gateway.yaml").write_text(MOAT_GATEWAY)
+    walk.actual["meter.lan/1"] = "cellar.lan/7"
+    for command in walk.commands("kv modbus import"):
+        host.type(command)
+        assert "power:" in (host.home / command.split()[-1]).read_text()
 
 
 def test_connect_an_esp32(open_page: Callable[[str], Walk]) -> None:

@@ -17,6 +17,7 @@ from kvnode.security.rights import Rights, rights_of
 MAX_CODE_CHARACTERS: Final = 400
 MAX_URL_CHARACTERS: Final = 250
 BROKER: Final = "house-broker"
+ADDRESS: Final = "house-address"
 SIGNING_S: Final = 10.0
 ADMIN_KEY: Final = web.AppKey("admin_key", Path)
 """The folder of the admin key, if the server was given one."""
@@ -41,9 +42,9 @@ async def users(request: web.Request, visitor: Visitor) -> web.Response:
 
 
 def _is_service(name: str, rights: Rights) -> bool:
-    """Recognise a house's broker, agents, which report a status, and devices, which only use MQTT."""
+    """Recognise a house's own programs, agents, which report a status, and devices, which only use MQTT."""
     is_device = bool(rights.rules) and all(rule.pattern.prefix[:1] == ("mqtt",) for rule in rights.rules)
-    return name == BROKER or (not rights.operator and (rights.is_agent or is_device))
+    return name in (BROKER, ADDRESS) or (not rights.operator and (rights.is_agent or is_device))
 
 
 async def qr_code(request: web.Request, visitor: Visitor) -> web.Response:
