@@ -142,6 +142,8 @@ def test_an_invited_family_member_gets_only_what_she_can_use(chromium, node, web
     owner, key = admin.add("owner", operator=True), admin.save_key(tmp_path)
     with WebProcess(node.address, "--admin-key", str(key), folder=key.parent) as own, new_tab(chromium, own.url) as tab:
         page = tab.open(f"#login=owner:{owner}")
+        for late in ("Energy", "Rules"):  # they push the other links down
+            expect(page.locator(".nav a", has_text=late)).to_be_visible()
         page.get_by_role("link", name="Set up").click()
         button(page, "Invite someone").click()
         page.get_by_label("Name").fill("Eva")
