@@ -199,7 +199,8 @@ def entry_writes(plan: ApplyPlan, *, again: bool = False) -> list[Put | Del]:
     for _, path in plan.counted:
         old = rows.get(path)
         if path not in entries:
-            writes.append(Del(path, old))
+            # An agent may rewrite its own entries at any time, and no person's edit goes with them.
+            writes.append(Del(path, None if old is not None and is_by_its_agent(old) else old))
             continue
         value = entries[path]
         if old is not None and isinstance(value, dict) and without_state(path, old.value) is not old.value:

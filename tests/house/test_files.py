@@ -9,7 +9,7 @@ import jsonschema
 import pytest
 
 from kvhouse import archive, grants, units
-from kvhouse.applying import load
+from kvhouse.applying import entry_writes, load, make_plan
 from kvhouse.changes import compare
 from kvhouse.checks import check
 from kvhouse.commands.backup import _restore
@@ -21,8 +21,11 @@ from kvhouse.hosts import Layout, Settings, lineup
 from kvhouse.lineup import Request
 from kvhouse.renaming import Rename, with_keys
 from kvhouse.schema import house_schema
+from kvhouse.tree import Tree
 from kvnode.cli.errors import CliError
+from kvnode.client import Del, Reading
 from kvnode.core.path import Path
+from kvnode.core.ticks import Dot
 from kvnode.data.applied import differs, hashes_in, record_of
 from kvnode.security.rights import Rights, rules_in
 from kvnode.service.install import Places
@@ -142,6 +145,15 @@ def test_the_hold_of_a_removed_safety_rule_is_found() -> None:
     holds = [P("@.holds.home.hall.lamp.set.hall"), P("@.holds.home.pump.set.other")]
     assert grants.orphaned(holds, held, wanted) == holds[:1]
     assert grants.orphaned(holds, held, held) == []
+
+
+@pytest.mark.parametrize(("writer", "must_be_unchanged"), [("owner", True), ("mqtt-house", False)])
+def test_an_agent_that_rewrites_its_entry_does_not_stop_the_removal(writer: str, must_be_unchanged: bool) -> None:
+    path, entry = P("agent.mqtt.house.lamp"), {"topic": "lamp", "dest": "home.lamp"}
+    row = Reading(path, entry, Dot("attic", 1), 0, writer, writer, None)
+    tree = Tree({path: row}, None, [hashes_in(record_of({path: entry}))], None, False)
+    plan = make_plan(compile_house(merge({"house.yaml": "agents: {mqtt: {}}"})), tree)
+    assert Del(path, row if must_be_unchanged else None) in entry_writes(plan)
 
 
 def test_the_rights_for_many_values_fit_a_statement() -> None:
