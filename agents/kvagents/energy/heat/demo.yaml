@@ -8,6 +8,5 @@ agents:
   heat.home.rooms: {type: circuit, at: home.radiators, room: home.living.temp, times: {mon-fri: "05:30-21:30", sat-sun: "07:00-23:00"}}
 # $ python -m kvagents.energy.heat.simulated home &
 # $ kv wait home.outside.temp
-# $ kv wait home.heat_pump.set.on
-# $ kv wait home.heating.why
+# $ kv wait home.heating.level
 # $ kv heat why home
