@@ -48,11 +48,14 @@ values:
   home.surplus: {{modbus: {{register: 0, register_type: input}}}}
   home.heater: {{set: true, modbus: {{register: 0, register_type: holding}}}}
   home.window: {{kind: switch, mqtt: {{topic: zigbee2mqtt/window, field: contact}}}}
+  home.charge: {{mqtt: {{topic: zigbee2mqtt/window, field: battery}}}}
+  home.gauge: {{set: true, knx: {{address: 1/0/4, dpt: "5.010"}}}}
 rules:
   door: {{in: home, when: bell, do: {{door: true}}}}
   display: {{in: home, when: dial, do: {{display: {{expr: value}}}}}}
   heater: {{in: home, when: surplus, do: {{heater: {{expr: value}}}}}}
   window: {{in: home, when: window, do: {{chime: true}}}}
+  gauge: {{in: home, when: charge, do: {{gauge: {{expr: value}}}}}}
 """
 VALUE_PAGE = "#/value/home.surplus"
 SECRETS = 'ocpp: {garage: {password: "a-long-wallbox-password"}}\n'
@@ -92,16 +95,18 @@ class Knxd:
                 self.writes[address] += 1
                 self._values[address] = value.strip()
 
-    def turn_dial(self) -> str:
+    def shows(self, address: str, number: int) -> bool:
+        return self._values.get(address) == f"{number:02X}"
+
+    def turn_dial(self) -> None:
         self._dial = self._dial % 255 + 1
-        number = f"{self._dial:02X}"
-        subprocess.run(["knxtool", "groupwrite", self._url, "3/0/2", number], check=True, capture_output=True)
-        return number
+        command = ["knxtool", "groupwrite", self._url, "3/0/2", f"{self._dial:02X}"]
+        subprocess.run(command, check=True, capture_output=True)
 
     def drain(self) -> None:
         """Wait until all earlier presses have acted, by sending a number along the same way."""
-        number = self.turn_dial()
-        until(lambda: self._values.get("1/0/3") == number, "the display", PATIENCE_S)
+        self.turn_dial()
+        until(lambda: self.shows("1/0/3", self._dial), "the display", PATIENCE_S)
 
     def works(self, seconds: float = ANSWER_S) -> bool:
         before = self.writes["1/0/1"]
@@ -148,6 +153,16 @@ class Zigbee:
         until(lambda: "zigbee2mqtt_bridge" in (folder / "z2m/log").read_text(), "the discovery of the bridge")
         self._bus = bus
         self._is_open = False
+        self._charge = 0
+
+    def report_charge(self) -> None:
+        self._charge = self._charge % 99 + 1
+        self._window.report("genPowerCfg", batteryPercentageRemaining=2 * self._charge)
+
+    def drain(self) -> None:
+        """Wait until all earlier moves of the window have rung: the chime that ends a check may be an earlier one's."""
+        self.report_charge()
+        until(lambda: self._bus.shows("1/0/4", self._charge), "the gauge", PATIENCE_S)
 
     def works(self) -> bool:
         before = self._bus.writes["1/0/2"]

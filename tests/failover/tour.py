@@ -19,7 +19,7 @@ from pathlib import Path
 from kvnode.client import KvError, sync
 from kvnode.data.hosts import Standing
 from tests.failover.devices import HOUSE, PATIENCE_S, SECRETS, Api, Browser, Knxd, Modbus, Phone, Wallbox, Zigbee
-from tests.failover.lan import DEVICES, ROUTER, Host, Machine, make_switch, until
+from tests.failover.lan import DEVICES, ROUTER, Host, Machine, ip, make_switch, until
 
 NAMES = ("attic", "cellar", "garage")
 FAULTS: dict[str, tuple[Callable[[Host], object], Callable[[Host], object]]] = {
@@ -84,11 +84,12 @@ class Tour:
         self.wallbox = Wallbox(founder.card / "house/secrets.yaml")
         token = (founder.card / "kvnode/admin/login-link").read_text().strip().partition("#login=owner:")[2]
         self.lead()
-        self.checks["MQTT"] = Zigbee(self.folder, login, self.bus).works
+        self.zigbee = Zigbee(self.folder, login, self.bus)
         self.api, self.browser = Api(token), Browser(token, self.unit)
-        self.checks |= {"wallbox": self.wallbox.works, "page": self.browser.works}
+        self.checks |= {"MQTT": self.zigbee.works, "wallbox": self.wallbox.works, "page": self.browser.works}
         self.recovery(lambda: None, without=others[0])
         self.bus.turn_dial()  # a first value is not a change
+        self.zigbee.report_charge()
 
     def invite(self, host: Host) -> None:
         self.admin.kv("cluster", "invite", host.name, "--file", host.card / "invitation")
@@ -142,6 +143,7 @@ class Tour:
     def longest_pause(self, change: Callable[[], object]) -> float:
         """Keep ringing during a change, and return the longest wait. Each press acts once, and nothing else moves."""
         self.unit.drain()
+        self.zigbee.drain()
         self.bus.drain()
         presses, writes, outputs, longest_s = self.bus.presses, self.bus.writes["1/0/1"], self.outputs(), 0.0
         with ThreadPoolExecutor(1) as pool:
@@ -182,6 +184,20 @@ class Tour:
         lead, plug = self.lead(), self.router.plug
         self.longest_pause(lambda: (plug(False), time.sleep(AWAY_S), plug(True), time.sleep(QUIET_S)))
         assert self.lead() is lead
+
+    def lose_last_writes(self) -> None:
+        """The lead acts, and dies before the others hear of it. Nothing acts again when it brings them the news."""
+        victim = self.lead()
+        routes = [f"blackhole 10.77.0.{n}" for n, host in enumerate(self.hosts, 1) if host is not victim]
+        for route in routes:
+            ip(f"route add {route}", victim.enter)
+        for name in ("MQTT", "KNX", "Modbus"):
+            until(self.checks[name], name)
+        victim.power_off()
+        for route in routes:
+            ip(f"route del {route}", victim.enter)
+        self.recovery(lambda: None, without=victim)
+        self.let_return(victim, Host.up)
 
     def show_roles(self) -> None:
         lead, standby = self.lead(), self.standbys()[0]
@@ -260,7 +276,7 @@ class Tour:
             say(f"{len(self.hosts)} hosts, load {os.getloadavg()[0]:.1f}: {text}")
 
         self.build()
-        for step in (self.show_roles, self.dial_standby, self.reboot_router):
+        for step in (self.show_roles, self.dial_standby, self.reboot_router, self.lose_last_writes):
             step()
             report(f"passed {step.__name__}")
         for name in FAULTS:
