@@ -14,6 +14,10 @@ export function power({ values, t }, watts) {
   return Math.abs(watts) < 1000 ? `${values.number(Math.abs(watts), 0)} W` : `${values.number(Math.abs(watts) / 1000, 1)} kW`;
 }
 
+/** @type {(kv: import("../../web/static/kvnode.js").Kv, amount: number, currency: any) => string} */
+export const money = ({ locale, values }, amount, currency) =>
+  /^[A-Za-z]{3}$/.test(currency ?? "") ? amount.toLocaleString(locale, { style: "currency", currency, signDisplay: "negative" }) : `${values.number(amount, 2)} ${currency ?? ""}`.trim();
+
 /**
  * Positive power flows from left to right.
  * @param {import("../../web/static/kvnode.js").Kv} kv

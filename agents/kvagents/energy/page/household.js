@@ -1,6 +1,6 @@
 // The parts of the Energy page for everyday use: cars, accounts, and a house that has only a meter.
 
-import { flow, power } from "./flow.js";
+import { flow, money, power } from "./flow.js";
 import { DAYS, dailyBars, dayBefore } from "./past.js";
 
 /** @typedef {import("../../web/static/kvnode.js").Kv} Kv */
@@ -11,10 +11,6 @@ const ACCOUNTS = { import: "From the grid", export: "Fed in", pv: "Solar", house
 export const PRICE = "web.energy";
 const RELOAD_MS = 60_000;
 const MOST_CONSUMERS = 8;
-
-/** @type {(kv: Kv, amount: number, currency: any) => string} */
-export const money = ({ locale, values }, amount, currency) =>
-  /^[A-Za-z]{3}$/.test(currency ?? "") ? amount.toLocaleString(locale, { style: "currency", currency, signDisplay: "negative" }) : `${values.number(amount, 2)} ${currency ?? ""}`.trim();
 
 /**
  * @param {Kv} kv

@@ -2,8 +2,8 @@
 
 import { House, partOf } from "../../devices.js"; // web/static; this file is served below pages/NAME
 import { Follower } from "../../follower.js";
-import { IDLE_W, flow, power } from "./flow.js";
-import { PRICE, accountsTable, carCard, isGridMeter, meterView, money } from "./household.js";
+import { IDLE_W, flow, money, power } from "./flow.js";
+import { PRICE, accountsTable, carCard, isGridMeter, meterView } from "./household.js";
 import { sitePast } from "./past.js";
 
 const MODES = { auto: "Follow plan", self: "Self-consumption", charge: "Charge", hold: "Hold", sell: "Sell" };

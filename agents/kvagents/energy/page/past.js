@@ -1,6 +1,6 @@
 // The last days as bars, and the last charging sessions.
 
-import { money } from "./household.js";
+import { money } from "./flow.js";
 
 /** @typedef {import("../../web/static/kvnode.js").Kv} Kv */
 /** @typedef {{date: Date, accounts: Record<string, {energy?: number}>}} Day */
