@@ -217,8 +217,8 @@ class KnxConnection:
                 self._hear(job.telegram, str(self._xknx.current_address), is_own=True)
             except ConfirmationError:
                 job.error = Failed("not_confirmed", f"the KNX bus behind {self._bus} does not confirm telegrams")
-            except CommunicationError as error:
-                job.error = Lost("unreachable", f"KNX {self._bus}: {error}")
+            except CommunicationError:
+                job.error = Lost("unreachable", f"the KNX gateway {self._bus} does not take telegrams")
                 raise job.error from None
             finally:
                 job.sent.set()

@@ -53,6 +53,20 @@ async def test_a_silent_tcp_gateway_is_noticed(monkeypatch: pytest.MonkeyPatch):
 
 
 @pytest.mark.anyio
+async def test_a_write_to_a_dead_gateway_says_so():
+    async def write_after_its_end() -> None:
+        async with bus.connected(Bus("127.0.0.1", port), {}) as tunnel:
+            gateway.cancel_scope.cancel()
+            await tunnel.write(2, Datapoint("1.001").encode(False))
+
+    async with anyio.create_task_group() as gateway:
+        port = await gateway.start(Gateway(lamps()).run, "127.0.0.1", 0)
+        with anyio.CancelScope(shield=True), pytest.raises(ExceptionGroup) as caught:
+            await write_after_its_end()
+    assert caught.group_contains(Lost, match=f"the KNX gateway 127.0.0.1:{port} does not take telegrams")
+
+
+@pytest.mark.anyio
 @pytest.mark.parametrize("roams", [True, False])
 async def test_after_a_hang_the_channel_may_be_another_hosts(roams: bool, monkeypatch: pytest.MonkeyPatch):
     clock = SimpleNamespace(now=0.0, steady=lambda: clock.now)
