@@ -138,7 +138,8 @@ async def serve(
         raise Failed("secrets", "keyfile needs a certfile")
     context = _tls_context(certfile, keyfile) if certfile else None
     server = CentralSystem()
-    runner = web.ServerRunner(web.Server(server.handle, access_log=None), shutdown_timeout=CLOSE_S)
+    patience_s = 2 * CLOSE_S  # aiohttp logs a traceback if a handler ends just as this time is up
+    runner = web.ServerRunner(web.Server(server.handle, access_log=None), shutdown_timeout=patience_s)
     await runner.setup()
     try:
         try:
