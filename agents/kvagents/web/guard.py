@@ -7,6 +7,9 @@ DNS rebinding is visible in ``Host``.
 from __future__ import annotations
 
 import logging
+import socket
+import struct
+import sys
 from dataclasses import dataclass
 from ipaddress import ip_address
 from typing import Final
@@ -20,6 +23,10 @@ from kvnode.client import KvError
 log: Final = logging.getLogger(__name__)
 
 API: Final = "/api/"
+MAX_WAITED_S: Final = 5.0
+"""A write that has waited longer in its socket is refused. The person may have repeated it on another host."""
+_LAST_DATA_RECEIVED: Final = struct.Struct("=52xI")
+"""The field ``tcpi_last_data_recv`` of Linux's ``tcp_info``: the milliseconds since data last arrived."""
 CSP: Final = "; ".join(
     (
         "default-src 'none'",
@@ -88,6 +95,18 @@ def name_of(host: str) -> str:
     return host.rpartition(":")[0].lower() if ":" in host else host.lower()
 
 
+def _waited_s(request: web.Request) -> float:
+    """Return how long ago a request reached this machine, or 0 if that is unknown."""
+    sock = request.get_extra_info("socket")
+    if sock is None or sys.platform != "linux":
+        return 0.0
+    try:
+        info = sock.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, _LAST_DATA_RECEIVED.size)
+    except OSError:
+        return 0.0
+    return float(_LAST_DATA_RECEIVED.unpack(info)[0]) / 1000
+
+
 def guarding(guard: Guard) -> Middleware:
     """Return a middleware that checks each request and turns errors into problem responses."""
 
@@ -95,6 +114,8 @@ def guarding(guard: Guard) -> Middleware:
     async def guarded(request: web.Request, handler: Handler) -> web.StreamResponse:
         try:
             guard.check(request)
+            if request.method not in ("GET", "HEAD") and _waited_s(request) > MAX_WAITED_S:
+                raise Problem("overloaded", "the server was not responding, so this was not carried out; try again")
             return await handler(request)
         except Problem as problem:
             return response_of(problem)
