@@ -17,7 +17,7 @@ from typing import Final
 import anyio
 
 from kvagents.framework.claims.claim import Claim
-from kvnode.client import Change, Client, KvError, Refused, Uptodate
+from kvnode.client import Change, Client, KvError, Refused, Unavailable, Uptodate
 from kvnode.data.clock import SYSTEM, until_next
 from kvnode.data.hosts import ANNOUNCE_EVERY_S, CLAIMS, HOSTS, INSTANCE, SILENCE_S, Standing
 from kvnode.data.system.wakeup import Wakeup
@@ -31,7 +31,7 @@ HANDOVER_S: Final = 2.0
 CATCH_UP_S: Final = 3.0
 """The time in which the changes of a host that is heard again are expected."""
 STALL_EVERY_S: Final = 300.0
-"""Stalls that follow one another more closely are put down to the agent's own work."""
+"""Stalls that follow one another more closely, and cost it no election, are put down to the agent's own work."""
 
 
 class Seat:
@@ -141,7 +141,8 @@ class Seat:
         while True:
             await anyio.sleep(until_next(ANNOUNCE_EVERY_S))
             if self.roams:
-                await self._announce()
+                with suppress(Unavailable):  # this times out after a hang, just as the node has news
+                    await self._announce()
 
     async def _follow(self) -> None:
         has_entry = False
@@ -183,6 +184,8 @@ class Seat:
             self._stalled_at = now
         is_replaced = self._agent in self.standing.covered and now >= self._cut_at + SILENCE_S
         is_elected = self.standing.active.get(self._agent, self.node) == self.node
+        if not is_elected:
+            self._stalled_at = -math.inf
         is_here = self._is_known and is_elected and not is_replaced and now >= self._stalled_at + HANDOVER_S
         if is_here != self._is_here:
             self._is_here, self._here_since, is_news = is_here, now if is_here else math.inf, True

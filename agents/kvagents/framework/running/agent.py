@@ -222,7 +222,7 @@ class Agent(Generic[Spec]):
                 services.follower.subscribe(self._courier.place, receive, config=self.root)
             points = self._reporter.points
             if self._seat is not None and self.kind.role in (Role.DRIVER, None):
-                tasks.start_soon(settle_disputes, self._kv, services.follower, self.root, points)
+                tasks.start_soon(settle_disputes, self._kv, services.follower, self.root, points, self._writer.unsynced)
             tasks.start_soon(self._writer.unsynced.restore, services.kv, lambda path: path in points.sources)
             tasks.start_soon(configuration.follow, partial(self._retry, what="watch the configuration"))
             open = partial(self.kind.open_with, machine=self._machine)

@@ -1,4 +1,4 @@
-"""Restores the readings and command records of an agent that a concurrent write has displaced.
+"""Restores the readings and command records of an agent that another host's write has displaced.
 
 A host that has not heard of a device yet takes a command for it as a plain write. That value would pass for a reading
 until the device next reports, and some never do. A deposed instance also leaves outdated readings and outcomes.
@@ -15,7 +15,8 @@ import anyio
 from kvagents.framework.tree.declarations import Declarations
 from kvagents.framework.tree.follower import Follower
 from kvagents.framework.tree.kv import WatchItem
-from kvnode.client import Change, Client, KvError, Reading, Sibling
+from kvagents.framework.tree.unsynced import Unsynced
+from kvnode.client import ABSENT, CasFailed, Change, Client, KvError, NotFound, Reading, Sibling
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM
 from kvnode.data.hosts import HOSTS, agent_of
@@ -27,7 +28,7 @@ CATCH_UP_S: Final = 3.0
 """The time in which the rest of a host's changes is expected."""
 
 
-async def settle_disputes(kv: Client, follower: Follower, root: Path, points: Declarations) -> None:
+async def settle_disputes(kv: Client, follower: Follower, root: Path, points: Declarations, own: Unsynced) -> None:
     """Serve the agent at `root` until cancelled. A host that joins or returns shows that by writing its own entry."""
     agent = f"{root[1]}/{root[2]}"
     active_since = SYSTEM.now()
@@ -44,13 +45,28 @@ async def settle_disputes(kv: Client, follower: Follower, root: Path, points: De
         await anyio.sleep(CATCH_UP_S)
         with suppress(KvError):
             await _restore(kv, agent, points, active_since)
+            await _restore_replaced(kv, agent, points, own)
+
+
+def _is_state(path: Path, points: Declarations) -> bool:
+    """A press is no state: written again, it would act again."""
+    source = points.sources.get(path)
+    return source is not None and not describe(path, source).is_event
+
+
+async def _restore_replaced(kv: Client, agent: str, points: Declarations, own: Unsynced) -> None:
+    """A deposed instance may go on for a moment after its node has caught up. Its writes then leave no conflict."""
+    for path in own.paths():
+        with suppress(NotFound, CasFailed):
+            entry = await kv.get(path)
+            is_deposed = entry.node != kv.node and agent_of(entry.author) == agent
+            if is_deposed and _is_state(path, points) and (value := own.value_at(path)) is not ABSENT:
+                await kv.set(path, value, expect=entry.dots)
 
 
 async def _restore(kv: Client, agent: str, points: Declarations, since: datetime) -> None:
     for entry in await kv.conflicts():
-        source = points.sources.get(entry.path)
-        is_state = source is not None and not describe(entry.path, source).is_event  # a press would act again
-        if is_state or entry.path.is_below(COMMANDS):
+        if _is_state(entry.path, points) or entry.path.is_below(COMMANDS):
             best = _rightful(entry, agent, kv.node, since)
             if best is not None and best.dot != entry.dot:
                 with suppress(KvError):  # a newer write has settled it

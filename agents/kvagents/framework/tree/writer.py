@@ -105,6 +105,7 @@ class Writer:
     def take(self) -> dict[Path, Any]:
         """Remove and return all pending values, so that :meth:`run` does not write them. Posted ones have left."""
         self._drop_old()
+        self._unanswered.clear()
         pending, self._pending = self._pending, {}
         return {path: write.value for path, write in pending.items()}
 

@@ -134,3 +134,21 @@ async def test_the_newest_reading_outlasts_an_outage_that_begins_while_it_is_una
         kv.away = False
         await anyio.sleep(10)
         assert (kv.at("a"), kv.at("b"), writer.waiting) == (2, 3, 0)
+
+
+async def test_an_unanswered_reading_is_not_written_again_in_the_next_turn():
+    kv = VirtualNode()
+    async with kv.connect() as client:
+        writer = Writer(client)
+        await anyio.sleep(1 + until_next(1))
+        writer.tell(Path(("a",)), "old", lazy=True)
+        with anyio.move_on_after(0.1):
+            await writer.run()
+        kv.away = True
+        writer.take()
+        await anyio.sleep(60)
+        kv.away = False
+        kv.put("a", "new")
+        with anyio.move_on_after(10):
+            await writer.run()
+    assert kv.at("a") == "new"
