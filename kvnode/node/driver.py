@@ -294,6 +294,10 @@ class Driver:
         """Call `callback` for every event; otherwise like :meth:`on_notify`."""
         return self._outlet.delivered.add(callback)
 
+    def drop_events_if(self, is_overtaken: Callable[[Event, Now], bool]) -> None:
+        """Ask `is_overtaken` about every event, and deliver only those for which it returns False."""
+        self._outlet.is_overtaken = is_overtaken
+
     def now(self) -> Now:
         """Return the time on this node's clock."""
         return self._clock()

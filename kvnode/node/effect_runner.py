@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Final
 
 from kvnode.core.effects import Acked, Close, Deliver, Effect, LinkId, Notify, Now, Persist, Report, Send
@@ -28,6 +28,7 @@ class Outlet:
         self.notified: Final[Listeners[Sequence[Notify]]] = Listeners()
         self.system_notified: Final[Listeners[Sequence[Notify]]] = Listeners()
         self.delivered: Final[Listeners[Event]] = Listeners()
+        self.is_overtaken: Callable[[Event, Now], bool] = lambda event, now: False
         self.token = 0
         """The token of the latest transaction."""
         self.acknowledged = False
@@ -62,7 +63,8 @@ class Outlet:
                         self._notify(changes)
                         changes = []
                     self._counters["events"] += 1
-                    self.delivered.tell(event)
+                    if not self.is_overtaken(event, now):
+                        self.delivered.tell(event)
                 case Report():
                     self._reports.take(effect, now)
         for port in touched.values():

@@ -164,6 +164,12 @@ class Zigbee:
         self.report_charge()
         until(lambda: self._bus.shows("1/0/4", self._charge), "the gauge", PATIENCE_S)
 
+    def is_shown_at(self, node: str) -> bool:
+        """Return True if a node has the contact's last state."""
+        with sync.connect(node) as client:
+            shown = client.get("home.charge").value, client.get("home.window").value
+        return shown == (self._charge, not self._is_open)
+
     def works(self) -> bool:
         before = self._bus.writes["1/0/2"]
         self._is_open = not self._is_open

@@ -13,6 +13,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
+from kvnode.store.sqlite import FILE_NAME
+
 ADDRESS = "10.77.0.10"
 DEVICES = "10.77.0.100"
 ROUTER = "10.77.0.254"
@@ -120,6 +122,11 @@ class Host(Machine):
             self._up = self._start("up", "house", *options, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
         until(lambda: " up: " in self.log or self._up.poll() is not None, f"kv up on {self.name}", 180)
         return " up: " in self.log
+
+    def freeze_node(self) -> None:
+        """Let only its node hang."""
+        (lock,) = (self.card / "kvnode" / self.name).rglob(f"{FILE_NAME}.lock")
+        os.kill(int(lock.read_text()), signal.SIGSTOP)
 
     def stop(self) -> None:
         self._up.terminate()

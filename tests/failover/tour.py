@@ -35,6 +35,8 @@ QUIET_S = 4.0
 """After a return, nothing may move for this long."""
 AWAY_S = 8.0
 """A standby or the router stays away for this long."""
+UNDER_WAY_S = 0.5
+"""A node hangs for this long before the rest of its host does."""
 MODBUS_CONFIGURED = '"modbus/house", "logger": "kvagents.framework.running.bindings", "message": "configured"'
 REST_S = 20.0
 """The period of one measurement at rest."""
@@ -138,7 +140,8 @@ class Tour:
 
     def outputs(self) -> dict[str, int]:
         """Return the state of the outputs that the bell does not move."""
-        return {"chime": self.bus.writes["1/0/2"], "display": self.bus.writes["1/0/3"], "heater": self.unit.heater}
+        addresses = {"chime": "1/0/2", "display": "1/0/3", "gauge": "1/0/4"}
+        return {name: self.bus.writes[address] for name, address in addresses.items()} | {"heater": self.unit.heater}
 
     def longest_pause(self, change: Callable[[], object]) -> float:
         """Keep ringing during a change, and return the longest wait. Each press acts once, and nothing else moves."""
@@ -163,6 +166,7 @@ class Tour:
         """Bring a host back, and return the longest wait for a press meanwhile."""
         longest_s = self.longest_pause(lambda: (how(host), self.lead(), time.sleep(QUIET_S)))
         assert self.lead() is not host, "the host that returned has displaced the lead"
+        until(lambda: self.zigbee.is_shown_at(host.node), "the true state of the window", PATIENCE_S)
         return longest_s
 
     def strike_lead(self, name: str) -> dict[str, float]:
@@ -198,6 +202,16 @@ class Tour:
             ip(f"route del {route}", victim.enter)
         self.recovery(lambda: None, without=victim)
         self.let_return(victim, Host.up)
+
+    def hang_with_a_message(self) -> None:
+        """The lead hangs between its broker and its node. When it wakes up, the old message does not count."""
+        victim = self.lead()
+        hang, wake = FAULTS["hang"]
+        victim.freeze_node()
+        self.zigbee.report_charge()
+        time.sleep(UNDER_WAY_S)
+        self.recovery(lambda: hang(victim), without=victim)
+        self.let_return(victim, wake)
 
     def show_roles(self) -> None:
         lead, standby = self.lead(), self.standbys()[0]
@@ -276,7 +290,14 @@ class Tour:
             say(f"{len(self.hosts)} hosts, load {os.getloadavg()[0]:.1f}: {text}")
 
         self.build()
-        for step in (self.show_roles, self.dial_standby, self.reboot_router, self.lose_last_writes):
+        steps = (
+            self.show_roles,
+            self.dial_standby,
+            self.reboot_router,
+            self.lose_last_writes,
+            self.hang_with_a_message,
+        )
+        for step in steps:
             step()
             report(f"passed {step.__name__}")
         for name in FAULTS:

@@ -29,6 +29,7 @@ from kvnode.node.peers.manager import Peers
 
 from .election import BEAT_S, RETURN_S, SUSPECT_S, Beat, Election, Facts
 from .entries import FOLLOWED, devices_in, standings_in, value_of
+from .late_events import LateEvents
 from .witnesses import PROBE_S, Surroundings
 
 DOWN_S: Final = 25.0
@@ -80,6 +81,8 @@ class Candidate:
         self._stepped_at = self._beat_at = self._surveyed_at = -math.inf
         self._last_hosts: Final[dict[str, str]] = {}
         """The last host on which each roaming agent was active."""
+        self._late: Final = LateEvents()
+        driver.drop_events_if(lambda event, now: self._late.is_overtaken(event, now.mono / 1000))
         driver.on_deliver(self._hear)
         driver.on_system_notify(self._notice)
         driver.greetings.add(self._greet)
@@ -173,6 +176,7 @@ class Candidate:
         election.step(self._facts(now_s), now_s, now.wall)
         self._peers.keep_close(election.rivals())
         standing = self._new_standing(now)
+        self._late.note_unheard(standing.unheard, now_s)
         if standing.lead != self._standing.lead:
             _log.info("lead", extra={"host": standing.lead or "none"})
         self._standing = standing
