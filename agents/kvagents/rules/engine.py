@@ -200,6 +200,21 @@ class Engine:
         """Trigger the rules that wait for events at `path`."""
         self._trigger(path, Trigger(value, None), now, author)
 
+    def hear_missed(self, path: Path, seen: Any, now: datetime) -> None:
+        """Trigger one rule if the value of its ``when`` differs from the last one that another host has `seen`."""
+        running = self._rules[path]
+        if running.rule.when is None:
+            return
+        fact = self.facts[running.rule.when]
+        if fact.trouble:
+            self._last_values[running.rule.when] = seen  # it is compared once it can be trusted
+        elif fact.time is not None and fact.value != seen and _has_fields(fact.value, running.rule.match):
+            running.triggers.append(Trigger(fact.value, seen, (now - fact.time).total_seconds()))
+
+    def last_value(self, path: Path) -> Any:
+        """Return the value with which the next one at a path is compared, or None."""
+        return self._last_values.get(path)
+
     def hear_record(self, path: Path, value: Any) -> bool:
         """Note an entry below ``@.commands``. Returns True if a rule sets its output."""
         command = self._outputs.listeners.take(path, value)

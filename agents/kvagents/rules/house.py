@@ -54,6 +54,8 @@ class _Member:
     """When time alone may next change an input. None if something has happened since the last check."""
     is_checking: bool = False
     reported: Trouble | None = _NOT_REPORTED
+    seen: Any = None
+    """The value of ``when`` that its stored state has, for the next lead."""
 
 
 class _Occurrence(NamedTuple):
@@ -107,9 +109,12 @@ class House:
                         await self._follow_pattern(one, inputs, link, stack)
                 await reports.wait()
                 self._take(inputs, inputs.now(), link)
-                stored = State.from_value(inputs.now()[str(state_path)].value)
+                stored = inputs.now()[str(state_path)].value
+                state = State.from_value(stored)
                 self._members[rule.path] = _Member(rule, link, inputs, self._outbox.open(rule, link))
-                self._engine.add(rule, stored, self._now(link), goes_on=self._takes_over(link))
+                self._engine.add(rule, state, self._now(link), goes_on=self._takes_over(link))
+                if self._takes_over(link) and state is not None and "seen" in stored:
+                    self._engine.hear_missed(rule.path, stored["seen"], self._now(link))
                 stack.push_async_callback(self._leave, rule, link)
                 self._starting.discard(rule.path)
                 self._wake.set()
@@ -351,9 +356,13 @@ class House:
         for act in self._engine.step(now):
             self._outbox.add(act)
             self._members[act.rule.path].check_at = None
-        for path in self._engine.changed():
+        changed = self._engine.changed()
+        if member.link.roams:
+            changed += self._note_seen(set(changed))
+        for path in changed:
             member = self._members[path]
-            self._outbox.add_state(member.rule, self._value_of(member.rule, self._engine.saved(path)))
+            seen = {"seen": member.seen} if member.link.roams and member.seen is not None else {}
+            self._outbox.add_state(member.rule, self._value_of(member.rule, self._engine.saved(path)) | seen)
             member.check_at = None
         for path, trouble in self._engine.troubles().items():
             member = self._members[path]
@@ -363,6 +372,23 @@ class House:
             _report(member, member.pending.refusal or unheld or trouble)
         due = self._engine.due(now)
         return math.inf if due is None else max((due - now).total_seconds(), 0.0)
+
+    def _note_seen(self, saving: set[Path]) -> list[Path]:
+        """Update what each rule has seen of its ``when``. Return those that must be saved for that reason alone.
+
+        A number may change every second, so it is kept only along with a run.
+        """
+        outdated = []
+        for path, member in self._members.items():
+            when = member.rule.when
+            value = None if when is None else self._engine.last_value(when)
+            if value == member.seen or member.inputs.point(str(when)).is_event:
+                continue
+            before = member.seen
+            member.seen = value if path in saving or isinstance(value, (bool, str)) else None
+            if path not in saving and member.seen != before:
+                outdated.append(path)
+        return outdated
 
     def _value_of(self, rule: Rule, state: Mapping[str, Any]) -> dict[str, Any]:
         sets = list(dict.fromkeys(write.command for write in rule.writes))

@@ -1,0 +1,56 @@
+"""What a rule with ``when`` leaves for the next lead, and what that one does with it."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import anyio
+import pytest
+
+from kvagents.framework.link import Link
+from kvagents.framework.running.agent import Agent
+from kvagents.rules.agent import Rules
+from kvnode.data.text.value_text import parse_json
+from tests.support.virtual_node import T0, VirtualNode, anyio_backend, running
+
+__all__ = ["anyio_backend"]
+pytestmark = pytest.mark.anyio
+
+RULE, STATE = "agent.rules.house.chime", "@.rules.house.chime"
+FIXTURE = Path(__file__).parents[2] / "fixtures/house-entries/rule-seen.jsonl"
+CHIME = {"in": "home", "when": "window", "if": "value", "do": {"chime": True}}
+
+
+@pytest.fixture
+def roaming(monkeypatch):
+    monkeypatch.setattr(Link, "roams", True)
+
+
+async def states_written(rule, values) -> list:
+    tree = VirtualNode({RULE: rule, "home.window": values[0]})
+    async with running(Rules(), tree):
+        for value in values[1:]:
+            tree.put("home.window", value)
+            await anyio.sleep(1)
+    return [state.get("seen") for state in tree.written(STATE)]
+
+
+async def test_a_single_host_writes_nothing_for_a_change_that_does_not_run():
+    assert await states_written(CHIME, [True, False]) == [None]
+
+
+async def test_each_state_of_a_contact_is_kept(roaming):
+    assert await states_written(CHIME, [True, False, True]) == [True, False, True]
+
+
+async def test_numbers_that_do_not_run_the_rule_cost_one_write(roaming):
+    assert await states_written(CHIME | {"if": "value > 50"}, [1, 2, 3, 4, 60, 5, 6]) == [1, None, 60, None]
+
+
+@pytest.mark.parametrize(("is_open", "rings"), [(True, [True]), (False, [])])
+async def test_the_next_lead_reads_the_stored_state(roaming, monkeypatch, is_open, rings):
+    monkeypatch.setattr(Agent, "_taken_over", lambda self: T0)
+    stored = parse_json(FIXTURE.read_text())["value"]
+    tree = VirtualNode({RULE: CHIME, STATE: stored, "home.window": is_open})
+    async with running(Rules(), tree):
+        assert tree.written("home.chime") == rings
