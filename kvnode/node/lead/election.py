@@ -73,6 +73,8 @@ class _Heard:
     beat: Beat
     beat_at: float
     at: float
+    repeated_at: float = math.inf
+    """When the same beat first came again, after the host had been replaced."""
 
 
 @dataclass(slots=True)
@@ -105,8 +107,17 @@ class Election:
     def hear(self, host: str, beat: Beat, now: float) -> bool:
         """Take another host's beat. Return True if it calls for a step."""
         before = self._heard.get(host)
+        if before is not None and self._may_be_old(beat, before, now):
+            return False
         self._heard[host] = _Heard(beat, now, now)
         return before is None or before.beat != beat or now >= before.at + SUSPECT_S
+
+    def _may_be_old(self, beat: Beat, before: _Heard, now: float) -> bool:
+        """A replaced lead's last beats can come out of a cable that is back. They still count all its witnesses."""
+        if not (beat.leads and beat == before.beat and now >= before.at + SILENCE_S and self.lead(now)):
+            return False
+        before.repeated_at = min(before.repeated_at, now)
+        return now < before.repeated_at + BEAT_S / 2
 
     def note_traffic(self, host: str, at: float) -> None:
         """Note when anything last came from a host. After a silence, only a new beat counts."""

@@ -117,6 +117,21 @@ def test_a_lead_in_the_dark_rests_its_drivers_and_yields_to_the_one_that_reached
     assert hosts.run(60) == {"cellar"}
 
 
+def test_a_beat_that_was_stuck_in_a_pulled_cable_deposes_nobody():
+    hosts = Hosts("attic", "cellar", "garage")
+    stuck = hosts.up["attic"].beat
+    hosts.sides["attic"] = 1
+    hosts.run(6)
+    for name in ("cellar", "garage"):
+        for _ in range(2):
+            hosts.up[name].hear("attic", stuck, hosts.now)
+        assert hosts.up[name].lead(hosts.now) == "cellar"
+    hosts.run(STEP_S)
+    hosts.sides.clear()
+    hosts.run(2 * STEP_S)
+    assert hosts.run(60) == {"cellar"}
+
+
 def test_a_cut_that_is_over_does_not_count_against_a_host():
     hosts = Hosts("attic", "cellar")
     for victim in ("attic", "cellar"):
