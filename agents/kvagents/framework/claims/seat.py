@@ -11,7 +11,7 @@ import logging
 import math
 from collections.abc import Callable
 from contextlib import suppress
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Final
 
 import anyio
@@ -30,6 +30,8 @@ HANDOVER_S: Final = 2.0
 """The time that the instance on another host gets to release the claim."""
 CATCH_UP_S: Final = 3.0
 """The time in which the changes of a host that is heard again are expected."""
+HANDED_S: Final = 0.1
+"""The broker can hand an event to an agent this long before the node has it."""
 STALL_EVERY_S: Final = 300.0
 """Stalls that follow one another more closely, and cost it no election, are put down to the agent's own work."""
 
@@ -47,7 +49,9 @@ class Seat:
         self._is_known = False
         self._is_here = False
         self._here_since = self._cut_at = self._ticked_at = math.inf
-        self._stalled_at = -math.inf
+        self._stalled_at = self._listened_at = -math.inf
+        self._paused_at: datetime | None = None
+        """When this instance stopped working, unless another one has been active since."""
         self._returned_at: Final[dict[str, float]] = {}
         self._listeners: Final[dict[Callable[[], None], None]] = {}
         self._wake: Final = Wakeup()
@@ -64,8 +68,8 @@ class Seat:
 
     @property
     def taken_over(self) -> datetime | None:
-        """When the host on which the agent was active before was last heard."""
-        return self.standing.taken_over.get(self._agent)
+        """Since when no instance has worked: this one has paused, or the former host was last heard."""
+        return self._paused_at or self.standing.taken_over.get(self._agent)
 
     def on_change(self, tell: Callable[[], None]) -> Callable[[], None]:
         """Call `tell` when any of this changes. Return a function to unsubscribe."""
@@ -88,12 +92,17 @@ class Seat:
     def is_void(self, author: str, node: str) -> bool:
         """Return True for what an instance has written while another one was active.
 
-        A host that catches up cannot tell, because it also gets what an earlier lead wrote rightly.
+        A host that catches up cannot tell, because it also gets what an earlier lead wrote rightly. An instance
+        that has stalled takes nothing more: its next turn begins with the events since the stall.
         """
+        now = SYSTEM.steady()
+        if self._has_stalled(now) or (self._paused_at is not None and not self._is_here):
+            return True
+        self._listened_at = now
         rightful = self.standing.active_host(author)
         if rightful in ("", node):
             return False
-        return SYSTEM.steady() >= self._returned_at.get(rightful, -math.inf) + CATCH_UP_S
+        return now >= self._returned_at.get(rightful, -math.inf) + CATCH_UP_S
 
     async def run(self) -> None:
         """Take part until cancelled."""
@@ -180,13 +189,20 @@ class Seat:
 
     def _decide(self, *, is_news: bool) -> None:
         now = SYSTEM.steady()
+        idle_s = 0.0
         if self._has_stalled(now):  # the whole host may have hung, and the node needs a moment to find that out
             self._stalled_at = now
+            missed_tick_at = self._ticked_at + AGAIN_S
+            idle_s = max(now - max(missed_tick_at, self._listened_at + HANDED_S), 0.0)
         is_replaced = self._agent in self.standing.covered and now >= self._cut_at + SILENCE_S
         is_elected = self.standing.active.get(self._agent, self.node) == self.node
         if not is_elected:
             self._stalled_at = -math.inf
         is_here = self._is_known and is_elected and not is_replaced and now >= self._stalled_at + HANDOVER_S
+        if self.standing.active.get(self._agent) not in ("", self.node):
+            self._paused_at = None
+        elif self._is_here and not is_here:
+            self._paused_at = SYSTEM.now() - timedelta(seconds=idle_s)
         if is_here != self._is_here:
             self._is_here, self._here_since, is_news = is_here, now if is_here else math.inf, True
         if is_news:
