@@ -51,6 +51,8 @@ class Beat(msgspec.Struct, frozen=True):
     offers: frozenset[str] = frozenset()
     """The agents that it runs, or could run at once."""
     runs: frozenset[str] = frozenset()
+    apart: frozenset[str] = frozenset()
+    """For a lead, the rivals that it does not hear or that lead too. This tells its beats from those before a cut."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -160,7 +162,9 @@ class Election:
         if leads != self.beat.leads:
             self.beat = msgspec.structs.replace(self.beat, leads=leads, since_ms=wall_ms if leads else self._started_ms)
         runs = frozenset(agent for agent in offers if self._should_run(agent, now))
-        self.beat = msgspec.structs.replace(self.beat, runs=runs)
+        followers = {host for host, beat in self._beats(now).items() if not beat.leads}
+        apart = frozenset(self.rivals() - followers if leads else ())
+        self.beat = msgspec.structs.replace(self.beat, runs=runs, apart=apart)
 
     # -- results -----------------------------------------------------------------------------------------------
 

@@ -132,6 +132,15 @@ def test_a_beat_that_was_stuck_in_a_pulled_cable_deposes_nobody():
     assert hosts.run(60) == {"cellar"}
 
 
+def test_a_fresh_beat_of_the_older_lead_counts_at_once():
+    hosts = Hosts("attic", "cellar")
+    hosts.are_linked = False
+    hosts.run(6)
+    assert hosts.running().keys() == {"attic", "cellar"}
+    hosts.up["cellar"].hear("attic", hosts.up["attic"].beat, hosts.now)
+    assert hosts.up["cellar"].lead(hosts.now) == "attic"
+
+
 def test_a_cut_that_is_over_does_not_count_against_a_host():
     hosts = Hosts("attic", "cellar")
     for victim in ("attic", "cellar"):
