@@ -77,6 +77,11 @@ def test_the_laws_hold() -> None:
 
 
 @pytest.mark.proof
+def test_two_leads_that_meet_between_two_beats_do_not_fight() -> None:
+    assert breaches(generate(275), 275) == []
+
+
+@pytest.mark.proof
 @pytest.mark.parametrize(("story", "bug"), BUGS.values(), ids=BUGS)
 def test_a_law_catches_the_bug(story: str, bug: Bug, monkeypatch: pytest.MonkeyPatch) -> None:
     text = f"{HOUSE}{story}\ncheck laws"

@@ -121,7 +121,10 @@ class Candidate:
             return
         if path == _BEATS and event.name != self._name and event.principal is None:
             with suppress(msgspec.DecodeError):
-                if self._election.hear(event.name, _decode_beat(event.value), self._now_s()):
+                beat = _decode_beat(event.value)
+                if self._election.hear(event.name, beat, self._now_s()):
+                    if beat.leads and self._election.beat.leads:
+                        self._beat_at = -math.inf  # it may be back through a third host, and have missed the last beat
                     self._wake.set()
         elif path[:2] == CLAIMS and path[4:] == (INSTANCE,) and event.name == self._name:
             said = value_of(event.value)
