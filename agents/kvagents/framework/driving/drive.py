@@ -185,8 +185,7 @@ class Driver:
             stack.callback(link.on_void(self._on_void))
             if self._turns is not None:
                 stack.callback(self._turns.on_end(partial(self.tell, DeviceMachine.turn, None)))
-            follow_holds = partial(link.subscribe, HOLDS, config=output.path, below=True)
-            stack.callback(link.outputs.holds.listen(output.src, partial(self._on_hold, stack), follow_holds))
+            stack.callback(link.outputs.holds.listen(output.src, partial(self._on_hold, stack), self._follow_holds))
             try:
                 while True:
                     task = self.tell(DeviceMachine.next)
@@ -234,6 +233,16 @@ class Driver:
         """Retry a refused read-back, because the next command may be days away."""
         if self._link.is_refused(self._output.path):
             self._show(self._read_back)
+
+    def _follow_holds(self, hear: Callable[[WatchItem], None]) -> None:
+        """A deposed lead's change of a hold counts if it stands: the remaining one writes only where it disagrees."""
+
+        def hear_void(change: Change) -> None:
+            if change.path.is_below(HOLDS):
+                hear(change)
+
+        self._link.subscribe(HOLDS, hear, config=self._output.path, below=True)
+        self._link.on_void(hear_void)
 
     def _on_void(self, change: Change) -> None:
         if change.path == self._output.src and not change.deleted and self._turns is None:
