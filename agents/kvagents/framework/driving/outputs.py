@@ -73,6 +73,8 @@ class Outputs:
         self._recorded: Final = recorded
         self._records: Final[dict[Path, Record]] = {}
         """By command path."""
+        self._saved: Final[set[Path]] = set()
+        """The command paths whose records this run has written."""
         self._forgotten: Final[set[Path]] = set()
         """The command paths whose records this run has deleted."""
         self._machines: Final[dict[tuple[str, Path], DeviceMachine]] = {}
@@ -131,7 +133,12 @@ class Outputs:
         """Queue the record for a command path."""
         if record != self._records.get(src):
             self._records[src] = record
+            self._saved.add(src)
             self._writer.tell(*self.entry(src))
+
+    def saved(self) -> dict[Path, Any]:
+        """Return the entries of the records that this run has written, and still has."""
+        return dict(self.entry(src) for src in self._records if src in self._saved)
 
     def entry(self, src: Path) -> tuple[Path, Any]:
         """Return the path and the value of the record for `src`."""

@@ -222,7 +222,8 @@ class Agent(Generic[Spec]):
                 services.follower.subscribe(self._courier.place, receive, config=self.root)
             points = self._reporter.points
             if self._seat is not None and self.kind.role in (Role.DRIVER, None):
-                tasks.start_soon(settle_disputes, self._kv, services.follower, self.root, points, self._writer.unsynced)
+                own = partial(self._last_written, services.outputs)
+                tasks.start_soon(settle_disputes, self._kv, services.follower, self.root, points, own)
             tasks.start_soon(self._writer.unsynced.restore, services.kv, lambda path: path in points.sources)
             tasks.start_soon(configuration.follow, partial(self._retry, what="watch the configuration"))
             open = partial(self.kind.open_with, machine=self._machine)
@@ -235,6 +236,9 @@ class Agent(Generic[Spec]):
                             await bindings.apply(await configuration.changed())
             finally:
                 connections.close()
+
+    def _last_written(self, outputs: Outputs) -> dict[Path, Any]:
+        return self._writer.unsynced.values() | outputs.saved()
 
     async def _follow_hosts(self, seat: Seat, follower: Follower) -> None:
         """Write this instance's records over those of a deposed one, whenever a host has returned."""

@@ -6,16 +6,16 @@ until the device next reports, and some never do. A deposed instance also leaves
 
 from __future__ import annotations
 
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from datetime import datetime
-from typing import Final
+from typing import Any, Final
 
 import anyio
 
 from kvagents.framework.tree.declarations import Declarations
 from kvagents.framework.tree.follower import Follower
 from kvagents.framework.tree.kv import WatchItem
-from kvagents.framework.tree.unsynced import Unsynced
 from kvnode.client import ABSENT, CasFailed, Change, Client, KvError, NotFound, Reading, Sibling
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM
@@ -27,8 +27,11 @@ from kvnode.data.system.wakeup import Wakeup
 CATCH_UP_S: Final = 3.0
 """The time in which the rest of a host's changes is expected."""
 
+Own = Callable[[], Mapping[Path, Any]]
+"""Returns the readings and records that this instance has last written."""
 
-async def settle_disputes(kv: Client, follower: Follower, root: Path, points: Declarations, own: Unsynced) -> None:
+
+async def settle_disputes(kv: Client, follower: Follower, root: Path, points: Declarations, own: Own) -> None:
     """Serve the agent at `root` until cancelled. A host that joins or returns shows that by writing its own entry."""
     agent = f"{root[1]}/{root[2]}"
     active_since = SYSTEM.now()
@@ -48,25 +51,25 @@ async def settle_disputes(kv: Client, follower: Follower, root: Path, points: De
             await _restore_replaced(kv, agent, points, own)
 
 
-def _is_state(path: Path, points: Declarations) -> bool:
-    """A press is no state: written again, it would act again."""
+def _is_restorable(path: Path, points: Declarations) -> bool:
+    """A press is not: written again, it would act again."""
     source = points.sources.get(path)
-    return source is not None and not describe(path, source).is_event
+    return path.is_below(COMMANDS) or (source is not None and not describe(path, source).is_event)
 
 
-async def _restore_replaced(kv: Client, agent: str, points: Declarations, own: Unsynced) -> None:
+async def _restore_replaced(kv: Client, agent: str, points: Declarations, own: Own) -> None:
     """A deposed instance may go on for a moment after its node has caught up. Its writes then leave no conflict."""
-    for path in own.paths():
+    for path in own():
         with suppress(NotFound, CasFailed):
             entry = await kv.get(path)
             is_deposed = entry.node != kv.node and agent_of(entry.author) == agent
-            if is_deposed and _is_state(path, points) and (value := own.value_at(path)) is not ABSENT:
+            if is_deposed and _is_restorable(path, points) and (value := own().get(path, ABSENT)) is not ABSENT:
                 await kv.set(path, value, expect=entry.dots)
 
 
 async def _restore(kv: Client, agent: str, points: Declarations, since: datetime) -> None:
     for entry in await kv.conflicts():
-        if _is_state(entry.path, points) or entry.path.is_below(COMMANDS):
+        if _is_restorable(entry.path, points):
             best = _rightful(entry, agent, kv.node, since)
             if best is not None and best.dot != entry.dot:
                 with suppress(KvError):  # a newer write has settled it

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Any, Final, NamedTuple
 
-from kvnode.client import ABSENT, Client, KvError, NotFound, Refused, Written
+from kvnode.client import Client, KvError, NotFound, Refused, Written
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM
 
@@ -40,13 +40,9 @@ class Unsynced:
         """Note that a newer value is on its way."""
         self._readings.pop(path, None)
 
-    def paths(self) -> list[Path]:
-        """Return the paths that have a remembered write."""
-        return list(self._readings)
-
-    def value_at(self, path: Path) -> Any:
-        """Return the value of the last lazy write, or ABSENT if there is none or a newer value is on its way."""
-        return self._readings[path].value if path in self._readings else ABSENT
+    def values(self) -> dict[Path, Any]:
+        """Return the last lazy write to each path, unless a newer value is on its way."""
+        return {path: reading.value for path, reading in self._readings.items()}
 
     async def restore(self, kv: Client, is_fed: Callable[[Path], bool]) -> None:
         """After each reconnect, restore the lost readings of the points that the agent still feeds."""
