@@ -106,7 +106,7 @@ class Link:
         self.shared: Final = shared
         self.machine: Final = services.machine
         self.taken_over: Final = services.taken_over
-        """If the agent has moved to this host, when its former host was last heard."""
+        """If the agent has moved to this host or goes on after a pause, the time since which no instance has worked."""
         self.outputs: Final = services.outputs
         self.reporter: Final = services.reporter
         """`outputs` and `reporter` are meant for the framework's ``Feed`` and ``drive``, not for agents."""

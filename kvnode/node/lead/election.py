@@ -12,7 +12,8 @@ by *witnesses*: the router and the network devices of the house.
    house has no witnesses, this host has not heard the other since it started, or its own devices need a controller.
 5. A lead needs no witness to stay. But while a rival is silent, an agent rests if none of its own devices answers, so
    that it has nothing stale to send when they return.
-6. If two leads meet, the one that has reached more witnesses stays, or else the older one.
+6. If two leads meet, the one that has reached more witnesses stays, or else the older one. A beat from before their
+   separation does not count for that.
 7. A host that has stalled for long enough to be replaced gives up everything, and starts over.
 """
 

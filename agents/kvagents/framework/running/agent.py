@@ -222,8 +222,8 @@ class Agent(Generic[Spec]):
                 services.follower.subscribe(self._courier.place, receive, config=self.root)
             points = self._reporter.points
             if self._seat is not None and self.kind.role in (Role.DRIVER, None):
-                own = partial(self._last_written, services.outputs)
-                tasks.start_soon(settle_disputes, self._kv, services.follower, self.root, points, own)
+                last_written = partial(self._last_written, services.outputs)
+                tasks.start_soon(settle_disputes, self._kv, services.follower, self.root, points, last_written)
             tasks.start_soon(self._writer.unsynced.restore, services.kv, lambda path: path in points.sources)
             tasks.start_soon(configuration.follow, partial(self._retry, what="watch the configuration"))
             open = partial(self.kind.open_with, machine=self._machine)
@@ -256,7 +256,7 @@ class Agent(Generic[Spec]):
                         await self._reporter.restate()
 
     def _taken_over(self) -> datetime | None:
-        """Return since when nothing has been handled, if the agent has just moved here."""
+        """Return since when nothing has been handled, if the agent has just moved here or goes on after a pause."""
         since = None if self._seat is None else self._seat.taken_over
         if since is None or since == self._caught_up_on:
             return None

@@ -16,7 +16,7 @@ import anyio
 from kvagents.framework.tree.declarations import Declarations
 from kvagents.framework.tree.follower import Follower
 from kvagents.framework.tree.kv import WatchItem
-from kvnode.client import ABSENT, CasFailed, Change, Client, KvError, NotFound, Reading, Sibling
+from kvnode.client import ABSENT, CasFailed, Change, Client, KvError, NotFound, Reading, Refused, Sibling
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM
 from kvnode.data.hosts import HOSTS, agent_of
@@ -27,12 +27,14 @@ from kvnode.data.system.wakeup import Wakeup
 CATCH_UP_S: Final = 3.0
 """The time in which the rest of a host's changes is expected."""
 
-Own = Callable[[], Mapping[Path, Any]]
-"""Returns the readings and records that this instance has last written."""
 
+async def settle_disputes(
+    kv: Client, follower: Follower, root: Path, points: Declarations, last_written: Callable[[], Mapping[Path, Any]]
+) -> None:
+    """Serve the agent at `root` until cancelled. A host that joins or returns shows that by writing its own entry.
 
-async def settle_disputes(kv: Client, follower: Follower, root: Path, points: Declarations, own: Own) -> None:
-    """Serve the agent at `root` until cancelled. A host that joins or returns shows that by writing its own entry."""
+    `last_written` returns this instance's readings and records.
+    """
     agent = f"{root[1]}/{root[2]}"
     active_since = SYSTEM.now()
     has_news = Wakeup()
@@ -47,8 +49,8 @@ async def settle_disputes(kv: Client, follower: Follower, root: Path, points: De
         has_news.clear()
         await anyio.sleep(CATCH_UP_S)
         with suppress(KvError):
-            await _restore(kv, agent, points, active_since)
-            await _restore_replaced(kv, agent, points, own)
+            await _restore_conflicts(kv, agent, points, active_since)
+            await _restore_replaced(kv, agent, points, last_written())
 
 
 def _is_restorable(path: Path, points: Declarations) -> bool:
@@ -57,17 +59,18 @@ def _is_restorable(path: Path, points: Declarations) -> bool:
     return path.is_below(COMMANDS) or (source is not None and not describe(path, source).is_event)
 
 
-async def _restore_replaced(kv: Client, agent: str, points: Declarations, own: Own) -> None:
+async def _restore_replaced(kv: Client, agent: str, points: Declarations, own: Mapping[Path, Any]) -> None:
     """A deposed instance may go on for a moment after its node has caught up. Its writes then leave no conflict."""
-    for path in own():
-        with suppress(NotFound, CasFailed):
+    for path, value in own.items():
+        if value is ABSENT or not _is_restorable(path, points):
+            continue
+        with suppress(NotFound, CasFailed, Refused):
             entry = await kv.get(path)
-            is_deposed = entry.node != kv.node and agent_of(entry.author) == agent
-            if is_deposed and _is_restorable(path, points) and (value := own().get(path, ABSENT)) is not ABSENT:
+            if entry.node != kv.node and agent_of(entry.author) == agent:
                 await kv.set(path, value, expect=entry.dots)
 
 
-async def _restore(kv: Client, agent: str, points: Declarations, since: datetime) -> None:
+async def _restore_conflicts(kv: Client, agent: str, points: Declarations, since: datetime) -> None:
     for entry in await kv.conflicts():
         if _is_restorable(entry.path, points):
             best = _rightful(entry, agent, kv.node, since)
