@@ -15,7 +15,6 @@ import trio
 from hypothesis import HealthCheck, settings
 
 from kvnode.data.system.versions import software
-from tests.support.entry_points import cache_entry_points
 from tests.support.fork_server import ForkServer
 from tests.support.logs import logging_restored
 from tests.support.programs import pytest_configure
@@ -42,8 +41,6 @@ if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
     signal.signal(signal.SIGINT, signal.default_int_handler)
 if signal.getsignal(signal.SIGQUIT) is signal.SIG_IGN:
     signal.signal(signal.SIGQUIT, signal.SIG_DFL)
-
-cache_entry_points()
 
 _FORK_SERVER = pytest.StashKey[ForkServer]()
 

@@ -359,7 +359,7 @@ def plugins(monkeypatch: pytest.MonkeyPatch) -> list[list[str]]:
         return program
 
     entries = EntryPoints(EntryPoint(name, "x:y", "kvnode.commands") for name in ("extra", "broken"))
-    monkeypatch.setattr("importlib.metadata.entry_points", lambda group: entries)
+    monkeypatch.setattr("kvnode.data.system.entry_points._read", lambda group, folders: entries)
     monkeypatch.setattr(EntryPoint, "load", load)
     return calls
 

@@ -27,7 +27,6 @@ from typing import Any
 from unittest.mock import patch
 
 from kvnode.data.system.entry_points import AGENTS, COMMANDS, installed
-from tests.support.entry_points import cache_entry_points
 
 ROOT = str(Path(__file__).parents[2])
 MODULES = re.compile(r"kvnode|kvnode\.testing\..*|kvagents\..*|tests\..*")
@@ -204,7 +203,6 @@ def _end_quickly(code: int) -> None:
 def main() -> None:
     for name in PRELOADED:
         import_module(name)
-    cache_entry_points()
     for group in (AGENTS, COMMANDS):
         installed(group)
     gc.freeze()

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import os
+import sys
 from collections.abc import Iterator
 from contextlib import suppress
+from functools import lru_cache
 from typing import TYPE_CHECKING, Any, Final
 
 if TYPE_CHECKING:
-    from importlib.metadata import EntryPoint
+    from importlib.metadata import EntryPoint, EntryPoints
 
 AGENTS: Final = "kvnode.agents"
 COMMANDS: Final = "kvnode.commands"
@@ -18,9 +21,16 @@ _OWN: Final = "kvagents."
 
 def installed(group: str) -> list[EntryPoint]:
     """List the entry points of a group, sorted by name. None of their modules is imported."""
+    folders = tuple((folder, os.stat(folder).st_mtime_ns) for folder in sys.path if os.path.exists(folder))
+    return sorted(_read(group, folders), key=lambda entry: entry.name)
+
+
+@lru_cache(maxsize=16)
+def _read(group: str, folders: tuple[tuple[str, int], ...]) -> EntryPoints:
+    """This opens every installed package, so the result is kept until one of their `folders` changes."""
     from importlib.metadata import entry_points
 
-    return sorted(entry_points(group=group), key=lambda entry: entry.name)
+    return entry_points(group=group)
 
 
 def complaint(entry: EntryPoint, error: Exception) -> str:

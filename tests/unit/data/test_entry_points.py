@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 import sys
 import tomllib
@@ -25,7 +26,7 @@ def project() -> dict[str, Any]:
 def test_entry_points_are_listed_by_name_even_if_they_cannot_load(monkeypatch: pytest.MonkeyPatch):
     named = {"other": "no_such_package.agent:X", "gone": "kvagents.gone.agent:X"}
     entries = EntryPoints(EntryPoint(name, value, AGENTS) for name, value in named.items())
-    monkeypatch.setattr("importlib.metadata.entry_points", lambda group: entries.select(group=group))
+    monkeypatch.setattr("kvnode.data.system.entry_points._read", lambda group, folders: entries.select(group=group))
     assert [entry.name for entry in installed(AGENTS)] == ["gone", "other"]
     assert installed(DEMOS) == []
 
@@ -59,3 +60,12 @@ def test_what_is_missing_comes_with_the_extra():
     assert complaint(ours, lacks) == "No module named 'pyownet'; install it with pip install 'kvnode[onewire]'"
     assert complaint(other, lacks) == "No module named 'pyownet'"
     assert complaint(ours, ValueError()) == "ValueError"
+
+
+def test_packages_are_read_again_only_after_an_installation(tmp_path, monkeypatch: pytest.MonkeyPatch):
+    os.utime(tmp_path, (0, 0))
+    monkeypatch.syspath_prepend(tmp_path)
+    assert installed(AGENTS)[0] is installed(AGENTS)[0]
+    (tmp_path / "valves-1.dist-info").mkdir()
+    (tmp_path / "valves-1.dist-info/entry_points.txt").write_text("[kvnode.agents]\nvalves = valves:Valves\n")
+    assert "valves" in [entry.name for entry in installed(AGENTS)]

@@ -55,6 +55,7 @@ from kvnode.client import Client, KvError
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM
 from kvnode.data.holds import as_program
+from kvnode.data.system.entry_points import AGENTS, installed
 from kvnode.data.system.wakeup import Wakeup
 
 log = logging.getLogger(__name__)
@@ -320,7 +321,5 @@ class Agent(Generic[Spec]):
 @cache
 def _package_of(kind: str) -> dict[str, str]:
     """The installed package that the kind comes from, and its version."""
-    from importlib.metadata import entry_points
-
-    found = [entry.dist for entry in entry_points(group="kvnode.agents", name=kind) if entry.dist is not None]
+    found = [entry.dist for entry in installed(AGENTS) if entry.name == kind and entry.dist is not None]
     return {"package": found[0].name, "version": found[0].version} if found else {}

@@ -18,7 +18,7 @@ pytestmark = pytest.mark.anyio
 
 def installed(monkeypatch: pytest.MonkeyPatch, **kinds: str) -> None:
     entries = EntryPoints(EntryPoint(name, value, registry.GROUP) for name, value in kinds.items())
-    monkeypatch.setattr("importlib.metadata.entry_points", lambda group: entries.select(group=group))
+    monkeypatch.setattr("kvnode.data.system.entry_points._read", lambda group, folders: entries.select(group=group))
 
 
 @pytest.fixture
