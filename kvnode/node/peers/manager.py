@@ -42,6 +42,8 @@ LOOK_MS: Final = 1_000
 """The interval for checking which links are waiting for a reply, while any is."""
 REDIAL_MS: Final = 3_000
 """A link that is younger than this is not replaced."""
+ABANDONED_MS: Final = 1_500
+"""A rival for the lead sends a beat every second. After this much silence, its new link replaces the old one."""
 REST_MS: Final = 60_000
 """How long the liveness task sleeps while there are no links. A new link wakes it."""
 
@@ -301,6 +303,8 @@ class Peers:
             link.connection.close(link.why)
             return
         now = self._clock().mono
+        if link.connection.bytes_per_s is None:
+            self._close_abandoned(hello.name, now)
         link.name, link.session, link.since = hello.name, hello.session, now
         if target is not None:
             target.state, target.error = "linked", ""
@@ -311,6 +315,17 @@ class Peers:
         self._note_local_host(link)
         _log.info("peer linked", extra={"peer": link.name, "address": link.connection.peer})
         self._targets.nudge(now)
+
+    def _close_abandoned(self, name: str, now: int) -> None:
+        """Close the link that a rival has given up during a cut. The replica might prefer it, while both hosts lead."""
+        silence_ms = now - self._driver.heard_at.get(name, now)
+        if name not in self._targets.urgent or silence_ms < ABANDONED_MS:
+            return
+        for old in list(self._links.values()):
+            if old.name == name and old.remote_host and now - old.since >= ABANDONED_MS:
+                old.why = "it is silent, and the peer has a new link"
+                old.connection.close(old.why)
+                self._driver.unlink(old.id)  # before the replica gets the hello
 
     def tell_trust(self, news: bytes) -> None:
         """Send a trust set update to all authenticated nodes."""

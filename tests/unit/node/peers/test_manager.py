@@ -396,6 +396,32 @@ async def test_a_cut_between_real_sockets_heals() -> None:
         await b.until("x", 1)
 
 
+@pytest.mark.parametrize("is_rival", [True, False])
+async def test_a_silent_rivals_new_link_replaces_the_preferred_one(is_rival, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("kvnode.node.peers.manager.ABANDONED_MS", 0)
+    tcp = TcpTransport()
+    calm = replace(FAST_LIVENESS, idle_ms=600_000, answer_ms=600_000, probe_ms=600_000)
+    async with (
+        running_node(TestNode("b"), tcp, listen="127.0.0.1:0", liveness=calm) as b,
+        proxy(b.address.port) as between,
+        running_node(TestNode("a"), tcp, listen="127.0.0.1:0", seeds=[between.address], liveness=calm) as a,
+    ):
+        await a.set("x", 0, AckLevel("peer", 1))
+        (old,) = a.replica.links
+        a.peers.keep_close({"b"} if is_rival else set())
+        between.freeze()
+        async with tcp.dial(a.address) as connection:
+            hello = Hello(1, 1, "kvnode", "b", b.replica.session, None, (), (), None, 0, ())
+            await connection.send(frame(encode(0, hello)))
+            if is_rival:
+                await eventually(
+                    lambda: any(link.name == "b" and not link.dialled for link in a.replica.links.values())
+                )
+            else:
+                await read_all(connection)
+            assert (old not in a.replica.links) == is_rival
+
+
 async def test_a_quiet_link_stays() -> None:
     async with nodes(MemoryTransport(), a=[], b=["a"]) as (_, b):
         await b.until_linked("a")
