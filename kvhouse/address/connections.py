@@ -20,11 +20,19 @@ Connection = tuple[int, int, int]
 
 MAX_CONNECTIONS: Final = 1000
 _TABLES: Final = (FilePath("/proc/net/tcp"), FilePath("/proc/net/tcp6"))
+_COUNTERS: Final = FilePath("/proc/net/snmp")
 _ESTABLISHED: Final = "01"
 _SEGMENT: Final = struct.Struct("!HH8xBBHH2x")
 _HEADER_OF_FIVE_WORDS: Final = 0x50
 _ACK: Final = 0x10
 _WINDOW: Final = 1024
+
+
+def accepted() -> int:
+    """Return the number of TCP connections that this machine has ever accepted. This is much quicker than a list."""
+    lines = _COUNTERS.read_text(encoding="ascii").splitlines()
+    names, numbers = (line.split() for line in lines if line.startswith("Tcp:"))
+    return int(numbers[names.index("PassiveOpens")])
 
 
 def established(address: IPv4Address) -> list[Connection]:

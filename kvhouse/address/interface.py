@@ -17,7 +17,7 @@ from typing import Final
 
 import anyio
 
-from kvhouse.address.connections import Connection, established, tickle
+from kvhouse.address.connections import Connection, accepted, established, tickle
 
 LIFETIME_S: Final = 3
 """Unless it is renewed, the kernel removes the address after this time. So a program that hangs loses it."""
@@ -58,6 +58,8 @@ class Interface:
             raise OSError(errno.ENETUNREACH, "this host is not on its network")
         self._name: Final = name
         self._address: Final = address.packed
+        self._accepted = -1
+        self._connections: list[Connection] = []
 
     def renew(self) -> None:
         """Add the address, or extend its lifetime."""
@@ -78,8 +80,11 @@ class Interface:
             self._send_arp(arp, sender=self._address)
 
     def connections(self) -> list[Connection]:
-        """Return the TCP connections at the address."""
-        return established(IPv4Address(self._address))
+        """Return the TCP connections at the address. Closed ones stay in the list until there is a new one."""
+        if (count := accepted()) != self._accepted:
+            self._accepted = count
+            self._connections = established(IPv4Address(self._address))
+        return self._connections
 
     def tickle(self, connections: list[Connection]) -> None:
         """Make the devices that had these connections with another host dial again."""

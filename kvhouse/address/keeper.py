@@ -31,7 +31,7 @@ RENEW_S: Final = 1.0
 ANNOUNCEMENTS: Final = 3
 """The address is announced this many times after each change among the hosts. Another lead may have had it."""
 LIST_S: Final = 10.0
-"""The interval at which the standbys get the list of connections. Reading it takes some milliseconds."""
+"""The standbys get the list of connections whenever it changes, and again at this interval."""
 PATIENCE_S: Final = 10.0
 """A failure is reported after this time. A former lead may answer for a few seconds."""
 _RECORD: Final = Path((ADDRESS,))
@@ -68,6 +68,8 @@ class _Keeper:
         self._worked_at = SYSTEM.steady()
         self._inherited: list[Connection] = []
         """The connections to the address that another host has last reported."""
+        self._listed: list[Connection] = []
+        self._listed_at = -math.inf
         seat.on_change(self._changed.set)
 
     async def hear_connections(self) -> None:
@@ -77,8 +79,14 @@ class _Keeper:
                 async with self._kv.events(_CONNECTIONS) as events:
                     async for event in events:
                         if event.node != self._seat.node:
-                            self._inherited = msgspec.convert(event.value, list[Connection])
+                            self._inherit(msgspec.convert(event.value, list[Connection]))
             await anyio.sleep(RENEW_S)
+
+    def _inherit(self, connections: list[Connection]) -> None:
+        if connections != self._inherited:
+            self._inherited = connections
+            if self._seat.is_here:
+                self._changed.set()
 
     async def run(self) -> None:
         """Hold the address whenever this host is elected, until cancelled."""
@@ -108,25 +116,32 @@ class _Keeper:
             finally:
                 with suppress(OSError):
                     interface.remove()
+            await self._share(interface.connections())  # devices may have dialled this host after it was replaced
 
     async def _hold(self, interface: Interface) -> None:
-        announcements, listed_at = ANNOUNCEMENTS, -math.inf
+        announcements = ANNOUNCEMENTS
         while self._seat.is_here and await self._node_answers():
             interface.renew()
             if announcements:
                 announcements -= 1
-                listed_at = -math.inf
+                self._listed_at = -math.inf
                 interface.announce()
                 interface.tickle(self._inherited)
-            if NAME in self._seat.standing.covered and SYSTEM.steady() >= listed_at + LIST_S:
-                listed_at = SYSTEM.steady()
-                with anyio.move_on_after(RENEW_S), suppress(KvError):
-                    await self._kv.send(_CONNECTIONS, interface.connections())
+            if NAME in self._seat.standing.covered:
+                await self._share(interface.connections())
             await self._report(None)
             self._changed.clear()
             await self._changed.wait(until_next(RENEW_S))
             if self._changed.is_set():
-                announcements = ANNOUNCEMENTS
+                # An offline host would draw the devices away from its successor as soon as its cable is back.
+                announcements = 0 if self._seat.standing.offline else ANNOUNCEMENTS
+
+    async def _share(self, connections: list[Connection]) -> None:
+        if connections != self._listed or SYSTEM.steady() >= self._listed_at + LIST_S:
+            with anyio.move_on_after(RENEW_S), suppress(KvError):
+                await self._kv.send(_CONNECTIONS, connections)
+                self._listed = connections
+                self._listed_at = SYSTEM.steady()
 
     async def _node_answers(self) -> bool:
         """Return False if the node hangs, so that another host is about to take over."""

@@ -252,6 +252,12 @@ def test_a_full_disk_is_named_on_every_page(tab, web):
     expect(tab.page.get_by_role("alert")).to_have_count(0)
 
 
+def test_a_quiet_page_probes_its_connection(tab):
+    with tab.page.expect_websocket() as opened:
+        tab.open("#/value/home.pir.humidity")
+    assert opened.value.wait_for_event("framereceived", lambda text: "pong" in text, timeout=19_000)
+
+
 def test_a_page_that_wakes_is_not_live_until_the_server_has_answered(tab, web):
     page = tab.open("#/value/home.pir.humidity")
     expect(page.locator(".state")).to_contain_text("live")

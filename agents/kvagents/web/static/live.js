@@ -13,6 +13,8 @@ const AGAIN_MS = [200, 300, 300, 500, 1000, 1000, 2000, 2000, 5000];
 const pause = (/** @type {number} */ failures) => AGAIN_MS[Math.min(failures, AGAIN_MS.length - 1)];
 /** Two missed heartbeats. A pulled cable does not close the socket. */
 const SILENCE_MS = 45_000;
+/** After this much silence, a visible page sends a ping. A host that has taken over the address answers with a reset. */
+const QUIET_MS = 5000;
 /** After a sleep, the server has this long to prove that the connection still works. */
 const PING_MS = 2000;
 /** A timer that is this late shows that the device has slept. */
@@ -213,13 +215,18 @@ class Live {
     };
     const giveUp = (this.giveUp = () => (socket.close(), closed()));
     let watchdog = setTimeout(giveUp, SILENCE_MS);
+    /** @type {ReturnType<typeof setTimeout> | undefined} */
+    let probe;
     socket.onmessage = (event) => {
+      clearTimeout(probe);
+      probe = setTimeout(() => document.hidden || this.#send({ ping: true }), QUIET_MS);
       clearTimeout(watchdog);
       watchdog = setTimeout(giveUp, SILENCE_MS);
       this.#take(JSON.parse(event.data));
     };
     socket.onclose = () => closed();
     const closed = () => {
+      clearTimeout(probe);
       clearTimeout(watchdog);
       if (this.socket !== socket) return;
       this.socket = null;

@@ -1,0 +1,74 @@
+"""The house's address: which connections a new holder resets, and when a holder announces itself."""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from types import SimpleNamespace
+
+import anyio
+import pytest
+
+from kvnode.testing.house import House, run_house
+from kvnode.testing.house.address import Interface
+from kvnode.testing.house.network import running_place
+
+PAGE = (27580, 0x0A000005, 40000)
+
+
+@pytest.fixture
+def lan(monkeypatch: pytest.MonkeyPatch) -> SimpleNamespace:
+    """The connections of each host, and what it has sent."""
+    lan = SimpleNamespace(connections=defaultdict(list), tickled=defaultdict(set), announced=Counter())
+    monkeypatch.setattr(Interface, "connections", lambda _: list(lan.connections[running_place()]))
+    monkeypatch.setattr(Interface, "tickle", lambda _, connections: lan.tickled[running_place()].update(connections))
+    monkeypatch.setattr(Interface, "announce", lambda _: lan.announced.update([running_place()]))
+    return lan
+
+
+async def build(house: House) -> None:
+    house.add_router()
+    await house.add_address()
+    for host in ("attic", "cellar"):
+        await house.add_host(host)
+    await anyio.sleep(27)
+    assert house.network.holders("router") == ["attic"]
+
+
+def test_a_young_connection_is_reset(lan):
+    async def story(house: House) -> None:
+        await build(house)
+        lan.connections["attic"].append(PAGE)
+        await anyio.sleep(1.1)
+        house.power_off("attic")
+        await anyio.sleep(5)
+
+    run_house(story)
+    assert lan.tickled["cellar"] == {PAGE}
+
+
+def test_a_connection_to_a_deposed_holder_is_reset(lan):
+    async def story(house: House) -> None:
+        await build(house)
+        house.network.unplugged.add("attic")
+        await anyio.sleep(30)
+        house.network.heal()
+        lan.connections["attic"].append(PAGE)
+        await anyio.sleep(10)
+        assert house.network.holders("router") == ["cellar"]
+
+    run_house(story)
+    assert lan.tickled["cellar"] == {PAGE}
+
+
+def test_a_holder_that_returns_does_not_draw_the_devices_back(lan):
+    async def story(house: House) -> None:
+        await build(house)
+        house.network.unplugged.add("attic")
+        house.cut("attic", "cellar")
+        await anyio.sleep(3.5)
+        lan.announced.clear()
+        house.network.unplugged.clear()  # the hosts take a moment longer to link
+        await anyio.sleep(2)
+
+    run_house(story)
+    assert lan.announced.keys() == {"cellar"}
