@@ -35,9 +35,18 @@ from kvnode.data.hosts import SILENCE_S
 START_S: Final = 10.0
 STOP_S: Final = 3.0
 LOOK_EVERY_S: Final = 5.0
+ROAMING_LOOK_EVERY_S: Final = 1.0
 LOOK_S: Final = 2.0
 LOOKS: Final = 3
 """A gateway that misses this many heartbeats is lost. UDP reports no disconnect, and xknx would wait over a minute."""
+GAP_S: Final = 2.0
+"""A gateway drops a tunnel that does not acknowledge a telegram within this time."""
+SETTLE_S: Final = 4.5
+"""Hosts can be apart for this long after the start of a much shorter cut, because TCP doubles its pauses."""
+DOUBT_S: Final = 12.0
+"""This long after the start of a cut, the agent has either kept the lead or left its tunnel."""
+_DISCONNECT_REQUEST: Final = bytes.fromhex("06100209")
+"""The start of that frame."""
 
 
 class Urgency(IntEnum):
@@ -95,6 +104,8 @@ class KnxConnection:
         self._polls_changed = anyio.Event()
         self._awake_at = math.inf
         self._is_outdated = False
+        self._answered_at = math.inf
+        self._cut_at = -math.inf
         self.lost: Final = anyio.Event()
         self.roams: Callable[[], bool] = lambda: False
         """Returns True if another host could take over the bus."""
@@ -111,6 +122,19 @@ class KnxConnection:
             self.lost.set()
         self._awake_at = now
         return self._is_outdated
+
+    def since_cut_s(self) -> float:
+        """Return the time since the gateway last fell silent while another host could take over, or infinity."""
+        self._look_for_gap()
+        return SYSTEM.steady() - self._cut_at
+
+    def may_disconnect(self) -> bool:
+        """Return False after a hang or a cut: a request to disconnect could close the tunnel of the next lead."""
+        return not self.is_outdated() and self.since_cut_s() >= DOUBT_S
+
+    def _look_for_gap(self) -> None:
+        if SYSTEM.steady() >= self._answered_at + GAP_S and self.roams():
+            self._cut_at = self._answered_at
 
     @property
     def waiting(self) -> int:
@@ -228,8 +252,9 @@ class KnxConnection:
     async def _check_tunnel(self) -> None:
         """Ask the gateway whether it still knows of this tunnel. TCP needs it too: a pulled cable is silent."""
         tunnel: Any = self._xknx.knxip_interface._interface  # xknx has no public accessor
+        self._answered_at = SYSTEM.steady()
+        await anyio.sleep(ROAMING_LOOK_EVERY_S)  # the points have not set `roams` yet
         while True:
-            await anyio.sleep(LOOK_EVERY_S)
             for _ in range(LOOKS):
                 if tunnel.communication_channel is None:
                     return
@@ -239,6 +264,9 @@ class KnxConnection:
                     break
             else:
                 raise Lost("unreachable", f"the KNX gateway {self._bus} does not answer")
+            self._look_for_gap()
+            self._answered_at = SYSTEM.steady()
+            await anyio.sleep(ROAMING_LOOK_EVERY_S if self.roams() else LOOK_EVERY_S)
 
     def take(self, telegram: Telegram) -> None:
         """Handle an incoming telegram."""
@@ -270,7 +298,7 @@ Connection = KnxConnection  # its former name
 
 
 class _Outlet:
-    """Stands in for xknx's UDP socket, and drops what an outdated connection would send."""
+    """Stands in for xknx's UDP socket, and drops the frames that could hit another host's tunnel."""
 
     def __init__(self, socket: Any, connection: KnxConnection) -> None:
         self._socket: Final = socket
@@ -280,6 +308,8 @@ class _Outlet:
         return getattr(self._socket, name)
 
     def sendto(self, data: bytes, addr: tuple[str, int]) -> None:
+        if data.startswith(_DISCONNECT_REQUEST) and not self._connection.may_disconnect():
+            return
         if not self._connection.is_outdated():
             self._socket.sendto(data, addr)
 
@@ -304,9 +334,13 @@ async def connected(bus: Bus, secrets: Mapping[str, Any]) -> AsyncGenerator[KnxC
             tasks.start_soon(connection.run)
             yield connection
             tasks.cancel_scope.cancel()
+    except* Lost:
+        if (wait_s := SETTLE_S - connection.since_cut_s()) > 0 and not connection.is_outdated():
+            await anyio.sleep(wait_s)  # with a new tunnel at once, two leads would both act on a press
+        raise
     finally:
         tunnel: Any = xknx.knxip_interface._interface
-        if connection.is_outdated() and hasattr(tunnel, "communication_channel"):
+        if not connection.may_disconnect() and hasattr(tunnel, "communication_channel"):
             tunnel.communication_channel = None  # or xknx would wait for an answer to its request to disconnect
         # xknx first flushes its queue, to a gateway that may be gone.
         with anyio.move_on_after(STOP_S, shield=True):

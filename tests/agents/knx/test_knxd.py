@@ -12,7 +12,7 @@ import pytest
 @pytest.mark.proof
 @pytest.mark.needs("knxd", "knxtool", "unshare", "ip")
 @pytest.mark.timeout(300)
-@pytest.mark.parametrize("program", ["with_knxd", "with_routing"])
+@pytest.mark.parametrize("program", ["with_knxd", "with_routing", "with_two_leads"])
 def test_in_a_network_of_its_own(program: str, capsys: pytest.CaptureFixture[str]) -> None:
     command = ["unshare", "--net", sys.executable, "-m", f"tests.agents.knx.{program}"]
     done = subprocess.run(

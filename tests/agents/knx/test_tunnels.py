@@ -94,6 +94,35 @@ async def test_after_a_hang_the_channel_may_be_another_hosts(roams: bool, monkey
 
 
 @pytest.mark.anyio
+@pytest.mark.parametrize(
+    ("roams", "pauses_s", "is_closed"),
+    [
+        pytest.param(True, [1, 1, 1, 1], True, id="no cut"),
+        pytest.param(True, [1, 2.5], False, id="in a cut"),
+        pytest.param(True, [2.5, 1], False, id="just after a cut"),
+        pytest.param(True, [2.5, *[1] * 11], True, id="long after a cut"),
+        pytest.param(False, [1, 2.5], True, id="on the only host"),
+    ],
+)
+async def test_after_a_cut_the_channel_is_left_alone(roams, pauses_s, is_closed, monkeypatch: pytest.MonkeyPatch):
+    clock = SimpleNamespace(now=0.0, steady=lambda: clock.now)
+    monkeypatch.setattr(bus, "SYSTEM", clock)
+    monkeypatch.setattr(bus, "LOOK_EVERY_S", 0.001)
+    monkeypatch.setattr(bus, "ROAMING_LOOK_EVERY_S", 0.001)
+    gateway = Gateway(lamps())
+    async with anyio.create_task_group() as tasks:
+        where = Bus("127.0.0.1", await tasks.start(gateway.run, "127.0.0.1", 0))
+        async with bus.connected(where, {}) as tunnel:
+            tunnel.roams = lambda: roams
+            for pause_s in pauses_s:
+                gateway.heartbeats = 0
+                await eventually(lambda: gateway.heartbeats >= 2)
+                clock.now += pause_s
+        tasks.cancel_scope.cancel()
+    assert len(gateway._tunnels) == (0 if is_closed else 1)
+
+
+@pytest.mark.anyio
 async def test_secrets_reach_xknx(monkeypatch: pytest.MonkeyPatch):
     configs: list[Any] = []
 
