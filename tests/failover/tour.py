@@ -213,6 +213,24 @@ class Tour:
         self.recovery(lambda: hang(victim), without=victim)
         self.let_return(victim, wake)
 
+    def split(self) -> None:
+        """The lead keeps only the router, and the others open the door. It does not open again when they meet."""
+        lead, others = self.lead(), self.standbys()
+        addresses = [f"10.77.0.{self.hosts.index(host) + 1}" for host in others]
+        cuts = [(lead, address) for address in (*addresses, DEVICES)] + [(host, ROUTER) for host in others]
+        for host, address in cuts:
+            ip(f"route add blackhole {address}", host.enter)
+        time.sleep(AWAY_S)
+        until(self.bus.works, "the door")
+        self.bus.drain()
+        openings = self.bus.writes["1/0/1"]
+        for host, address in cuts:
+            ip(f"route del blackhole {address}", host.enter)
+        self.lead()
+        time.sleep(QUIET_S)
+        assert self.bus.writes["1/0/1"] == openings, "the door has opened again"
+        self.recovery(lambda: None, without=lead)
+
     def show_roles(self) -> None:
         lead, standby = self.lead(), self.standbys()[0]
         rows = [line.split()[:2] for line in standby.kv("status").splitlines()]
@@ -296,6 +314,7 @@ class Tour:
             self.reboot_router,
             self.lose_last_writes,
             self.hang_with_a_message,
+            self.split,
         )
         for step in steps:
             step()

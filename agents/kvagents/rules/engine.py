@@ -179,7 +179,9 @@ class Engine:
         if not fact.trouble:
             if not is_quiet and (is_event or self._last_values.get(path, fact.value) != fact.value):
                 age_s = 0.0 if fact.time is None else (now - fact.time).total_seconds()
-                self._trigger(path, Trigger(fact.value, self._last_values.get(path), age_s), now, fact.author)
+                elsewhere = fact.time if fact.is_remote else None
+                trigger = Trigger(fact.value, self._last_values.get(path), age_s, written_elsewhere=elsewhere)
+                self._trigger(path, trigger, now, fact.author)
             self._last_values[path] = fact.value
         elif fact.value is not None:
             self._last_values.setdefault(path, fact.value)

@@ -224,7 +224,8 @@ class Evaluator:
             return
         if self._may_run(running, now, is_counted=trigger.is_foreign):
             self._prepare(running, now, given)
-            self._steps.start(running, "do", running.cause, now, given)
+            done = self._outputs.done_elsewhere(running.rule, trigger.written_elsewhere)
+            self._steps.start(running, "do", running.cause, now, given, done)
 
     def _is_late(self, running: Running, trigger: Trigger, now: datetime) -> bool:
         """A cut makes one change late. If the next is late too, a clock is probably wrong."""

@@ -20,12 +20,17 @@ class Listeners:
 
     def __init__(self) -> None:
         self._records: Final[dict[Path, dict[Path, _Record]]] = {}
+        self._carried_out: Final[dict[Path, str]] = {}
+        """The ID of the last command that has reached each device. This covers actions too, which take no wishes."""
 
     def take(self, path: Path, value: Any) -> Path:
         """Note a record, or that it is gone. Returns its command path."""
         agent, command = Path(path[len(COMMANDS) :][:2]), Path(path[len(COMMANDS) + 2 :])
+        last = Last.from_record(value)
+        if last is not None and last.result.is_carried_out:
+            self._carried_out[command] = last.dot
         if (decision := Decision.from_record(value)) is not None:
-            self._records.setdefault(command, {})[agent] = _Record(decision, Last.from_record(value))
+            self._records.setdefault(command, {})[agent] = _Record(decision, last)
         elif command in self._records:
             self._records[command].pop(agent, None)
         return command
@@ -51,6 +56,10 @@ class Listeners:
     def have_heard(self, command: Path, present: Fact) -> bool:
         """Return True if an agent has recorded an outcome for what `command` holds at `present`."""
         return any(one.last is not None and one.last.dot == present.dot for one in self._of(command))
+
+    def have_carried_out(self, command: Path, present: Fact) -> bool:
+        """Return True if an agent has sent its device what `command` holds at `present`."""
+        return self._carried_out.get(command) == present.dot
 
     def _of(self, command: Path) -> list[_Record]:
         return list(self._records.get(command, {}).values())

@@ -19,7 +19,7 @@ from typing import Any, Final
 from kvagents.framework import NOTHING
 from kvagents.rules.facts import Fact, Facts
 from kvagents.rules.listeners import Listeners
-from kvagents.rules.rule import AUTHOR, Write
+from kvagents.rules.rule import AUTHOR, Rule, Write
 from kvagents.rules.running import Running
 from kvagents.rules.state import Want
 from kvnode.core.path import Path
@@ -95,6 +95,19 @@ class Outputs:
     def writers(self, path: Path) -> list[Running]:
         """The rules that may set a value."""
         return [self._rules[rule] for rule in self._writers.get(path, ()) if rule in self._rules]
+
+    def done_elsewhere(self, rule: Rule, since: datetime | None) -> frozenset[Path]:
+        """Return the rule's actions, such as presses, that the other side of a split has carried out `since`."""
+        if since is None:
+            return frozenset()
+        done = set()
+        for write in rule.writes:
+            command = self._facts[write.command]
+            is_by_twin = write.is_action and command.is_remote and command.author == rule.author
+            is_later = command.time is not None and command.time >= since
+            if is_by_twin and is_later and self.listeners.have_carried_out(write.command, command):
+                done.add(write.path)
+        return frozenset(done)
 
     def caused(self, path: Path, chain: tuple[str, ...], now: datetime, value: Any = NOTHING) -> None:
         """Record the chain of rules that led to a write or event at `path`."""

@@ -35,6 +35,8 @@ class Trigger(NamedTuple):
     age_s: float = 0.0
     is_foreign: bool = False
     """True if a rule of another agent has caused it."""
+    written_elsewhere: datetime | None = None
+    """The time of a change that comes from another host, by that host's clock."""
 
 
 @dataclass(slots=True, eq=False)

@@ -73,7 +73,7 @@ class Steps:
         *,
         only: Callable[[Write | Send], bool] | None = None,
     ) -> None:
-        """Start ``do`` or ``else``, or `only` some of their actions. Other rules have the `returned` paths."""
+        """Start ``do`` or ``else``, or `only` some of their actions. The `returned` paths are left to others."""
         rule, state = running.rule, running.state
         steps = rule.do if did == "do" else rule.otherwise
         if only is not None:

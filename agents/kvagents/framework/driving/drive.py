@@ -109,6 +109,9 @@ async def drive(
     try:
         driver.tell(DeviceMachine.away, outputs.absent.get(output.path))
         await driver.find_state(read, is_new=is_new)
+        if link.roams and output.rules.is_action and not is_new:
+            for other in await outputs.of_other_hosts(output.src):
+                driver.tell(DeviceMachine.executed_elsewhere, other)
         await driver.run(apply, ask, join)
     finally:
         del outputs.drivers[output.path]

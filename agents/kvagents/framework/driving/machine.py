@@ -177,6 +177,11 @@ class DeviceMachine:
         why = "its host had lost the lead"
         part.record = replace(part.record, last=Last(order.dot, Result(Outcome.OVERRULED, why)))
 
+    def executed_elsewhere(self, part: Part, record: Record) -> None:
+        """Another lead has left this record while the binding was down. Its action must not be carried out again."""
+        if record.time is not None and (part.record.time is None or record.time > part.record.time):
+            part.earlier = part.record = record
+
     def turn(self, part: Part, order: Order | None) -> None:
         """The writer that has the turn gives a setpoint; or, with None, no writer has it any more."""
         if order is None:

@@ -100,9 +100,14 @@ class Outputs:
 
     def _take(self, src: Path, value: Any) -> None:
         if isinstance(value, dict):
-            time = value["time"] if isinstance(value.get("time"), datetime) else None
-            record = Record(time, str(value.get("dot", "")), Last.from_record(value), Decision.from_record(value))
-            self._records.setdefault(src, record)
+            self._records.setdefault(src, _record(value))
+
+    async def of_other_hosts(self, src: Path) -> list[Record]:
+        """Return the versions of a record in the tree that other hosts have written."""
+        with anyio.move_on_after(AGAIN_S), suppress(KvError):
+            versions = (await self._kv.get(self._place / src)).siblings
+            return [_record(one.value) for one in versions if one.node != self._kv.node and isinstance(one.value, dict)]
+        return []
 
     async def recall(self, output: Output) -> Record:
         """Return the record of an output.
@@ -241,3 +246,8 @@ class Outputs:
             self.absent[entry] = reason
         if reason != before and entry in self.drivers:
             self.drivers[entry].tell(DeviceMachine.away, reason)
+
+
+def _record(value: dict[str, Any]) -> Record:
+    time = value["time"] if isinstance(value.get("time"), datetime) else None
+    return Record(time, str(value.get("dot", "")), Last.from_record(value), Decision.from_record(value))
