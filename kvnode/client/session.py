@@ -235,7 +235,7 @@ class Session:
             await ended
         except BaseException:
             if self._calls.by_id.pop(request.id, None) is not None and call.sent:
-                self.send(p.Cancel(request.id))
+                self._withdraw(call)
             raise
         try:
             return result_of(call)
@@ -294,6 +294,12 @@ class Session:
             self._full.set()
         elif call.read and connection.queued_frames >= READS_AT_ONCE:
             connection.push()
+
+    def _withdraw(self, call: Call) -> None:
+        """Cancel a call before the connection can close. A node that hangs would carry it out whenever it wakes up."""
+        if self._connection is not None:
+            self.send(p.Cancel(call.id))
+            self._connection.push()
 
     def send(self, message: p.Message) -> None:
         """Send a message that expects no reply. It is dropped while disconnected."""
@@ -385,7 +391,7 @@ class Session:
     def _fail_overdue(self, now: float) -> None:
         for call in self._calls.overdue(now, self._suspended()):
             if call.sent:
-                self.send(p.Cancel(call.id))
+                self._withdraw(call)
                 call.fail(unavailable("the node did not answer in time", call.outcome, "timeout"))
             elif call.refusal is not None:
                 call.fail(error(call.refusal.code, call.refusal.message))
@@ -403,6 +409,9 @@ class Session:
             self._pinged = now
             self.send(p.Ping(self.next_id()))
         elif now >= self._pinged + wait:
+            for call in self._calls:
+                if call.sent:
+                    self._withdraw(call)
             connection.close(f"nothing was heard for {now - self._heard:.1f} s")
             return float("inf")
         return self._pinged + wait
