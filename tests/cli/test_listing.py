@@ -259,6 +259,11 @@ def test_status(kv: Kv, fake: FakeClient) -> None:
     assert "its clock is ahead (3 times)" in out
 
 
+def test_status_does_not_call_an_unheard_host_linked(kv: Kv, fake: FakeClient) -> None:
+    fake.answer = {**STATUS, "hosts": {"b": {"role": "unheard", "runs": [], "witnesses": []}}}
+    assert ["b", "silent", "0", "h:1"] in [line.split() for line in kv("status").out.splitlines()]
+
+
 def test_status_of_an_older_or_newer_node(kv: Kv, fake: FakeClient) -> None:
     fake.answer = {"node": "a", "news": 1}
     assert kv("status").code == 0

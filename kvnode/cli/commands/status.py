@@ -50,8 +50,9 @@ def _show(out: Output, found: dict[str, Any]) -> None:
         error = f": {store['error']}" if store.get("error") else ""
         lost = "; it lost data that has not been recovered from a peer yet" if store.get("doubted") else ""
         out.line(printable(f"store {store.get('state', '?')}{error}{lost}"))
-    _hosts(out, found.get("hosts", {}))
-    _peers(out, found.get("peers", []))
+    hosts = found.get("hosts", {})
+    _hosts(out, hosts)
+    _peers(out, found.get("peers", []), {name for name, host in hosts.items() if host["role"] == "unheard"})
     _reports(out, found.get("reports", []))
 
 
@@ -65,7 +66,7 @@ def _hosts(out: Output, hosts: dict[str, dict[str, Any]]) -> None:
     table.end()
 
 
-def _peers(out: Output, peers: list[dict[str, Any]]) -> None:
+def _peers(out: Output, peers: list[dict[str, Any]], unheard: set[str]) -> None:
     if not peers:
         out.line("no peers")
         return
@@ -73,9 +74,10 @@ def _peers(out: Output, peers: list[dict[str, Any]]) -> None:
     table = Table(out, ("PEER", "STATE", "LAG", "ADDRESS", "LAST ERROR"))
     for peer in peers:
         lag = peer.get("lag")
+        state = str(peer.get("state", "?"))
         table.add(
             str(peer.get("name") or "?"),
-            str(peer.get("state", "?")),
+            "silent" if state == "linked" and peer.get("name") in unheard else state,
             "partial" if peer.get("partial") else "?" if lag is None else str(lag),
             str(peer.get("address") or "-"),
             str(peer.get("error") or ""),
