@@ -27,6 +27,9 @@ from kvhouse.supervisor import Program, Supervisor, reporting
 from kvnode.cli.address import is_served
 from kvnode.cli.errors import Exit
 
+MAX_SCRATCH_BYTES: Final = 30
+"""A longer TMPDIR leaves too little room for the paths of a simulation's sockets."""
+_SHORT: Final = "/tmp"  # noqa: S108 - only the parent of a private folder with a random name
 _SHARED: Final = (
     "anyio._backends._asyncio",
     "cryptography.hazmat.backends.openssl.backend",
@@ -120,7 +123,8 @@ def run(request: Request) -> int:
     code: int = Exit.OK
     with ExitStack() as stack:
         if request.simulate:
-            scratch = stack.enter_context(tempfile.TemporaryDirectory(prefix="kv-"))
+            parent = _SHORT if len(tempfile.gettempdirb()) > MAX_SCRATCH_BYTES else None
+            scratch = stack.enter_context(tempfile.TemporaryDirectory(prefix="kv-", dir=parent))
             os.environ.update(XDG_STATE_HOME=scratch, XDG_CONFIG_HOME=scratch)
             for name in [name for name in os.environ if name.startswith("KVNODE_")]:  # such as peers
                 del os.environ[name]

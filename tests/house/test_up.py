@@ -136,6 +136,7 @@ def test_a_simulated_house_is_changed_exported_and_renamed(root: Path) -> None:
     machine, house = Machine(root / "a", "attic"), root / "house"
     house.mkdir()
     file = Path(shutil.copy(FIXTURE / "house.yaml", house))
+    machine.env["TMPDIR"] = tempfile.mkdtemp(prefix="too-long-for-sockets-" * 4, dir=root)
     with machine.up(house, "--simulate"):
         machine.until("home.hall.motion", "false")
         # The replay below needs this first value, and series records nothing from before its own start.
