@@ -22,6 +22,9 @@ class Line:
         self.frames.append(frame)
         return True
 
+    def push(self) -> None:
+        pass
+
 
 async def test_a_call_that_ran_out_during_a_suspension_is_not_sent() -> None:
     machine, line = Machine(), Line()
@@ -38,7 +41,7 @@ async def test_a_call_that_ran_out_during_a_suspension_is_not_sent() -> None:
         machine.suspend(DAY_S)
         tasks.start_soon(session.call, p.Ping(session.next_id()), HOUR_S)
         await anyio.wait_all_tasks_blocked()
-        session.up(line, p.ServerHello(1, "a", 1))  # type: ignore[arg-type]  # only `queue` is used
+        session.up(line, p.ServerHello(1, "a", 1))
         assert line.frames == [framed(p.Ping(2))]
         await anyio.wait_all_tasks_blocked()
         tasks.cancel_scope.cancel()
