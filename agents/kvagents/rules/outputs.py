@@ -30,6 +30,8 @@ CAUSED_WITHIN: Final = timedelta(seconds=10)
 """A change within this time of a rule's write is attributed to that rule."""
 TRAVEL_TIME: Final = timedelta(minutes=2)
 """A blind or dimmer that moves within this time of a command is following it, and was not moved by hand."""
+REACTION_TIME: Final = timedelta(minutes=1)
+"""A command that is dated further after a change is not the reaction to it, but comes from a wrong clock."""
 
 Commands = Callable[[Running], dict[Path, Any]]
 """Returns the map that collects a rule's pending commands."""
@@ -104,8 +106,8 @@ class Outputs:
         for write in rule.writes:
             command = self._facts[write.command]
             is_by_twin = write.is_action and command.is_remote and command.author == rule.author
-            is_later = command.time is not None and command.time >= since
-            if is_by_twin and is_later and self.listeners.have_carried_out(write.command, command):
+            is_reaction = command.time is not None and since <= command.time <= since + REACTION_TIME
+            if is_by_twin and is_reaction and self.listeners.have_carried_out(write.command, command):
                 done.add(write.path)
         return frozenset(done)
 
