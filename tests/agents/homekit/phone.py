@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import socket
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from types import SimpleNamespace
 from typing import Any
@@ -12,7 +12,7 @@ from typing import Any
 from aiohomekit.characteristic_cache import CharacteristicCacheMemory
 from aiohomekit.controller.ip.discovery import IpDiscovery
 from aiohomekit.controller.ip.pairing import IpPairing
-from aiohomekit.exceptions import HomeKitException
+from aiohomekit.exceptions import AuthenticationError, HomeKitException
 from aiohomekit.model.characteristics import CharacteristicsTypes
 from aiohomekit.model.feature_flags import FeatureFlags
 from aiohomekit.uuid import normalize_uuid
@@ -103,3 +103,11 @@ def phone() -> Iterator[Phone]:
         made = Phone(stack.enter_context(start_blocking_portal()))
         stack.callback(made.close)
         yield made
+
+
+def pair_patiently(pair: Callable[[], Any]) -> Any:
+    """HAP-python drops leading zeros that aiohomekit keeps, so about one handshake in a hundred refuses the code."""
+    for _ in range(2):
+        with suppress(AuthenticationError):
+            return pair()
+    return pair()

@@ -17,7 +17,7 @@ from aiohomekit.zeroconf import ZeroconfServiceListener
 from zeroconf.asyncio import AsyncServiceBrowser, AsyncZeroconf
 
 from kvnode.client import sync
-from tests.agents.homekit.phone import Phone, phone
+from tests.agents.homekit.phone import Phone, pair_patiently, phone
 from tests.failover.lan import ADDRESS, DEVICES, ROUTER, Host, Machine, make_switch, until
 
 HOSTS = {"attic": "10.77.0.1", "cellar": "10.77.0.2"}
@@ -79,7 +79,7 @@ def follow(iphone: Phone, attic: Host, cellar: Host, address: str) -> None:
     until(lambda: call(discovered, controller)[0].description.addresses == [address or HOSTS["attic"]], "its address")
     (bridge,) = call(discovered, controller)
     code = json.loads(attic.kv("--format", "json", "homekit", "pair"))["code"]
-    keys = call(call(bridge.async_start_pairing, "phone"), code).pairing_data
+    keys = pair_patiently(lambda: call(call(bridge.async_start_pairing, "phone"), code)).pairing_data
     iphone.pairing = call(controller.load_pairing, "phone", keys)
     until(lambda: call(discovered, controller)[0].paired, "the announcement of the pairing")
     numbers = iphone.look()

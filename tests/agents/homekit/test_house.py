@@ -12,7 +12,7 @@ from aiohomekit.exceptions import AuthenticationError
 
 from kvnode.cli.ports import free_port
 from kvnode.client import Refused, sync
-from tests.agents.homekit.phone import NO_RESPONSE, Phone, phone
+from tests.agents.homekit.phone import NO_RESPONSE, Phone, pair_patiently, phone
 from tests.support.houses import RealHouse, real_house
 from tests.support.nodes import wait_for
 
@@ -50,7 +50,7 @@ def code_of(house: RealHouse) -> dict[str, str]:
 
 def pair(house: RealHouse, iphone: Phone, port: int) -> None:
     house.until("@.status.agent.homekit.house", lambda status: "paired" in status)
-    iphone.pair(port, code_of(house)["code"])
+    pair_patiently(lambda: iphone.pair(port, code_of(house)["code"]))
     house.until("@.homekit.house", bool)
     iphone.connect()
 
