@@ -253,8 +253,10 @@ def test_a_full_disk_is_named_on_every_page(tab, web):
 
 
 def test_a_quiet_page_probes_its_connection(tab):
-    with tab.page.expect_websocket() as opened:
-        tab.open("#/value/home.pir.humidity")
+    page = tab.open("#/value/home.pir.humidity")
+    expect(page.locator(".state")).to_contain_text("live")
+    with page.expect_websocket() as opened:
+        page.evaluate("kvnode.live.giveUp()")
     assert opened.value.wait_for_event("framereceived", lambda text: "pong" in text, timeout=19_000)
 
 
