@@ -21,7 +21,7 @@ from kvnode.data.text.value_text import to_data
 from .entries import Entries
 from .errors import Refused, refused
 from .items import Del
-from .points import command_path, load_commanded, load_points, load_subtree, outcomes, visible
+from .points import command_path, load_commanded, load_points, load_subtree, outcomes, read_point, visible
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,7 +67,12 @@ async def release(client: Entries, path: Path, wait_s: float, author: str) -> Re
     if present_value is None:  # it has never been commanded
         return Result(Outcome.DONE)
     written = await client.set(src, present_value.value, author=Mark(Intent.RELEASE).on(author))
-    return (await outcomes(client, points, {path: written.dot}, wait_s))[path]
+    result = (await outcomes(client, points, {path: written.dot}, wait_s))[path]
+    if result.outcome is Outcome.OVERRULED:  # a rule's wish follows a release at once, and replaces its outcome
+        decision = (await read_point(client, path)).decision
+        if decision is not None and not decision.choice:
+            return Result(Outcome.DONE)
+    return result
 
 
 async def lift(client: Entries, path: Path) -> Result:
