@@ -163,11 +163,16 @@ class GarbageCollector:
         """
         name = name_of(base)
         if name not in self._state.members:
-            return True  # retired, so another node closed it
+            return self._has_had_record(name)  # then it is retired, so another node closed it
         settled_at = self._processes.settled_at(name)
         if now.mono < settled_at:
             self.due = settled_at if self.due is None else min(self.due, settled_at)
         return now.mono >= settled_at
+
+    def _has_had_record(self, name: str) -> bool:
+        """Return False for a newcomer whose record, the first change of each run, is on its way with the rest."""
+        known = self._state.known
+        return any(known.has(inc, 1) for inc in known.map if name_of(inc) == name and not is_volatile(inc))
 
     def _agreed(self, base: Incarnation, inc: Incarnation) -> bool:
         """Return whether every member durably holds the closing mark and the same ticks of the incarnation (R3)."""

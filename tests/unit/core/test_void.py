@@ -203,6 +203,29 @@ def test_no_hole_is_void_before_an_older_process_would_have_been_heard() -> None
     assert all(lost in net[label].known for label in "ABC")
 
 
+def test_a_newcomer_is_not_taken_for_a_retired_member() -> None:
+    net = Net("A", "B", "C")
+    net.write("A", "kept", 1)
+    net.write("A", "x", 1)
+    net.run()
+    net.restart("A")
+    net.write("A", "y", 1)  # closes the first run
+    net.run(30)
+    net.link("C", "B")
+    net.hold("B", "C")
+    net.flow()
+    net.deliver("B", "C", 1)  # C expects a session from B, so A holds back its own
+    net.link("C", "A")
+    net.flow()
+    net.write("A", "x", 2)  # its vector shows C a hole in the first run
+    net.run(500)
+    assert (net.read("C", "x"), net["C"].members()) == (2, {"C"})
+    net.release("B", "C")
+    net.run(60_000)
+    assert [net.read(name, "kept") for name in "ABC"] == [1, 1, 1]
+    assert net.converged()
+
+
 def test_nothing_is_void_or_forgotten_on_suspicion() -> None:
     """The run's own process is heard once more after the next one has started, by C alone."""
     net, lost, left = holed(limits=Limits(close_delay_ms=1_000))
