@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path as FilePath
@@ -93,7 +94,8 @@ async def test_an_inverter_reads_its_meter_from_the_tree(node: NodeProcess):
             while "server failure" not in await mbpoll(port, "-a", "4", "-t", "3:float", "-r", "52", "127.0.0.1"):
                 pass
         record = await until(kv, Path.parse("@.errors.modbus.served.inverter.power"), bool)
-        assert record["message"] == "home.grid.power is missing, and a master asks for it"
+        # The value is stale from the end of its lease until the node deletes it.
+        assert re.fullmatch(r"home\.grid\.power is (stale|missing), and a master asks for it", record["message"])
         assert "Illegal data address" in await mbpoll(port, "-a", "4", "-t", "3", "-r", "500", "127.0.0.1")
 
 
