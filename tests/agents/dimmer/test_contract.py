@@ -11,6 +11,7 @@ from pathlib import Path as FilePath
 
 import anyio
 import pytest
+from anyio.abc import SocketAttribute
 
 from kvagents.framework.machine import Machine
 from kvagents.framework.running.agent import Agent
@@ -218,3 +219,25 @@ def test_kv_shows_its_demo(site: FilePath, tmp_path: FilePath) -> None:
     assert (done.returncode, done.stderr) == (0, ""), done.stdout
     assert "home.lamp.is = 100" in done.stdout
     assert list(tmp_path.iterdir()) == []
+
+
+@pytest.mark.anyio
+async def test_a_report_is_not_taken_for_the_answer(site: FilePath) -> None:
+    from kvagent_dimmer.bus import Box
+
+    async def greet_late(stream) -> None:
+        async with stream:
+            assert await stream.receive() == b"set 3 40\n"
+            await stream.send(b"3 0\n")
+            await heard.wait()
+            await anyio.wait_all_tasks_blocked()
+            await stream.send(b"3 40\n")
+            await anyio.sleep_forever()
+
+    heard = anyio.Event()
+    async with await anyio.create_tcp_listener(local_host="127.0.0.1") as listener, anyio.create_task_group() as tasks:
+        tasks.start_soon(listener.serve, greet_late)
+        async with Box.at(f"127.0.0.1:{listener.extra(SocketAttribute.local_port)}") as box:
+            with box.hearing(3, lambda level: heard.set()):
+                assert await box.set(3, 40) == 40
+        tasks.cancel_scope.cancel()

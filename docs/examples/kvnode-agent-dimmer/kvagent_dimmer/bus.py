@@ -64,7 +64,7 @@ class Box:
     async def set(self, lamp: int, level: object) -> int:
         """Set a lamp's level, and return the level that the box reports back."""
         async with self._one_at_a_time:
-            self._wanted, self._answered = str(lamp), anyio.Event()
+            self._wanted, self._answered = f"{lamp} {level}", anyio.Event()
             try:
                 with anyio.fail_after(TIMEOUT_S):
                     await self._stream.send(f"set {lamp} {level}\n".encode())
@@ -88,6 +88,6 @@ class Box:
                 for lamp, tell in self._listeners:
                     if lamp == int(first):
                         tell(int(level))
-            if first in ("?", self._wanted):
+            if first == "?" or line == self._wanted:  # other levels are reports that crossed the command
                 self._answer = line
                 self._answered.set()
