@@ -17,8 +17,7 @@ from kvnode.testing.sim.mutants import MUTANTS, Mutant, NotPlanted, Patch, catch
 from kvnode.testing.sim.mutants.hunting import TRACES, Run, races, trace
 from kvnode.testing.sim.mutants.merging import merge_by_arrival
 
-DOCS = Path(__file__).parents[2] / "docs" / "internals" / "planted-bugs.md"
-SHORT_SEED = 33
+SHORT_SEED = 31
 BY_NAME = {mutant.name: mutant for mutant in MUTANTS}
 TRY_FIRST = {
     "merge-by-arrival": "seed 31",

@@ -186,6 +186,20 @@ def _retire(draw: Draw) -> list[SimStep]:
     ]
 
 
+def _newcomer(draw: Draw) -> list[SimStep]:
+    """A host first meets the others over unequal links, while one of them has restarted and overwrites its values."""
+    rng, (name, writer) = draw.rng, draw.edge()
+    paths = [f"q.n{i}" for i in range(12)]
+    return [
+        SimStep(0, "split", (2_000, name)),
+        SimStep(100, "batch", (writer, "disk", *paths)),
+        SimStep(1_200, rng.choice(("stop", "crash")), (writer, 50)),
+        *(SimStep(1_200, "cut", (writer, n, draw.duration(9_000))) for n in draw.near(writer) if n != name),
+        *(SimStep(2_000, "slow", (name, n, rng.choice((0, 500)), 4_000)) for n in draw.near(name)),
+        *(SimStep(1_900 + 100 * i, "write", (writer, path, "disk")) for i, path in enumerate(paths[1:])),
+    ]
+
+
 def _drawer(draw: Draw) -> list[SimStep]:
     """Switch a node off for a year. Meanwhile paths are deleted, and the node may be retired."""
     rng, at, name = draw.rng, draw.at(), draw.name()
@@ -248,6 +262,7 @@ FAULTS: Final[dict[str, Callable[[Draw], list[SimStep]]]] = {
     "drawer": _drawer,
     "upgrade": _upgrade,
     "holes": _holes,
+    "newcomer": _newcomer,
 }
 """The generator for each kind of fault."""
 
@@ -260,6 +275,7 @@ WEIGHTS: Final = {
     "clone": 2,
     "retire": 2,
     "drawer": 2,
+    "newcomer": 2,
     "twin": 2,
     "wipe": 2,
     "rewind": 2,

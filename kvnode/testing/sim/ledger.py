@@ -6,7 +6,7 @@ run, it classifies each write as current, superseded or lost. A loss is excused 
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 
 from kvnode.core.ticks import Dot, Incarnation, Ticks, durable_twin, is_volatile, volatile_twin
@@ -110,12 +110,14 @@ class Ledger:
         ends = (self.writes[d] for d in (write.dot, *write.successors))
         return any(w.deletes_at(wall) and disk.knows(w.dot) for w in ends)
 
-    def destroyed(self, disks: list[Disk], holders: dict[Dot, set[tuple[str, int]]], wall: int) -> None:
-        """Excuse the writes that are neither on the remaining `disks` nor in the memory of any of the `holders`."""
+    def destroyed(
+        self, disks_for: Callable[[bytes], list[Disk]], holders: dict[Dot, set[tuple[str, int]]], wall: int
+    ) -> None:
+        """Excuse the writes that are neither on a remaining disk nor in the memory of any of the `holders`."""
         for write in self.writes.values():
             if not write.durable or write.excused or write.volatile:
                 continue
-            if any(self.carried(write, disk, wall) for disk in disks):
+            if any(self.carried(write, disk, wall) for disk in disks_for(write.key)):
                 continue
             left: set[tuple[str, int]] = set()
             for dot in (write.dot, *write.successors):

@@ -9,10 +9,12 @@ from __future__ import annotations
 from collections import Counter
 from typing import Final
 
+from kvnode.core.path import Path, pattern
 from kvnode.core.ticks import Dot
 
 from . import happened
 from .cluster import Cluster
+from .disk import Disk
 from .host import Host, Process, Snapshot
 from .plan import Plan
 from .timeline import MAX_BROKEN
@@ -127,9 +129,14 @@ class World(Cluster):
 
     def destroyed(self) -> None:
         """Update the ledger after a fault has destroyed durable state."""
-        disks = [h.disk for h in self.hosts.values() if not h.retired]
         holders: dict[Dot, set[tuple[str, int]]] = {}
         for process in self.processes():
             for _, version in process.replica.tree.versions():
                 holders.setdefault(version.dot, set()).add((process.label, process.run))
-        self.ledger.destroyed(disks, holders, self.wall(latest=True))
+        self.ledger.destroyed(self._disks_for, holders, self.wall(latest=True))
+
+    def _disks_for(self, key: bytes) -> list[Disk]:
+        """Return the disks that may hold a path. A partial replica also knows ticks outside its view (R8)."""
+        path = Path.from_key(key)
+        hosts = (host for host in self.hosts.values() if not host.retired)
+        return [h.disk for h in hosts if h.view is None or any(pattern(text).matches(path) for text in h.view)]

@@ -74,3 +74,9 @@ def void_when_equal(self: GarbageCollector, base: Incarnation, inc: Incarnation)
 def void_by_own_word(self: GarbageCollector, base: Incarnation, inc: Incarnation) -> bool:
     """Holes of a closed incarnation are void at once."""
     return True
+
+
+@bug("newcomer-taken-for-retired", GarbageCollector, "_has_had_record", trace("record-overtaken.plan"))
+def every_stranger_is_retired(self: GarbageCollector, name: str) -> bool:
+    """A node that is not a member is assumed to be retired, although its record may be on its way."""
+    return True
