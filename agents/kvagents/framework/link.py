@@ -317,13 +317,21 @@ class Link:
         self.reporter.discover(dest, Source(self.reporter.book.subsystem, config, stale_after_s, kind, unit, set))
 
     def tell(
-        self, path: Path, value: Any, *, config: Path | None = None, good_s: float = math.inf, lazy: bool = False
+        self,
+        path: Path,
+        value: Any,
+        *,
+        config: Path | None = None,
+        good_s: float = math.inf,
+        lazy: bool = False,
+        if_changed: bool = False,
     ) -> None:
         """Queue a value to be written as soon as a node is reachable; ABSENT deletes.
 
-        Only the newest value for a path is written, and a value that has waited for `good_s` seconds is dropped. Pass
-        `lazy` for a reading, which need not be on disk at once. A refusal by the node is reported as an error of
-        `config`, which stays open until the node accepts a value for that path.
+        Only the newest value for a path is written. One with `good_s`, such as a press, is not replaced by one without,
+        but is dropped after that many seconds. Pass `lazy` for a reading, which need not be on disk at once, or
+        `if_changed` to skip a value that the tree has. A refusal by the node is reported as an error of `config`, which
+        stays open until the node accepts a value for that path.
         """
         entry = config or self.path
 
@@ -336,7 +344,7 @@ class Link:
             self._refused.setdefault(entry, set()).add(path)
             self.failed(entry, error.code, f"the node refuses to write {path}: {error}")
 
-        self._services.writer.tell(path, value, refused, stored, good_s=good_s, lazy=lazy)
+        self._services.writer.tell(path, value, refused, stored, good_s=good_s, lazy=lazy, if_changed=if_changed)
 
     def leave(self, path: Path, value: Any) -> None:
         """Queue a value to be written at shutdown, when a cancelled binding can no longer write."""

@@ -29,6 +29,8 @@ class Feed:
         self._link: Final = link
         self._input: Final = input
         self._is_lazy: Final = not (durable or input.is_event or input.kind == "button")
+        self._is_push_button: Final = input.kind == "button" and not input.is_event
+        """True if the device reports whether the button is down, rather than each press."""
         self._filter: Final = _filter_of(input)
         self._written: Written | None = None
         self._stepped = SYSTEM.stepped()
@@ -40,12 +42,12 @@ class Feed:
             link.outputs.expect(input)
 
     async def take(self, raw: Any) -> None:
-        """Write the reading `raw`, or drop it if no node is reachable. A failure to convert or write it is
-        reported for this input only.
+        """Write the reading `raw`, or drop it if no node is reachable, unless it is a button's. A failure to convert or
+        write it is reported for this input only.
         """
         try:
             value = self._input.converter.to_tree(raw)
-            if self._is_news_for_output(value):
+            if self._is_news_for_output(value) or self._is_push_button:
                 self._queue(value)
             elif self._is_wanted(value) and await self._link.put(self._input.dest, value, lazy=self._is_lazy):
                 self._written = Written(value, loop_time())
@@ -67,10 +69,12 @@ class Feed:
 
     def _queue(self, value: Any) -> None:
         if self._is_wanted(value) or self._link.is_refused(self._input.path):
+            input, is_first = self._input, self._written is None
             self._written = Written(value, loop_time())
-            is_press = self._input.is_event or (self._input.kind == "button" and value is not False)
-            good_s = DEFAULT_COMMAND_AGE_S if is_press else math.inf  # a late write would date it wrongly
-            self._link.tell(self._input.dest, value, config=self._input.path, good_s=good_s, lazy=self._is_lazy)
+            is_down = self._is_push_button and value is not False
+            good_s = DEFAULT_COMMAND_AGE_S if is_down or input.is_event else math.inf  # a late write would look new
+            is_held = is_down and is_first  # so an earlier run may have reported this press
+            self._link.tell(input.dest, value, config=input.path, good_s=good_s, lazy=self._is_lazy, if_changed=is_held)
 
     def _is_news_for_output(self, value: Any) -> bool:
         """Show a reading to the point's output. If that has queued a record, the reading must join its batch: a rule

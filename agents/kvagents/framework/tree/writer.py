@@ -58,6 +58,7 @@ class _Pending(NamedTuple):
     stored: Callable[[], None] | None
     good_until: float
     is_lazy: bool
+    if_changed: bool
 
 
 class Writer:
@@ -66,6 +67,8 @@ class Writer:
     def __init__(self, kv: Client) -> None:
         self._kv = kv
         self._pending: dict[Path, _Pending] = {}
+        self._releases: Final[dict[Path, _Pending]] = {}
+        """The values that wait behind a pending press."""
         self._posted: Final[deque[tuple[PostedBatch, dict[Path, _Pending]]]] = deque()
         self._unanswered: dict[Path, _Pending] = {}
         """The posted values that no newer one has replaced."""
@@ -78,7 +81,7 @@ class Writer:
     @property
     def waiting(self) -> int:
         """The number of pending values."""
-        return len(self._pending) + len(self._unanswered)
+        return len(self._pending) + len(self._releases) + len(self._unanswered)
 
     def tell(
         self,
@@ -89,24 +92,32 @@ class Writer:
         *,
         good_s: float = math.inf,
         lazy: bool = False,
+        if_changed: bool = False,
     ) -> None:
         """Queue `value` for writing; ABSENT deletes.
 
         `refused` is called if the node rejects it permanently, and `stored` if the node accepts it. A value that has
-        waited for `good_s` seconds is dropped, because it would be taken for news.
+        waited for `good_s` seconds is dropped, because it would be taken for news. Until then, only another such value
+        replaces it, so a press is written before its release. `if_changed` skips a durable value that the tree has.
         """
-        self._pending.pop(path, None)
+        self._releases.pop(path, None)
         self._unanswered.pop(path, None)
         self.unsynced.forget(path)
         good_until = math.inf if good_s == math.inf else SYSTEM.steady() + good_s
-        self._pending[path] = _Pending(value, refused, stored, good_until, lazy)
+        new, before = _Pending(value, refused, stored, good_until, lazy, if_changed), self._pending.get(path)
+        if before is not None and before.good_until < math.inf and good_s == math.inf:
+            self._releases[path] = new
+        else:
+            self._pending.pop(path, None)
+            self._pending[path] = new
         self._wake.set()
 
     def take(self) -> dict[Path, Any]:
         """Remove and return all pending values, so that :meth:`run` does not write them. Posted ones have left."""
         self._drop_old()
         self._unanswered.clear()
-        pending, self._pending = self._pending, {}
+        pending, self._pending = self._pending | self._releases, {}
+        self._releases.clear()
         return {path: write.value for path, write in pending.items()}
 
     async def run(self) -> None:
@@ -116,6 +127,8 @@ class Writer:
             while self._posted and self._posted[0][0].done():
                 self._settle(*self._posted.popleft())
             self._drop_old()
+            for path in [path for path in self._releases if path not in self._pending]:
+                self._pending[path] = self._releases.pop(path)
             batch = dict(islice(self._pending.items(), MAX_BATCH))
             if batch and not self._post(batch):
                 if not await self._write(batch):
@@ -165,12 +178,21 @@ class Writer:
                 log.warning("a value has waited too long for a node, and is dropped", extra={"path": str(path)})
                 del self._pending[path]
 
+    async def _is_needless(self, path: Path, pending: _Pending) -> bool:
+        """Compare here, because the node would refuse a conditional write from an agent that may not read."""
+        try:
+            return pending.if_changed and (await self._kv.get(path)).value == pending.value
+        except AWAY:
+            raise
+        except KvError:
+            return False
+
     async def _write(self, batch: Mapping[Path, _Pending]) -> bool:
         """Write these values. Return False if no node is reachable."""
-        values = [(path, pending.value) for path, pending in batch.items()]
         is_lazy = all(pending.is_lazy for pending in batch.values())
         try:
-            outcomes = await _write_some(self._kv, values, "lazy" if is_lazy else "disk")
+            values = [(path, one.value) for path, one in batch.items() if not await self._is_needless(path, one)]
+            outcomes = await _write_some(self._kv, values, "lazy" if is_lazy else "disk") if values else {}
         except KvError as error:
             if not self._is_away:
                 log.warning("values wait for a node: %s", error)

@@ -152,3 +152,26 @@ async def test_an_unanswered_reading_is_not_written_again_in_the_next_turn():
         with anyio.move_on_after(10):
             await writer.run()
     assert kv.at("a") == "new"
+
+
+@pytest.mark.parametrize(("away_s", "values"), [(50, [True, False]), (70, [False])])
+async def test_waiting_presses_are_written_as_one_before_the_release(away_s: float, values: list[bool]):
+    kv = VirtualNode()
+    async with running(kv) as writer:
+        kv.away = True
+        for _ in range(3):
+            writer.tell(Path(("bell",)), True, good_s=60)
+            writer.tell(Path(("bell",)), False)
+        await anyio.sleep(away_s)
+        kv.away = False
+        await anyio.sleep(5)
+        assert ([write[-1] for write in kv.writes], writer.waiting) == (values, 0)
+
+
+async def test_only_a_value_that_the_tree_has_is_skipped():
+    kv = VirtualNode()
+    async with running(kv) as writer:
+        for value in (1, 1, 2):
+            writer.tell(Path(("a",)), value, if_changed=True)
+            await anyio.sleep(1)
+        assert ([write[-1] for write in kv.writes], writer.waiting) == ([1, 2], 0)
