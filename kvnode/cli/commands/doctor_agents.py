@@ -7,7 +7,9 @@ from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any, Final
 
 from kvnode.cli.entry_checks import KEYS, system_mistakes
+from kvnode.client.points import visible
 from kvnode.core.path import Path
+from kvnode.data.applied import RECORD
 from kvnode.data.errors import ERRORS, ErrorRecord, Severity
 from kvnode.data.holds import Decision, far_rules
 from kvnode.data.outcomes import COMMANDS
@@ -29,8 +31,20 @@ Finding = tuple[str, str, str, str]
 
 
 async def agent_findings(client: Client) -> list[Finding]:
-    """Find agents with open errors, configuration that nothing reads, and outputs that a cut leaves as they are."""
-    return [found for find in (_open_errors, _unread, _ignored, _far_rules) async for found in find(client)]
+    """Find missing hosts, open errors, configuration that nothing reads, and outputs that a cut leaves as they are."""
+    checks = (_missing_hosts, _open_errors, _unread, _ignored, _far_rules)
+    return [found for check in checks async for found in check(client)]
+
+
+async def _missing_hosts(client: Client) -> AsyncIterator[Finding]:
+    """The node itself misses only members that it has met."""
+    record = await visible(client, RECORD)
+    hosts = record.value.get("hosts", {}) if record is not None and isinstance(record.value, dict) else {}
+    nodes = {child.path[-1] for top in ("@.nodes", "@.partial") for child in await client.children(top)}
+    if not nodes.isdisjoint(hosts):  # otherwise kv up does not run this house, or the user may not see the nodes
+        for host in sorted(set(hosts) - nodes):
+            way = f"run kv up there, with the file from kv apply --invite {host}; or remove it from the house's files"
+            yield "warning", "peers", f"the house's host {host} has not joined, so it cannot take over", way
 
 
 async def _open_errors(client: Client) -> AsyncIterator[Finding]:

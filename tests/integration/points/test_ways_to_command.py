@@ -196,6 +196,13 @@ def test_the_doctor_names_configuration_that_nothing_reads(house):
     assert "nmae" in said
 
 
+def test_the_doctor_names_a_host_that_has_not_joined(house):
+    house.client.set("@.house", {"format": 1, "entries": {}, "hosts": {"n": [], "cellar": []}})
+    said = " ".join(house.kv("doctor").out.split())
+    assert "host cellar has not joined" in said
+    assert said.count("has not joined") == 1
+
+
 def test_a_grant_on_the_house_is_enough_for_quality_and_outcomes(secured, chip):
     secured.kv("set", "agent.gpio.house", json.dumps({"chip": chip.name}))
     for name, entry in (LINES | {"valve": LINES["valve"] | {"src": "set.valve"}}).items():
