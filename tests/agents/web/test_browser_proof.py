@@ -31,7 +31,7 @@ TEXTS = """() => {
   while (walker.nextNode()) texts.push(walker.currentNode.data.trim());
   return texts;
 }"""
-NAMES = {"Heating", "Heater", "Mode", "Energy", "Battery", "Rules", "target", "outside", "room", "supply"}
+NAMES = {"Heating", "Heater", "Mode", "Away", "Energy", "Battery", "Rules", "target", "outside", "room", "supply"}
 """The demo's own names for its rooms and values, which are not translated."""
 
 
