@@ -50,6 +50,10 @@ class _Member:
     link: Link
     inputs: Inputs
     pending: Pending
+    known: Mapping[str, Known]
+    """The inputs as the engine has them."""
+    state_name: str
+    """The name of the rule's stored state among the inputs."""
     check_at: datetime | None = None
     """When time alone may next change an input. None if something has happened since the last check."""
     is_checking: bool = False
@@ -108,10 +112,12 @@ class House:
                     if isinstance(one, Aggregate):
                         await self._follow_pattern(one, inputs, link, stack)
                 await reports.wait()
-                self._take(inputs, inputs.now(), link)
-                stored = inputs.now()[str(state_path)].value
+                known = inputs.now()
+                self._take(inputs, known, link)
+                stored = known[str(state_path)].value
                 state = State.from_value(stored)
-                self._members[rule.path] = _Member(rule, link, inputs, self._outbox.open(rule, link))
+                member = _Member(rule, link, inputs, self._outbox.open(rule, link), known, str(state_path))
+                self._members[rule.path] = member
                 self._engine.add(rule, state, self._now(link), goes_on=self._takes_over(link))
                 if self._takes_over(link) and state is not None and "seen" in stored:
                     self._engine.hear_missed(rule.path, stored["seen"], self._now(link))
@@ -119,7 +125,9 @@ class House:
                 self._starting.discard(rule.path)
                 self._wake.set()
                 with link.answering(f"explain {rule.name}", partial(self._explain, rule.path, link), public=True):
-                    await self._follow(rule, inputs, link, str(state_path))
+                    while True:
+                        await inputs.changed()
+                        self._take_news(member)
         finally:
             self._starting.discard(rule.path)
             self._wake.set()
@@ -182,27 +190,25 @@ class House:
         if self._tasks is not None:
             self._tasks.start_soon(self._forget, rule.path[:3], link)
 
-    async def _follow(self, rule: Rule, inputs: Inputs, link: Link, state: str) -> None:
+    def _take_news(self, member: _Member) -> None:
         """Pass the changes of a rule's inputs and of its stored state to the engine."""
-        member = self._members[rule.path]
-        known = inputs.now()
-        while True:
-            await inputs.changed()
-            before, known = known, inputs.now()
-            is_check = member.is_checking
-            member.is_checking = False
-            member.check_at = None
-            news = {name: one for name, one in known.items() if is_check or not _is_same(one, before.get(name))}
-            self._take(inputs, news, link)
-            if known[state].change != before[state].change:
-                self._meet(rule, known[state].change, link)
-            has_heard_its_writes = not member.pending.writes and loop_time() > member.pending.wrote_at + CHECK_S
-            if has_heard_its_writes:
-                self._engine.repair(rule.path, self._now(link))
-                if is_check:
-                    member.check_at = inputs.next_change()
-            if self._engine.is_dirty(rule.path) or self._engine.is_contested:
-                self._wake.set()
+        rule, inputs, link = member.rule, member.inputs, member.link
+        before = member.known
+        known = member.known = inputs.now()
+        is_check = member.is_checking
+        member.is_checking = False
+        member.check_at = None
+        news = {name: one for name, one in known.items() if is_check or not _is_same(one, before.get(name))}
+        self._take(inputs, news, link)
+        if known[member.state_name].change != before[member.state_name].change:
+            self._meet(rule, known[member.state_name].change, link)
+        has_heard_its_writes = not member.pending.writes and loop_time() > member.pending.wrote_at + CHECK_S
+        if has_heard_its_writes:
+            self._engine.repair(rule.path, self._now(link))
+            if is_check:
+                member.check_at = inputs.next_change()
+        if self._engine.is_dirty(rule.path) or self._engine.is_contested:
+            self._wake.set()
 
     async def _check_often(self) -> None:
         """Judge the inputs again of each rule that has been busy, or whose inputs may have aged."""
@@ -337,11 +343,18 @@ class House:
                 for path, value, author in early:
                     self._engine.hear_event(path, value, self._now(member.link), author)
             while True:
+                self._catch_up()
                 self._wake.clear()
                 wait_s = self._step()
                 if wait_s == 0:
                     await anyio.lowlevel.checkpoint()  # this step's writes leave before the next one
                 await self._wake.wait(math.inf if wait_s > CHECK_S else wait_s)
+
+    def _catch_up(self) -> None:
+        """A trigger reaches the engine at once. The values that came with it must not wait for their rule's task."""
+        for member in self._members.values():
+            if member.inputs.has_changed:
+                self._take_news(member)
 
     def _any_member(self) -> _Member | None:
         """Return some rule, for its link to the clock and the tree."""

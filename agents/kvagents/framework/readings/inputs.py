@@ -143,6 +143,11 @@ class Inputs:
         await self._changed.wait()
         self._changed.clear()
 
+    @property
+    def has_changed(self) -> bool:
+        """True if :meth:`changed` would return at once."""
+        return self._changed.is_set()
+
     def next_change(self) -> datetime:
         """Return the time before which no quality changes, unless an entry does or the clock is stepped."""
         now, stepped = self._wall(), SYSTEM.stepped()
