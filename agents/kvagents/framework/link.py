@@ -264,6 +264,10 @@ class Link:
         """Return True for an event from a deposed instance of another agent. Subscribers do not get these."""
         return self._services.follower.is_void(event)
 
+    def backlog_s(self, host: str) -> float:
+        """Return how much longer a host may be sending what it wrote while it was cut off."""
+        return 0.0 if self._services.seat is None else self._services.seat.backlog_s(host)
+
     def on_hosts(self, tell: Callable[[], None]) -> Callable[[], None]:
         """Call `tell` when the election has news, such as :attr:`is_offline`. Returns a function to unsubscribe."""
         return (lambda: None) if self._services.seat is None else self._services.seat.on_change(tell)

@@ -21,6 +21,7 @@ from kvagents.rules.rule import AUTHOR, Aggregate, Rule
 from kvagents.rules.running import Running, Trigger, Trouble
 from kvagents.rules.state import State
 from kvagents.rules.steps import Act, Steps
+from kvagents.rules.triggers import Firing, Triggers
 from kvnode.core.path import Path
 from kvnode.data.holds import SafetyHold
 
@@ -38,6 +39,7 @@ class Engine:
         self._outputs: Final = Outputs(self._rules, self.facts)
         self._steps: Final = Steps(self.facts, self._outputs)
         self._evaluator: Final = Evaluator(self.facts, self._outputs, self._steps)
+        self._triggers: Final = Triggers(self._outputs)
         self._dirty: dict[Path, None] = {}
         """The rules to evaluate in the next step."""
         self._timers: Final[dict[Path, datetime]] = {}
@@ -126,18 +128,15 @@ class Engine:
     def shift(self, step: timedelta, now: datetime) -> None:
         """Note that the clock has been stepped, to `now`. Delays keep their length."""
         self._outputs.shift(step)
+        self._triggers.shift(step)
         for path, running in self._rules.items():
             running.shift(step, now)
             self._dirty[path] = None
 
     @property
-    def is_contested(self) -> bool:
-        """True if the next step may have to write a rule's command again."""
-        return bool(self._contested)
-
-    def is_dirty(self, path: Path) -> bool:
-        """Return whether an input of the rule has changed since its last evaluation."""
-        return self._rules[path].is_dirty
+    def has_work(self) -> bool:
+        """True if the next step has a rule to evaluate, or may have to write a rule's command again."""
+        return bool(self._dirty or self._contested or self._triggers)
 
     def __contains__(self, path: object) -> bool:
         return path in self._rules
@@ -169,10 +168,20 @@ class Engine:
 
     # -- inputs ------------------------------------------------------------------------------------------------
 
-    def hear(self, path: Path, fact: Fact, now: datetime, *, is_event: bool = False, is_quiet: bool = False) -> None:
+    def hear(
+        self,
+        path: Path,
+        fact: Fact,
+        now: datetime,
+        *,
+        is_event: bool = False,
+        is_quiet: bool = False,
+        backlog_s: float = 0.0,
+    ) -> None:
         """Record the current value of a path.
 
         With `is_event`, it triggers rules even if it is unchanged. With `is_quiet`, it triggers none.
+        For `backlog_s`, its host may still be sending what it wrote during a split.
         """
         before = self.facts[path]
         self.facts.take(path, fact)
@@ -181,7 +190,7 @@ class Engine:
                 age_s = 0.0 if fact.time is None else (now - fact.time).total_seconds()
                 elsewhere = fact.time if fact.is_remote else None
                 trigger = Trigger(fact.value, self._last_values.get(path), age_s, written_elsewhere=elsewhere)
-                self._trigger(path, trigger, now, fact.author)
+                self._trigger(path, trigger, now, fact.author, backlog_s)
             self._last_values[path] = fact.value
         elif fact.value is not None:
             self._last_values.setdefault(path, fact.value)
@@ -225,25 +234,37 @@ class Engine:
         self._contested[command] = None
         return True
 
-    def _trigger(self, path: Path, trigger: Trigger, now: datetime, author: str) -> None:
+    def _trigger(self, path: Path, trigger: Trigger, now: datetime, author: str, backlog_s: float = 0.0) -> None:
         chain = self._outputs.chain_to(path, now, trigger.value)
         trigger = trigger._replace(is_foreign=not chain and author.startswith(AUTHOR))
-        for dependent in self._dependents.get(path, ()):
-            running = self._rules[dependent]
-            if running.rule.when == path and _has_fields(trigger.value, running.rule.match):
-                running.triggers.append(trigger)
-                running.mark_dirty(chain)
-                self._dirty[dependent] = None
+        dependents = (self._rules[dependent] for dependent in self._dependents.get(path, ()))
+        rules = [one for one in dependents if one.rule.when == path and _has_fields(trigger.value, one.rule.match)]
+        if rules:
+            self._triggers.add(Firing(trigger, rules, chain, now + timedelta(seconds=backlog_s)))
 
     # -- evaluation --------------------------------------------------------------------------------------------
 
     def due(self, now: datetime) -> datetime | None:
         """Return when :meth:`step` must be called next, unless an input changes first."""
-        times = (now if self._dirty or self._contested else self._next_timer, self._outputs.due())
+        times = (now if self._dirty or self._contested else self._next_timer, self._outputs.due(), self._triggers.due())
         return min((time for time in times if time is not None), default=None)
 
     def step(self, now: datetime) -> list[Act]:
         """Evaluate the rules that are due, and return their actions. Call :meth:`changed` for the states to save."""
+        firings = self._triggers.take(now)
+        if not firings:
+            return self._evaluate(now)
+        acts = []
+        for firing in firings:
+            for running in firing.rules:
+                if self._rules.get(running.rule.path) is running:
+                    running.triggers.append(firing.trigger)
+                    running.mark_dirty(firing.chain)
+                    self._dirty[running.rule.path] = None
+            acts += self._evaluate(now)
+        return acts
+
+    def _evaluate(self, now: datetime) -> list[Act]:
         paths, self._dirty = self._dirty, {}
         if self._next_timer is not None and self._next_timer <= now:
             paths |= {path: None for path, time in self._timers.items() if time <= now}

@@ -207,7 +207,7 @@ class House:
             self._engine.repair(rule.path, self._now(link))
             if is_check:
                 member.check_at = inputs.next_change()
-        if self._engine.is_dirty(rule.path) or self._engine.is_contested:
+        if self._engine.has_work:
             self._wake.set()
 
     async def _check_often(self) -> None:
@@ -288,7 +288,8 @@ class House:
         if is_event and not is_quiet and self._early is not None and _was_missed(change, link):
             self._early.append(_Occurrence(change.path, known.value, change.author))
             is_quiet = True
-        self._engine.hear(change.path, fact, self._now(link), is_event=is_event, is_quiet=is_quiet)
+        backlog_s = link.backlog_s(change.node) if is_remote else 0.0
+        self._engine.hear(change.path, fact, self._now(link), is_event=is_event, is_quiet=is_quiet, backlog_s=backlog_s)
 
     def _listen(self, path: Path, inputs: Inputs, link: Link) -> Callable[[], None]:
         """Subscribe to every change and event at `path`, since polling `inputs` would merge quick changes."""

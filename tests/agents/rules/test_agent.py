@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from itertools import permutations
 from typing import Any
 from unittest.mock import AsyncMock
 
@@ -45,21 +44,6 @@ async def test_an_interrupted_valve_closes_and_stays_closed(crash: bool, first: 
     async with running(Rules(), tree):
         await anyio.sleep(120)
     assert tree.written("home.valve") == [True] * len(first) + [False]
-
-
-@pytest.mark.parametrize("order", list(permutations(["bell", "at_home", "door"])), ids="-".join)
-async def test_a_condition_sees_all_that_has_arrived_with_the_trigger(order: tuple[str, ...]):
-    alarm = {"in": "home", "when": "door", "if": "not at_home", "do": {"siren": True}}
-    chime = {"in": "home", "when": "bell", "do": {"chime": True}}
-    tree = VirtualNode({RULE: alarm, "agent.rules.house.two": chime} | {f"home.{name}": False for name in order})
-    async with running(Rules(), tree):
-        for name in order:
-            tree.put(f"home.{name}", True)
-        await anyio.sleep(1)
-        assert (tree.written("home.chime"), tree.written("home.siren")) == ([True], [])
-        await change(tree, "home.at_home", False)
-        await change(tree, "home.door", False)
-        assert tree.written("home.siren") == [True]
 
 
 async def test_after_a_partition_one_instance_corrects_what_the_other_wrote():

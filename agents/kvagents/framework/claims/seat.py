@@ -28,6 +28,8 @@ AGAIN_S: Final = 1.0
 TICK_S: Final = 0.5
 HANDOVER_S: Final = 2.0
 """The time that the instance on another host gets to release the claim."""
+BACKLOG_S: Final = 1.0
+"""A link that has survived a cut delivers the writes of that time one by one, within this long."""
 CATCH_UP_S: Final = 3.0
 """The time in which the changes of a host that is heard again are expected."""
 HANDED_S: Final = 0.1
@@ -103,6 +105,12 @@ class Seat:
         if rightful in ("", node):
             return False
         return now >= self._returned_at.get(rightful, -math.inf) + CATCH_UP_S
+
+    def backlog_s(self, host: str) -> float:
+        """Return how much longer a host may be sending what it wrote while it was cut off."""
+        if host in self.standing.unheard:  # its writes have overtaken the news of its return
+            return BACKLOG_S
+        return max(self._returned_at.get(host, -math.inf) + BACKLOG_S - SYSTEM.steady(), 0.0)
 
     async def run(self) -> None:
         """Take part until cancelled."""
