@@ -80,7 +80,7 @@ class Engine:
         if running is None:
             return []
         self._steps.undo(running, now)
-        acts = self._steps.take()
+        acts = self._steps.take(now)
         del self._rules[path]
         for source in _followed_inputs(running.rule):
             self._dependents[source].pop(path, None)
@@ -197,7 +197,11 @@ class Engine:
         self._outputs.heard(path, fact, before, now)
         if before.dot != fact.dot and path in self._outputs.listeners:
             self._contested[path] = None
-        if (before.value, before.trouble) != (fact.value, fact.trouble):
+        is_new = (before.dot, before.time, before.value) != (fact.dot, fact.time, fact.value)
+        was_foreseen = is_new and path in self.facts.own_writes  # perhaps with another value
+        if was_foreseen:
+            self.facts.own_writes.heard(path, fact.author)
+        if was_foreseen or (before.value, before.trouble) != (fact.value, fact.trouble):
             chain = self._outputs.chain_to(path, now, fact.value)
             sources: list[Path | Aggregate] = [path, *self.facts.aggregates(path)]
             for dependent in (rule for source in sources for rule in self._dependents.get(source, ())):
@@ -251,6 +255,7 @@ class Engine:
 
     def step(self, now: datetime) -> list[Act]:
         """Evaluate the rules that are due, and return their actions. Call :meth:`changed` for the states to save."""
+        self.facts.own_writes.expire(now)
         firings = self._triggers.take(now)
         if not firings:
             return self._evaluate(now)
@@ -281,7 +286,7 @@ class Engine:
         contested, self._contested = self._contested, {}
         for command in contested:
             self._outputs.resend(command, now, self._steps.commands)
-        acts = self._steps.take()
+        acts = self._steps.take(now)
         self._evaluated.update(act.rule.path for act in acts)
         return acts
 

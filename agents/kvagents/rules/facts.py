@@ -10,6 +10,7 @@ from typing import Any, Final
 from kvagents.framework.planning.expression import Expression, ExpressionError, NoValue
 from kvagents.framework.planning.moments import DAYS
 from kvagents.rules.catalogue import label_of
+from kvagents.rules.own_writes import OwnWrites
 from kvagents.rules.rule import CONSTANTS, FIELD, TIME_NAMES, Aggregate, Rule
 from kvnode.core.path import Path
 from kvnode.data.clock import SET_SINCE_S
@@ -58,6 +59,7 @@ class Facts:
     def __init__(self) -> None:
         self._held: dict[Path, Fact] = {}
         self._members: dict[Aggregate, dict[Path, None]] = {}
+        self.own_writes: Final = OwnWrites()
         self.first_date = datetime.fromtimestamp(SET_SINCE_S, UTC)
         """A clock that shows an earlier time was never set, so the time of day is unknown."""
 
@@ -87,7 +89,14 @@ class Facts:
     def of_names(self, rule: Rule, names: Iterable[str]) -> dict[str, Fact]:
         """The inputs of a rule that have these names."""
         inputs = ((name, rule.inputs[name]) for name in names if name in rule.inputs)
-        return {name: _fitted(self[what], rule.domains.get(what, ANYTHING)) for name, what in inputs}
+        return {name: _fitted(self._seen_by(rule, what), rule.domains.get(what, ANYTHING)) for name, what in inputs}
+
+    def _seen_by(self, rule: Rule, what: Path | Aggregate) -> Fact:
+        """Prefer what rules have just written, except for the rule's cause, which only the node may change."""
+        written = self.own_writes.get(rule, what) if isinstance(what, Path) else None
+        if written is None or what in rule.triggers:
+            return self[what]
+        return Fact(written.value, written.time, written.author)
 
     def evaluate(
         self, rule: Rule, expression: Expression, now: datetime, given: Mapping[str, Any], *, is_action: bool = False

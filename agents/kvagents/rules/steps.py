@@ -47,7 +47,7 @@ class Steps:
         self._outputs: Final = outputs
         self._acts: dict[Running, Act] = {}
 
-    def take(self) -> list[Act]:
+    def take(self, now: datetime) -> list[Act]:
         """Return the actions collected since the last call."""
         acts, self._acts = self._acts, {}
         for running, act in acts.items():
@@ -56,6 +56,7 @@ class Steps:
             is_sole_writer = all(len(self._outputs.writers(write.path)) == 1 for write in rule.writes)
             are_wishes = rule.author not in act.authors.values()
             act.may_lead = rule.is_idempotent and is_sole_writer and are_wishes
+            self._facts.own_writes.share(rule, act.writes, now)
         return list(acts.values())
 
     def commands(self, running: Running) -> dict[Path, Any]:
@@ -121,6 +122,8 @@ class Steps:
                     running.trouble = Trouble("input", f"{act.path} is not set: {error}")
                 except Misfit as error:
                     running.trouble = Trouble(MISFIT, f"{act.path} is not set: {error}")
+            if running.steps and running in self._acts:
+                self._facts.own_writes.note(running.rule, self.commands(running), now)
             self._schedule(running, running.step_at, now)
 
     def _schedule(self, running: Running, since: datetime, now: datetime) -> None:

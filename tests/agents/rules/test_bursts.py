@@ -1,4 +1,4 @@
-"""Changes that arrive together, as after a takeover or a split, act as if they had come one by one."""
+"""Changes that arrive faster than the node reports what rules write, as after a takeover or a split."""
 
 from __future__ import annotations
 
@@ -53,21 +53,81 @@ async def test_the_last_press_decides(presses):
         assert tree.at("home.blind") == presses[-1]
 
 
+COUNTER = {
+    "in": {"when": "entered", "do": {"people": {"expr": "people + 1"}}},
+    "out": {"when": "left", "do": {"people": {"expr": "people - 1"}}},
+}
+
+
+async def test_a_counter_counts_each_change_and_can_be_reset():
+    tree = house(COUNTER, entered=0, left=0, people=0)
+    async with running(Rules(), tree):
+        await burst(tree, ("entered", 1), ("entered", 2), ("left", 1), ("entered", 3), ("entered", 4))
+        assert tree.at("home.people") == 3
+        await burst(tree, ("people", 0), ("entered", 5))
+        assert tree.at("home.people") == 1
+
+
+@pytest.mark.parametrize("presses", range(1, 5))
+async def test_rules_with_opposite_conditions_take_turns(presses):
+    rules = {
+        "begin": {"when": "button", "if": "not party", "do": {"party": True}},
+        "end": {"when": "button", "if": "party", "do": {"party": False}},
+    }
+    tree = house(rules, button=0, party=False)
+    async with running(Rules(), tree):
+        await burst(tree, *(("button", number + 1) for number in range(presses)))
+        assert tree.at("home.party") is (presses % 2 == 1)
+
+
+async def test_a_step_sees_the_steps_before_it_but_not_itself():
+    steps = [{"a": {"expr": "b"}, "b": {"expr": "a"}}, {"c": {"expr": "a"}}]
+    tree = house({"swap": {"when": "go", "do": steps}}, go=0, a=1, b=2)
+    async with running(Rules(), tree):
+        await burst(tree, ("go", 1))
+        assert [tree.at(f"home.{name}") for name in "abc"] == [2, 1, 2]
+
+
 BELL, COMMAND = Path.parse("home.bell"), Path.parse("home.door.set")
 NOW = at("12:00")
 
 
-def ring_in_a_backlog(do) -> Engine:
+def engine_with(do, **values) -> Engine:
+    """An engine with one rule for the bell. No node reports its writes."""
     door = Source("knx/house", Path.parse("agent.knx.house.door"), kind="button", set=COMMAND, accepts=ACTION)
     (rule,) = plan({"door": {"in": "home", "when": "bell", "do": do}}, sources={"home.door": door}).bindings.values()
     engine = Engine()
+    for name, value in values.items():
+        engine.hear(Path.parse(f"home.{name}"), Fact(value, NOW, dot="attic:1"), NOW)
     engine.add(rule, None, NOW)
+    return engine
+
+
+def ring_in_a_backlog(do) -> Engine:
+    engine = engine_with(do)
     engine.hear(BELL, Fact(True, NOW, "knx/house", is_remote=True), NOW, is_event=True, backlog_s=1)
     return engine
 
 
 def writes(engine: Engine, after_s: float) -> list[str]:
     return [str(path) for act in engine.step(NOW + timedelta(seconds=after_s)) for path in act.writes]
+
+
+@pytest.mark.parametrize(("after_s", "count"), [(1, 2), (6, 1), (-3600, 1)])
+def test_a_write_that_never_arrives_is_forgotten(after_s, count):
+    engine = engine_with({"rings": {"expr": "rings + 1"}}, rings=0)
+    for now in (NOW, NOW + timedelta(seconds=after_s)):
+        engine.hear_event(BELL, True, now)
+        (act,) = engine.step(now)
+    assert act.writes == {Path.parse("home.rings"): count}
+
+
+def test_a_step_waits_for_a_flag_to_be_cleared_even_if_it_was_never_reported_as_set():
+    engine = engine_with([{"busy": True}, "until not busy", {"lamp": True}], busy=False)
+    engine.hear_event(BELL, True, NOW)
+    assert writes(engine, 0) == ["home.busy"]
+    engine.hear(Path.parse("home.busy"), Fact(False, NOW, "person", dot="attic:3"), NOW)
+    assert writes(engine, 0.1) == ["home.lamp"]
 
 
 def test_an_action_waits_for_the_record_that_follows_its_trigger():
