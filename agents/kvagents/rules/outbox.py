@@ -31,6 +31,7 @@ COMMAND_AGE_S: Final = 60.0
 
 
 class _Event(NamedTuple):
+    sender: Pending
     path: Path
     value: Any
     given_at: float
@@ -52,7 +53,6 @@ class Pending:
     """The author and time of each command in `writes`."""
     may_lead: bool = False
     """True if the commands in `writes` go first, in a batch without the state."""
-    events: list[_Event] = field(default_factory=list)
     holds: dict[Path, Any] = field(default_factory=dict)
     refusal: Trouble | None = None
     """Why the node refused the last commands or events."""
@@ -67,6 +67,7 @@ class Outbox:
         self._refused: Final = refused
         self._rules: Final[dict[Path, Pending]] = {}
         self._last_writer: Final[dict[Path, Path]] = {}
+        self._events: list[_Event] = []
         self._is_node_away = False
         self._wake: Final = Wakeup()
 
@@ -77,7 +78,9 @@ class Outbox:
 
     def close(self, rule: Rule) -> dict[Path, Any]:
         """Stop writing for a rule, and return the writes that are left."""
-        return self._take_writes(self._rules.pop(rule.path))
+        pending = self._rules.pop(rule.path)
+        self._events = [event for event in self._events if event.sender is not pending]
+        return self._take_writes(pending)
 
     def add(self, act: Act) -> None:
         """Queue commands and events."""
@@ -87,7 +90,7 @@ class Outbox:
         pending.may_lead = act.may_lead and (pending.may_lead or not pending.writes)
         pending.writes |= act.writes
         pending.origins |= {path: _Origin(author, now) for path, author in act.authors.items()}
-        pending.events += [_Event(path, value, now) for path, value in act.events]
+        self._events += [_Event(pending, path, value, now) for path, value in act.events]
         self._wake.set()
 
     def add_state(self, rule: Rule, state: Mapping[str, Any]) -> None:
@@ -101,13 +104,20 @@ class Outbox:
         self._wake.set()
 
     async def work(self) -> None:
-        """Send pending writes rule by rule, until cancelled."""
+        """Send pending writes rule by rule, and then the events of all rules in their order, until cancelled."""
         while True:
             self._wake.clear()
             self._is_node_away = False
-            waiting = [one for one in self._rules.values() if one.writes or one.events or one.holds]
+            events, self._events = self._events, []
+            for event in events:
+                event.sender.refusal = None
+            waiting = [one for one in self._rules.values() if one.writes or one.holds]
             for start in range(0, len(waiting), WRITES_AT_ONCE):
                 await self._write_together(waiting[start : start + WRITES_AT_ONCE])
+            for number, event in enumerate(events):
+                if self._is_node_away or not await self._send(event):
+                    self._events = events[number:] + self._events
+                    break
             if self._is_node_away:
                 await anyio.sleep(RETRY_S)
             else:
@@ -129,23 +139,18 @@ class Outbox:
         return writes
 
     async def _write(self, pending: Pending, writes: dict[Path, Any]) -> None:
-        if pending.events or pending.holds or writes.keys() - {state_of(pending.rule.path)}:
+        if pending.holds or writes.keys() - {state_of(pending.rule.path)}:
             pending.refusal = None
         pending.wrote_at = loop_time()
         holds, pending.holds = pending.holds, {}
         if holds and not await self._write_batch(pending, holds, pending.rule.author):  # apart: it takes another right
             pending.holds = holds | pending.holds
-        events, pending.events = pending.events, []
         for path in [path for path in writes if _is_late(pending, path)]:
             del writes[path]
             self._dropped(pending, f"the command to {path}", COMMAND_AGE_S)
         for author, batch in _batches(pending, writes):
             if self._is_node_away or not await self._write_batch(pending, batch, author):
                 pending.writes = batch | pending.writes
-        while events and not self._is_node_away:
-            if await self._send(pending, events[0]):
-                del events[0]
-        pending.events = events + pending.events
 
     def _dropped(self, pending: Pending, what: str, limit_s: float) -> None:
         pending.refusal = Trouble("late", f"{what} was dropped, because no node was reachable for {limit_s:g} s")
@@ -162,8 +167,9 @@ class Outbox:
             self._refused(pending)
         return True
 
-    async def _send(self, pending: Pending, event: _Event) -> bool:
+    async def _send(self, event: _Event) -> bool:
         """Return False if no node is reachable."""
+        pending = event.sender
         if loop_time() - event.given_at > EVENT_AGE_S:
             self._dropped(pending, f"the event at {event.path}", EVENT_AGE_S)
             return True

@@ -53,6 +53,16 @@ async def test_the_last_press_decides(presses):
         assert tree.at("home.blind") == presses[-1]
 
 
+@pytest.mark.parametrize("presses", list(product(["up", "down"], repeat=3)), ids="-".join)
+async def test_the_events_of_different_rules_keep_their_order(presses):
+    rules = {name: {"when": name, "do": {"event": {"home.pressed": f"{name} "}}} for name in ("up", "down")}
+    rules["log"] = {"when": "pressed", "do": {"log": {"template": "{{ log }}{{ value }}"}}}
+    tree = house(rules, up=0, down=0, log="")
+    async with running(Rules(), tree):
+        await burst(tree, *((name, number) for number, name in enumerate(presses, 1)))
+        assert tuple(tree.at("home.log").split()) == presses
+
+
 COUNTER = {
     "in": {"when": "entered", "do": {"people": {"expr": "people + 1"}}},
     "out": {"when": "left", "do": {"people": {"expr": "people - 1"}}},
