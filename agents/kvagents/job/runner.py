@@ -6,20 +6,21 @@ import json
 import os
 from collections import deque
 from collections.abc import AsyncIterator, Mapping
-from contextlib import ExitStack, suppress
+from contextlib import AsyncExitStack, suppress
 from dataclasses import replace
 from datetime import datetime, timedelta
+from functools import partial
 from typing import Any, Final
 
 import anyio
 
-from kvagents.framework import Failed, Link, Machine, WatchItem
+from kvagents.framework import Failed, Inputs, Link, Machine, WatchItem
 from kvagents.framework.toolbox.binding_state import BindingState, binding_state
 from kvagents.framework.toolbox.text import printable
 from kvagents.job.config import EACH, Spec
 from kvagents.job.process import find_program, run_program
 from kvagents.job.record import INTERRUPTED, RECORDS, STEADY_S, Record, RunEnd
-from kvnode.client import ABSENT, Change, EventItem, Uptodate
+from kvnode.client import Change, EventItem, Uptodate
 from kvnode.core.path import Path
 from kvnode.data.clock import CLOCK, SYSTEM
 from kvnode.data.errors import Severity
@@ -56,7 +57,7 @@ class _Runner:
         self._record.host = host
         self._pending: Final[deque[tuple[str, bytes]]] = deque(maxlen=MAX_PENDING)
         self._stdin = b""
-        self._watched: Any = ABSENT
+        self._watched: Change | None = None
         self._is_listening = spec.when is None
         self._is_overwritten = False
         self._stepped = SYSTEM.stepped()
@@ -73,26 +74,30 @@ class _Runner:
             record.end(self._spec, RunEnd(INTERRUPTED), link.wall())
         record.adopt_schedule(self._spec, link.wall())
         self._report()
-        with ExitStack() as stack:
+        async with AsyncExitStack() as stack:
             stack.callback(lambda: self._ended.set())  # the event is replaced after each run
             stack.enter_context(link.answering(f"run {self._name}", self._run_by_hand))
             stack.callback(link.subscribe(self._state.path, self._hear_record))
             if self._spec.when is not None:
-                stack.callback(link.subscribe(self._spec.when, self._hear_trigger))
+                inputs = await stack.enter_async_context(link.inputs({"when": self._spec.when}))
+                stack.callback(link.subscribe(self._spec.when, partial(self._hear_trigger, inputs)))
             async with anyio.create_task_group() as tasks:
                 tasks.start_soon(self._check_periodically)
                 while True:
                     await self._run_once(await self._wait())
 
-    def _hear_trigger(self, item: WatchItem) -> None:
+    def _hear_trigger(self, inputs: Inputs, item: WatchItem) -> None:
+        point = inputs.point("when")
         if isinstance(item, Uptodate):
             self._is_listening = True
-        elif isinstance(item, EventItem):
+        elif isinstance(item, EventItem) and not point.repeats_a_write(item.author):
             self._trigger(item.value)
         elif isinstance(item, Change) and not item.deleted:
-            if self._is_listening and item.value != self._watched:
+            before, self._watched = self._watched, item
+            is_press = point.is_event and not point.is_release(item.value)
+            is_news = before is None or item.value != before.value or (is_press and item.dot != before.dot)
+            if self._is_listening and is_news:
                 self._trigger(item.value)
-            self._watched = item.value
         self._wake.set()
 
     def _trigger(self, value: Any) -> None:

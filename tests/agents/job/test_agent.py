@@ -18,6 +18,7 @@ from kvagents.job import runner
 from kvagents.job.agent import Job
 from kvagents.job.record import Record, RunEnd
 from kvnode.core.path import Path
+from kvnode.data.sources import Source
 from tests.support.virtual_node import VirtualNode, anyio_backend, running
 
 __all__ = ["anyio_backend"]
@@ -150,6 +151,22 @@ async def test_changes_and_events_run_in_turn_and_retries_get_the_same_input(hos
         await anyio.sleep(60)
     assert hosts.inputs == [b"2\n", *[b'"x"\n'] * 3]
     assert [second for _, second in hosts.runs] == [1, 6, 12, 19]
+
+
+@pytest.mark.parametrize("sends_events", [False, True])
+async def test_each_press_of_a_button_runs_once(hosts: Hosts, sends_events: bool):
+    tree = hosts.tree
+    hosts.job(when="home.go")
+    tree.put("@.sources.home.go", Source("gpio/house", Path.parse("agent.gpio.house.go"), kind="button").value())
+    tree.author = "gpio/house"
+    tree.put("home.go", "short")
+    async with hosts.agent("a"):
+        for gesture in ("long", "long", "short"):
+            tree.put("home.go", gesture)
+            if sends_events:
+                await tree.send("home.go", gesture)
+            await anyio.sleep(1)
+    assert hosts.inputs == [b'"long"\n', b'"long"\n', b'"short"\n']
 
 
 def plan(**entry: Any) -> Plan[Any]:
