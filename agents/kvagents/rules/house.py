@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import logging
 import math
+from collections import OrderedDict
 from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import AsyncExitStack
 from dataclasses import dataclass
@@ -16,6 +17,7 @@ import anyio.lowlevel
 from anyio.abc import TaskGroup
 
 from kvagents.framework import Failed, Inputs, Known, Link, Question, WatchItem, as_path, values_below
+from kvagents.framework.tree.takeover import MOST_MISSED
 from kvagents.rules.engine import Engine
 from kvagents.rules.facts import MISSING, Fact
 from kvagents.rules.outbox import Outbox, Pending
@@ -66,6 +68,9 @@ class _Occurrence(NamedTuple):
     path: Path
     value: Any
     author: str
+    age_s: float
+    seq: int
+    """Orders those of one node that have the same age."""
 
 
 class House:
@@ -80,8 +85,8 @@ class House:
         self._stepped = SYSTEM.stepped()
         self._members: Final[dict[Path, _Member]] = {}
         self._heard: Final[dict[Path, object]] = {}
-        self._events: Final[dict[Path, EventItem]] = {}
-        """The last change and the last event at each path, because several rules report the same one."""
+        self._events: Final[OrderedDict[tuple[int, int], None]] = OrderedDict()
+        """The last change at each path, and the IDs of recent events, because several rules report the same one."""
         self._outbox: Final = Outbox(self._hear_own_event, self._report_refusal)
         self._starting: Final[set[Path]] = set()
         """The rules that wait for their inputs to load."""
@@ -286,7 +291,8 @@ class House:
         fact = Fact(known.value, change.time, change.author, trouble, known.reason, str(change.dot), is_remote)
         is_quiet = point.is_release(known.value)
         if is_event and not is_quiet and self._early is not None and _was_missed(change, link):
-            self._early.append(_Occurrence(change.path, known.value, change.author))
+            age_s = (link.wall() - change.time).total_seconds()
+            self._early.append(_Occurrence(change.path, known.value, change.author, age_s, change.dot.tick))
             is_quiet = True
         backlog_s = link.backlog_s(change.node) if is_remote else 0.0
         self._engine.hear(change.path, fact, self._now(link), is_event=is_event, is_quiet=is_quiet, backlog_s=backlog_s)
@@ -297,12 +303,14 @@ class House:
         def hear(item: WatchItem) -> None:
             if isinstance(item, Change) and not item.deleted:
                 self._hear(inputs, item, inputs.now()[str(path)], link)
-            elif isinstance(item, EventItem) and self._events.get(path) != item:
-                self._events[path] = item
+            elif isinstance(item, EventItem) and (item.session, item.seq) not in self._events:
+                self._events[item.session, item.seq] = None
+                if len(self._events) > MOST_MISSED:
+                    self._events.popitem(last=False)
                 if inputs.point(str(path)).repeats_a_write(item.author):
                     return
                 if self._early is not None and link.taken_over is not None:
-                    self._early.append(_Occurrence(path, item.value, item.author))
+                    self._early.append(_Occurrence(path, item.value, item.author, item.age, item.seq))
                 else:
                     self._engine.hear_event(path, item.value, self._now(link), item.author)
             self._wake.set()
@@ -341,8 +349,8 @@ class House:
             early, self._early = self._early or [], None
             if (member := self._any_member()) is not None:
                 self._tasks.start_soon(self._forget, member.rule.path[:3], member.link)
-                for path, value, author in early:
-                    self._engine.hear_event(path, value, self._now(member.link), author)
+                for one in sorted(early, key=lambda one: (-one.age_s, one.seq)):
+                    self._engine.hear_event(one.path, one.value, self._now(member.link), one.author)
             while True:
                 self._catch_up()
                 self._wake.clear()

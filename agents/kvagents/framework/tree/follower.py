@@ -170,7 +170,7 @@ class Follower:
         if self._missed is None or not place.is_complete:
             return
         for one in list(place.subscribers):
-            if self._missed.is_new_to(one, event):
+            if self._missed.is_new_to(one, one.config, event):
                 one.hear(event)
 
     def _give_missed(self, places: list[_Place]) -> None:
@@ -244,6 +244,8 @@ class Follower:
         def end() -> None:
             new.scope.cancel()
             place.subscribers.pop(new, None)
+            if self._missed is not None:
+                self._missed.end(new)
             self._changed.set()
             self.revision += 1
 
@@ -363,7 +365,7 @@ class Follower:
         if not self._void_events.is_valid(event, SYSTEM.steady()):
             return
         for one in list(self._subscribers_of(event.path)):
-            if self._missed is None or self._missed.is_new_to(one, event):
+            if self._missed is None or self._missed.is_new_to(one, one.config, event):
                 one.hear(event)
 
     def _dispatch_change(self, arrived: Change) -> None:

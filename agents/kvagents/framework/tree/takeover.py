@@ -82,11 +82,17 @@ class MissedEvents:
 
     def __init__(self) -> None:
         self.events: Final[deque[EventItem]] = deque(maxlen=MOST_MISSED)
-        self._given: Final[set[tuple[Hashable, int, int]]] = set()
+        self._given: Final[dict[tuple[Path, int, int], set[Hashable]]] = {}
+        """For each configuration entry and event, the subscribers that have got it."""
+        self._ended: Final[set[Hashable]] = set()
 
-    def is_new_to(self, subscriber: Hashable, event: EventItem) -> bool:
-        """Return True the first time that this is asked."""
-        key = subscriber, event.session, event.seq
-        is_new = key not in self._given
-        self._given.add(key)
+    def is_new_to(self, subscriber: Hashable, config: Path, event: EventItem) -> bool:
+        """Return True the first time that this is asked, unless the entry's binding got it before a restart."""
+        given = self._given.setdefault((config, event.session, event.seq), set())
+        is_new = subscriber not in given and given.isdisjoint(self._ended)
+        given.add(subscriber)
         return is_new
+
+    def end(self, subscriber: Hashable) -> None:
+        """Note that a subscription has ended."""
+        self._ended.add(subscriber)
