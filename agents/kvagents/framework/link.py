@@ -332,7 +332,7 @@ class Link:
     ) -> None:
         """Queue a value to be written as soon as a node is reachable; ABSENT deletes.
 
-        Only the newest value for a path is written. One with `good_s`, such as a press, is not replaced by one without,
+        Only the newest value for a path is written. One with `good_s`, such as a press, is not replaced by a later one,
         but is dropped after that many seconds. Pass `lazy` for a reading, which need not be on disk at once, or
         `if_changed` to skip a value that the tree has. A refusal by the node is reported as an error of `config`, which
         stays open until the node accepts a value for that path.

@@ -46,6 +46,8 @@ MAX_BATCH: Final = 500
 """Values in one write."""
 MOST_POSTED: Final = 64
 """Writes of readings that may be unanswered."""
+MOST_QUEUED: Final = 200
+"""Presses and releases that wait behind a press. Beyond that, a new one replaces those of its path."""
 AWAY: Final = (Unavailable, Closed, ProtocolError)
 """Errors after which the same write may succeed."""
 
@@ -60,6 +62,10 @@ class _Pending(NamedTuple):
     is_lazy: bool
     if_changed: bool
 
+    @property
+    def is_press(self) -> bool:
+        return self.good_until < math.inf
+
 
 class Writer:
     """An agent's queue of pending writes."""
@@ -67,8 +73,8 @@ class Writer:
     def __init__(self, kv: Client) -> None:
         self._kv = kv
         self._pending: dict[Path, _Pending] = {}
-        self._releases: Final[dict[Path, _Pending]] = {}
-        """The values that wait behind a pending press."""
+        self._queued: list[tuple[Path, _Pending]] = []
+        """The presses and releases that wait behind a pending press, in order."""
         self._posted: Final[deque[tuple[PostedBatch, dict[Path, _Pending]]]] = deque()
         self._unanswered: dict[Path, _Pending] = {}
         """The posted values that no newer one has replaced."""
@@ -81,7 +87,7 @@ class Writer:
     @property
     def waiting(self) -> int:
         """The number of pending values."""
-        return len(self._pending) + len(self._releases) + len(self._unanswered)
+        return len(self._pending) + len(self._queued) + len(self._unanswered)
 
     def tell(
         self,
@@ -97,27 +103,40 @@ class Writer:
         """Queue `value` for writing; ABSENT deletes.
 
         `refused` is called if the node rejects it permanently, and `stored` if the node accepts it. A value that has
-        waited for `good_s` seconds is dropped, because it would be taken for news. Until then, only another such value
-        replaces it, so a press is written before its release. `if_changed` skips a durable value that the tree has.
+        waited for `good_s` seconds is dropped, because it would be taken for news. Such values, which are presses, are
+        all written, in order. `if_changed` skips a durable value that the tree has.
         """
-        self._releases.pop(path, None)
         self._unanswered.pop(path, None)
         self.unsynced.forget(path)
         good_until = math.inf if good_s == math.inf else SYSTEM.steady() + good_s
-        new, before = _Pending(value, refused, stored, good_until, lazy, if_changed), self._pending.get(path)
-        if before is not None and before.good_until < math.inf and good_s == math.inf:
-            self._releases[path] = new
+        new = _Pending(value, refused, stored, good_until, lazy, if_changed)
+        if self._has_to_queue(path, new):
+            self._queued.append((path, new))
         else:
+            if self._queued:
+                self._queued = [(other, one) for other, one in self._queued if other != path]
             self._pending.pop(path, None)
             self._pending[path] = new
         self._wake.set()
 
+    def _has_to_queue(self, path: Path, new: _Pending) -> bool:
+        """Return False if `new` may replace whatever waits for its path."""
+        before = self._pending.get(path)
+        if not self._queued and (before is None or not before.is_press):
+            return False
+        waiting = [before, *(one for other, one in self._queued if other == path)]
+        presses = [one.value for one in waiting if one is not None and one.is_press]
+        if new.is_press and new.value in presses and (self._is_away or not self._kv.is_connected):
+            return False  # someone presses again because nothing has happened
+        return (new.is_press or bool(presses)) and len(self._queued) < MOST_QUEUED
+
     def take(self) -> dict[Path, Any]:
         """Remove and return all pending values, so that :meth:`run` does not write them. Posted ones have left."""
+        self._pending.update(self._queued)
+        self._queued.clear()
         self._drop_old()
         self._unanswered.clear()
-        pending, self._pending = self._pending | self._releases, {}
-        self._releases.clear()
+        pending, self._pending = self._pending, {}
         return {path: write.value for path, write in pending.items()}
 
     async def run(self) -> None:
@@ -126,14 +145,15 @@ class Writer:
             self._wake.clear()
             while self._posted and self._posted[0][0].done():
                 self._settle(*self._posted.popleft())
+            while self._queued and self._queued[0][0] not in self._pending:
+                path, pending = self._queued.pop(0)
+                self._pending[path] = pending
             self._drop_old()
-            for path in [path for path in self._releases if path not in self._pending]:
-                self._pending[path] = self._releases.pop(path)
             batch = dict(islice(self._pending.items(), MAX_BATCH))
             if batch and not self._post(batch):
                 if not await self._write(batch):
                     await anyio.sleep(RETRY_S)
-            elif not self._pending:
+            elif not self._pending and not self._queued:
                 await self._wake.wait()
                 if not all(one.is_lazy for one in self._pending.values()):
                     await anyio.lowlevel.checkpoint()  # a command goes to its device before its record is packed
@@ -172,7 +192,7 @@ class Writer:
                 pending.stored()
 
     def _drop_old(self) -> None:
-        timed = [(path, one.good_until) for path, one in self._pending.items() if one.good_until < math.inf]
+        timed = [(path, one.good_until) for path, one in self._pending.items() if one.is_press]
         for path, good_until in timed:
             if SYSTEM.steady() > good_until:
                 log.warning("a value has waited too long for a node, and is dropped", extra={"path": str(path)})

@@ -160,12 +160,32 @@ async def test_waiting_presses_are_written_as_one_before_the_release(away_s: flo
     async with running(kv) as writer:
         kv.away = True
         for _ in range(3):
+            await anyio.sleep(1)
             writer.tell(Path(("bell",)), True, good_s=60)
             writer.tell(Path(("bell",)), False)
         await anyio.sleep(away_s)
         kv.away = False
         await anyio.sleep(5)
         assert ([write[-1] for write in kv.writes], writer.waiting) == (values, 0)
+
+
+async def test_quick_presses_are_all_written_in_order():
+    kv = VirtualNode()
+    async with running(kv) as writer:
+        for number, button in enumerate("aabbabc"):
+            writer.tell(Path((button,)), number, good_s=60)
+        await anyio.sleep(1)
+        assert ([write[-1] for write in kv.writes], writer.waiting) == (list(range(7)), 0)
+
+
+async def test_a_flood_of_presses_is_bounded_and_ends_with_the_last():
+    kv = VirtualNode()
+    async with running(kv) as writer:
+        for number in range(2000):
+            writer.tell(Path(("a",)), number, good_s=60)
+            assert writer.waiting <= 201
+        await anyio.sleep(5)
+        assert (kv.at("a"), writer.waiting) == (1999, 0)
 
 
 async def test_only_a_value_that_the_tree_has_is_skipped():
