@@ -50,7 +50,13 @@ values:
   home.window: {{kind: switch, mqtt: {{topic: zigbee2mqtt/window, field: contact}}}}
   home.charge: {{mqtt: {{topic: zigbee2mqtt/window, field: battery}}}}
   home.gauge: {{set: true, knx: {{address: 1/0/4, dpt: "5.010"}}}}
+  home.remote: {{kind: button, mqtt: {{topic: remote}}}}
+  home.keypad: {{kind: button}}
+  home.code: {{initial: 0}}
 rules:
+  remote: {{in: home, when: remote, do: {{code: {{expr: 10 * code + value}}}}}}
+  odd: {{in: home, when: keypad, if: value % 2 == 1, do: {{code: {{expr: 10 * code + value}}}}}}
+  even: {{in: home, when: keypad, if: value % 2 == 0, do: {{code: {{expr: 10 * code + value}}}}}}
   door: {{in: home, when: bell, do: {{door: true}}}}
   display: {{in: home, when: dial, do: {{display: {{expr: value}}}}}}
   heater: {{in: home, when: surplus, do: {{heater: {{expr: value}}}}}}

@@ -213,6 +213,20 @@ class Tour:
         self.recovery(lambda: hang(victim), without=victim)
         self.let_return(victim, wake)
 
+    def type_during_takeover(self) -> None:
+        """Events and MQTT messages reach a standby while the lead is dead. Each acts once, and in order."""
+        for path in ("home.keypad", "mqtt.remote"):
+            victim = self.lead()
+            with sync.connect(self.standbys()[0].node) as client:
+                client.set("home.code", 0)
+                victim.power_off()
+                time.sleep(UNDER_WAY_S)
+                for digit in (1, 2, 3, 4):
+                    client.send(path, digit)
+                self.recovery(lambda: None, without=victim)
+                self.let_return(victim, Host.up)
+                assert (code := client.get("home.code").value) == 1234, f"{path} has typed {code}"
+
     def split(self) -> None:
         """The lead keeps only the router, and the others open the door. It does not open again when they meet."""
         lead, others = self.lead(), self.standbys()
@@ -314,6 +328,7 @@ class Tour:
             self.reboot_router,
             self.lose_last_writes,
             self.hang_with_a_message,
+            self.type_during_takeover,
             self.split,
         )
         for step in steps:

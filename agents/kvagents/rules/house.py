@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 import math
 from collections import OrderedDict
-from collections.abc import AsyncIterator, Callable, Mapping
+from collections.abc import AsyncIterator, Callable, Hashable, Mapping
 from contextlib import AsyncExitStack
 from dataclasses import dataclass
 from datetime import datetime, timedelta
@@ -17,7 +17,7 @@ import anyio.lowlevel
 from anyio.abc import TaskGroup
 
 from kvagents.framework import Failed, Inputs, Known, Link, Question, WatchItem, as_path, values_below
-from kvagents.framework.tree.takeover import MOST_MISSED
+from kvagents.framework.tree.takeover import MOST_MISSED, echoed_tick
 from kvagents.rules.engine import Engine
 from kvagents.rules.facts import MISSING, Fact
 from kvagents.rules.outbox import Outbox, Pending
@@ -30,6 +30,7 @@ from kvnode.core.path import Element, Path
 from kvnode.data.clock import SYSTEM, loop_time, until_next
 from kvnode.data.holds import HOLDS
 from kvnode.data.outcomes import COMMANDS
+from kvnode.data.points import Point
 from kvnode.data.sources import Quality
 from kvnode.data.system.wakeup import Wakeup
 
@@ -68,9 +69,9 @@ class _Occurrence(NamedTuple):
     path: Path
     value: Any
     author: str
-    age_s: float
-    seq: int
-    """Orders those of one node that have the same age."""
+    number: int
+    """The number of the event, or the tick of the write."""
+    age_s: float = 0.0
 
 
 class House:
@@ -90,8 +91,8 @@ class House:
         self._outbox: Final = Outbox(self._hear_own_event, self._report_refusal)
         self._starting: Final[set[Path]] = set()
         """The rules that wait for their inputs to load."""
-        self._early: list[_Occurrence] | None = []
-        """The events that came during a takeover, before all rules had loaded. None afterwards."""
+        self._early: dict[Hashable, _Occurrence] | None = {}
+        """The events and presses of a takeover, by ID, that came before all rules had loaded. None afterwards."""
         self._forgetting = 0
         self._wake: Final = Wakeup()
         self._session = 0
@@ -291,8 +292,7 @@ class House:
         fact = Fact(known.value, change.time, change.author, trouble, known.reason, str(change.dot), is_remote)
         is_quiet = point.is_release(known.value)
         if is_event and not is_quiet and self._early is not None and _was_missed(change, link):
-            age_s = (link.wall() - change.time).total_seconds()
-            self._early.append(_Occurrence(change.path, known.value, change.author, age_s, change.dot.tick))
+            self._early[change.dot.tick] = _Occurrence(change.path, known.value, change.author, change.dot.tick)
             is_quiet = True
         backlog_s = link.backlog_s(change.node) if is_remote else 0.0
         self._engine.hear(change.path, fact, self._now(link), is_event=is_event, is_quiet=is_quiet, backlog_s=backlog_s)
@@ -303,19 +303,29 @@ class House:
         def hear(item: WatchItem) -> None:
             if isinstance(item, Change) and not item.deleted:
                 self._hear(inputs, item, inputs.now()[str(path)], link)
-            elif isinstance(item, EventItem) and (item.session, item.seq) not in self._events:
-                self._events[item.session, item.seq] = None
-                if len(self._events) > MOST_MISSED:
-                    self._events.popitem(last=False)
-                if inputs.point(str(path)).repeats_a_write(item.author):
-                    return
-                if self._early is not None and link.taken_over is not None:
-                    self._early.append(_Occurrence(path, item.value, item.author, item.age, item.seq))
-                else:
-                    self._engine.hear_event(path, item.value, self._now(link), item.author)
+            elif isinstance(item, EventItem):
+                self._hear_event(item, inputs.point(str(path)), link)
             self._wake.set()
 
         return link.subscribe(path, hear)
+
+    def _hear_event(self, event: EventItem, point: Point, link: Link) -> None:
+        key = event.session, event.seq
+        if key in self._events:
+            return
+        self._events[key] = None
+        if len(self._events) > MOST_MISSED:
+            self._events.popitem(last=False)
+        early = None if link.taken_over is None else self._early
+        if (tick := echoed_tick(event.author)) is not None:
+            if early is not None and event.node == link.node and point.is_event and not point.is_release(event.value):
+                early[tick] = _Occurrence(event.path, event.value, event.author, tick)
+        elif point.repeats_a_write(event.author):
+            return
+        elif early is not None:
+            early[key] = _Occurrence(event.path, event.value, event.author, event.seq, event.age)
+        else:
+            self._engine.hear_event(event.path, event.value, self._now(link), event.author)
 
     async def _follow_pattern(self, aggregate: Aggregate, inputs: Inputs, link: Link, stack: AsyncExitStack) -> None:
         """Add all present and future values that match the aggregate's pattern to `inputs`, until `stack` ends."""
@@ -346,10 +356,10 @@ class House:
                 while self._starting or not self._members:
                     self._wake.clear()
                     await self._wake.wait()
-            early, self._early = self._early or [], None
+            early, self._early = self._early or {}, None
             if (member := self._any_member()) is not None:
                 self._tasks.start_soon(self._forget, member.rule.path[:3], member.link)
-                for one in sorted(early, key=lambda one: (-one.age_s, one.seq)):
+                for one in sorted(early.values(), key=lambda one: (-one.age_s, one.number)):
                     self._engine.hear_event(one.path, one.value, self._now(member.link), one.author)
             while True:
                 self._catch_up()

@@ -9,6 +9,7 @@ import pytest
 
 from kvagents.framework.link import Link
 from kvagents.framework.running.agent import Agent
+from kvagents.mqtt.agent import Mqtt
 from kvagents.rules.agent import Rules
 from kvnode.data.text.value_text import parse_json
 from tests.support.virtual_node import T0, VirtualNode, anyio_backend, running
@@ -54,3 +55,24 @@ async def test_the_next_lead_reads_the_stored_state(roaming, monkeypatch, is_ope
     tree = VirtualNode({RULE: CHIME, STATE: stored, "home.window": is_open})
     async with running(Rules(), tree):
         assert tree.written("home.chime") == rings
+
+
+@pytest.mark.parametrize("rules_start_s", [0, 0.15, 1])
+async def test_each_press_counts_once_if_its_agent_takes_over_before_the_rules(roaming, monkeypatch, rules_start_s):
+    monkeypatch.setattr(Agent, "_taken_over", lambda self: T0)
+    rule = {"in": "home", "when": "remote", "do": {"code": {"expr": "10 * code + value"}}}
+    button = {"topic": "remote", "dest": "home.remote", "kind": "button"}
+    tree = VirtualNode({RULE: rule, "agent.mqtt.house.remote": button, "home.code": 0})
+    monkeypatch.setattr(Link, "node", property(lambda link: link.kv.node))
+
+    async def press():
+        for digit in (1, 2, 2, 3):
+            await tree.send("mqtt.remote", digit)
+            await anyio.sleep(0.1)
+
+    async with running(Mqtt(), tree), anyio.create_task_group() as tasks:
+        tasks.start_soon(press)
+        await anyio.sleep(rules_start_s)
+        async with running(Rules(), tree):
+            await anyio.sleep(5)
+    assert tree.at("home.code") == 1223

@@ -278,6 +278,8 @@ class Agent(Generic[Spec]):
         )
         author = f"{self.kind.kind}/{self.name}"
         taken_over = self._taken_over()
+        if taken_over is not None:
+            self._writer.echo_presses(author)
         follower = Follower(
             self._kv,
             self._reporter,

@@ -22,7 +22,7 @@ from anyio.abc import TaskGroup
 
 from kvagents.framework.supervision.supervise import Watcher, first_error
 from kvagents.framework.tree.kv import WatchItem
-from kvagents.framework.tree.takeover import HOLD_S, MissedEvents, VoidChanges, VoidEvents
+from kvagents.framework.tree.takeover import HOLD_S, STARTING_S, MissedEvents, VoidChanges, VoidEvents
 from kvnode.client import Change, Client, EventItem, Gap, KvError, Refused, Uptodate
 from kvnode.core.path import Path, Pattern
 from kvnode.data.clock import SYSTEM
@@ -34,8 +34,6 @@ AGAIN_S: Final = 1.0
 """The delay before a failed stream is reopened."""
 LINGER_S: Final = 1.0
 """A path without subscribers stays in the stream for up to this long, because a restarted binding subscribes again."""
-STARTING_S: Final = 10.0
-"""After a takeover, bindings that subscribe within this time get the missed events."""
 MANY: Final = 10_000
 """Above this backlog, a reader of :meth:`Follower.follow` gets only the newest change of each path."""
 

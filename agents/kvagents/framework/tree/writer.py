@@ -14,12 +14,14 @@ import logging
 import math
 from collections import deque
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from itertools import islice
 from typing import Any, Final, NamedTuple
 
 import anyio
 import anyio.lowlevel
 
+from kvagents.framework.tree.takeover import STARTING_S, echo_author
 from kvagents.framework.tree.unsynced import Unsynced
 from kvnode.client import (
     ABSENT,
@@ -82,12 +84,19 @@ class Writer:
         """The paths whose last write has failed. Their values are not posted."""
         self._wake: Final = Wakeup()
         self._is_away = False
+        self._agent = ""
+        self._echoes_until = -math.inf
         self.unsynced: Final = Unsynced()
 
     @property
     def waiting(self) -> int:
         """The number of pending values."""
         return len(self._pending) + len(self._queued) + len(self._unanswered)
+
+    def echo_presses(self, agent: str) -> None:
+        """Also send presses as events for a while. The rules are starting too, and would find only the last one."""
+        self._agent = agent
+        self._echoes_until = SYSTEM.steady() + STARTING_S
 
     def tell(
         self,
@@ -237,7 +246,15 @@ class Writer:
                 self._failing.discard(path)
                 if pending.stored is not None:
                     pending.stored()
+        if SYSTEM.steady() < self._echoes_until:
+            await self._echo(batch, outcomes)
         return True
+
+    async def _echo(self, batch: Mapping[Path, _Pending], outcomes: Mapping[Path, Written | KvError]) -> None:
+        with suppress(KvError):
+            for path, outcome in outcomes.items():
+                if batch[path].is_press and isinstance(outcome, Written):
+                    await self._kv.send(path, batch[path].value, author=echo_author(self._agent, outcome.dot.tick))
 
 
 async def write_all(kv: Client, values: Mapping[Path, Any], *, lazy: bool = False) -> dict[Path, KvError]:
