@@ -24,6 +24,7 @@ SILENCE_S: Final = 3.0
 HOST_DOWN: Final = "host_down"
 """The error code for hosts that are not heard."""
 _AGENT_OF_AUTHOR: Final = re.compile(r"[^/]+/[^. ]+")
+_ECHO: Final = re.compile(r" \[echo (\d{1,20})\]\Z")
 
 
 class Standing(msgspec.Struct, frozen=True):
@@ -65,3 +66,14 @@ def agent_of(author: str) -> str:
     """Return the agent in an author such as ``rules/house.door [wish]``, or an empty text."""
     found = _AGENT_OF_AUTHOR.match(author)
     return found[0] if found else ""
+
+
+def echo_author(agent: str, tick: int) -> str:
+    """Return the author for an event that repeats the write of a press, just after a takeover."""
+    return f"{agent} [echo {tick}]"
+
+
+def echoed_tick(author: str) -> int | None:
+    """Return the tick of the write that an event repeats, or None if it is no echo."""
+    found = _ECHO.search(author)
+    return int(found[1]) if found else None

@@ -17,7 +17,6 @@ import anyio.lowlevel
 from anyio.abc import TaskGroup
 
 from kvagents.framework import Failed, Inputs, Known, Link, Question, WatchItem, as_path, values_below
-from kvagents.framework.tree.takeover import MOST_MISSED, echoed_tick
 from kvagents.rules.engine import Engine
 from kvagents.rules.facts import MISSING, Fact
 from kvagents.rules.outbox import Outbox, Pending
@@ -29,6 +28,7 @@ from kvnode.client import ABSENT, Change, EventItem, KvError, Uptodate
 from kvnode.core.path import Element, Path
 from kvnode.data.clock import SYSTEM, loop_time, until_next
 from kvnode.data.holds import HOLDS
+from kvnode.data.hosts import echoed_tick
 from kvnode.data.outcomes import COMMANDS
 from kvnode.data.points import Point
 from kvnode.data.sources import Quality
@@ -42,6 +42,8 @@ STARTUP_S: Final = 5.0
 """The longest wait for all rules to load at startup, so that none acts before one of a higher rank is known."""
 FORGET_S: Final = 2.0
 """A rule's state is deleted this long after its entry."""
+MOST_EVENTS: Final = 2000
+"""The number of events whose IDs are kept, which covers all that a takeover replays."""
 _NOT_REPORTED: Final = Trouble("new", "")
 
 
@@ -314,7 +316,7 @@ class House:
         if key in self._events:
             return
         self._events[key] = None
-        if len(self._events) > MOST_MISSED:
+        if len(self._events) > MOST_EVENTS:
             self._events.popitem(last=False)
         early = None if link.taken_over is None else self._early
         if (tick := echoed_tick(event.author)) is not None:

@@ -6,7 +6,6 @@ given to them.
 
 from __future__ import annotations
 
-import re
 from collections import deque
 from collections.abc import Callable, Hashable
 from typing import Final
@@ -19,18 +18,6 @@ HOLD_S: Final = 5.0
 STARTING_S: Final = 10.0
 """After a takeover, bindings that subscribe within this time get the missed events."""
 MOST_MISSED: Final = 2000
-_ECHO: Final = re.compile(r" \[echo (\d{1,20})\]\Z")
-
-
-def echo_author(agent: str, tick: int) -> str:
-    """Return the author for an event that repeats the write of a press."""
-    return f"{agent} [echo {tick}]"
-
-
-def echoed_tick(author: str) -> int | None:
-    """Return the tick of the write that an event repeats, or None if it is no echo."""
-    found = _ECHO.search(author)
-    return int(found[1]) if found else None
 
 
 class VoidChanges:

@@ -21,7 +21,7 @@ from typing import Any, Final, NamedTuple
 import anyio
 import anyio.lowlevel
 
-from kvagents.framework.tree.takeover import STARTING_S, echo_author
+from kvagents.framework.tree.takeover import STARTING_S
 from kvagents.framework.tree.unsynced import Unsynced
 from kvnode.client import (
     ABSENT,
@@ -38,6 +38,7 @@ from kvnode.client import (
 from kvnode.client.posted import PostedBatch
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM
+from kvnode.data.hosts import echo_author
 from kvnode.data.system.wakeup import Wakeup
 
 log = logging.getLogger(__name__)
