@@ -110,8 +110,7 @@ async def drive(
         driver.tell(DeviceMachine.away, outputs.absent.get(output.path))
         await driver.find_state(read, is_new=is_new)
         if link.roams and output.rules.is_action and not is_new:
-            for other in await outputs.of_other_hosts(output.src):
-                driver.tell(DeviceMachine.executed_elsewhere, other)
+            await driver.read_other_records()
         await driver.run(apply, ask, join)
     finally:
         del outputs.drivers[output.path]
@@ -131,6 +130,8 @@ class Driver:
         self._wake: Final = Wakeup()
         self._wake_at = math.inf
         self._heard: Order | None = None
+        self._backlog_s = 0.0
+        """How long the command that was heard last has to wait for the records of its host."""
         self._read_back: Any = NOTHING
         self._is_listening = False
 
@@ -177,6 +178,19 @@ class Driver:
         elif self._read_back is NOTHING and output.state is not None and (is_new or read is not None):
             self._link.tell(output.state, ABSENT, config=output.path)
 
+    async def read_other_records(self) -> None:
+        """Learn which action another lead has carried out."""
+        for other in await self._link.outputs.of_other_hosts(self._output.src):
+            self.tell(DeviceMachine.executed_elsewhere, other)
+
+    async def _hear_after_backlog(self) -> None:
+        wait_s, self._backlog_s = self._backlog_s, 0.0
+        order = self._heard
+        await anyio.sleep(wait_s)
+        await self.read_other_records()
+        if order is not None and order is self._heard:
+            self.tell(DeviceMachine.hear, order)
+
     async def run(self, apply: Apply, ask: Callable[[], Awaitable[Any]] | None, join: Apply | None) -> None:
         """Pass on what happens in the tree, and do the machine's tasks, until cancelled."""
         link, output = self._link, self._output
@@ -198,6 +212,8 @@ class Driver:
                     elif isinstance(task, Ask) and ask is not None:
                         with suppress(Failed):  # the value is sent again in any case
                             await ask()
+                    elif self._backlog_s:
+                        await self._hear_after_backlog()
                     elif self._wake_at == math.inf:
                         await self._wake.wait()
                     else:
@@ -265,7 +281,12 @@ class Driver:
                 self.tell(DeviceMachine.hear, _order(item))
         elif not item.deleted:
             self._heard = _order(item)
-            self.tell(DeviceMachine.hear, self._heard)
+            could_repeat = self._output.rules.is_action and self._part.has_heard_all and self._link.roams
+            self._backlog_s = self._link.backlog_s(item.node) if could_repeat else 0.0
+            if self._backlog_s:
+                self._wake.set()
+            else:
+                self.tell(DeviceMachine.hear, self._heard)
         elif self._heard is not None and self._heard.lease_s is not None:  # deleting anything else has no effect
             self.tell(DeviceMachine.hear, replace(self._heard, is_over=True))
 

@@ -178,7 +178,7 @@ class DeviceMachine:
         part.record = replace(part.record, last=Last(order.dot, Result(Outcome.OVERRULED, why)))
 
     def executed_elsewhere(self, part: Part, record: Record) -> None:
-        """Another lead has left this record while the binding was down. Its action must not be carried out again."""
+        """Another lead has left this record during a split. Its action must not be carried out again."""
         if record.time is not None and (part.record.time is None or record.time > part.record.time):
             part.earlier = part.record = record
 
