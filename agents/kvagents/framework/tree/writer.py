@@ -138,7 +138,11 @@ class Writer:
         presses = [one.value for one in waiting if one is not None and one.is_press]
         if new.is_press and new.value in presses and (self._is_away or not self._kv.is_connected):
             return False  # someone presses again because nothing has happened
-        return (new.is_press or bool(presses)) and len(self._queued) < MOST_QUEUED
+        if len(self._queued) < MOST_QUEUED:
+            return new.is_press or bool(presses)
+        if presses:
+            log.warning("too many presses are waiting, so %d are dropped", len(presses), extra={"path": str(path)})
+        return False
 
     def take(self) -> dict[Path, Any]:
         """Remove and return all pending values, so that :meth:`run` does not write them. Posted ones have left."""

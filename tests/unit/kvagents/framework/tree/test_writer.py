@@ -178,7 +178,7 @@ async def test_quick_presses_are_all_written_in_order():
         assert ([write[-1] for write in kv.writes], writer.waiting) == (list(range(7)), 0)
 
 
-async def test_a_flood_of_presses_is_bounded_and_ends_with_the_last():
+async def test_a_flood_of_presses_is_bounded_and_ends_with_the_last(caplog):
     kv = VirtualNode()
     async with running(kv) as writer:
         for number in range(2000):
@@ -186,6 +186,7 @@ async def test_a_flood_of_presses_is_bounded_and_ends_with_the_last():
             assert writer.waiting <= 201
         await anyio.sleep(5)
         assert (kv.at("a"), writer.waiting) == (1999, 0)
+    assert "too many presses" in caplog.text
 
 
 async def test_only_a_value_that_the_tree_has_is_skipped():
