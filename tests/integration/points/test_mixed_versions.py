@@ -65,7 +65,7 @@ def test_a_rule_and_a_lamp_of_different_versions(old, old_kind, tmp_path):
         until(lambda: value("@.status.agent.rules.house") is not None, True, "the rules")
         outcome = kv.command("home.lamp", False).outcome
         assert outcome is (Outcome.SENT if old_kind == "knx" else Outcome.DONE)
-        until(lambda: (kv.send("home.wish", True), value("home.is_lit"))[1], True, "rule, lamp and rule")
+        until(lambda: value("home.is_lit") or kv.send("home.wish", True), True, "rule, lamp and rule")
         assert kv.get("home.lamp").author == "knx/house"
 
         if old_kind == "knx":
