@@ -74,6 +74,6 @@ def echo_author(agent: str, tick: int) -> str:
 
 
 def echoed_tick(author: str) -> int | None:
-    """Return the tick of the write that an event repeats, or None if it is no echo."""
+    """Return the tick of the write that an event repeats, or None if the event is not an echo."""
     found = _ECHO.search(author)
     return int(found[1]) if found else None

@@ -220,7 +220,7 @@ class Tour:
             with sync.connect(self.standbys()[0].node) as client:
                 client.set("home.code", 0)
                 victim.power_off()
-                time.sleep(UNDER_WAY_S)
+                time.sleep(UNDER_WAY_S)  # only events after its last message count as missed
                 for digit in (1, 2, 3, 4):
                     client.send(path, digit)
                 self.recovery(lambda: None, without=victim)

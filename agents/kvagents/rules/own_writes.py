@@ -1,4 +1,4 @@
-"""What rules have just written, so that a counter or a toggle need not wait for the node to report it. Pure."""
+"""Lets rules read their own writes before the node has confirmed them. Pure."""
 
 from __future__ import annotations
 
