@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import Any
 
+import anyio
 from aiohttp import web
 
 TOKEN = "right"
@@ -20,9 +22,12 @@ class FakeApi:
         self.others: dict[str, list[dict[str, Any]]] = {}
         """The registries ``area`` and ``device``."""
         self.calls: list[tuple[str, dict[str, Any]]] = []
+        self.endless: set[str] = set()
+        """The services that never finish."""
         self.logins = 0
         self.is_down = False
         self.url = ""
+        self._called: defaultdict[str, anyio.Event] = defaultdict(anyio.Event)
         self._subscriptions: dict[str, tuple[web.WebSocketResponse, int]] = {}
 
     def add(self, entity: str, state: str, **attributes: Any) -> None:
@@ -42,6 +47,9 @@ class FakeApi:
     async def push(self, subscription: str, event: Any) -> None:
         socket, number = self._subscriptions[subscription]
         await socket.send_json({"id": number, "type": "event", "event": event})
+
+    async def until_called(self, service: str) -> None:
+        await self._called[service].wait()
 
     async def go_down(self) -> None:
         self.is_down = True
@@ -87,7 +95,11 @@ class FakeApi:
         elif kind.endswith("_registry/list"):
             result = self.others.get(kind.removeprefix("config/").removesuffix("_registry/list"), [])
         elif kind == "call_service":
-            self.calls.append((f"{request['domain']}.{request['service']}", request["service_data"]))
+            service = f"{request['domain']}.{request['service']}"
+            self.calls.append((service, request["service_data"]))
+            self._called[service].set()
+            if service in self.endless:
+                return
         elif kind.startswith("subscribe"):
             self._subscriptions[request.get("event_type", kind)] = socket, request["id"]
         await socket.send_json({"id": request["id"], "type": "result", "success": True, "result": result})

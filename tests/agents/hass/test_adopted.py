@@ -256,6 +256,24 @@ async def test_a_wrong_token_is_sent_once_and_only_allowed_services_are_called(n
 
 @pytest.mark.anyio
 @pytest.mark.integration
+async def test_a_slow_service_delays_only_its_own_rule_and_not_for_good(node: NodeProcess, tmp_path, monkeypatch):
+    monkeypatch.setattr("kvagents.hass.adopted.bindings.TURN_S", 3.0)
+    api = FakeApi()
+    api.endless.add("notify.slow")
+    async with following(api, node, "turns", tmp_path, TOKEN) as kv:
+        with anyio.fail_after(20):
+            while not api.calls:  # the agent may not be listening yet
+                await kv.send("home.hass.call.notify.probe", {})
+                await anyio.sleep(0.05)
+            for rule, service in (("a", "slow"), ("a", "next"), ("b", "other")):
+                await kv.send(f"home.hass.call.notify.{service}", {}, author=f"rules/house.{rule}")
+            await api.until_called("notify.next")
+    called = [service for service, _ in api.calls if service != "notify.probe"]
+    assert called == ["notify.slow", "notify.other", "notify.next"]
+
+
+@pytest.mark.anyio
+@pytest.mark.integration
 async def test_a_fade_obeys_the_holds_on_its_light(node: NodeProcess, tmp_path: FilePath):
     api, out = FakeApi(), {"seconds": 2, "switch": False}
     api.add("light.den", "on", supported_features=32)

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import ExitStack, contextmanager, suppress
+from collections.abc import AsyncIterator, Callable, Iterator, Mapping, Sequence
+from contextlib import ExitStack, asynccontextmanager, contextmanager, suppress
 from functools import partial
 from typing import Any, Final
 
@@ -31,6 +31,8 @@ from kvnode.data.text.value_text import to_data
 
 MAX_WAITING: Final = 100
 """The most service calls that may be in progress, and the most events that may wait for the node."""
+TURN_S: Final = 10.0
+"""The longest that a service call waits for the one before it. A script answers only when it has ended."""
 
 
 class AdoptedPoint:
@@ -123,6 +125,8 @@ class ServiceBridge:
         self._states: Final[States] = link.shared
         self._allowed: Final[Sequence[str]] = link.machine.options.get("allow") or ()
         self._calls: Final = anyio.CapacityLimiter(MAX_WAITING)
+        self._last_calls: Final[dict[str, anyio.Event]] = {}
+        """By author. Each is set when its call has ended."""
         self._event_errors: Final = link.path / ("events",)
 
     async def run(self) -> None:
@@ -132,7 +136,7 @@ class ServiceBridge:
 
             def hear(item: WatchItem) -> None:
                 if isinstance(item, EventItem) and len(item.path) == len(CALLS) + 2:
-                    tasks.start_soon(self._call, f"{item.path[-2]}.{item.path[-1]}", item.value)
+                    tasks.start_soon(self._call, f"{item.path[-2]}.{item.path[-1]}", item.value, item.author)
 
             with ExitStack() as stack:
                 stack.callback(self._link.subscribe(CALLS, hear, below=True))
@@ -162,7 +166,7 @@ class ServiceBridge:
         else:
             self._link.works(place)
 
-    async def _call(self, service: str, data: Any) -> None:
+    async def _call(self, service: str, data: Any, author: str) -> None:
         with self._reported_at(self._link.path / (service,)):
             if not is_allowed(service, self._allowed):
                 raise Failed("not_allowed", f"{service} is not allowed; run the agent with --allow {service}")
@@ -170,8 +174,23 @@ class ServiceBridge:
                 raise Failed("bad_value", f"{service} takes a map, not {shown(data)}")
             if not self._calls.available_tokens:
                 raise Failed("too_many", f"{service} is not called: {MAX_WAITING} calls are in progress")
-            async with self._calls:
+            async with self._calls, self._turn(author):
                 await self._states.api.call(service, to_data(self._with_present_names(data)))
+
+    @asynccontextmanager
+    async def _turn(self, author: str) -> AsyncIterator[None]:
+        """Run a rule's calls one after another, like an automation's steps. The API would run them all at once."""
+        previous, ended = self._last_calls.get(author), anyio.Event()
+        self._last_calls[author] = ended
+        try:
+            if previous is not None:
+                with anyio.move_on_after(TURN_S):
+                    await previous.wait()
+            yield
+        finally:
+            ended.set()
+            if self._last_calls.get(author) is ended:
+                del self._last_calls[author]
 
     def _with_present_names(self, data: dict[str, Any]) -> dict[str, Any]:
         named = data.get("entity_id")

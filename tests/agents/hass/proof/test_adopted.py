@@ -23,6 +23,18 @@ from tests.agents.hass.proof.server import HomeAssistant
 
 pytestmark = [pytest.mark.proof, pytest.mark.integration, pytest.mark.timeout(1_800)]
 
+CONFIGURATION = """
+demo:
+input_text: {log: {initial: "-"}}
+script:
+  note:
+    mode: parallel
+    sequence:
+      - delay: "{{ seconds }}"
+      - action: input_text.set_value
+        data: {entity_id: input_text.log, value: "{{ states('input_text.log') ~ letter }}"}
+"""
+
 
 @dataclass
 class Demo:
@@ -54,7 +66,7 @@ def demo(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactor
     with ExitStack() as stack:
         stack.enter_context(only_loopback())
         node = stack.enter_context(NodeProcess("attic", folder))
-        hass = HomeAssistant(release, folder / "hass", "demo:\n")
+        hass = HomeAssistant(release, folder / "hass", CONFIGURATION)
         stack.enter_context(hass.running())
         hass.onboard()
         token = hass.command("auth/long_lived_access_token", client_name="kvnode", lifespan=1)
@@ -65,14 +77,15 @@ def demo(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactor
         done = run_kv("hass", "adopt", "*", "--url", hass.url, "--format", "jsonl", *common)
         paths = {row["entity"]: row["path"] for row in map(json.loads, done.stdout.splitlines()) if row["path"]}
         made = Demo(hass, stack.enter_context(sync.connect(node.address)), paths, node.address, folder, stack)
-        made.start("agent", "run", "hass", "house", "--data", str(folder), *common[:2], "--allow", "media_player.*")
+        allowed = ("--allow", "media_player.*", "--allow", "script.note")
+        made.start("agent", "run", "hass", "house", "--data", str(folder), *common[:2], *allowed)
         made.has_quality("sensor.outside_temperature", Quality.FRESH)
         yield made
 
 
 def test_every_entity_with_a_state_is_read(demo: Demo):
     for entity, path in demo.paths.items():
-        is_event = entity.startswith(("button.", "event.", "scene."))
+        is_event = entity.startswith(("button.", "event.", "scene.", "script."))
         if not is_event and demo.state(entity)["state"] not in ("unknown", "unavailable", "jammed"):
             demo.has_quality(entity, Quality.FRESH)
         assert demo.kv.point(path).point.source is not None
@@ -116,6 +129,13 @@ def test_a_value_that_home_assistant_refuses_fails(demo: Demo):
 def test_an_allowed_service_is_called(demo: Demo):
     demo.kv.send("home.hass.call.media_player.media_pause", {"entity_id": "media_player.living_room"})
     demo.hass.until(lambda: demo.kv.get(demo.paths["media_player.living_room"]).value == "paused")
+
+
+def test_the_calls_of_a_rule_take_effect_in_order(demo: Demo):
+    for letter, seconds in (("a", 2), ("b", 1), ("c", 0)):
+        demo.kv.send("home.hass.call.script.note", {"letter": letter, "seconds": seconds}, author="rules/house.radio")
+    demo.hass.until(lambda: len(demo.state("input_text.log")["state"]) == 4)
+    assert demo.state("input_text.log")["state"] == "-abc"
 
 
 def test_a_cleaner_is_started_and_a_title_read(demo: Demo):
