@@ -18,6 +18,8 @@ if TYPE_CHECKING:
 DOTS: Final = "dots separate the elements of a path, as in home.attic"
 _PATTERN: Final = "wildcards need --pattern, as in --pattern home.+.temp"
 _WILDCARDS: Final = frozenset({"#", "+", "*", "**"})
+_MISSPELT: Final = 0.75
+"""The similarity of "lmap" and "lamp"."""
 
 
 def nothing_below(path: Path, pattern: Pattern | None) -> str:
@@ -54,6 +56,23 @@ async def existing(link: CommandSession, path: Path) -> Reading:
         if has_slash(path):
             raise CliError(f"{exc}: {DOTS}", Exit.NOT_FOUND) from exc
         raise
+
+
+async def similar_output(link: CommandSession, path: Path) -> Path | None:
+    """Suggest a point beside `path` that takes commands and has a similar name, unless `path` is already in use."""
+    from kvnode.client.points import load_subtree, visible
+    from kvnode.data.about import ABOUT
+    from kvnode.data.points import Points
+    from kvnode.data.sources import SOURCES
+
+    points = Points()
+    with link.limit():
+        await load_subtree(link.client, points, SOURCES / path.parent, 1)
+        beside = {str(one[-1]): one for one, source in points.sources.items() if source.set and one != path.parent}
+        found = get_close_matches(str(path[-1]), beside, n=1, cutoff=_MISSPELT)
+        if not found or await visible(link.client, path) or await visible(link.client, ABOUT / path):
+            return None
+    return beside[found[0]]
 
 
 async def similar(link: CommandSession, path: Path) -> Path | None:

@@ -11,7 +11,7 @@ from kvnode.cli.commanding import command_point
 from kvnode.cli.console import Console
 from kvnode.cli.durations import DURATION
 from kvnode.cli.errors import complain
-from kvnode.cli.hints import DOTS, has_slash
+from kvnode.cli.hints import DOTS, has_slash, similar_output
 from kvnode.cli.render import short_value
 from kvnode.cli.rows import ack_option, path_argument, string_option, value_of
 from kvnode.cli.session import CommandSession
@@ -91,7 +91,11 @@ async def set_(
                 parsed = word_of(parsed)
             await command_point(link, out, points, point, parsed, ack=ack, ttl=ttl, if_changed=if_changed)
             return
+        may_be_typo = out.human and not is_plain and source is None and len(path) > 1
+        meant = await similar_output(link, path) if may_be_typo else None
         await write_and_print(link, out, path, write, f"{path} = {short_value(parsed)}")
+        if meant is not None:
+            complain(f"{path} is a new value, not a device; did you mean {meant}?")
         if source is not None and source.set is None:
             complain(f"{path} is a reading of {source.agent}, which takes no commands for it and will overwrite it")
         if path[:1] in (("agent",), ("@",)):

@@ -85,6 +85,17 @@ def test_kv_set_and_the_client(house, chip):
         assert "lost" in done.out + done.err, words
 
 
+def test_kv_set_warns_of_a_new_value_that_looks_like_a_device(house):
+    house.start("agent", "run", "gpio", "house")
+    house.rates("home.lamp", Quality.FRESH)
+    done = house.kv("set", "home.lmap", "true")
+    assert (done.code, house.client.get("home.lmap").value) == (0, True)
+    assert "home.lmap is a new value, not a device; did you mean home.lamp?" in done.err
+    house.client.set("@.about.home.lamps", {"kind": "switch"})
+    for words in (["home.lmap"], ["home.lamps"], ["home.guests"], ["home.doors"], ["--raw", "home.lamb"]):
+        assert house.kv("set", *words, "false").err == "", words
+
+
 def test_http(house, chip, tmp_path):
     house.start("agent", "run", "gpio", "house")
     with WebProcess(house.node.address, folder=tmp_path) as web:
