@@ -129,8 +129,11 @@ class Peers:
             if not n.why
         ]
         names = {link.name for link in links}
+        given = {(target.name, target.text) for target in self._targets if not target.learned}
         for target in self._targets:
-            if not (target.name and target.name in names):
+            is_linked = bool(target.name) and target.name in names
+            is_duplicate = target.learned and (target.name, target.text) in given
+            if not (is_linked or is_duplicate):
                 rows.append(PeerRow(target.name, target.text, target.state, target.error))
         return rows
 

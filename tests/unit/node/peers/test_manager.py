@@ -294,6 +294,26 @@ async def test_own_addresses_are_those_that_links_use_now(monkeypatch: pytest.Mo
     assert told == [{"10.0.0.5"}, {"10.0.0.7"}]
 
 
+async def test_a_lost_peer_that_was_both_given_and_discovered_has_one_row() -> None:
+    tcp = TcpTransport()
+
+    async def run_a(*, task_status) -> None:
+        async with running_node(TestNode("a"), tcp, listen="127.0.0.1:0") as a:
+            await announce(a, str(a.address))
+            await a.set("x", 1)
+            task_status.started(str(a.address))
+            await stop_a.wait()
+
+    stop_a = anyio.Event()
+    async with anyio.create_task_group() as tasks:
+        address = await tasks.start(run_a)
+        async with running_node(TestNode("b"), tcp, listen="127.0.0.1:0", seeds=[address], discover=True) as b:
+            await b.until("x", 1)
+            stop_a.set()
+            await eventually(lambda: any("refused" in row.error for row in b.peers.rows()))
+            assert [(row.name, row.address) for row in b.peers.rows()] == [("a", address)]
+
+
 async def test_nodes_of_one_machine_find_each_other_only_when_nobody_leads_there() -> None:
     patient = replace(FAST_DIAL, learn_again_s=1.5)  # links are told with a second's delay
     async with AsyncExitStack() as stack:
