@@ -42,6 +42,10 @@ from kvnode.data.system.backoff import backoff_s
 
 SETTLE_S: Final = 5.0
 """For this long after a write or a return, a change at the device is not taken for a person's."""
+BRIEF_READ_S: Final = 0.5
+"""After a start, an urgent wish waits this long for the device's state. Other wishes wait for :data:`SETTLE_S`."""
+URGENT_FOR: Final = timedelta(seconds=10)
+"""This covers a wish that was made during a takeover."""
 ONE_STEP: Final = timedelta(milliseconds=5)
 """Writes by one author within this interval count as one step."""
 SAVE_HOLD_S: Final = 300.0
@@ -306,6 +310,20 @@ class DeviceMachine:
                 _overrule(part, wish, self._held_by() or why)
             elif not is_reading and not (part.stands and part.backed and part.backed.order is wish):
                 self._grant(part, wish)
+            elif is_reading and self._is_urgent(part, wish):
+                self._shorten_reading()
+
+    def _is_urgent(self, part: Part, wish: Order) -> bool:
+        """A new wish to switch the device over is urgent. A person who has switched it unseen has done the same."""
+        main = self._main()
+        if main is None or part.result(wish) is not None or self._wall - wish.written > URGENT_FOR:
+            return False
+        return {part.traits.habits.power(wish.value), main.traits.habits.power(main.found)} == {True, False}
+
+    def _shorten_reading(self) -> None:
+        for part in self.parts.values():
+            if part.reads_until is not None and part.started_at is not None:
+                part.reads_until = part.started_at + BRIEF_READ_S
 
     def _grant(self, part: Part, wish: Order) -> None:
         choice, self._choice = self._choice.choice, Decision()

@@ -87,7 +87,7 @@ class Bench:
                 self.errors[effect.part[0]] = effect.code
         return returned
 
-    def start(self, *, reads_first=False):
+    def start(self, *, reads_first=False, is_silent=False):
         """Start the agent, or start it again after a crash."""
         self.machine = DeviceMachine(lambda: 0.0)
         self.machine.tick(self.now, self.wall)
@@ -104,7 +104,8 @@ class Bench:
             if name in self.tree:
                 self.tell(name, DeviceMachine.hear, self.tree[name])
             self.tell(name, DeviceMachine.heard_all)
-        self.report()
+        if not is_silent:
+            self.report()
 
     # -- people and rules ------------------------------------------------------------------------------------------
 

@@ -14,7 +14,7 @@ CALM_S = 40
 VALUES = st.sampled_from([{"on": True}, {"on": False}, {"brightness": 20}, {"brightness": 70}, {"brightness": 0}])
 STEPS = st.one_of(
     st.tuples(st.sampled_from(["wish", "wish", "command", "hold", "wall", "impose"]), VALUES),
-    st.tuples(st.sampled_from(["release", "lift", "lose", "crash", "blackout", "wait"]), st.none()),
+    st.tuples(st.sampled_from(["release", "lift", "lose", "crash", "takeover", "blackout", "wait"]), st.none()),
 )
 MISHAPS = st.tuples(st.sampled_from(["refuse", "slow", "off", "cut", "fade", "old fade", "lease", "end"]), VALUES)
 
@@ -39,8 +39,8 @@ def take(hall, step, values):
                     hall.impose(name, (values or {}).get(name))
         case "lose":
             hall.to_lose = 2
-        case "crash":
-            hall.start()
+        case "crash" | "takeover":
+            hall.start(is_silent=step == "takeover")
         case "blackout" | "off":
             hall.power(False)
             hall.run(10)

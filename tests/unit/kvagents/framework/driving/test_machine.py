@@ -431,6 +431,35 @@ def test_restore_sets_a_device_again_that_lost_power_together_with_its_agent(aut
     assert heater.written == [True, True]
 
 
+@pytest.mark.parametrize("is_heard", [False, True])
+@pytest.mark.parametrize("wish", [{"on": True}, {"brightness": 20}, {"on": True, "brightness": 20}])
+def test_after_a_start_a_rule_switches_a_lamp_that_has_not_reported(wish, is_heard):
+    hall = lamp()
+    if is_heard:
+        hall.start(is_silent=True)
+        hall.wish(**wish)
+    else:
+        hall.wish(is_heard=False, **wish)
+        hall.start(is_silent=True)
+        hall.run(1)
+    assert hall.state == {"on": True, "brightness": 100} | wish
+
+
+@pytest.mark.parametrize(
+    ("wish", "down_s", "answer_s"), [({"on": False}, 0, 0.3), ({"on": False}, 60, 4), ({"brightness": 20}, 0, 4)]
+)
+def test_after_a_start_a_wish_gives_way_to_a_choice_that_the_first_report_reveals(wish, down_s, answer_s):
+    hall = lamp()
+    hall.wish(on=True)
+    hall.wish(is_heard=False, **wish)
+    hall.run(down_s)
+    hall.start(is_silent=True)
+    hall.run(answer_s)
+    hall.at_the_wall(brightness=50)
+    hall.run(30)
+    assert hall.state == {"on": True, "brightness": 50}
+
+
 def test_a_wall_switch_soon_after_a_return_is_a_choice():
     heater = relay()
     heater.wish(on=False)
