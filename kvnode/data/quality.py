@@ -27,6 +27,9 @@ _ROUNDING: Final = timedelta(milliseconds=1)
 """Writes are dated in whole milliseconds."""
 _NONSENSE: Final = "the device reports something that is not a valid value"
 NOT_AVAILABLE: Final = "the device says that the value is not available"
+AWAITED: Final = "waiting for the device"
+CARRIED_OVER: Final = "waiting for the device after a takeover; its last value still counts"
+"""Two reasons for ``unknown``. Rules and controllers recognise the second, so its text is part of the status format."""
 _FAULTS: Final = {
     **dict.fromkeys(("bad_message", "bad_reading", "conversion", "power_on_value", "type"), _NONSENSE),
     **dict.fromkeys(("no_data", "no_value"), NOT_AVAILABLE),

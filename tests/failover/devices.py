@@ -152,9 +152,9 @@ class Zigbee:
     """The real Zigbee2MQTT at the house's address, with a window contact that rings a KNX chime."""
 
     def __init__(self, folder: Path, login: tuple[str, str], bus: Knxd) -> None:
-        self._gateway = Zigbee2Mqtt(folder / "z2m", 1883, login, mqtt={"server": f"mqtt://{ADDRESS}:1883"})
-        self._gateway.start()
-        self._window = self._gateway.join(CONTACT, "window")
+        self.gateway = Zigbee2Mqtt(folder / "z2m", 1883, login, mqtt={"server": f"mqtt://{ADDRESS}:1883"})
+        self.gateway.start()
+        self._window = self.gateway.join(CONTACT, "window")
         # It ends on an unhandled error if it loses the broker just as it unsubscribes from the discovery topics.
         until(lambda: "zigbee2mqtt_bridge" in (folder / "z2m/log").read_text(), "the discovery of the bridge")
         self._bus = bus

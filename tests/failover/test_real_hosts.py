@@ -29,6 +29,14 @@ def test_any_one_host_can_die(hosts: int, capfd: pytest.CaptureFixture[str]) -> 
 
 
 @pytest.mark.proof
+@NEEDS
+@pytest.mark.needs("knxd", "knxtool", "unshare", "nsenter", "ip", "chromium")
+@pytest.mark.timeout(1200)
+def test_rules_on_adopted_devices_go_on(capfd: pytest.CaptureFixture[str]) -> None:
+    run_apart(capfd, "tests.failover.adopted", os.environ.get("RUNS", "5"))
+
+
+@pytest.mark.proof
 @pytest.mark.needs("knxd", "knxtool", "unshare", "nsenter", "ip")
 @pytest.mark.timeout(900)
 def test_a_running_house_is_upgraded_host_by_host(capfd: pytest.CaptureFixture[str]) -> None:

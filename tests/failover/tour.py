@@ -11,9 +11,9 @@ import statistics
 import sys
 import tempfile
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from kvnode.client import KvError, sync
@@ -349,12 +349,14 @@ class Tour:
         report(f"a standby at rest uses {statistics.median(self.rest(runs)):.2%} of a core")
 
 
-def main(count: int, runs: int) -> None:
+@contextmanager
+def touring(count: int) -> Iterator[Tour]:
+    """Provide a house with this many hosts. A failure prints their logs."""
     logging.getLogger("pymodbus").setLevel(logging.CRITICAL)  # it complains of each master that vanishes
     with tempfile.TemporaryDirectory(prefix="kv-") as folder:
         tour = Tour(Path(folder), count)
         try:
-            tour.go(runs)
+            yield tour
         except BaseException:
             for host in tour.hosts:
                 with suppress(OSError):
@@ -363,6 +365,11 @@ def main(count: int, runs: int) -> None:
         finally:
             for host in tour.hosts:
                 host.signal(signal.SIGKILL)
+
+
+def main(count: int, runs: int) -> None:
+    with touring(count) as tour:
+        tour.go(runs)
 
 
 if __name__ == "__main__":

@@ -74,7 +74,7 @@ class Tile:
                 is_optional = trait.target is not None and (trait.point != main or main.source is None)
                 if not (is_optional or name == PRESS) or found.freshness is Quality.LOST:
                     self.silent.add(name)
-            elif found.freshness not in (Quality.FRESH, Quality.MISSING):
+            elif not found.is_fresh and found.freshness is not Quality.MISSING:
                 self.silent.add(name)
             elif name != PRESS:
                 try:

@@ -32,6 +32,7 @@ from kvagents.mqtt.tree.records import AT_MOST_ONCE
 from kvnode.client import Change, EventItem, KvError, Quality, Uptodate
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM
+from kvnode.data.quality import AWAITED
 
 T = TypeVar("T")
 
@@ -262,7 +263,7 @@ class _Point:
         if self._feed is None or self._spec.part.is_event or self._is_retained or "expire_after" in self._spec.entity:
             return
         self._is_in_doubt = True
-        self._link.reporter.doubt(self._link.path, Quality.UNKNOWN, "waiting for the device")
+        self._link.reporter.doubt(self._link.path, Quality.UNKNOWN, AWAITED)
 
     def _catch_up(self) -> None:
         """Ask for the state after a gap. Tasmota and Shelly have questions of their own."""

@@ -19,6 +19,7 @@ pytestmark = pytest.mark.anyio
 
 RULE, STATE = "agent.rules.house.chime", "@.rules.house.chime"
 FIXTURE = Path(__file__).parents[2] / "fixtures/house-entries/rule-seen.jsonl"
+STATUS_FIXTURE = FIXTURE.with_name("status-carried-over.jsonl")
 CHIME = {"in": "home", "when": "window", "if": "value", "do": {"chime": True}}
 
 
@@ -55,6 +56,34 @@ async def test_the_next_lead_reads_the_stored_state(roaming, monkeypatch, is_ope
     tree = VirtualNode({RULE: CHIME, STATE: stored, "home.window": is_open})
     async with running(Rules(), tree):
         assert tree.written("home.chime") == rings
+
+
+@pytest.mark.parametrize(
+    ("taken_over", "availability", "after_s", "rings"),
+    [(T0, "online", 20, [True]), (T0, "online", 100, []), (T0, "offline", 20, []), (None, "online", 20, [])],
+)
+async def test_a_rule_goes_on_with_the_last_value_of_a_device_that_has_yet_to_answer(
+    monkeypatch, taken_over, availability, after_s, rings
+):
+    monkeypatch.setattr(Agent, "_taken_over", lambda self: taken_over)
+    entity = {"platform": "sensor", "state_topic": "z/lux", "availability_topic": "z/state"}
+    tree = VirtualNode(
+        {
+            RULE: CHIME | {"if": "lux < 20"},
+            "agent.mqtt.house.lux": {"dest": "home.lux", "part": "state", "entity": entity},
+            "mqtt.z.state": availability,
+            "home.lux": 5,
+            "home.window": False,
+        }
+    )
+    async with running(Mqtt(), tree), running(Rules(), tree):
+        await anyio.sleep(after_s)
+        tree.put("home.window", True)
+        await anyio.sleep(1)
+        assert tree.written("home.chime") == rings
+        (doubted,) = tree.at("@.status.agent.mqtt.house")["down"]
+        assert doubted["quality"] == ("unknown" if availability == "online" else "lost")
+        assert (doubted in parse_json(STATUS_FIXTURE.read_text())["value"]["down"]) == bool(rings)
 
 
 @pytest.mark.parametrize("rules_start_s", [0, 0.15, 1])

@@ -16,7 +16,7 @@ from kvnode.core.path import Path
 from kvnode.data.about import ABOUT
 from kvnode.data.clock import STEP_S, SYSTEM
 from kvnode.data.points import Point
-from kvnode.data.quality import LONGEST_VERDICT, Verdict
+from kvnode.data.quality import CARRIED_OVER, LONGEST_VERDICT, Verdict
 from kvnode.data.sources import Quality, Source
 from kvnode.data.system.wakeup import Wakeup
 from kvnode.data.units import conversion
@@ -37,8 +37,8 @@ class Known:
 
     @property
     def is_fresh(self) -> bool:
-        """True if the value is fresh enough to act on."""
-        return self.freshness is Quality.FRESH
+        """True if the value is fresh enough to act on. That includes one that a takeover has carried over."""
+        return self.freshness is Quality.FRESH or (self.freshness is Quality.UNKNOWN and self.reason == CARRIED_OVER)
 
 
 class _Arrival(NamedTuple):

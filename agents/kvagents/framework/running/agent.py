@@ -214,6 +214,8 @@ class Agent(Generic[Spec]):
             await services.grants.load()
             tasks.start_soon(services.grants.run)
             tasks.start_soon(self._reporter.hold_back, self._policy.working_after_s * START_UP_PERIODS)
+            if services.taken_over is not None:
+                tasks.start_soon(self._reporter.carry_over)
             for part in (services.life.run, self._reporter.run, self._writer.run, services.follower.run):
                 tasks.start_soon(part)
             if self._seat is not None:

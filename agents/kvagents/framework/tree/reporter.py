@@ -25,7 +25,7 @@ from kvnode.client import ABSENT, Client, KvError
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM, loop_time
 from kvnode.data.errors import ErrorBook, Severity, acknowledgement_of
-from kvnode.data.quality import NOT_AVAILABLE, Verdict, covering, down_of, down_value
+from kvnode.data.quality import AWAITED, CARRIED_OVER, NOT_AVAILABLE, Verdict, covering, down_of, down_value
 from kvnode.data.sources import SOURCES, STATUS, Quality, Source
 
 log = logging.getLogger(__name__)
@@ -33,6 +33,8 @@ log = logging.getLogger(__name__)
 STATUS_EVERY_S: Final = 60.0
 """The status entry is written at least this often; an older one means that the agent is gone."""
 RETRY_S: Final = 1.0
+CARRY_OVER_S: Final = 90.0
+"""Zigbee2MQTT repeats its states 30 s after a question, and may miss the first one after a takeover."""
 COMMAND: Final = "command"
 """Failures of commands are recorded at this name below an entry, so that they stay apart from its readings."""
 SILENCE: Final = "silence"
@@ -73,6 +75,7 @@ class Reporter(Watcher):
         """The entries whose error is that of another one, with its code, message and cause."""
         self._error_of: Final[dict[object, Path]] = {}
         self._doubts: Final[dict[Path, Verdict]] = {}
+        self._carries_over = False
         self._routes: Final[dict[Path, Path]] = {}
         self._heard_at: Final[dict[Path, float]] = {}
         """The time of the last reading of each point that can go stale."""
@@ -139,6 +142,15 @@ class Reporter(Watcher):
     def trust(self, entry: Path) -> None:
         """End a :meth:`doubt`."""
         if self._doubts.pop(entry, None) is not None:
+            self._wake.set()
+
+    async def carry_over(self) -> None:
+        """After a takeover, let readers go on with the last values of the devices that have yet to answer."""
+        self._carries_over = True
+        try:
+            await anyio.sleep(CARRY_OVER_S)
+        finally:
+            self._carries_over = False
             self._wake.set()
 
     def routed(self, entry: Path, through: Path | None) -> None:
@@ -361,6 +373,9 @@ class Reporter(Watcher):
 
     def _causes(self) -> dict[Path, Verdict]:
         causes = self._doubts | self._unavailable | down_of(self.book.open())
+        if self._carries_over:
+            awaited = [entry for entry, cause in causes.items() if cause.reason == AWAITED]
+            causes |= dict.fromkeys(awaited, Verdict(Quality.UNKNOWN, CARRIED_OVER))
         return causes | {entry: causes[through] for entry, through in self._routes.items() if through in causes}
 
     def _down(self) -> dict[Path, Verdict]:
