@@ -145,6 +145,11 @@ class Link:
         """True if the binding's entry is unchanged, and this instance still holds the claim."""
         return self._run.is_wanted() and self._drives()
 
+    @property
+    def is_leaving(self) -> bool:
+        """True once the agent has been cancelled. Only :meth:`leave` and :meth:`leave_event` reach the node then."""
+        return self._services.life.is_over
+
     async def is_at_its_end(self) -> bool:
         """Return whether the agent is shutting down, leaving the device unattended.
 
@@ -153,7 +158,7 @@ class Link:
         with anyio.CancelScope(shield=True):
             for _ in range(3):  # all tasks are cancelled at once, but wake up one after the other
                 await anyio.lowlevel.checkpoint()
-        return self._services.life.is_over and self.is_needed
+        return self.is_leaving and self.is_needed
 
     # -- health ------------------------------------------------------------------------------------------------
 
@@ -353,6 +358,10 @@ class Link:
     def leave(self, path: Path, value: Any) -> None:
         """Queue a value to be written at shutdown, when a cancelled binding can no longer write."""
         self.reporter.last_words[path] = value
+
+    def leave_event(self, path: Path, value: Any, author: str | None = None) -> None:
+        """Like :meth:`leave`, for an event."""
+        self.reporter.last_events.append((path, value, author))
 
     async def write(
         self,

@@ -107,14 +107,20 @@ async def publish(
     Unless it is retained, no queue on its way may keep an action, or a level that would be sent again.
     """
     if retain:
-        if await link.write({path: payload}) is None:
+        if link.is_leaving:
+            link.leave(path, payload)
+        elif await link.write({path: payload}) is None:
             raise Failed("no_node", "cannot publish the command: no node is reachable")
         return
     if (reason := link.outputs.absent.get(link.path)) is not None:
         raise Failed("offline", reason)
     is_once = spec.input is not None or (spec.output is not None and spec.output.rules.is_action)
+    author = f"{link.reporter.book.subsystem}{AT_MOST_ONCE}" if is_once else None
+    if link.is_leaving:
+        link.leave_event(path, payload, author)
+        return
     try:
-        await events.send(link, path, payload, f"{link.reporter.book.subsystem}{AT_MOST_ONCE}" if is_once else None)
+        await events.send(link, path, payload, author)
     except KvError as error:
         raise Failed(error.code, f"cannot publish the command: {error}") from None
     cause = link.reporter.cause_at(link.path)

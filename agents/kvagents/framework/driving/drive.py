@@ -229,7 +229,7 @@ class Driver:
         saved = self._part.saved
         if (write := self.tell(DeviceMachine.leave)) is not None:
             value = write.values[self._part]
-            with anyio.move_on_after(LAST_ACT_S, shield=True):
+            with anyio.move_on_after(LAST_ACT_S, shield=True) as limit:
                 try:
                     await apply(output.converter.to_device(value))
                 except Failed as error:
@@ -238,6 +238,8 @@ class Driver:
                     self.tell(DeviceMachine.accepted, value)
                     if output.state is not None:
                         link.leave(output.state, value)
+            if limit.cancelled_caught:
+                log.warning("its fail-safe value was not confirmed in time", extra={"path": str(output.path)})
         if self._part.saved is not saved:
             link.leave(*link.outputs.entry(output.src))
 

@@ -171,6 +171,7 @@ class Agent(Generic[Spec]):
         """Drop what the bindings have left to write, which is outdated by the next turn, and release the claims."""
         self._writer.take()
         self._reporter.last_words = {}
+        self._reporter.last_events.clear()
         await self._buses.keep_only((), self._kv)
         if self._seat is not None and not self._seat.is_here:
             with anyio.move_on_after(RELEASE_S), suppress(KvError):

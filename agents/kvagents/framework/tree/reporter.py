@@ -21,7 +21,7 @@ from kvagents.framework.tree.declarations import Declarations, is_below_any
 from kvagents.framework.tree.reads import values_below
 from kvagents.framework.tree.source_writes import load_sources, source_writes
 from kvagents.framework.tree.writer import write_all
-from kvnode.client import ABSENT, Client, KvError
+from kvnode.client import ABSENT, Client, KvError, Refused
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM, loop_time
 from kvnode.data.errors import ErrorBook, Severity, acknowledgement_of
@@ -88,6 +88,8 @@ class Reporter(Watcher):
         """The user or group that holds the agent's grants; empty without a login."""
         self.last_words: dict[Path, Any] = {}
         """Values to write when the agent says goodbye."""
+        self.last_events: Final[list[tuple[Path, Any, str | None]]] = []
+        """Events to send before those values, with their authors."""
         self.facts: Mapping[str, Any] = {}
         """Extra fields of the status entry."""
 
@@ -322,6 +324,12 @@ class Reporter(Watcher):
 
     async def farewell(self, kv: Client) -> None:
         """Mark the agent as stopped and flush pending reports. Raises KvError."""
+        while self.last_events:
+            path, value, author = self.last_events.pop(0)
+            try:
+                await kv.send(path, value, author=author)
+            except Refused as error:
+                log.warning("the node refuses a last event: %s", error, extra={"path": str(path)})
         await self._write_all(kv, self.book.take_changed(), "stopped", self.last_words)
 
     async def _write(self) -> bool:
