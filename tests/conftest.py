@@ -17,9 +17,8 @@ from hypothesis import HealthCheck, settings
 from kvnode.data.system.versions import software
 from tests.support.fork_server import ForkServer
 from tests.support.logs import logging_restored
-from tests.support.programs import pytest_configure
 
-__all__ = ["pytest_configure"]
+pytest_plugins = ["tests.support.programs", "tests.support.watchdog"]
 
 # `ci` is the default and repeatable; `long` looks for what is new: HYPOTHESIS_PROFILE=long make test
 settings.register_profile(
