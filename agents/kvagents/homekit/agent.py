@@ -15,16 +15,15 @@ import anyio
 
 from kvagents import framework
 from kvagents.framework import READS, AgentKind, Config, Inputs, Link, Plan, Problem, Role, Tie, Use, WatchItem
-from kvagents.homekit.bridge import Driver
+from kvagents.homekit.bridge import IDENTITIES, Driver
 from kvagents.homekit.selection import MOST, Spec, Thing, select
-from kvnode.client import ABSENT, Change, parse_address
+from kvnode.client import Change, parse_address
 from kvnode.core.path import Path, Pattern
 from kvnode.data.about import ABOUT
 from kvnode.data.points import TYPES, Points
 from kvnode.data.sources import SOURCES
 
 PORT: Final = 27570
-IDENTITIES: Final = Path(("@", "homekit"))
 QUIET_S: Final = 0.5
 LINGER_S: Final = 15.0
 """The wait for an accessory that has vanished, as in a rename. Phones forget its room and scenes once it is gone."""
@@ -121,9 +120,7 @@ class _Session:
         before, self._stored = self._stored, known["identity"].value
         if _id_of(self._stored) != _id_of(before) and (own is None or _id_of(self._stored) != own["id"]):
             return False
-        if own != self._driver.saved:
-            self._driver.saved = own
-            self._link.tell(IDENTITIES / self._link.path[2:], own or ABSENT)
+        self._driver.save()
         self._link.facts(accessories=len(self._driver.tiles), paired=own is not None)
         return True
 

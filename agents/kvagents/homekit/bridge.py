@@ -23,10 +23,11 @@ from kvagents.framework import Failed, Known, Link, Question, WatchItem
 from kvagents.framework.planning.habits import PATIENCE_S, Habits
 from kvagents.homekit.selection import Spec, Thing, clean
 from kvagents.homekit.services import PRESS, commands
-from kvnode.client import EventItem, Gap, Quality, Uptodate
+from kvnode.client import ABSENT, EventItem, Gap, Quality, Uptodate
 from kvnode.core.path import Path
 from kvnode.data.outcomes import Outcome, Result
 
+IDENTITIES: Final = Path(("@", "homekit"))
 NO_RESPONSE: Final = -70402
 QUICK_DEVICE_S: Final = 3.0
 ANNOUNCE_S: Final = 2.0
@@ -129,7 +130,7 @@ class Driver(AccessoryDriver):  # type: ignore[misc]  # the library has no types
         self.accessory.set_info_service("1.0", "kvnode", "Bridge", str(link.path[-1]))
         self.tiles: dict[int, Tile] = {}
         self.aids: set[int] = set()
-        self.saved = saved
+        self._saved = saved
         self._link: Final = link
         self._host: Final = spec.host
         try:
@@ -159,8 +160,16 @@ class Driver(AccessoryDriver):  # type: ignore[misc]  # the library has no types
         layout = {"number": state.config_version, "hash": state.accessories_hash, "accessories": sorted(self.aids)}
         return keys | layout if phones else None
 
+    def save(self) -> None:
+        """Store the identity if it has changed."""
+        identity = self.identity()
+        if identity != self._saved:
+            self._saved = identity
+            self._link.tell(IDENTITIES / self._link.path[2:], identity or ABSENT)
+
     def async_persist(self) -> None:
-        """Hang up on removed phones once the current request is answered. The agent saves the pairings."""
+        """Store a change of the pairings, and hang up on removed phones once the current request is answered."""
+        self.save()
         for connection in self.http_server.connections.values():
             if connection.handler.is_encrypted and connection.handler.client_uuid not in self.state.paired_clients:
                 self.loop.call_soon(connection.close)

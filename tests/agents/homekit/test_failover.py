@@ -81,7 +81,8 @@ def follow(iphone: Phone, attic: Host, cellar: Host, address: str) -> None:
     code = json.loads(attic.kv("--format", "json", "homekit", "pair"))["code"]
     keys = pair_patiently(lambda: call(call(bridge.async_start_pairing, "phone"), code)).pairing_data
     iphone.pairing = call(controller.load_pairing, "phone", keys)
-    until(lambda: call(discovered, controller)[0].paired, "the announcement of the pairing")
+    if address:  # in the other run, the host dies right after the pairing
+        until(lambda: call(discovered, controller)[0].paired, "the announcement of the pairing")
     numbers = iphone.look()
     for level, (old, new) in enumerate([(attic, cellar), (cellar, attic)], 10):
         with sync.connect(new.node, patient=True) as kv:

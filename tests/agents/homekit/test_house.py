@@ -103,6 +103,16 @@ def test_a_phone_pairs_and_runs_the_house(real_house: RealHouse) -> None:
     assert "Traceback" not in house.log
 
 
+def test_a_pairing_is_stored_before_the_first_command_is_confirmed(real_house: RealHouse) -> None:
+    house, port = real_house, start(real_house)
+    with house.up(), phone() as iphone, sync.connect(house.address) as kv:
+        house.until("@.status.agent.homekit.house", lambda status: status.get("accessories") == 7)
+        pair_patiently(lambda: iphone.pair(port, code_of(house)["code"]))
+        iphone.connect()
+        assert iphone.write("Den Lamp", ON=True) == set()
+        assert list(kv.get("@.homekit.house").value["phones"]) == [iphone.pairing.pairing_data["iOSPairingId"]]
+
+
 @pytest.mark.proof
 def test_a_command_that_fails_is_no_response(real_house: RealHouse) -> None:
     house, port = real_house, start(real_house)
