@@ -18,6 +18,7 @@ from kvnode.client import Quality
 from kvnode.core.path import Path
 from kvnode.data.about import ABOUT
 from kvnode.data.points import Points
+from kvnode.data.quality import AWAITED, CARRIED_OVER
 from kvnode.data.sources import SOURCES, PartOf, Source
 
 ROOT = Path(("agent", "homekit", "house"))
@@ -262,3 +263,10 @@ def test_a_mistake_names_its_key(entry):
     plan = HomeKit().plan(Config(ROOT, {ROOT: entry}))
     assert not plan.bindings
     assert [problem.key for problem in plan.problems] == list(entry)
+
+
+@pytest.mark.parametrize(("reason", "silent"), [(CARRIED_OVER, set()), (AWAITED, {"On", "Brightness"})])
+def test_a_device_that_has_yet_to_answer_keeps_its_value_only_after_a_takeover(reason: str, silent: set[str]) -> None:
+    tile = tile_of(DIMMER)
+    tile.refresh({"home.x": Known(30, 0, Quality.UNKNOWN, reason=reason)}, 0)
+    assert tile.silent == silent

@@ -4,8 +4,10 @@ import anyio
 import pytest
 
 from kvagents.energy.pid.agent import Pid
+from kvagents.framework.running.agent import Agent
+from kvagents.mqtt.agent import Mqtt
 from kvnode.client import ABSENT
-from tests.agents.energy.world import open_world
+from tests.agents.energy.world import START, open_world
 
 pytestmark = pytest.mark.anyio
 
@@ -122,3 +124,16 @@ async def test_a_goal_can_be_at_a_path_that_looks_like_a_number():
         world.start(Pid())
         await anyio.sleep(2)
         assert (world.kv.at("valve"), world.kv.errors()) == (20 + STEP, [])
+
+
+async def test_after_a_takeover_a_silent_thermometer_counts_for_a_while(monkeypatch):
+    monkeypatch.setattr(Agent, "_taken_over", lambda self: START)
+    entity = {"platform": "sensor", "state_topic": "z/temp"}
+    async with bath() as world:
+        world.kv.put("agent.mqtt.home.temp", {"dest": "temp", "part": "state", "entity": entity})
+        world.start(Mqtt())
+        world.start(Pid())
+        await anyio.sleep(80)
+        assert world.kv.at("valve") > 20
+        await anyio.sleep(30)
+        assert world.kv.at("valve") is None
