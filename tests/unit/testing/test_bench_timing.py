@@ -6,6 +6,7 @@ import os
 import subprocess
 import sys
 import time
+from types import SimpleNamespace
 
 import anyio
 import anyio.lowlevel
@@ -30,16 +31,18 @@ def test_a_process_that_is_gone_is_an_error() -> None:
         cpu_s(process.pid)
 
 
-async def test_a_sample_tells_the_cost_of_an_operation_by_process() -> None:
-    watch = Stopwatch({"self": os.getpid()})
+async def test_a_sample_tells_the_cost_of_an_operation_by_process(monkeypatch: pytest.MonkeyPatch) -> None:
+    seconds = {"wall": 100.0, "client": 1.0, 7: 5.0}
+    clocks = SimpleNamespace(perf_counter=lambda: seconds["wall"], process_time=lambda: seconds["client"])
+    monkeypatch.setattr("kvnode.cli.benchmark.timing.time", clocks)
+    monkeypatch.setattr("kvnode.cli.benchmark.timing.cpu_s", seconds.get)
+    watch = Stopwatch({"node": 7})
     with watch.span():
-        began = time.process_time()
-        while time.process_time() < began + 0.02:
-            pass
+        seconds.update({"wall": 100.5, "client": 1.02, 7: 5.03})
     sample = await watch.sample(1.0, 10)
-    assert watch.wall_s >= 0.02
-    assert 2_000 <= sample.cpu_us["client"] <= sample.cpu_us["self"] + 1
-    assert sample.cpu_total_us == pytest.approx(sum(sample.cpu_us.values()))
+    assert watch.wall_s == 0.5
+    assert sample.cpu_us == pytest.approx({"client": 2_000, "node": 3_000})
+    assert sample.cpu_total_us == pytest.approx(5_000)
 
 
 async def test_each_operation_is_done_once_and_no_more_than_so_many_at_a_time() -> None:
