@@ -59,7 +59,7 @@ class Porch:
         took_s = time.monotonic() - began
         end(victim)
         self._tour.lead()
-        time.sleep(QUIET_S)
+        time.sleep(QUIET_S)  # as in the tour, each fault is timed in a house at rest
         return took_s
 
 
