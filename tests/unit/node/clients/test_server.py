@@ -272,10 +272,10 @@ async def test_authors() -> None:
 
 
 async def test_a_silent_client_is_let_go() -> None:
-    async with raw_client(idle_s=0.05) as (node, _, client):
-        client.send(p.Watch(1, (), None, None, False, 10))
+    async with raw_client(None, idle_s=0.5) as (node, _, client):
+        client.send(HELLO, p.Watch(1, (), None, None, False, 10))
+        assert any(isinstance(answer, p.Begin) for answer in await client.to_end())
         await eventually(lambda: len(node.clients.watches) == 0 and not node.clients._sessions)
-        assert client.connection.is_closed or await client.to_end()
 
 
 async def test_a_resume_that_is_cancelled_while_it_waits() -> None:
