@@ -196,6 +196,9 @@ class Writer:
                     self._inline.end()
         finally:
             self._inline = None
+            self._ending = True
+            while self._jobs:  # left by a crash; their callers cannot be cancelled
+                self._jobs.popleft().answer(Stopping())
             self._worker.close()
 
     async def _run(self) -> None:

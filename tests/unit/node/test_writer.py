@@ -13,8 +13,9 @@ import pytest
 
 from kvnode.core.effects import Persist
 from kvnode.node.disk_speed import ALLOWED_S, SLOW_IN_A_ROW
+from kvnode.node.errors import Stopping
 from kvnode.node.writer import LINGER_S, MERGE_ABOVE, Writer
-from kvnode.store.base import StoreError, StoreIOError
+from kvnode.store.base import StoreIOError
 from kvnode.testing.inprocess import eventually
 
 pytestmark = pytest.mark.anyio
@@ -32,7 +33,7 @@ class Disk:
     def __init__(self) -> None:
         self.takes_s = QUICK_S
         self.brief = True
-        self.failure: StoreError | None = None
+        self.failure: Exception | None = None
         self.threads: list[int] = []
         self.dense: list[bool] = []
         self.committed = 0
@@ -283,3 +284,22 @@ async def test_when_the_disk_becomes_slow_those_behind_are_dense_until_it_is_qui
         run.disk.takes_s = QUICK_S
         await run.commits(2)
         assert run.disk.dense[-4:] == [False, True, True, False]
+
+
+async def test_a_writer_that_crashes_refuses_its_jobs() -> None:
+    """Their callers cannot be cancelled, and would keep the node from exiting."""
+    disk = Disk()
+    disk.failure = MemoryError()
+    writer = Writer(disk, lambda token: None, lambda why: None)
+    writer.add(Persist(1, {b"a": b""}, {}))
+
+    async def back_up_in_vain() -> None:
+        with pytest.raises(Stopping):
+            await writer.backup()
+
+    async with anyio.create_task_group() as tasks:
+        tasks.start_soon(back_up_in_vain)
+        await anyio.wait_all_tasks_blocked()
+        with pytest.RaisesGroup(MemoryError):
+            await writer.run()
+    await back_up_in_vain()
