@@ -8,7 +8,7 @@ import sys
 import threading
 import time
 from collections.abc import Iterable, Iterator
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from itertools import combinations, permutations
 from pathlib import Path
 from typing import Final
@@ -176,8 +176,7 @@ LEFT_ALONE: Final = """
 import signal, subprocess, sys
 from kvnode.testing.torture.networks import open_network
 with open_network(["a", "b"], "namespaces") as network:
-    child = subprocess.Popen([*network.place("a").wrapper, "sleep", "1000"])
-    print(child.pid, flush=True)
+    child = subprocess.Popen([*network.place("a").wrapper, "sh", "-c", "echo $$; exec sleep 1000"])
     sys.stdin.read()
 """
 
@@ -197,6 +196,7 @@ def test_what_runs_in_a_namespace_ends_with_the_test_process(how: str) -> None:
         else:
             test.stdin.close()
     until = time.monotonic() + WAIT_S
-    while process.exists() and " Z " not in (process / "stat").read_text():  # nobody may be there to reap it
-        assert time.monotonic() < until, "it still runs"
-        time.sleep(0.01)
+    with suppress(FileNotFoundError, ProcessLookupError):
+        while " Z " not in (process / "stat").read_text():  # nobody may be there to reap it
+            assert time.monotonic() < until, "it still runs"
+            time.sleep(0.01)
