@@ -350,6 +350,9 @@ class Link:
                 self.works(entry)
 
         def refused(error: KvError) -> None:
+            if not (self._run.is_wanted() and self.reporter.points.is_planned(self.path)):  # no write would resolve it
+                log.info("the node refuses a last value of a former entry: %s", error, extra={"path": str(path)})
+                return
             self._refused.setdefault(entry, set()).add(path)
             self.failed(entry, error.code, f"the node refuses to write {path}: {error}")
 

@@ -39,6 +39,10 @@ class Declarations:
         """True if :meth:`take_changed` has something to return."""
         return bool(self._changed)
 
+    def is_planned(self, binding: Path) -> bool:
+        """Return whether the current plan has this binding."""
+        return binding in self._plan
+
     def adopt(self, path: Path, source: Source | None) -> None:
         """Take over a source that an earlier run left. None stands for a withdrawal, which is checked again."""
         if source is None:
