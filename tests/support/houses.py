@@ -107,7 +107,8 @@ class RealHouse:
             try:
                 wait_for(has_it, f"{path} = {wanted}")
             except AssertionError as error:
-                raise AssertionError(f"{error}; found {seen}; errors:\n{self.kv('errors', code=None)}") from None
+                clues = [self.kv("why", path, code=None), self.kv("errors", code=None), *self.log.splitlines()[-20:]]
+                raise AssertionError("\n".join([f"{error}; found {seen}", *clues])) from None
 
     def mqtt_login(self, user: str, *topics: str) -> tuple[str, str]:
         """Add a user for a device, with the rights on all below these first levels of topics."""
