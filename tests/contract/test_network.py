@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import queue
+import select
 import subprocess
 import sys
 import threading
-import time
 from collections.abc import Iterable, Iterator
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack
 from itertools import combinations, permutations
 from pathlib import Path
 from typing import Final
@@ -195,8 +195,5 @@ def test_what_runs_in_a_namespace_ends_with_the_test_process(how: str) -> None:
             test.kill()
         else:
             test.stdin.close()
-    until = time.monotonic() + WAIT_S
-    with suppress(FileNotFoundError, ProcessLookupError):
-        while " Z " not in (process / "stat").read_text():  # nobody may be there to reap it
-            assert time.monotonic() < until, "it still runs"
-            time.sleep(0.01)
+        assert select.select([test.stdout], [], [], WAIT_S)[0], "it still runs"
+        assert test.stdout.read() == ""  # the pipe ends with the last process that has inherited it
