@@ -340,7 +340,7 @@ class Link:
         Only the newest value for a path is written. One with `good_s`, such as a press, is not replaced by a later one,
         but is dropped after that many seconds. Pass `lazy` for a reading, which need not be on disk at once, or
         `if_changed` to skip a value that the tree has. A refusal by the node is reported as an error of `config`, which
-        stays open until the node accepts a value for that path.
+        stays open until the node accepts a value for that path. Once the binding is gone, a refusal is only logged.
         """
         entry = config or self.path
 
