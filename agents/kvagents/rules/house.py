@@ -24,6 +24,7 @@ from kvagents.rules.rule import AUTHOR, MAX_MEMBERS, Aggregate, Rule
 from kvagents.rules.running import Trouble
 from kvagents.rules.safety import Safety
 from kvagents.rules.state import STATES, State, state_of
+from kvagents.rules.steps import Act
 from kvnode.client import ABSENT, Change, EventItem, KvError, Uptodate
 from kvnode.core.path import Element, Path
 from kvnode.data.clock import SYSTEM, loop_time, until_next
@@ -388,6 +389,7 @@ class House:
             return math.inf
         now = self._now(member.link)
         for act in self._engine.step(now):
+            _follow_declarations(act, self._members[act.rule.path].inputs)
             self._outbox.add(act)
             self._members[act.rule.path].check_at = None
         changed = self._engine.changed()
@@ -437,6 +439,19 @@ class House:
         member = self._members.get(pending.rule.path)
         if member is not None and member.pending is pending:
             _report(member, pending.refusal)
+
+
+def _follow_declarations(act: Act, inputs: Inputs) -> None:
+    """Keep a write from passing for the reading of a device that was declared since its rule was planned.
+
+    A state rule makes its wish once it has been planned anew.
+    """
+    for write in act.rule.writes:
+        if write.path in act.writes and (command := inputs.point(str(write.path)).command) != write.path:
+            value = act.writes.pop(write.path)
+            if command is not None and not act.rule.is_state:
+                act.writes[command] = value
+                act.authors[command] = act.rule.author
 
 
 def _report(member: _Member, trouble: Trouble | None) -> None:

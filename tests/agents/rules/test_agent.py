@@ -89,6 +89,16 @@ async def test_alone_stops_on_an_isolated_node_while_other_rules_continue():
         assert (there.at("home.pump"), here.error("rules.house.one")) == (True, None)
 
 
+@pytest.mark.parametrize("trigger", ["while", "when"])
+async def test_a_lamp_that_is_declared_just_as_a_rule_acts_gets_a_command_and_no_false_reading(trigger: str):
+    tree = VirtualNode({RULE: {"in": "home", trigger: "motion", "do": {"lamp": True}}, "home.motion": False})
+    lamp = Source("mqtt/house", Path.parse("agent.mqtt.house.lamp"), set=Path.parse("home.lamp.set"))
+    async with running(Rules(), tree):
+        tree.put("@.sources.home.lamp", lamp.value())
+        await change(tree, "home.motion", True, 10)
+    assert (tree.written("home.lamp"), tree.written("home.lamp.set")) == ([], [True])
+
+
 async def test_a_refused_event_is_reported_and_not_retried():
     tree = VirtualNode({RULE: {"when": "home.go", "do": {"event": {"home.notify": {"expr": "value"}}}}, "home.go": 0})
     tree.refuses.add(Path.parse("home.notify"))

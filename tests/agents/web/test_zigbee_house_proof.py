@@ -42,6 +42,7 @@ def test_an_invited_guest_learns_why_the_light_was_on(real_house, chromium):
             house.write(RULE, "rules.yaml")
             house.apply()
             window.sense(True)
+            wait_for(lambda: lamp.is_on, "the lamp")
             house.until("home.lamp.light", True)
             at_three = datetime.now(UTC).isoformat()
             lamp.report("genOnOff", onOff=0)
