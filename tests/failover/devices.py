@@ -156,7 +156,7 @@ class Zigbee:
         self.gateway.start()
         self._window = self.gateway.join(CONTACT, "window")
         # It ends on an unhandled error if it loses the broker just as it unsubscribes from the discovery topics.
-        until(lambda: "zigbee2mqtt_bridge" in (folder / "z2m/log").read_text(), "the discovery of the bridge")
+        until(lambda: "bridge_connection_state" in (folder / "z2m/log").read_text(), "the discovery of the bridge")
         self._bus = bus
         self._is_open = False
         self._charge = 0
