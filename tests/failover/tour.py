@@ -203,6 +203,16 @@ class Tour:
         self.recovery(lambda: None, without=victim)
         self.let_return(victim, Host.up)
 
+    def write_into_a_cut(self) -> None:
+        """The lead writes to a device just after its cable is pulled. TCP must not deliver that when it is back."""
+        victim = self.lead()
+        cut, mend = FAULTS["silent cut"]
+        with sync.connect(victim.node) as client:
+            cut(victim)
+            client.set("home.heater.set", 0, author="rules/house.heater")
+        self.recovery(lambda: None, without=victim)
+        self.let_return(victim, mend)
+
     def hang_with_a_message(self) -> None:
         """The lead hangs between its broker and its node. When it wakes up, the old message does not count."""
         victim = self.lead()
@@ -327,6 +337,7 @@ class Tour:
             self.dial_standby,
             self.reboot_router,
             self.lose_last_writes,
+            self.write_into_a_cut,
             self.hang_with_a_message,
             self.type_during_takeover,
             self.split,

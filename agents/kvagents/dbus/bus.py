@@ -16,6 +16,7 @@ from dbus_fast.introspection import Node
 
 from kvagents.dbus.access import Address
 from kvagents.framework import Failed, Lost
+from kvagents.framework.toolbox.tcp import discard_late_data
 from kvnode.transport.names import resolve
 
 DAEMON: Final = "org.freedesktop.DBus"
@@ -171,4 +172,6 @@ async def _open(address: Address) -> MessageBus:
     hosts = [f"tcp:host={ip},port={address.port}" for ip in await resolve(address.host) if ":" not in ip]
     if not hosts:
         raise ValueError("the host has no IPv4 address")
-    return await MessageBus(";".join(hosts), auth=AuthAnonymous()).connect()
+    bus = await MessageBus(";".join(hosts), auth=AuthAnonymous()).connect()
+    discard_late_data(bus._sock)
+    return bus

@@ -19,6 +19,7 @@ from kvagents.dbus.access import Address
 from kvagents.dbus.values import from_dbus, to_variant
 from kvagents.dbus.venus import MAX_ITEMS, Venus
 from kvagents.framework import Failed, Lost, shown
+from kvagents.framework.toolbox.tcp import DISCARD_AT_CLOSE
 from kvagents.framework.toolbox.tls import client_context
 
 TIMEOUT_S: Final = 10.0
@@ -138,5 +139,6 @@ def _client(address: Address, secret: Mapping[str, Any]) -> aiomqtt.Client:
         password=str(secret["password"]) if has_login else None,
         tls_context=tls,
         timeout=TIMEOUT_S,
+        socket_options=[DISCARD_AT_CLOSE],
         max_queued_incoming_messages=MAX_ITEMS,
     )

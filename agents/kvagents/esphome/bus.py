@@ -16,6 +16,7 @@ from kvagents.esphome.parts import UNCHANGED
 from kvagents.esphome.search import mdns
 from kvagents.framework import Failed, Feed, Link
 from kvagents.framework.driving.drive import ANSWER_S, drive
+from kvagents.framework.toolbox.tcp import discard_late_data
 
 CONNECT_S: Final = 8.0
 """The time that a board gets at the start, before it counts as away."""
@@ -100,6 +101,8 @@ class BoardConnection:
             self._client.subscribe_states(self._hear)
         except api.APIConnectionError:
             return self._client.force_disconnect()
+        if (connection := self._client._connection) is not None:
+            discard_late_data(connection._socket)
         announced, self._parts = describe(device, infos, self._board.announced)
         if announced != self._board.announced:  # the new plan starts this binding again
             return self._link.tell(self._board.memory, {"announced": announced})

@@ -22,11 +22,13 @@ from xknx.core.connection_state import XknxConnectionState
 from xknx.exceptions import CommunicationError, ConfirmationError, CouldNotParseAddress, XKNXException
 from xknx.io import ConnectionConfig, ConnectionType, SecureConfig
 from xknx.io.request_response.connectionstate import ConnectionState
+from xknx.io.transport.tcp_transport import TCPTransport
 from xknx.io.transport.udp_transport import UDPTransport
 from xknx.telegram import GroupAddress, Telegram
 from xknx.telegram.apci import GroupValueRead, GroupValueResponse, GroupValueWrite
 
 from kvagents.framework import Failed, Lost
+from kvagents.framework.toolbox.tcp import discard_late_data
 from kvagents.knx.config import Bus
 from kvagents.knx.datapoints import Payload
 from kvnode.data.clock import SYSTEM, until_next
@@ -330,6 +332,8 @@ async def connected(bus: Bus, secrets: Mapping[str, Any]) -> AsyncGenerator[KnxC
         interface: Any = xknx.knxip_interface._interface
         if isinstance(udp := interface.transport, UDPTransport) and udp.transport is not None:
             udp.transport = cast("Any", _Outlet(udp.transport, connection))
+        elif isinstance(tcp := interface.transport, TCPTransport) and tcp.transport is not None:
+            discard_late_data(tcp.transport.get_extra_info("socket"))
         async with anyio.create_task_group() as tasks:
             tasks.start_soon(connection.run)
             yield connection

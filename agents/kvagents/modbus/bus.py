@@ -36,7 +36,8 @@ from pymodbus.pdu.register_message import (
 )
 
 from kvagents.framework import Failed, Lost
-from kvagents.modbus.clients import connect_client, discard_at_close, end_when_unheard, make_client
+from kvagents.framework.toolbox.tcp import discard_late_data
+from kvagents.modbus.clients import connect_client, make_client
 from kvagents.modbus.config import ModbusLine
 from kvagents.modbus.late import Late, shape
 from kvagents.modbus.registers import TABLE_OF_FUNCTION, Table
@@ -149,7 +150,7 @@ class Master:
     async def withdraw(self) -> None:
         """Keep TCP from delivering an unanswered request later, by renewing the connection. Raises :class:`Lost`."""
         async with self._lock:
-            if self._client is not None and not self._is_lost and discard_at_close(self._client):
+            if self._client is not None and not self._is_lost and self._line.serial is None:
                 await self._renew()
 
     async def open(self) -> None:
@@ -168,7 +169,7 @@ class Master:
         except BaseException:
             self.close()
             raise
-        end_when_unheard(client)
+        discard_late_data(client.ctx.transport.get_extra_info("socket"))
         self._connected_at = anyio.current_time()
         self._connections += 1
 

@@ -4,9 +4,7 @@ from __future__ import annotations
 
 import errno
 import os
-import socket
 import ssl
-import struct
 import sys
 from collections.abc import Callable, Mapping
 from typing import Any, Final
@@ -25,7 +23,6 @@ if sys.platform == "win32":
 else:
     from termios import error as _SettingsError
 
-VANISHED_S: Final = 10.0
 _IN_USE: Final = "the port is in use, by another program (fuser -v shows it) or by an entry with other settings"
 _PORT_ERRORS: Final[Mapping[int | None, str]] = {
     errno.EAGAIN: _IN_USE,
@@ -123,18 +120,3 @@ def _reason(error: Exception) -> str:
     if isinstance(error, ssl.SSLCertVerificationError):
         return error.verify_message
     return os.strerror(number) if number is not None and number > 0 else str(error).partition("\n")[0]
-
-
-def discard_at_close(client: ModbusBaseClient) -> bool:
-    """Make the kernel drop what it has yet to deliver when the connection is closed. Return True for TCP."""
-    found = client.ctx.transport.get_extra_info("socket")
-    if found is not None:
-        found.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
-    return found is not None
-
-
-def end_when_unheard(client: ModbusBaseClient) -> None:
-    """Make the kernel drop a connection to a vanished host, which otherwise looks like a silent gateway unit."""
-    found = client.ctx.transport.get_extra_info("socket")
-    if found is not None and hasattr(socket, "TCP_USER_TIMEOUT"):
-        found.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, int(VANISHED_S * 1000))

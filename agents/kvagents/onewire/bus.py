@@ -32,6 +32,7 @@ from anyio.lowlevel import checkpoint_if_cancelled
 from pyownet import protocol
 
 from kvagents.framework import Failed
+from kvagents.framework.toolbox.tcp import discard_late_data
 from kvagents.onewire.model import Rom, RomError, family_of
 from kvnode.data.text.host_port import join_host
 from kvnode.transport.names import resolve
@@ -86,6 +87,7 @@ class _Proxy(protocol._PersistentProxy):  # type: ignore[misc]  # pyownet ships 
 
     def _new_connection(self) -> Any:
         self.live = super()._new_connection()
+        discard_late_data(self.live.socket)
         return self.live
 
     def cut(self) -> None:
@@ -197,6 +199,8 @@ class OwserverSession:
     async def close(self) -> None:
         """Close the connection, so that owserver can stop. Cancellation does not keep it open."""
         self._proxy.close_connection()
+        if self._proxy.live is not None:
+            self._proxy.live.socket.close()  # pyownet leaves that to the garbage collector
 
 
 Session = OwserverSession  # its former name

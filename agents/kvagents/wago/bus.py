@@ -10,10 +10,11 @@ from dataclasses import dataclass, field
 from typing import Final
 
 import anyio
-from anyio.abc import ByteStream
+from anyio.abc import ByteStream, SocketAttribute
 from anyio.streams.buffered import BufferedByteReceiveStream
 
 from kvagents.framework import Failed, Lost, first_error, shown
+from kvagents.framework.toolbox.tcp import discard_late_data
 from kvagents.wago.protocol import (
     MAX_LINE,
     MAX_TIME_S,
@@ -271,7 +272,9 @@ Controller = ControllerLink  # its former name
 async def dial(host: str) -> ByteStream:
     """Open a TCP connection to ``HOST[:PORT]``."""
     address = parse_host(host)
-    return await anyio.connect_tcp(address.host, address.port)
+    stream = await anyio.connect_tcp(address.host, address.port)
+    discard_late_data(stream.extra(SocketAttribute.raw_socket))
+    return stream
 
 
 @asynccontextmanager

@@ -5,6 +5,7 @@ from tempfile import TemporaryDirectory
 
 import pytest
 
+from kvagents.dbus.access import Address
 from kvagents.dbus.agent import Dbus
 from kvagents.dbus.simulated import SETPOINT
 from kvagents.framework.testing.contract import CONTRACT, OUTPUT_CONTRACT
@@ -12,6 +13,7 @@ from kvnode.core.path import Path
 from kvnode.testing.processes import free_port
 from tests.agents.dbus.counterparts import Gx
 from tests.support.agents import AgentBench, AgentContract
+from tests.support.cables import leaves_nothing_for_tcp_to_deliver
 
 pytestmark = pytest.mark.needs("dbus-daemon")
 
@@ -24,6 +26,7 @@ class DbusBench(AgentBench):
         self.kind, self.reading, self._soc = Dbus(), Path(("home", self.name)), 0.0
         self.gx = stack.push(Gx())
         self.good = {"bus": self.restore_bus(), "item": "battery/512/Soc", "dest": str(self.reading)}
+        self.port = Address.parse(self.good["bus"]).port
         self.bad = {**self.good, "item": "battery/#"}
         self.output = {"item": f"vebus/276{SETPOINT}", "src": f"set.{self.name}"}
 
@@ -55,7 +58,7 @@ class MqttBench(DbusBench):
 
 class TestContract(AgentContract):
     bench_type = DbusBench
-    checks = (*CONTRACT, *OUTPUT_CONTRACT)
+    checks = (*CONTRACT, *OUTPUT_CONTRACT, leaves_nothing_for_tcp_to_deliver)
     backend = ("asyncio", {"use_uvloop": True})
 
 

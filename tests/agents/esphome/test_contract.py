@@ -9,6 +9,7 @@ from kvagents.framework.testing.contract import CONTRACT, OUTPUT_CONTRACT, of_tw
 from kvnode.core.path import Path
 from tests.agents.esphome.fake_board import FakeBoard
 from tests.support.agents import AgentBench, AgentContract
+from tests.support.cables import leaves_nothing_for_tcp_to_deliver
 
 
 class EsphomeBench(AgentBench):
@@ -19,6 +20,7 @@ class EsphomeBench(AgentBench):
         self._board = FakeBoard()
         self._board.start()
         stack.callback(self._board.stop)
+        self.port = self._board.port
         self.kind = Esphome()
         self.reading = Path((self.name, "level"))
         self.good = {"host": "127.0.0.1", "port": self._board.port, "discovery": False}
@@ -42,4 +44,8 @@ class EsphomeBench(AgentBench):
 class TestContract(AgentContract):
     bench_type = EsphomeBench
     backend = ("asyncio", {})
-    checks = (*(check for check in CONTRACT if check is not of_two_agents_on_one_bus_one_drives), *OUTPUT_CONTRACT)
+    checks = (
+        *(check for check in CONTRACT if check is not of_two_agents_on_one_bus_one_drives),
+        *OUTPUT_CONTRACT,
+        leaves_nothing_for_tcp_to_deliver,
+    )

@@ -29,6 +29,7 @@ from kvnode.data.sources import STATUS, Source
 from kvnode.testing.processes import NodeProcess
 from tests.agents.hass.fake_api import TOKEN, FakeApi
 from tests.agents.hass.house import P
+from tests.support.cables import PulledCable
 
 ROOT = P("agent.hass.house.adopted")
 KITCHEN = {"area_id": "kitchen", "name": "Kitchen"}
@@ -228,6 +229,17 @@ async def test_an_outage_loses_the_points_and_presses_nothing(node: NodeProcess,
         assert (await kv.point("second.bell")).reading is None
         await api.change("event.bell", "2026-01-02T00:00:00Z", event_type="ring")
         await until(kv, P("second.bell"), lambda value: value == "ring")
+
+
+@pytest.mark.anyio
+@pytest.mark.integration
+async def test_no_call_is_left_for_tcp_to_deliver(node: NodeProcess, tmp_path: FilePath):
+    api = FakeApi()
+    api.add("switch.pump", "on")
+    async with following(api, node, "pulled", tmp_path, TOKEN) as kv:
+        await has_quality(kv, "pulled.pump", Quality.FRESH)
+        cable = PulledCable(int(api.url.rpartition(":")[2]))
+    await cable.given_up()
 
 
 @pytest.mark.anyio

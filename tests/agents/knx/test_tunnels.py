@@ -23,6 +23,7 @@ from kvagents.knx.datapoints import Datapoint
 from kvagents.knx.simulated import Gateway, lamps
 from kvnode.testing.inprocess import eventually
 from tests.agents.knx.counterparts import Simulated
+from tests.support.cables import PulledCable
 from tests.support.commands import Result
 
 
@@ -32,7 +33,7 @@ def anyio_backend() -> str:
 
 
 @pytest.mark.anyio
-async def test_a_silent_tcp_gateway_is_noticed(monkeypatch: pytest.MonkeyPatch):
+async def test_a_silent_tcp_gateway_is_noticed_and_gets_nothing_later(monkeypatch: pytest.MonkeyPatch):
     async def accept_then_ignore(stream: SocketStream) -> None:
         crd = ConnectResponseData(individual_address=IndividualAddress("1.1.9"))
         response = ConnectResponse(1, data_endpoint=HPAI(protocol=HostProtocol.IPV4_TCP), crd=crd)
@@ -41,13 +42,20 @@ async def test_a_silent_tcp_gateway_is_noticed(monkeypatch: pytest.MonkeyPatch):
             await stream.send(KNXIPFrame.init_from_body(response).to_knx())
             await anyio.sleep_forever()
 
+    async def use(port: int) -> None:
+        try:
+            async with bus.connected(Bus("127.0.0.1", port, "tcp"), {}):
+                cable = PulledCable(port)
+                await anyio.sleep(30)
+        finally:
+            await cable.given_up()
+
     monkeypatch.setattr(bus, "LOOK_EVERY_S", 0.01)
     monkeypatch.setattr(bus, "LOOK_S", 0.01)
     async with await anyio.create_tcp_listener(local_host="127.0.0.1") as listener, anyio.create_task_group() as tasks:
         tasks.start_soon(listener.serve, accept_then_ignore)
         with pytest.raises(ExceptionGroup) as caught:
-            async with bus.connected(Bus("127.0.0.1", listener.extra(SocketAttribute.local_port), "tcp"), {}):
-                await anyio.sleep(30)
+            await use(listener.extra(SocketAttribute.local_port))
         tasks.cancel_scope.cancel()
     assert caught.group_contains(Lost, match="does not answer")
 

@@ -10,6 +10,7 @@ from kvnode.core.path import Path
 from kvnode.testing.processes import NodeProcess
 from tests.agents.modbus.counterparts import Server, Unit
 from tests.support.agents import AgentBench, AgentContract
+from tests.support.cables import leaves_nothing_for_tcp_to_deliver
 
 
 class ModbusBench(AgentBench):
@@ -24,6 +25,7 @@ class ModbusBench(AgentBench):
     def open(self, stack: ExitStack) -> None:
         self._unit = Unit()
         self._server = stack.enter_context(Server(self._unit))
+        self.port = self._server.port
         self.good = {"host": self._server.address, "register": 7, "dest": str(self.reading), "interval": 0.1}
         self.bad = {**self.good, "register": -1}
         self.output = {"register": 8, "src": f"set.{self.name}"}
@@ -44,5 +46,5 @@ class ModbusBench(AgentBench):
 
 class TestContract(AgentContract):
     bench_type = ModbusBench
-    checks = (*CONTRACT, *OUTPUT_CONTRACT)
+    checks = (*CONTRACT, *OUTPUT_CONTRACT, leaves_nothing_for_tcp_to_deliver)
     backend = ("asyncio", {"use_uvloop": True})

@@ -32,6 +32,7 @@ from tests.agents.onewire.counterparts import (
     ThreadedSimulator,
     counterparts,
 )
+from tests.support.cables import PulledCable
 
 pytestmark = [pytest.mark.anyio, pytest.mark.integration]
 
@@ -304,3 +305,10 @@ async def test_a_busy_port_is_not_mistaken_for_our_owserver():
         pytest.raises(RuntimeError, match="ended with status"),
     ):
         RealOwserver(["--tester=DS18B20"], first.port).start()
+
+
+async def test_a_session_leaves_nothing_for_tcp_to_deliver(pluggable: Counterpart):
+    async with open_session("127.0.0.1", pluggable.port) as session:
+        await session.scan()
+        cable = PulledCable(pluggable.port)
+    await cable.given_up()

@@ -9,6 +9,7 @@ from kvagents.wago.agent import Wago
 from kvnode.core.path import Path
 from tests.agents.wago.counterparts import listening
 from tests.support.agents import AgentBench, AgentContract
+from tests.support.cables import leaves_nothing_for_tcp_to_deliver
 
 
 class WagoBench(AgentBench):
@@ -17,6 +18,7 @@ class WagoBench(AgentBench):
 
     def open(self, stack: ExitStack) -> None:
         self._controller = stack.enter_context(listening())
+        self.port = int(self._controller.host.rpartition(":")[2])
         self.kind = Wago()
         self.reading = Path(("home", self.name))
         self.good = {"host": self._controller.host, "card": 1, "channel": 2, "dest": str(self.reading)}
@@ -40,4 +42,4 @@ class WagoBench(AgentBench):
 
 class TestContract(AgentContract):
     bench_type = WagoBench
-    checks = (*CONTRACT, *OUTPUT_CONTRACT)
+    checks = (*CONTRACT, *OUTPUT_CONTRACT, leaves_nothing_for_tcp_to_deliver)

@@ -20,9 +20,7 @@ from __future__ import annotations
 
 import logging
 import re
-import socket
 import ssl
-import struct
 from collections.abc import Callable, Container, Iterator, Mapping
 from contextlib import aclosing
 from dataclasses import dataclass, field
@@ -41,6 +39,7 @@ from kvagents.framework.toolbox.origins import ALLOW as ALLOW
 from kvagents.framework.toolbox.origins import Origin as Origin
 from kvagents.framework.toolbox.origins import is_allowed as is_allowed
 from kvagents.framework.toolbox.origins import parse_allowed as parse_allowed
+from kvagents.framework.toolbox.tcp import DISCARD_AT_CLOSE
 from kvagents.framework.toolbox.text import one_line
 from kvagents.framework.toolbox.tls import client_context
 from kvnode.data.clock import SYSTEM
@@ -56,8 +55,6 @@ MAX_EXCERPT: Final = 200
 """Characters of an error page that a message quotes."""
 
 _LOOPBACK: Final = ("127.0.0.1", "::1", "localhost")
-_DISCARD_AT_CLOSE: Final = (socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
-"""Without this, the kernel would deliver a request that was given up as soon as a pulled cable is back."""
 _PLACEHOLDER: Final = re.compile(rb"(?:\{|%7B)secret(?::|%3A)(\w+)(?:\}|%7D)")
 _HEADER: Final = re.compile(r"[\w!#$%&'*+.^`|~-]+\n[\t -~]*", re.ASCII)
 
@@ -218,7 +215,7 @@ class HttpClient:
                 tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT) if plain else client_context(ca)
             except OSError as error:
                 raise HttpError("secrets", f"cannot load the certificate {ca}: {error.strerror}") from None
-            transport = httpx2.AsyncHTTPTransport(verify=tls, trust_env=False, socket_options=[_DISCARD_AT_CLOSE])
+            transport = httpx2.AsyncHTTPTransport(verify=tls, trust_env=False, socket_options=[DISCARD_AT_CLOSE])
             unlimited = httpx2.Timeout(None)  # request() limits the total time
             self._pools[scheme, ca] = httpx2.AsyncClient(transport=transport, trust_env=False, timeout=unlimited)
         return self._pools[scheme, ca]

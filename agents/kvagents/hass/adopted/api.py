@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, Final
 import anyio
 
 from kvagents.framework import SECRETS, Failed, Lost, Machine, first_error
+from kvagents.framework.toolbox.tcp import discard_late_data
 from kvagents.framework.toolbox.tls import client_context
 
 if TYPE_CHECKING:
@@ -138,6 +139,7 @@ async def _log_in(login: Login, stack: AsyncExitStack) -> aiohttp.ClientWebSocke
                 ssl=client_context(login.ca) if login.url.startswith("https:") else True,
             )
             stack.push_async_callback(_close, socket)
+            discard_late_data(socket.get_extra_info("socket"))
             if (await _receive(socket)).get("type") != "auth_required":
                 raise Failed("protocol", f"{login.url} is not a Home Assistant")
             await socket.send_json({"type": "auth", "access_token": login.token})

@@ -7,10 +7,11 @@ from contextlib import asynccontextmanager, contextmanager
 from typing import Self
 
 import anyio
-from anyio.abc import ByteStream
+from anyio.abc import ByteStream, SocketAttribute
 from anyio.streams.buffered import BufferedByteReceiveStream
 
 from kvagents.framework.errors import Failed
+from kvagents.framework.toolbox.tcp import discard_late_data
 
 TIMEOUT_S = 3.0
 MAX_LINE = 80
@@ -41,6 +42,7 @@ class Box:
         except (OSError, TimeoutError) as error:
             reason = str(error) or "no answer"
             raise Failed("unreachable", f"the box at {address} cannot be reached: {reason}") from None
+        discard_late_data(stream.extra(SocketAttribute.raw_socket))
         async with stream, anyio.create_task_group() as tasks:
             box = cls(stream, f"the box at {address}")
             if pin is not None:
