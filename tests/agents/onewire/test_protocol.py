@@ -114,6 +114,7 @@ def test_equal_answers(both: tuple[Counterpart, Counterpart], name: str):
 def test_precision_and_limits_are_written_alike(both: tuple[Counterpart, Counterpart]):
     told: list[list[bytes]] = []
     for server in both:
+        ask(server, READ, sensor("temperature"), size=100)  # the real one sets 12 bits at its first reading
         rows: list[bytes] = []
         for attribute, value in (("tempres", b"10"), ("temphigh", b"30"), ("templow", b"-5"), ("tempres", b"12")):
             ask(server, WRITE, sensor(attribute) + value, size=len(value))
