@@ -115,11 +115,11 @@ class Reading(_Version, frozen=True):
     others: tuple[Sibling, ...] = ()
     """The versions other than the winner, values before deletes."""
     own: Sibling | None = None
-    """The winning version alone, if the policy merges the values of all versions."""
+    """The winning version alone, if the policy merges the values of all versions or a status reads as lost."""
     cut: bool = False
     """True if the values of `others` were left out because the entry is too large."""
     stale: bool = False
-    """True if the value may be out of date: it is `expired`, or the node is still recovering data from its peers."""
+    """True if the value may be out of date: it is `expired` or a lost agent's status, or the node is recovering."""
     expired: bool = False
     """True if its lease has run out, by the clock of the node that was asked, and its holder has not deleted it."""
 

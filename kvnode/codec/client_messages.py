@@ -305,7 +305,7 @@ CONFLICT: Final = 1
 CUT: Final = 2
 """Row flag: the row was too large, so only the winner includes its value."""
 STALE: Final = 4
-"""Row flag: the node has not caught up with its peers since its store was in doubt (R5)."""
+"""Row flag: the node has not caught up since its store was in doubt (R5), or the status is an absent agent's."""
 KEYS: Final = 8
 """Row flag: values are omitted, as requested."""
 EXPIRED: Final = 16
@@ -318,7 +318,7 @@ class Row(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """The reading of an entry.
 
     The first `live` siblings hold a value, starting with the winner; the others are tombstones or have expired. `value`
-    is set if the policy combines several values, and `path` if there are no siblings.
+    is set if the policy combines several values or a status reads as lost, and `path` if there are no siblings.
     """
 
     siblings: tuple[Sib, ...]

@@ -37,6 +37,14 @@ def test_rules_on_adopted_devices_go_on(capfd: pytest.CaptureFixture[str]) -> No
 
 
 @pytest.mark.proof
+@NEEDS
+@pytest.mark.needs("knxd", "knxtool", "unshare", "nsenter", "ip", "chromium")
+@pytest.mark.timeout(600)
+def test_a_host_without_a_cable_stops_trusting_its_readings(capfd: pytest.CaptureFixture[str]) -> None:
+    run_apart(capfd, "tests.failover.cut_off")
+
+
+@pytest.mark.proof
 @pytest.mark.needs("knxd", "knxtool", "unshare", "nsenter", "ip")
 @pytest.mark.timeout(900)
 def test_a_running_house_is_upgraded_host_by_host(capfd: pytest.CaptureFixture[str]) -> None:

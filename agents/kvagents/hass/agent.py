@@ -202,7 +202,8 @@ class _Run:
         """Publish an agent's availability when it changes, or when the agent has been silent too long."""
         while True:
             changed = self._changed
-            self._tell(self._view.availability(self._link.wall()))
+            if not self._link.is_offline:  # Home Assistant would get this when the cable is back, and all is well
+                self._tell(self._view.availability(self._link.wall()))
             with anyio.move_on_after(LOOK_S):
                 await changed.wait()
             await anyio.sleep(QUIET_S)

@@ -14,11 +14,14 @@ from kvnode.codec.client_messages import DELTA, Marker, Rows
 from kvnode.core.entry import Siblings
 from kvnode.core.replica import Replica
 from kvnode.core.ticks import Known
+from kvnode.data.sources import STATUS
 
 from .rows import RowEncoder
 from .streams import FRAME_BYTES, Emit, Stream
 
 Entry = tuple[bytes, Siblings]
+_STATUSES: Final = STATUS.key
+"""These can read differently without a new version; see :attr:`RowEncoder.absent`."""
 
 
 class Scan(Protocol):
@@ -58,7 +61,7 @@ class Pass:
             dots = encoder.live_dots(siblings)
             if self.kind == DELTA:
                 self.fingerprint ^= reading_print(key, dots)
-                if self.is_new(siblings):
+                if self.is_new(siblings) or key.startswith(_STATUSES):
                     yield key, siblings
             elif dots:
                 yield key, siblings

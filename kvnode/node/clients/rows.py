@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final
 
 import msgspec
@@ -14,6 +14,7 @@ from kvnode.core.entry import LAZY, NIL, PLAIN, VALUE, Siblings, Version
 from kvnode.core.path import Path, Pattern, key_range_end, path_key
 from kvnode.core.policy import in_conflict, live, read
 from kvnode.core.replica import Replica
+from kvnode.core.ticks import name_of
 
 MAX_ROW_BYTES: Final = 4 * 1024 * 1024
 """In a row larger than this, only the winning sibling keeps its value."""
@@ -91,6 +92,8 @@ class RowEncoder:
         self._wall_ms: Final = wall_ms
         self._values: Final = values
         self._cache: dict[int, tuple[Siblings, msgspec.Raw]] = {}
+        self.absent: Mapping[bytes, frozenset[str]] = {}
+        """The keys of agents' statuses that read as ``lost``, unless another node than these hosts has written one."""
 
     def reads(self, siblings: Siblings) -> bool:
         """Return whether the entry currently has a value."""
@@ -120,7 +123,7 @@ class RowEncoder:
         """Return whether an entry's only version reads the same at any time."""
         extra = version.extra
         lasts = extra is PLAIN or (extra.expiry is None and extra.until is None)
-        return lasts and self._replica.is_current
+        return lasts and self._replica.is_current and version.key not in self.absent
 
     def encode(self, key: bytes, siblings: Siblings) -> bytes:
         """Encode an entry as a row."""
@@ -162,6 +165,9 @@ class RowEncoder:
             values, joined = self._by_policy(siblings, values, now)
         if values and self._is_stale(values[0], now):
             flags |= EXPIRED
+        if values and key in self.absent and all(name_of(v.inc) in self.absent[key] for v in values):
+            flags |= STALE
+            joined = _as_lost(values[0])
         gone = sorted((v for v in siblings if v.is_gone(now)), key=lambda v: v.order, reverse=True)
         versions = [*values, *gone]
         if not self._values:
@@ -191,6 +197,16 @@ class RowEncoder:
         if joined is not None and joined == bytes(winner.details.value):
             joined = None
         return (winner, *(v for v in newest if v is not winner)), joined
+
+
+def _as_lost(version: Version) -> bytes | None:
+    """Return a running agent's status with the state ``lost``, or None for any other value."""
+    try:
+        status = unpack(bytes(version.details.value))
+    except ValueCodecError:
+        return None
+    is_running = isinstance(status, dict) and status.get("state") == "running"
+    return pack(status | {"state": "lost"}) if is_running else None
 
 
 def _without_value(version: Version) -> bytes:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 import anyio
@@ -94,6 +94,13 @@ class ClientServer(Shared):
     def stale(self, key: bytes) -> None:
         """Handle an entry that has gone stale without changing."""
         self._notify((Notify(key, self.driver.replica.tree.get(key)),))
+
+    def show_absent(self, statuses: Mapping[bytes, frozenset[str]]) -> None:
+        """Set :attr:`RowEncoder.absent`, and notify the watchers of the statuses that now read differently."""
+        before, self.encoder.absent = self.encoder.absent, statuses
+        for key in sorted(before.keys() | statuses.keys()):
+            if before.get(key) != statuses.get(key):
+                self.stale(key)
 
     def _notify(self, changes: Sequence[Notify]) -> None:
         watches = self.watches

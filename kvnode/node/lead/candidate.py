@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import logging
 import math
-from collections.abc import Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
@@ -27,13 +27,16 @@ from kvnode.data.system.wakeup import Wakeup
 from kvnode.node.driver import Driver
 from kvnode.node.peers.manager import Peers
 
+from .absences import Absences
 from .election import BEAT_S, RETURN_S, SUSPECT_S, Beat, Election, Facts
 from .entries import FOLLOWED, devices_in, standings_in, value_of
 from .late_events import LateEvents
 from .witnesses import PROBE_S, Surroundings
 
 DOWN_S: Final = 25.0
-"""A host that is silent for this long is reported."""
+"""A host that is silent for this long is reported, and the agents that stop with it count as lost."""
+CATCHING_UP_S: Final = 0.1
+"""The interval of steps while a returning host's readings are on their way."""
 SLOW_BEAT_S: Final = 10.0
 """The interval of beats on a host without roaming agents."""
 INSTANCE_LOST_S: Final = 3 * ANNOUNCE_EVERY_S
@@ -61,12 +64,20 @@ class _Instance:
 
 
 class Candidate:
-    """The election at the node of `driver`."""
+    """The election at the node of `driver`. `show_absent` gets :attr:`Absences.statuses` after each step."""
 
-    def __init__(self, driver: Driver, around: Surroundings, peers: Peers) -> None:
+    def __init__(
+        self,
+        driver: Driver,
+        around: Surroundings,
+        peers: Peers,
+        show_absent: Callable[[Mapping[bytes, frozenset[str]]], None],
+    ) -> None:
         self._driver: Final = driver
         self._around: Final = around
         self._peers: Final = peers
+        self._show_absent: Final = show_absent
+        self._absences: Final = Absences()
         self._name: Final = driver.replica.name
         self._wake: Final = Wakeup()
         self._wake_probes: Final = Wakeup()
@@ -101,6 +112,8 @@ class Candidate:
                 await anyio.lowlevel.checkpoint()
 
     def _next_step(self) -> float:
+        if self._absences.awaits_catch_up:
+            return self._stepped_at + CATCHING_UP_S
         if not self._instances:
             return math.inf
         if not self._others:
@@ -172,11 +185,12 @@ class Candidate:
         if self._has_tree_changed:
             self._has_tree_changed = False
             stored = self._read_tree()
-        if not self._instances and not self._standing.agents:
+        if not self._instances and not self._standing.agents and not self._absences.statuses:
             return
         for host, at_ms in self._driver.heard_at.items():
             election.note_traffic(host, at_ms / 1000)
-        election.step(self._facts(now_s), now_s, now.wall)
+        facts = self._facts(now_s)
+        election.step(facts, now_s, now.wall)
         self._peers.keep_close(election.rivals())
         standing = self._new_standing(now)
         self._late.note_unheard(standing.unheard, now_s)
@@ -190,7 +204,9 @@ class Candidate:
             self._driver.post(self._send, election.beat)
         if now_s >= self._surveyed_at + self._probe_interval_s(now_s):
             self._wake_probes.set()
-        self._report(now_s)
+        down = sorted(host for host in self._others if election.silence_s(host, now_s) >= DOWN_S)
+        self._report(down, now_s)
+        self._note_absences(facts, down, now_s)
 
     def _facts(self, now_s: float) -> Facts:
         roaming, replica = self._standing.active, self._driver.replica
@@ -242,9 +258,13 @@ class Candidate:
     def _send(self, now: Now, beat: Beat) -> None:
         self._driver.replica.send_event(_BEATS, msgspec.msgpack.encode(beat), AUTHOR, now)
 
-    def _report(self, now_s: float) -> None:
+    def _note_absences(self, facts: Facts, down: list[str], now_s: float) -> None:
+        gone = set(down) - self._driver.replica.reachable()  # a congested link drops beats, but delivers readings
+        self._absences.step(facts.agents, self._standing.active, gone, now_s, is_caught_up=facts.is_caught_up)
+        self._show_absent(self._absences.statuses)
+
+    def _report(self, down: list[str], now_s: float) -> None:
         """Report the hosts that are down, on one host only. A host that is cut off cannot tell."""
-        down = sorted(host for host in self._others if self._election.silence_s(host, now_s) >= DOWN_S)
         up = {host: standing.agents for host, standing in self._others.items() if host not in down}
         up[self._name] = self._standing.agents
         if not down or self._election.is_dark(now_s) or self._name != (self._standing.lead or min(up)):

@@ -26,6 +26,7 @@ pytestmark = pytest.mark.integration
 
 ROM = Rom.parse("28.67452301EF00")
 DEST = "home.28:.67452301EF00"
+STATUS = "@.status.agent.onewire.attic"
 PATIENCE_S = 60.0
 
 
@@ -111,6 +112,10 @@ def test_another_node_takes_over(node: NodeProcess, simulator: ThreadedSimulator
             node.kill()
             simulator.server.bus.sensors[ROM].temperature = lambda: 22.5
             until(lambda: value(other, DEST) == 22.5, "no reading arrived at the second node")
+            with sync.connect(other.address) as client:
+                until(lambda: client.get(STATUS).node == "b", "the status was not written again")
+                status = client.get(STATUS).value
+            assert (status["seen"] - status["since"]).total_seconds() < status["every"], "it was only a renewal"
             node.start()
             until(lambda: value(node, DEST) == 22.5, "the first node did not learn of it")
 

@@ -217,6 +217,7 @@ class Agent(Generic[Spec]):
             tasks.start_soon(self._reporter.hold_back, self._policy.working_after_s * START_UP_PERIODS)
             if services.taken_over is not None:
                 tasks.start_soon(self._reporter.carry_over)
+            services.follower.on_connection(self._reporter.connection_changed)
             for part in (services.life.run, self._reporter.run, self._writer.run, services.follower.run):
                 tasks.start_soon(part)
             if self._seat is not None:

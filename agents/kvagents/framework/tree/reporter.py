@@ -205,6 +205,11 @@ class Reporter(Watcher):
         self.points.retry_refused()
         self._wake.set()
 
+    def connection_changed(self, is_up: bool) -> None:
+        """Write the status through a new connection. One from a host that is down would read as lost."""
+        if is_up:
+            self._wake.set()
+
     def fed_paths(self) -> set[Path]:
         """The paths that the agent must be allowed to write in order to publish its sources."""
         sources = self.points.sources

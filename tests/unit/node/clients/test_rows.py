@@ -193,3 +193,21 @@ def test_a_cursor_meets_what_is_there_all_the_time(first: set[int], later: set[i
         seen += [key for key, _ in cursor.next(holder)]
     assert seen == sorted(set(seen))
     assert {Path((n,)).key for n in first & later} <= set(seen)
+
+
+@pytest.mark.parametrize(
+    ("writers", "stored", "shown"),
+    [
+        (["attic"], {"state": "running", "pid": 7}, {"state": "lost", "pid": 7}),
+        (["attic"], {"state": "stopped"}, {"state": "stopped"}),
+        (["attic"], "text", "text"),
+        (["fallback"], {"state": "running"}, {"state": "running"}),
+        (["fallback", "attic"], {"state": "running"}, {"state": "running"}),
+    ],
+)
+def test_the_status_of_an_absent_agent_reads_as_lost(writers: list[str], stored: object, shown: object) -> None:
+    encoder = RowEncoder(Holder(), lambda: 0)
+    encoder.absent = {Path.parse("x").key: frozenset({"attic"})}
+    reading = reading_of(row_of(encoder, *(version(tick, stored, node=node) for tick, node in enumerate(writers, 1))))
+    assert reading.value == shown
+    assert reading.siblings[0].value == stored

@@ -95,6 +95,14 @@ def test_a_lease_is_sent_again_to_who_resumes_because_it_may_be_stale_by_now() -
     assert [item for item in node.turns() if isinstance(item, tuple)] == [("a", 1)]
 
 
+def test_a_resume_repeats_statuses_because_an_agent_may_be_absent_by_now() -> None:
+    node = Node()
+    node.write("@.status.agent.knx.house", 1)
+    node.write("b", 2)
+    node.watch.begin(p.DELTA, node.known.copy())
+    assert [item for item in node.turns() if isinstance(item, tuple)] == [("@.status.agent.knx.house", 1)]
+
+
 def test_a_snapshot_leaves_out_what_has_no_value() -> None:
     node = Node()
     node.write("b", 1)

@@ -1,0 +1,49 @@
+"""Measures how long a host without a cable trusts its last readings: ``python -m tests.failover.cut_off``."""
+
+from __future__ import annotations
+
+import time
+
+from kvnode.client import Change, sync
+from tests.failover.lan import Host, until
+from tests.failover.tour import Tour, say, touring
+
+STATUS = "@.status.agent.modbus.house"
+
+
+def quality_at(host: Host) -> str:
+    with sync.connect(host.node) as client:
+        return client.point("home.heater").verdict.quality
+
+
+def cut_off(tour: Tour, victim: Host) -> float:
+    """Return the time until the victim's readings are lost. On the other host, their agent runs throughout."""
+    (other,) = [host for host in tour.hosts if host is not victim]
+    with sync.connect(other.node) as client:
+        changes = client.watch(STATUS)
+        next(changes)  # this opens the watch
+        began = time.monotonic()
+        tour.recovery(lambda: victim.plug(False), without=victim)
+        until(lambda: quality_at(victim) == "lost", "a lost reading")
+        took_s = time.monotonic() - began
+        assert '"lost"' in victim.kv("get", STATUS, "--format", "json")
+        assert quality_at(other) == "fresh"
+        tour.let_return(victim, lambda host: host.plug(True))
+        assert quality_at(victim) == "fresh"
+        marker = client.set(STATUS, client.get(STATUS).value)
+        for change in (item for item in changes if isinstance(item, Change)):
+            assert change.value["state"] == "running"
+            if change.dot == marker.dot:
+                break
+    return took_s
+
+
+def main() -> None:
+    with touring(2) as tour:
+        tour.build()
+        say(f"readings are lost after {cut_off(tour, tour.standbys()[0]):.0f} s on a standby without a cable")
+        say(f"readings are lost after {cut_off(tour, tour.lead()):.0f} s on a lead without a cable")
+
+
+if __name__ == "__main__":
+    main()
