@@ -31,6 +31,8 @@ MANUAL: Final = "manual"
 DEVICE: Final = "device"
 """The author of a choice that was made at the device, as with a wall switch."""
 
+LAPSE: Final = "lapse"
+"""A wish names this beside its choices if only the loss of its rule's inputs has caused it."""
 _MARK: Final = re.compile(r" \[(?:(?P<wish>wish)(?: after (?P<after>[\w,]+))?|hold (?P<hold>\d{1,9})|release)\]\Z")
 
 

@@ -29,7 +29,7 @@ def cut_off(tour: Tour, victim: Host) -> float:
         assert '"lost"' in victim.kv("get", STATUS, "--format", "json")
         assert quality_at(other) == "fresh"
         tour.let_return(victim, lambda host: host.plug(True))
-        assert quality_at(victim) == "fresh"
+        until(lambda: quality_at(victim) == "fresh", "a fresh reading")
         marker = client.set(STATUS, client.get(STATUS).value)
         for change in (item for item in changes if isinstance(item, Change)):
             assert change.value["state"] == "running"
@@ -43,6 +43,7 @@ def main() -> None:
         tour.build()
         say(f"readings are lost after {cut_off(tour, tour.standbys()[0]):.0f} s on a standby without a cable")
         say(f"readings are lost after {cut_off(tour, tour.lead()):.0f} s on a lead without a cable")
+        tour.browser.close()
 
 
 if __name__ == "__main__":

@@ -23,7 +23,7 @@ from kvagents.rules.rule import AUTHOR, Rule, Write
 from kvagents.rules.running import Running
 from kvagents.rules.state import Want
 from kvnode.core.path import Path
-from kvnode.data.holds import Intent, Mark, SafetyHold
+from kvnode.data.holds import LAPSE, Intent, Mark, SafetyHold
 from kvnode.data.outcomes import unmarked
 
 CAUSED_WITHIN: Final = timedelta(seconds=10)
@@ -184,7 +184,10 @@ class Outputs:
         want = next(wants, None)
         if want is None or not want.is_wish or command not in self.listeners:
             return running.rule.author
-        return Mark(Intent.WISH, want.after or ()).on(running.rule.author)
+        after = want.after or ()
+        if running.state.lapsed:
+            after += (LAPSE,)
+        return Mark(Intent.WISH, after).on(running.rule.author)
 
     def holds(self, running: Running) -> list[SafetyHold]:
         """Return the safety holds that a rule wants to have in the tree."""

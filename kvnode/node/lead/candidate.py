@@ -35,8 +35,6 @@ from .witnesses import PROBE_S, Surroundings
 
 DOWN_S: Final = 25.0
 """A host that is silent for this long is reported, and the agents that stop with it count as lost."""
-CATCHING_UP_S: Final = 0.1
-"""The interval of steps while a returning host's readings are on their way."""
 SLOW_BEAT_S: Final = 10.0
 """The interval of beats on a host without roaming agents."""
 INSTANCE_LOST_S: Final = 3 * ANNOUNCE_EVERY_S
@@ -112,13 +110,12 @@ class Candidate:
                 await anyio.lowlevel.checkpoint()
 
     def _next_step(self) -> float:
-        if self._absences.awaits_catch_up:
-            return self._stepped_at + CATCHING_UP_S
-        if not self._instances:
-            return math.inf
-        if not self._others:
-            return self._stepped_at + FORGET_S
-        return min(self._beat_at + self._beat_interval_s(), self._election.next_step())
+        times = [self._absences.next_step()]
+        if self._instances and self._others:
+            times += [self._beat_at + self._beat_interval_s(), self._election.next_step()]
+        elif self._instances:
+            times.append(self._stepped_at + FORGET_S)
+        return min(times)
 
     def _beat_interval_s(self) -> float:
         return BEAT_S if self._election.is_candidate else SLOW_BEAT_S

@@ -36,7 +36,7 @@ from kvagents.framework.planning.output_rules import NOTHING
 from kvagents.framework.supervision.retry import DEFAULT_POLICY, RetryPolicy
 from kvnode.core.path import Path
 from kvnode.data.errors import Severity
-from kvnode.data.holds import DEVICE, MAX_HOLD_S, Decision, Intent, SafetyHold
+from kvnode.data.holds import DEVICE, LAPSE, MAX_HOLD_S, Decision, Intent, SafetyHold
 from kvnode.data.outcomes import ON_ITS_WAY, Last, Outcome, Result, unmarked
 from kvnode.data.system.backoff import backoff_s
 
@@ -46,6 +46,12 @@ BRIEF_READ_S: Final = 0.5
 """After a start, an urgent wish waits this long for the device's state. Other wishes wait for :data:`SETTLE_S`."""
 URGENT_FOR: Final = timedelta(seconds=10)
 """This covers a wish that was made during a takeover."""
+INPUTS_S: Final = 10.0
+"""After an outage, a wish that lost inputs have caused waits this long for them, because its rule may take it back."""
+MAX_RETURNS: Final = 3
+"""It waits at this many returns at most, so that it still reaches a device that keeps dropping out."""
+LATE: Final = timedelta(seconds=1)
+"""A wish that has taken longer to arrive has waited for a link."""
 ONE_STEP: Final = timedelta(milliseconds=5)
 """Writes by one author within this interval count as one step."""
 SAVE_HOLD_S: Final = 300.0
@@ -110,6 +116,7 @@ class DeviceMachine:
             part.is_owed = saved.safety is not None
             part.may_hold_lease = record.time is not None
         part.traits, part.started_at = traits, self._now
+        part.note_return(self._now)
         part.has_heard = part.has_heard_all = False
         part.is_unread = True
         must_read = traits.is_read and part.found is not None and not traits.is_set_at_start
@@ -161,6 +168,10 @@ class DeviceMachine:
         if part.traits.turn is not None:
             _overrule(part, order, f"the output obeys only a controller that answers the turns at {part.traits.turn}")
         elif order.mark.intent is Intent.WISH and part.traits.takes_wishes:
+            if part.wish is None or part.wish.dot != order.dot:
+                part.returns = 0
+                if self._wall - order.written > LATE:
+                    part.note_return(self._now)
             part.wish = order
             if part.outdated != order.dot:
                 part.outdated = None if self._contest(part, order) else order.dot
@@ -622,6 +633,8 @@ class DeviceMachine:
             return math.inf
         if _is_protective(job) or part.traits.habits.name == STOP:
             return at
+        if job.order is not None and LAPSE in job.order.mark.after and part.returns <= MAX_RETURNS:
+            at = max(at, part.returned_at + INPUTS_S)
         for other in others:
             if other is self._main() and other.has_heard_all and other.job is not None and not other.job.tries:
                 return math.inf
@@ -857,6 +870,7 @@ class DeviceMachine:
             part.returns_until, part.is_unread = None, True
             self._close_error(part, only="no_answer")
         elif was_away:
+            part.note_return(self._now)
             part.returns_until = self._now + SETTLE_S
             if (job := part.job) is not None and job.phase is Phase.DUE:
                 must_read = job.cause is Cause.COMMAND and part.traits.is_read and part.is_unread

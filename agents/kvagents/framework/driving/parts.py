@@ -186,6 +186,9 @@ class Part:
     """True if the device has not reported since the binding started, or since it went away."""
     reads_until: float | None = None
     """Until then, wishes and retries wait for the first reading, because it may reveal a choice."""
+    returned_at: float = -math.inf
+    returns: int = 0
+    """The number of outages that have ended under the newest wish."""
     away: str | None = None
     returns_until: float | None = None
 
@@ -213,6 +216,11 @@ class Part:
             return
         if last is None or self.order is None or not order.dot != last.dot == self.order.dot:
             self.record = replace(self.record, last=Last(order.dot, result, order.holder))
+
+    def note_return(self, now: float) -> None:
+        """Note the end of an outage of the device, of its binding, or of the link to the rules."""
+        self.returned_at = now
+        self.returns += 1
 
     def note_executed(self, order: Order | None) -> None:
         """Keep a restart from executing a command again. Where that does no harm, renewals spare the disk."""

@@ -22,11 +22,12 @@ from kvagents.framework.tree.reads import values_below
 from kvagents.framework.tree.source_writes import load_sources, source_writes
 from kvagents.framework.tree.writer import write_all
 from kvnode.client import ABSENT, Client, KvError, Refused
+from kvnode.client.points import visible
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM, loop_time
 from kvnode.data.errors import ErrorBook, Severity, acknowledgement_of
 from kvnode.data.quality import AWAITED, CARRIED_OVER, NOT_AVAILABLE, Verdict, covering, down_of, down_value
-from kvnode.data.sources import SOURCES, STATUS, Quality, Source
+from kvnode.data.sources import SOURCES, STATUS, Quality, Source, state_of
 
 log = logging.getLogger(__name__)
 
@@ -286,6 +287,9 @@ class Reporter(Watcher):
             async for row in rows:
                 self.book.adopt(row.path, row.value)
         await load_sources(self._kv, self.book.subsystem, self.points)
+        status = await visible(self._kv, self._status_path)
+        if status is not None and state_of(status.value, self._wall()) == "lost":
+            self._since = self._wall()  # as after a start, the old readings need confirming
         self._held_back = {}
 
     async def run(self) -> None:

@@ -1,5 +1,5 @@
 from kvnode.core.path import Path
-from kvnode.node.lead.absences import GRACE_S, Absences
+from kvnode.node.lead.absences import GRACE_S, SETTLE_S, Absences
 
 AGENTS = {"attic": {"knx/house"}, "cellar": {"knx/house"}, "garage": {"knx/house", "gpio/garage"}}
 
@@ -21,6 +21,14 @@ def test_an_agent_returns_only_with_its_readings():
     absences = Absences()
     assert absent(absences, 0, "attic") == {"gpio"}
     assert absent(absences, 1, "attic", down=(), is_caught_up=False) == {"gpio"}
-    assert absences.awaits_catch_up
-    assert absent(absences, 2, "attic", down=()) == set()
-    assert not absences.awaits_catch_up
+    assert absent(absences, 20, "attic", down=(), is_caught_up=False) == {"gpio"}
+    assert absences.next_step() == 20 + SETTLE_S
+    assert absent(absences, 20 + SETTLE_S, "attic", down=()) == set()
+
+
+def test_a_roaming_agent_returns_only_when_a_host_runs_it():
+    absences = Absences()
+    for now in (0, GRACE_S):
+        absent(absences, now, "")
+    for now in (100, 200):
+        assert "knx" in absent(absences, now, "", down=())
