@@ -63,6 +63,8 @@ rules:
   window: {{in: home, when: window, do: {{chime: true}}}}
   gauge: {{in: home, when: charge, do: {{gauge: {{expr: value}}}}}}
 """
+SKYLIGHT = 1000
+"""A further register of the Modbus unit."""
 VALUE_PAGE = "#/value/home.surplus"
 SECRETS = 'ocpp: {garage: {password: "a-long-wallbox-password"}}\n'
 
@@ -126,6 +128,8 @@ class Modbus:
 
     def __init__(self) -> None:
         self.surplus = self.heater = 0
+        self.skylight = [100]
+        """All its positions so far."""
         in_background(anyio.run, self._serve)
 
     async def _serve(self) -> None:
@@ -134,10 +138,15 @@ class Modbus:
                 await anyio.sleep_forever()
 
     def read(self, table: Any, address: int, count: int) -> list[int]:
+        if address == SKYLIGHT:
+            return self.skylight[-1:]
         return [self.surplus if table.name == "INPUT" else self.heater] * count
 
     async def write(self, table: Any, address: int, values: list[int]) -> None:
-        self.heater = values[0]
+        if address == SKYLIGHT:
+            self.skylight += values
+        else:
+            self.heater = values[0]
 
     def works(self) -> bool:
         before = self.heater

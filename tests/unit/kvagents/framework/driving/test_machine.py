@@ -514,3 +514,31 @@ def test_a_dimmer_at_its_limit_is_left_alone(before, writes):
     dimmer.wish(on=100)
     dimmer.run(1000)
     assert (len(dimmer.sent), dimmer.outcome(), dimmer.errors) == (writes, "adjusted", {})
+
+
+# -- a wish that lost inputs have caused -----------------------------------------------------------------------------
+
+LAPSED = f"{RULE} [wish after lapse]"
+
+
+@pytest.mark.parametrize(("age_s", "written_at"), [(0, 100), (30, 110)])
+def test_a_lapse_waits_for_the_inputs_only_if_it_arrives_late(age_s, written_at):
+    heater = relay(value=True)
+    heater.run(100)
+    heater.put("on", False, LAPSED, age_s=age_s)
+    heater.run(20)
+    assert heater.sent == [(written_at, {"on": False})]
+
+
+def test_a_lapse_waits_after_a_return_but_reaches_a_device_that_keeps_dropping_out():
+    siren = relay()
+    siren.power(False)
+    siren.run(100)
+    siren.put("on", True, LAPSED)
+    for _ in range(4):
+        assert siren.written == []
+        siren.power(False)
+        siren.run(20)
+        siren.power(True)
+        siren.run(5)
+    assert siren.state["on"] is True
