@@ -76,7 +76,9 @@ async def _unread(client: Client) -> AsyncIterator[Finding]:
                 continue
             what = "has stopped reporting" if "lost" in found else "is stopped" if found else "has never run"
             way = f"start it with kv agent run {kind} {name}, or delete the configuration"
-            if not found and kind in kinds:
+            if "lost" in found:
+                way = f"check its host with kv status; if that is up, start it with kv agent run {kind} {name}"
+            elif not found and kind in kinds:
                 way += did_you_mean(str(name), [agent[-1] for agent in states if agent[0] == kind])
             elif not found:
                 way = f"no such agent type is installed here{did_you_mean(kind, kinds)}"

@@ -207,6 +207,13 @@ def test_the_doctor_names_configuration_that_nothing_reads(house):
     assert "nmae" in said
 
 
+def test_the_doctor_does_not_suggest_deleting_a_lost_agent(house):
+    house.client.set("agent.wago.cellar", {})
+    house.client.set("@.status.agent.wago.cellar", {"state": "lost"})
+    said = " ".join(house.kv("doctor").out.split())
+    assert "wago/cellar has stopped reporting check its host" in said
+
+
 def test_the_doctor_names_a_host_that_has_not_joined(house):
     house.client.set("@.house", {"format": 1, "entries": {}, "hosts": {"n": [], "cellar": []}})
     said = " ".join(house.kv("doctor").out.split())
