@@ -318,7 +318,8 @@ class Row(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """The reading of an entry.
 
     The first `live` siblings hold a value, starting with the winner; the others are tombstones or have expired. `value`
-    is set if the policy combines several values or a status reads as lost, and `path` if there are no siblings.
+    overrides the winner's value, either with a merge of several or with an absent agent's ``lost`` status. `path` is
+    set if there are no siblings.
     """
 
     siblings: tuple[Sib, ...]
