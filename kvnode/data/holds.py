@@ -32,7 +32,7 @@ DEVICE: Final = "device"
 """The author of a choice that was made at the device, as with a wall switch."""
 
 LAPSE: Final = "lapse"
-"""A wish names this beside its choices if only the loss of its rule's inputs has caused it."""
+"""A wish names this beside its choices if a rule that has lost its inputs may replace it when they are back."""
 _MARK: Final = re.compile(r" \[(?:(?P<wish>wish)(?: after (?P<after>[\w,]+))?|hold (?P<hold>\d{1,9})|release)\]\Z")
 
 

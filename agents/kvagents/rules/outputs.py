@@ -185,9 +185,14 @@ class Outputs:
         if want is None or not want.is_wish or command not in self.listeners:
             return running.rule.author
         after = want.after or ()
-        if running.state.lapsed:
+        if self._is_due_to_lapse(running, command):
             after += (LAPSE,)
         return Mark(Intent.WISH, after).on(running.rule.author)
+
+    def _is_due_to_lapse(self, running: Running, command: Path) -> bool:
+        """Return True if this rule, or one that would override it at `command`, has ended for lack of inputs."""
+        writers = (other for path in self._values[command] for other in self.writers(path))
+        return any(other.state.lapsed and other.rule.priority >= running.rule.priority for other in writers)
 
     def holds(self, running: Running) -> list[SafetyHold]:
         """Return the safety holds that a rule wants to have in the tree."""

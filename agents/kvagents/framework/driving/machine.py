@@ -47,7 +47,7 @@ BRIEF_READ_S: Final = 0.5
 URGENT_FOR: Final = timedelta(seconds=10)
 """This covers a wish that was made during a takeover."""
 INPUTS_S: Final = 10.0
-"""After an outage, a wish that lost inputs have caused waits this long for them, because its rule may take it back."""
+"""After an outage, a wish that lost inputs have caused waits this long for them, because a rule may replace it."""
 MAX_RETURNS: Final = 3
 """It waits at this many returns at most, so that it still reaches a device that keeps dropping out."""
 LATE: Final = timedelta(seconds=1)
