@@ -7,6 +7,7 @@ minute, and a lamp must not wait for that.
 from __future__ import annotations
 
 import heapq
+import logging
 import math
 from collections import defaultdict
 from collections.abc import AsyncGenerator, Callable, Mapping
@@ -49,6 +50,8 @@ DOUBT_S: Final = 12.0
 """This long after the start of a cut, the agent has either kept the lead or left its tunnel."""
 _DISCONNECT_REQUEST: Final = bytes.fromhex("06100209")
 """The start of that frame."""
+
+logging.getLogger("xknx.log").setLevel(logging.WARNING)  # it announces every attempt to connect
 
 
 class Urgency(IntEnum):

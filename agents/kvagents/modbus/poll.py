@@ -11,6 +11,7 @@ from typing import Any, Final
 import anyio
 
 from kvagents.framework import Failed, Feed, Input, Link, Schedule
+from kvagents.framework.supervision.retry import RECONNECT_S
 from kvagents.modbus.bus import Master, NoAnswer, Refused
 from kvagents.modbus.config import ModbusPoint
 from kvagents.modbus.flash import FlashBudget
@@ -27,6 +28,8 @@ GATHER_S: Final = 0.02
 """How long to wait for more new points, as at startup, so that they are read together."""
 RENEW_AFTER: Final = 3
 """Reconnect after this many unanswered requests in a row. Some devices keep a connection open but stop serving it."""
+SILENT_SHARE: Final = 0.05
+"""The share of the line's time that is spent on asking whether silent units are back."""
 DEVICE_FAILURE: Final = 4
 TRIES: Final = 3
 """An unanswered register is retried immediately, and reported as an error after this many attempts."""
@@ -277,7 +280,9 @@ class Poller:
         if not unit.is_silent:
             self._failed(_served(readers, request), error, began)
             return
-        self._schedule.failed([reader.point.path for reader in readers], began, anyio.current_time())
+        ended, silent_units = anyio.current_time(), self._reported.keys() | {request.unit}
+        longest_s = max(RECONNECT_S, len(silent_units) * (ended - began) / SILENT_SHARE)
+        self._schedule.failed([reader.point.path for reader in readers], began, ended, longest_s=longest_s)
         message = error.message if isinstance(error, Refused) else "does not answer"
         for reader in readers:
             reader.words = {}

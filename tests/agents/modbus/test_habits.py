@@ -140,3 +140,17 @@ async def test_a_lambda_gets_function_16_at_once(device):
         world.kv.put("set.surplus", 1500)
         await anyio.sleep(1)
         assert device.writes == [(16, 102, [1500])]
+
+
+@pytest.mark.parametrize("units", [1, 4])
+async def test_silent_units_leave_the_line_free_and_are_soon_found_again(device, units):
+    async with running(**{f"u{n}": {"register": 0, "unit_id": n + 1, "dest": f"u{n}"} for n in range(units)}) as world:
+        device.is_off = True
+        await anyio.sleep(2000)
+        before = device.reads
+        await anyio.sleep(1000)
+        assert device.reads - before == pytest.approx(50, abs=5)  # each takes a second
+        device.put(0, 7)
+        device.is_off = False
+        await anyio.sleep(21 * units)
+        assert [world.kv.at(f"u{n}") for n in range(units)] == [7] * units

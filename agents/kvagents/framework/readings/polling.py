@@ -122,13 +122,14 @@ class Schedule(Generic[K]):
         for key, point in self._needing_rest(known, ended):
             self._set_due(key, self._slot_after(ended + REST * point.took_s, point))
 
-    def failed(self, keys: Iterable[K], began: float, ended: float) -> None:
-        """Record a failed read of these points that lasted from `began` to `ended`."""
+    def failed(self, keys: Iterable[K], began: float, ended: float, *, longest_s: float = math.inf) -> None:
+        """Record a failed read of these points that lasted from `began` to `ended`. `longest_s` limits the backoff."""
+        policy = self._policy.at_most(longest_s)
         known, jitter = self._known(keys), self._random()
         for key, point in known:
             point.took_s = ended - began
             point.health = point.health.failed()
-            self._set_due(key, ended + self._policy.delay_s(point.health.failures, lambda: jitter))
+            self._set_due(key, ended + policy.delay_s(point.health.failures, lambda: jitter))
         for key, point in self._needing_rest(known, ended):
             self._set_due(key, ended + REST * point.took_s)
 

@@ -112,8 +112,9 @@ class Connections:
                 while True:
                     worked, error = await self._keep_open(connection, managed)
                     health = (UNTRIED if worked else health).failed()
-                    self._watcher.failed(connection.path, *describe(error))
-                    await anyio.sleep(self._policy.delay_s(health.failures, self._random))
+                    code, message, severity = describe(error)
+                    self._watcher.failed(connection.path, code, message, severity)
+                    await anyio.sleep(self._policy.after(code).delay_s(health.failures, self._random))
         managed.closed.set()
         if self._closing.get(connection) is managed:
             del self._closing[connection]

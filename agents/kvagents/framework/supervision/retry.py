@@ -1,7 +1,8 @@
 """Retry backoff and health tracking. Pure; callers pass times in monotonic seconds.
 
 The first retry follows after 0.5 s, and each delay is 1.4 times the previous one, up to 300 s. The backoff resets only
-after 5 s of uptime, so something that fails right after every start is retried less and less often.
+after 5 s of uptime, so something that fails right after every start is retried less and less often. A device that
+is merely out of reach is tried every 10 s at least, because someone may be plugging it back in.
 """
 
 from __future__ import annotations
@@ -11,6 +12,11 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from kvnode.data.system.backoff import backoff_s
+
+OUT_OF_REACH: Final = frozenset({"unreachable", "timeout", "no_answer", "offline", "gateway", "broker"})
+"""The codes of failures that a pulled cable causes. Others, such as a refused login, can get an eager client banned."""
+RECONNECT_S: Final = 10.0
+"""The longest delay after one of these."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -22,6 +28,14 @@ class RetryPolicy:
     longest_s: float = 300.0
     working_after_s: float = 5.0
     jitter: float = 0.1
+
+    def after(self, code: str) -> RetryPolicy:
+        """Return the policy for a failure with this code."""
+        return self.at_most(RECONNECT_S) if code in OUT_OF_REACH else self
+
+    def at_most(self, longest_s: float) -> RetryPolicy:
+        """Return this policy with a further limit on its delays."""
+        return replace(self, longest_s=min(self.longest_s, longest_s))
 
     def delay_s(self, failures: int, random: Callable[[], float]) -> float:
         """Return the delay after one or more consecutive failures. `random` returns numbers from 0 to 1."""

@@ -132,8 +132,9 @@ async def keep_trying(
         worked, error = await _try(path, run, watcher, policy, first=first, is_wanted=is_wanted)
         first = False
         health = (UNTRIED if worked else health).failed()
-        watcher.failed(path, *describe(error))
-        await anyio.sleep(policy.delay_s(health.failures, random))
+        code, message, severity = describe(error)
+        watcher.failed(path, code, message, severity)
+        await anyio.sleep(policy.after(code).delay_s(health.failures, random))
 
 
 async def _try(

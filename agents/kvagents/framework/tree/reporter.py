@@ -16,6 +16,7 @@ from typing import Any, Final
 import anyio
 
 from kvagents.framework.planning.config import Config, Problem
+from kvagents.framework.supervision.retry import OUT_OF_REACH
 from kvagents.framework.supervision.supervise import Watcher
 from kvagents.framework.tree.declarations import Declarations, is_below_any
 from kvagents.framework.tree.reads import values_below
@@ -95,11 +96,14 @@ class Reporter(Watcher):
         """Extra fields of the status entry."""
 
     def failed(self, path: Path, code: str, message: str, severity: Severity = Severity.ERROR) -> None:
-        """Count a failure, and log it if it is new."""
+        """Count a failure, and log it if it is new. The count of a long outage is written with the next status."""
         if self.grantee and (denied := _DENIED.search(message)):
             message += f"; to allow it: kv grant {shlex.join([self.grantee, *denied.groups()])}"
-        if self.book.fail(path, code, message, self._wall(), severity):
+        now = self._wall()
+        if self.book.fail(path, code, message, now, severity):
             log.warning("%s", message, extra={"path": str(path), "code": code})
+        elif code in OUT_OF_REACH and (now - self.book[path].opened).total_seconds() > STATUS_EVERY_S:
+            return
         self._wake.set()
 
     def lacks(self, path: Path, code: str, message: str) -> None:

@@ -130,6 +130,22 @@ async def test_a_lost_connection_is_one_record_and_commands_are_carried_out_when
         assert kv.at("is.l99") == 99
 
 
+@pytest.mark.parametrize(("failing", "record"), [("open", "@.errors.lamps.t"), ("run", "@.errors.lamps.t.l0")])
+@pytest.mark.parametrize(("code", "pause_s"), [("unreachable", 10), ("login", 300)])
+async def test_only_a_device_that_is_out_of_reach_is_tried_often(failing: str, record: str, code: str, pause_s: int):
+    kv = house(1)
+    with patch.object(Lamps, failing, side_effect=Failed(code, "no luck")) as attempts:
+        async with running(kv, Lamps()):  # type: ignore[arg-type]
+            await anyio.sleep(3600)
+            attempts.reset_mock()
+            counts = set()
+            for _ in range(720):
+                await anyio.sleep(5)
+                counts.add(kv.at(record)["count"])
+            assert attempts.call_count == pytest.approx(3600 / pause_s, rel=0.2)
+            assert 10 < len(counts) <= 61, "the record is written once a minute at most"
+
+
 async def test_the_connection_is_there_for_what_bindings_do_last():
     kv, kind = house(50, fail_safe=False), Lamps()
     async with running(kv, kind):  # type: ignore[arg-type]
