@@ -2,7 +2,7 @@
 
 The first retry follows after 0.5 s, and each delay is 1.4 times the previous one, up to 300 s. The backoff resets only
 after 5 s of uptime, so something that fails right after every start is retried less and less often. A device that
-is merely out of reach is tried every 10 s at least, because someone may be plugging it back in.
+is merely out of reach is tried again within 10 s, because someone may be plugging it back in.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from typing import Final
 from kvnode.data.system.backoff import backoff_s
 
 OUT_OF_REACH: Final = frozenset({"unreachable", "timeout", "no_answer", "offline", "gateway", "broker"})
-"""The codes of failures that a pulled cable causes. Others, such as a refused login, can get an eager client banned."""
+"""The codes that a pulled cable can cause. Others keep the full backoff: Home Assistant bans repeated bad logins."""
 RECONNECT_S: Final = 10.0
 """The longest delay after one of these."""
 
