@@ -10,8 +10,7 @@ from typing import Any, Final
 
 import anyio
 
-from kvagents.framework import Failed, Feed, Input, Link, Schedule
-from kvagents.framework.supervision.retry import RECONNECT_S
+from kvagents.framework import DEFAULT_POLICY, Failed, Feed, Input, Link, Schedule
 from kvagents.modbus.bus import Master, NoAnswer, Refused
 from kvagents.modbus.config import ModbusPoint
 from kvagents.modbus.flash import FlashBudget
@@ -281,7 +280,7 @@ class Poller:
             self._failed(_served(readers, request), error, began)
             return
         ended, silent_units = anyio.current_time(), self._reported.keys() | {request.unit}
-        longest_s = max(RECONNECT_S, len(silent_units) * (ended - began) / SILENT_SHARE)
+        longest_s = max(DEFAULT_POLICY.reconnect_s, len(silent_units) * (ended - began) / SILENT_SHARE)
         self._schedule.failed([reader.point.path for reader in readers], began, ended, longest_s=longest_s)
         message = error.message if isinstance(error, Refused) else "does not answer"
         for reader in readers:

@@ -15,8 +15,6 @@ from kvnode.data.system.backoff import backoff_s
 
 OUT_OF_REACH: Final = frozenset({"unreachable", "timeout", "no_answer", "offline", "gateway", "broker"})
 """The codes that a pulled cable can cause. Others keep the full backoff: Home Assistant bans repeated bad logins."""
-RECONNECT_S: Final = 10.0
-"""The longest delay after one of these."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,10 +26,12 @@ class RetryPolicy:
     longest_s: float = 300.0
     working_after_s: float = 5.0
     jitter: float = 0.1
+    reconnect_s: float = 10.0
+    """The longest delay for a device that is out of reach."""
 
     def after(self, code: str) -> RetryPolicy:
         """Return the policy for a failure with this code."""
-        return self.at_most(RECONNECT_S) if code in OUT_OF_REACH else self
+        return self.at_most(self.reconnect_s) if code in OUT_OF_REACH else self
 
     def at_most(self, longest_s: float) -> RetryPolicy:
         """Return this policy with a further limit on its delays."""
