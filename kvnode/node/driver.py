@@ -394,9 +394,11 @@ class Driver:
 
     def _store_failing(self, why: str | None) -> None:
         if why is None:
-            self.report("store_failed", "store", "the store works again", resolved=True)
+            for kind in ("store_failed", "store_hangs"):
+                self.report(kind, "store", "the store works again", resolved=True)
             return
-        self.report("store_failed", "store", f"the store is failing, so no write is acknowledged as on disk: {why}")
+        kind = "store_hangs" if self.store.hangs else "store_failed"
+        self.report(kind, "store", f"the store is failing, so no write is acknowledged as on disk: {why}")
         self._waiting.failing(why)
         self._schedule_turn()  # wakes the tasks that are waiting in room()
 

@@ -2,7 +2,8 @@
 
 Changes that arrive during a commit are batched into the next one, and are also batched briefly if no client is
 waiting. If the store fails, the node keeps running: pending data is merged (so it is bounded by the data, not by
-the time the failure lasts) and tried again, with back-off; writes that ask for ``disk`` get an error.
+the time the failure lasts) and tried again, with back-off; writes that ask for ``disk`` get an error. A store that
+hangs counts as failing until it answers.
 
 Slow work runs on a thread: anything other than a plain commit, and all commits unless the disk has proved to be
 quick (see :mod:`.disk_speed`). Then the event loop commits, after its pending work, so that output for peers and
@@ -27,6 +28,7 @@ from kvnode.core.effects import Persist
 from kvnode.data.system.wakeup import Wakeup
 from kvnode.store.base import Batch, Store, StoreError
 from kvnode.transport.callbacks import Callback, callback
+from kvnode.transport.tasks import background_tasks
 from kvnode.transport.worker import Worker
 
 from .disk_speed import Pace
@@ -42,7 +44,12 @@ MERGE_ABOVE: Final = 64
 """A batch with more transactions than this is merged into one."""
 RETRY_FIRST_S: Final = 0.2
 RETRY_MOST_S: Final = 30.0
-
+BRIEF_LIMIT_S: Final = 5.0
+"""The store hangs if a small commit takes this long. It is also the default time limit of a write."""
+LONG_LIMIT_S: Final = 60.0
+"""The same for other work, such as a checkpoint or a backup."""
+LOOK_S: Final = 1.0
+"""The interval of the checks for a hang."""
 
 T = TypeVar("T")
 
@@ -82,6 +89,12 @@ class Writer:
         """Schedules a commit on the event loop; None unless the writer is running."""
         self._inline_due = False
         self._ending = False
+        self._calling: Final = Wakeup()
+        """Set while a call to the store runs on the thread."""
+        self._left_s = 0.0
+        """The time that this call has left."""
+        self.hangs = False
+        """True if `failure` is a call that has not returned."""
         self.failure: str | None = None
         """The store's current error; None while it works."""
         self.commits = 0
@@ -120,6 +133,8 @@ class Writer:
         self.past_use.add(persist.past)
         if len(self._pending) > MERGE_ABOVE:
             self.hurry()
+            if self.hangs:
+                self._pending = [merged(self._pending)]
         elif not self._lingers:
             self._wake.set()
 
@@ -188,8 +203,9 @@ class Writer:
         """Commit until :meth:`end`, then flush the pending data, or drop it if the store fails."""
         self._inline = callback(self._commit_inline)
         try:
-            async with anyio.create_task_group() as tasks:
+            async with anyio.create_task_group() as tasks, background_tasks() as background:
                 tasks.start_soon(self._inline.run)
+                background.start_soon(self._watch_calls)
                 try:
                     await self._run()
                 finally:
@@ -264,10 +280,32 @@ class Writer:
     async def _off_loop(self, do: Callable[[], T]) -> T:
         """Call the store: on the thread, if it may block."""
         if self._store.blocking:
-            return await self._worker.run(do)
+            return await self._on_thread(do, LONG_LIMIT_S)
         result = do()
         await anyio.lowlevel.checkpoint()
         return result
+
+    async def _on_thread(self, do: Callable[[], T], limit_s: float) -> T:
+        """Call the store. After `limit_s`, it counts as failing until the call returns."""
+        self._left_s = limit_s
+        self._calling.set()
+        try:
+            return await self._worker.run(do)
+        finally:
+            self._calling.clear()
+            if self.hangs:
+                self.hangs = False
+                self._set_failure(None)
+
+    async def _watch_calls(self) -> None:
+        """Notice a hang. Time is counted in steps, so that a pause of the whole process is not blamed on the disk."""
+        while True:
+            await self._calling.wait()
+            await anyio.sleep(LOOK_S)
+            self._left_s -= LOOK_S
+            if self._calling.is_set() and self._left_s <= 0 and self.failure is None:
+                self.hangs = True
+                self._set_failure("the disk does not answer; check the kernel log, and replace the disk if this lasts")
 
     async def _commit(self) -> bool:
         batch, self._pending, self._urgent = self._pending, [], False
@@ -303,9 +341,9 @@ class Writer:
         if not self._store.blocking:
             self._store.commit(batch, dense=dense)
         elif self._store.is_brief(batch):
-            self._pace.took_on_thread(await self._worker.run(partial(self._timed, batch, dense=dense)))
+            self._pace.took_on_thread(await self._on_thread(partial(self._timed, batch, dense=dense), BRIEF_LIMIT_S))
         else:
-            await self._worker.run(partial(self._store.commit, batch, dense=dense))
+            await self._on_thread(partial(self._store.commit, batch, dense=dense), LONG_LIMIT_S)
 
     def _timed(self, batch: Sequence[Persist], *, dense: bool) -> float:
         """Commit, and return the duration in seconds, excluding the wait for the thread."""

@@ -268,6 +268,12 @@ class Api:
         connection.request(method, f"/api/v1/{route}", body, self._headers)
         return connection.getresponse()
 
+    def taps(self) -> bool:
+        """Return True if a command, as the page sends it, reaches its device."""
+        with suppress(OSError, http.client.HTTPException):
+            return self._ask("POST", "commands/home.gauge", "0", 3 * ANSWER_S).status == 200
+        return False
+
     def expect_login(self) -> None:
         assert self._ask("GET", "status", None, 30).status == 200, "the page asks for a new login"
 

@@ -89,7 +89,7 @@ class Host(Machine):
         self.card, self._files = card, files
         self.node = f"unix:{card}/kvnode/{name}.sock"
         places = dict.fromkeys(("HOME", "XDG_STATE_HOME", "XDG_CONFIG_HOME", "XDG_RUNTIME_DIR"), str(card))
-        self._env = os.environ | places | {"KV_NODE": self.node}
+        self.env = os.environ | places | {"KV_NODE": self.node}
         self.release: dict[str, str] = {}
         """The environment that makes it run an earlier release."""
         self.new_card()
@@ -107,7 +107,7 @@ class Host(Machine):
 
     def _start(self, *words: object, **options: Any) -> subprocess.Popen[str]:
         command = [*self.enter, sys.executable, "-m", "kvnode", *map(str, words)]
-        return subprocess.Popen(command, env=self._env | self.release, cwd=self.card, text=True, **options)
+        return subprocess.Popen(command, env=self.env | self.release, cwd=self.card, text=True, **options)
 
     def kv(self, *words: object, typed: str = "") -> str:
         process = self._start(*words, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE)

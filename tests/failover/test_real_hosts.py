@@ -45,6 +45,14 @@ def test_a_host_without_a_cable_stops_trusting_its_readings(capfd: pytest.Captur
 
 
 @pytest.mark.proof
+@NEEDS
+@pytest.mark.needs("knxd", "knxtool", "unshare", "nsenter", "ip", "chromium", "mkfs.ext4", "fsfreeze")
+@pytest.mark.timeout(1200)
+def test_a_lead_whose_disk_fails_gives_way(capfd: pytest.CaptureFixture[str]) -> None:
+    run_apart(capfd, "tests.failover.failing_disks", os.environ.get("RUNS", "5"))
+
+
+@pytest.mark.proof
 @pytest.mark.needs("knxd", "knxtool", "unshare", "nsenter", "ip")
 @pytest.mark.timeout(900)
 def test_a_running_house_is_upgraded_host_by_host(capfd: pytest.CaptureFixture[str]) -> None:

@@ -64,7 +64,7 @@ class Doctor:
         found = list(findings.of_status(status))
         found += findings.of_clock(self._clock(status), self._config.limits.max_skew_ms)
         found += await self._ports()
-        if self._config.data_dir is not None:
+        if self._config.data_dir is not None and not self._driver.store.hangs:
             found += findings.of_disk(await anyio.to_thread.run_sync(facts.disk_facts, self._config.data_dir))
         found += findings.of_versions(status["software"], _versions(status))
         found += findings.of_deletes(deletes, status["tombstones"])

@@ -96,7 +96,7 @@ _WAYS: Final[Mapping[str, tuple[str, Severity, str]]] = {
     "incarnation_closed": ("duplicates", "warning", "nothing to do, unless it happens again: then look for a clone"),
 }
 """The area, severity and advice for each kind of report, except those in :data:`_REPORTED_ELSEWHERE`."""
-_REPORTED_ELSEWHERE: Final = frozenset({"quarantine", "store_failed"})
+_REPORTED_ELSEWHERE: Final = frozenset({"quarantine", "store_failed", "store_hangs"})
 
 
 def of_status(status: Mapping[str, Any]) -> Iterator[Finding]:

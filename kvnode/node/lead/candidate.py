@@ -224,6 +224,7 @@ class Candidate:
             replica.is_current and all(link.end_got for link in replica.links.values() if link.name in agents),
             self._devices,
             controllers if lacks_controller else frozenset(),
+            is_store_failing=self._driver.store.failure is not None,
         )
 
     def _new_standing(self, now: Now) -> Standing:

@@ -15,6 +15,7 @@ by *witnesses*: the router and the network devices of the house.
 6. If two leads meet, the one that has reached more witnesses stays, or else the older one. A beat from before their
    separation does not count for that.
 7. A host that has stalled for long enough to be replaced gives up everything, and starts over.
+8. A host whose store fails refuses people's commands, so it leaves each agent to a sound host that can run it.
 """
 
 from __future__ import annotations
@@ -39,6 +40,10 @@ REACH_S: Final = 30.0
 """Leads compare their lowest counts of witnesses within this time: when they meet, the network is whole again."""
 OUTDATED_S: Final = 30.0
 """Other traffic of a host stands in for its beats for this long. A congested link drops them."""
+FAILING_S: Final = 2.0
+"""A host gives way once its store has failed for this long."""
+SETTLED_S: Final = 10.0
+"""It gives running agents only to a host that it has heard for this long, whose writes in the dark are then undone."""
 
 
 class Beat(msgspec.Struct, frozen=True):
@@ -54,6 +59,8 @@ class Beat(msgspec.Struct, frozen=True):
     runs: frozenset[str] = frozenset()
     apart: frozenset[str] = frozenset()
     """For a lead, the rivals that it does not hear or that lead too. This tells its beats from those before a cut."""
+    last_resort: frozenset[str] = frozenset()
+    """While its store fails, the agents that it could run. It offers only those that no sound host offers."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,6 +76,7 @@ class Facts:
     """The network devices that each agent dials."""
     needed_here: frozenset[str] = frozenset()
     """The controllers on which this host's own devices depend."""
+    is_store_failing: bool = False
 
 
 @dataclass(slots=True)
@@ -76,6 +84,8 @@ class _Heard:
     beat: Beat
     beat_at: float
     at: float
+    since: float
+    """The start of its present run of beats."""
     repeated_at: float = math.inf
     """When the same beat first came again, after the host had been replaced."""
 
@@ -99,6 +109,7 @@ class Election:
         self._counts: Final[deque[tuple[float, int]]] = deque()
         """The recent counts of answering witnesses, with their times."""
         self._unheard: set[str] = set()
+        self._failing_since = math.inf
         self._facts = Facts({}, frozenset())
         self._hosts_of: dict[str, list[str]] = {}
         """The hosts of each roaming agent."""
@@ -112,7 +123,8 @@ class Election:
         before = self._heard.get(host)
         if before is not None and self._may_be_old(beat, before, now):
             return False
-        self._heard[host] = _Heard(beat, now, now)
+        since = before.since if before is not None and now < before.at + SILENCE_S else now
+        self._heard[host] = _Heard(beat, now, now, since)
         return before is None or before.beat != beat or now >= before.at + SUSPECT_S
 
     def _may_be_old(self, beat: Beat, before: _Heard, now: float) -> bool:
@@ -157,8 +169,11 @@ class Election:
         if facts.agents != self._facts.agents:
             self._hosts_of = _roaming(facts.agents)
         self._facts = facts
-        offers = frozenset(agent for agent in facts.ready if self._can_run(agent, now))
-        self.beat = msgspec.structs.replace(self.beat, offers=offers, reach=self._reach(now))
+        self._failing_since = min(self._failing_since, now) if facts.is_store_failing else math.inf
+        able = frozenset(agent for agent in facts.ready if self._can_run(agent, now))
+        last_resort = able if now >= self._failing_since + FAILING_S else frozenset()
+        offers = able - {agent for agent in last_resort if self._has_successor(agent, now)}
+        self.beat = msgspec.structs.replace(self.beat, offers=offers, last_resort=last_resort, reach=self._reach(now))
         leads = self._should_lead(now)
         if leads != self.beat.leads:
             self.beat = msgspec.structs.replace(self.beat, leads=leads, since_ms=wall_ms if leads else self._started_ms)
@@ -213,9 +228,10 @@ class Election:
         }
 
     def covered(self, now: float) -> list[str]:
-        """Return the agents of this host that another host offers to run."""
-        offered = {agent for host, beat in self._beats(now).items() if host != self._name for agent in beat.offers}
-        return sorted(offered & self._facts.agents.get(self._name, frozenset()))
+        """Return the agents of this host that another host is ready to run."""
+        others = [beat for host, beat in self._beats(now).items() if host != self._name]
+        ready = {agent for beat in others for agent in beat.offers | beat.last_resort}
+        return sorted(ready & self._facts.agents.get(self._name, frozenset()))
 
     def next_step(self) -> float:
         """Return the time at which silence alone next changes something, or infinity."""
@@ -248,9 +264,17 @@ class Election:
             return False
         if agent in self.beat.runs:
             return True
-        if now < self._listens_until or not (self._facts.is_caught_up or agent in self.beat.offers):
+        if now < self._listens_until or not (self._facts.is_caught_up or agent in self.beat.offers | self.beat.last_resort):
             return False
         return all(self._is_replaceable(host, agent, now) for host in silent)
+
+    def _has_successor(self, agent: str, now: float) -> bool:
+        wait_s = SETTLED_S if agent in self.beat.runs else 0.0
+        return any(
+            agent in beat.offers and not beat.last_resort and now >= self._heard[host].since + wait_s
+            for host, beat in self._beats(now).items()
+            if host != self._name
+        )
 
     def _must_rest(self, agent: str, now: float) -> bool:
         own = [self._witnesses[name] for name in self._facts.devices.get(agent, ()) if name in self._witnesses]

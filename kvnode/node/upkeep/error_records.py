@@ -27,9 +27,11 @@ from kvnode.node.errors import NodeError, Stopping
 from .clock_watch import CLOCK
 
 STORE_FAILED: Final = "store_failed"
+STORE_HANGS: Final = "store_hangs"
 STORE_DOUBT: Final = "store_doubt"
 SHOWN: Final[Mapping[str, Severity]] = {
     STORE_FAILED: Severity.CRITICAL,
+    STORE_HANGS: Severity.ERROR,  # a busy card can hang for seconds, which must not ring a phone at once
     STORE_DOUBT: Severity.WARNING,
     CLOCK: Severity.WARNING,
     HOST_DOWN: Severity.ERROR,

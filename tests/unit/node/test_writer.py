@@ -57,6 +57,7 @@ class Disk:
         self.dense.append(dense)
         self.committed = batches[-1].token
         self.now_s += self.takes_s
+        assert self.may_go_on.wait(10)
         if self.failure is not None:
             raise self.failure
 
@@ -234,6 +235,37 @@ async def test_after_a_failure_the_thread_tries_again(monkeypatch: pytest.Monkey
         assert first
         assert not any(others)
         assert await run.commits(1) == [False]
+
+
+@pytest.mark.parametrize("limit", ["BRIEF_LIMIT_S", "LONG_LIMIT_S"])
+async def test_a_store_that_hangs_is_failing_until_it_answers(monkeypatch: pytest.MonkeyPatch, limit: str) -> None:
+    monkeypatch.setattr("kvnode.node.writer.LOOK_S", 0.001)
+    async with running() as run:
+        run.disk.brief = limit == "BRIEF_LIMIT_S"
+        run.disk.may_go_on.clear()
+        monkeypatch.setattr(f"kvnode.node.writer.{limit}", 0.002)
+        run.add()
+        await eventually(lambda: run.writer.hangs)
+        assert "does not answer" in run.writer.failure
+        for _ in range(10 * MERGE_ABOVE):
+            last = run.add()
+        assert run.writer.pending <= MERGE_ABOVE + 1, "what waits is bounded by the data"
+        monkeypatch.undo()
+        run.disk.may_go_on.set()
+        await eventually(lambda: run.durable[-1:] == [last])
+        assert run.writer.failure is None
+
+
+async def test_a_job_that_hangs_is_a_failure_too(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("kvnode.node.writer.LOOK_S", 0.001)
+    monkeypatch.setattr("kvnode.node.writer.LONG_LIMIT_S", 0.002)
+    async with running() as run:
+        run.disk.may_go_on.clear()
+        async with anyio.create_task_group() as tasks:
+            tasks.start_soon(run.writer.backup)
+            await eventually(lambda: run.writer.failure is not None)
+            run.disk.may_go_on.set()
+        assert run.writer.failure is None
 
 
 # -- dense commits -----------------------------------------------------------------------------------------------

@@ -160,7 +160,7 @@ const isOffered = (tab) => tab.name === place.name || (tab.isOffered?.() ?? (!ta
 
 /** A full or broken disk concerns every page: what is set now is lost in a power cut. */
 function failingStores() {
-  const errors = openErrors().filter(({ path, value }) => path.startsWith("@.errors.node.") && value.code === "store_failed");
+  const errors = openErrors().filter(({ path, value }) => path.startsWith("@.errors.node.") && ["store_failed", "store_hangs"].includes(value.code));
   return errors.map(({ path, value }) => {
     const host = split(path)[3];
     const text = /full|no space/i.test(value.message) ? t("The disk of {host} is full, so it cannot save changes. Free some space there.", { host }) : t("{host} cannot save changes.", { host });

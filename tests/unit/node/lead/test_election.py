@@ -5,7 +5,7 @@ from __future__ import annotations
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from kvnode.node.lead.election import BLIND_S, RETURN_S, Election, Facts
+from kvnode.node.lead.election import BLIND_S, FAILING_S, RETURN_S, SETTLED_S, Election, Facts
 
 STEP_S = 0.25
 AGENTS = frozenset({"knx/house", "rules/house"})
@@ -22,6 +22,7 @@ class Hosts:
         self.are_linked = True
         self.behind: set[str] = set()
         self.hung: set[str] = set()
+        self.failing: set[str] = set()
         self.ready = dict.fromkeys(names, AGENTS)
         self.needed_here: frozenset[str] = frozenset()
         self.up: dict[str, Election] = {}
@@ -54,7 +55,7 @@ class Hosts:
     def facts(self, name: str) -> Facts:
         devices = {"knx/house": frozenset({"gateway"})}
         agents = dict.fromkeys(self.names, AGENTS)
-        return Facts(agents, self.ready[name], name not in self.behind, devices, self.needed_here)
+        return Facts(agents, self.ready[name], name not in self.behind, devices, self.needed_here, name in self.failing)
 
     def running(self) -> dict[str, frozenset[str]]:
         return {name: one.beat.runs for name, one in self.up.items() if one.beat.runs and name not in self.hung}
@@ -203,9 +204,50 @@ def test_a_host_that_starts_alone_in_the_dark_runs_all_that_needs_no_network():
     assert hosts.running() == {"cellar": {"rules/house"}}
 
 
+def test_a_lead_whose_store_fails_gives_way_and_does_not_come_back():
+    hosts = Hosts("attic", "cellar", "garage")
+    hosts.failing.add("attic")
+    assert hosts.run(FAILING_S) == {"attic"}
+    hosts.run(1)
+    assert hosts.running() == {"cellar": AGENTS}
+    hosts.failing.clear()
+    assert hosts.run(60) == {"cellar"}
+
+
+def test_a_host_whose_store_fails_is_the_last_resort():
+    hosts = Hosts("attic", "cellar")
+    hosts.failing.add("attic")
+    hosts.run(10)
+    assert hosts.up["cellar"].covered(hosts.now) == sorted(AGENTS), "its agents must notice their own hangs"
+    del hosts.up["cellar"]
+    hosts.run(4)
+    assert hosts.running() == {"attic": AGENTS}
+    hosts.start("cellar")
+    assert hosts.run(SETTLED_S) == {"attic"}
+    hosts.run(1)
+    assert hosts.running() == {"cellar": AGENTS}
+
+
+def test_if_all_stores_fail_the_lead_stays():
+    hosts = Hosts("attic", "cellar")
+    hosts.failing.add("cellar")
+    hosts.run(10)
+    hosts.failing.add("attic")
+    assert hosts.run(60) == {"attic"}
+    assert hosts.running() == {"attic": AGENTS}
+
+
+def test_a_host_whose_store_fails_keeps_what_no_other_can_run():
+    hosts = Hosts("attic", "cellar")
+    hosts.ready["cellar"] = frozenset({"rules/house"})
+    hosts.failing.add("attic")
+    hosts.run(10)
+    assert hosts.running() == {"attic": {"knx/house"}, "cellar": {"rules/house"}}
+
+
 NAMES = ("attic", "cellar", "garage")
 FAULTS = st.tuples(
-    st.sampled_from(("side", "hang", "die", "start")),
+    st.sampled_from(("side", "hang", "die", "start", "store")),
     st.sampled_from((*NAMES, "router", "gateway")),
     st.sampled_from((0.25, 2.0, 3.25, 6.0, 35.0)),
 )
@@ -220,6 +262,8 @@ def test_after_any_faults_one_host_runs_everything_and_stays(faults: list[tuple[
             hosts.sides[name] = 1 - hosts.sides.get(name, 0)
         elif fault == "hang":
             hosts.hung ^= {name}
+        elif fault == "store":
+            hosts.failing ^= {name}
         elif fault == "die":
             hosts.up.pop(name, None)
         else:
@@ -229,6 +273,7 @@ def test_after_any_faults_one_host_runs_everything_and_stays(faults: list[tuple[
     hosts.hung.clear()
     for name in set(NAMES) - hosts.up.keys():
         hosts.start(name)
-    hosts.run(2)
+    hosts.run(2 + SETTLED_S if hosts.failing else 2)
     assert list(hosts.running().values()) == [AGENTS]
+    assert hosts.failing.isdisjoint(hosts.running()) or hosts.failing == set(NAMES)
     assert len(hosts.run(BLIND_S + 1)) == 1
