@@ -264,7 +264,8 @@ class Election:
             return False
         if agent in self.beat.runs:
             return True
-        if now < self._listens_until or not (self._facts.is_caught_up or agent in self.beat.offers | self.beat.last_resort):
+        was_able = agent in self.beat.offers or agent in self.beat.last_resort
+        if now < self._listens_until or not (self._facts.is_caught_up or was_able):
             return False
         return all(self._is_replaceable(host, agent, now) for host in silent)
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 import os
 import socket
+import threading
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
@@ -13,7 +14,7 @@ from typing import Any
 import anyio
 import pytest
 
-from kvnode.client import connect
+from kvnode.client import StoreUnavailable, connect
 from kvnode.core.effects import Now
 from kvnode.data.system.redact import Redactor
 from kvnode.node.config.model import NodeConfig
@@ -23,6 +24,7 @@ from kvnode.node.driver import system_clock
 from kvnode.node.service import run_node
 from kvnode.store.lock import FileLock
 from kvnode.store.sqlite import FILE_NAME
+from kvnode.store.wal_store import WalStore
 from kvnode.testing.inprocess import WAIT_S, TestNode, running_node
 from kvnode.testing.processes import free_port
 from kvnode.transport.address import Address, parse_address
@@ -75,6 +77,29 @@ def areas(answer: dict[str, Any]) -> set[str]:
 async def test_a_healthy_node(tmp_path: Path) -> None:
     async with running(config(tmp_path)) as address:
         assert await examine(address) == {"findings": []}
+
+
+async def test_a_disk_that_hangs_is_named_and_not_probed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    answers, commit = threading.Event(), WalStore.commit
+
+    def hang(*args: Any, **options: Any) -> None:
+        assert answers.wait(WAIT_S)
+        commit(*args, **options)
+
+    async with running(config(tmp_path)) as address, connect(address) as client:
+        await client.set("x", 0)  # the first commit of a new store is not a brief one
+        with monkeypatch.context() as patches:
+            patches.setattr(WalStore, "commit", hang)
+            patches.setattr(facts, "disk_facts", lambda folder: pytest.fail("this would hang too"))
+            patches.setattr("kvnode.node.writer.LOOK_S", 0.01)
+            patches.setattr("kvnode.node.writer.BRIEF_LIMIT_S", 0.01)
+            with pytest.raises(StoreUnavailable, match="does not answer"):
+                await client.set("x", 1, timeout=WAIT_S)
+            assert [report["kind"] for report in (await client.status())["reports"]] == ["store_hangs"]
+            assert any("does not answer" in finding["what"] for finding in (await examine(address))["findings"])
+        answers.set()
+        await client.compact()  # waits for the commit
+        assert not (await client.status())["reports"]
 
 
 async def test_peers_that_are_there_and_one_that_is_not(tmp_path: Path) -> None:
