@@ -46,10 +46,11 @@ Where a factor is shown, KNX values are multiplied by it to get the kind's unit.
 DEVICES = """
 ## Devices
 
-A [device](points.md#devices) has any of the parts of its type, directly below its path. The first part is the main one.
+A [device](points.md#devices) has any of the parts of its type, and may have others. The first part is the main one,
+except that a thermostat's is its setpoint.
 
-| type | parts, with their kinds |
-|---|---|
+| type | meaning | parts, with their kinds |
+|---|---|---|
 """
 
 FOOT = """
@@ -100,7 +101,7 @@ def text() -> str:
     out += DEVICES
     for name, device in catalogue()["devices"].items():
         parts = (f"`{part}`" + ("" if of in (part, None) else f" ({of})") for part, of in device["parts"].items())
-        out += f"| `{name}` | {', '.join(parts)} |\n"
+        out += f"| `{name}` | {device['title']} | {', '.join(parts)} |\n"
     return out + FOOT
 
 

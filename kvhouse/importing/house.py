@@ -25,7 +25,7 @@ from kvhouse.importing.mqtt import add_mqtt
 from kvhouse.importing.source import Source
 from kvhouse.importing.writing import File
 from kvnode.core.path import Path
-from kvnode.data.kinds import device_types
+from kvnode.data._devices.functions import FUNCTIONS
 
 REPORT: Final = "import-report.txt"
 _SECTIONS: Final = {"knx": "KNX", "modbus": "Modbus", "mqtt": "MQTT"}
@@ -111,7 +111,7 @@ def _entity_file(heading: str, entities: list[Entity]) -> File:
     for entity in entities:
         if not any(part.name == STATE and not part.is_write_only for part in entity.parts):
             domain = entity.id.partition(".")[0]
-            is_parent = domain in device_types() and all(part.name != STATE for part in entity.parts)
+            is_parent = domain in FUNCTIONS and all(part.name != STATE for part in entity.parts)
             file.add("values", str(entity.path), ({"kind": domain} if is_parent else {}) | entity.about, entity.id)
         for part in (part for part in entity.parts if not part.is_write_only):
             about = entity.about if part.name == STATE else {}

@@ -9,6 +9,7 @@ publishes below ``@.sources``::
 
 from __future__ import annotations
 
+import math
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, Final, Self
@@ -23,7 +24,10 @@ class About:
     """The annotations of one path. Unset fields are None.
 
     `hass` is whether Home Assistant shows it. `id` is the path by which it was known before it was moved. `options` are
-    the texts of a choice.
+    the texts of a choice. `min`, `max` and `step` limit a number.
+
+    The rest corrects what is known about a device: its `type`, whether it is an `entrance` to the house, the `members`
+    of a group, and the `role` of a part.
     """
 
     name: str | None = None
@@ -34,21 +38,51 @@ class About:
     hass: bool | None = None
     id: Path | None = None
     options: tuple[str, ...] = ()
+    min: float | None = None
+    max: float | None = None
+    step: float | None = None
+    type: str | None = None
+    entrance: bool | None = None
+    members: tuple[Path, ...] = ()
+    role: str | None = None
+
+    @property
+    def describes_a_value(self) -> bool:
+        """True if its path is a point even without an agent. The name of a room does not make it one."""
+        return bool(self.kind or self.unit or self.options) or (self.min, self.max, self.step) != (None, None, None)
 
     @classmethod
     def from_value(cls, value: Any) -> Self:
         """Parse an entry, treating invalid fields as unset."""
         if not isinstance(value, Mapping):
             return cls()
-        texts = {key: found for key in ("name", "kind", "unit", "area") if (found := _text(value.get(key)))}
-        digits, hass, options = value.get("digits"), value.get("hass"), value.get("options")
+        digits, options, members = value.get("digits"), value.get("options"), value.get("members")
+        step = _number(value.get("step"))
         return cls(
-            **texts,
+            name=_text(value.get("name")),
+            kind=_text(value.get("kind")),
+            unit=_text(value.get("unit")),
             digits=digits if type(digits) is int and 0 <= digits <= 12 else None,
-            hass=hass if isinstance(hass, bool) else None,
+            area=_text(value.get("area")),
+            hass=_flag(value.get("hass")),
             id=_path(value.get("id")),
             options=tuple(map(str, options)) if isinstance(options, list) else (),
+            min=_number(value.get("min")),
+            max=_number(value.get("max")),
+            step=step if step is not None and step > 0 else None,
+            type=_text(value.get("type")),
+            entrance=_flag(value.get("entrance")),
+            members=tuple(filter(None, map(_path, members))) if isinstance(members, list) else (),
+            role=_text(value.get("role")),
         )
+
+
+def _flag(value: Any) -> bool | None:
+    return value if isinstance(value, bool) else None
+
+
+def _number(value: Any) -> float | None:
+    return value if type(value) is int or (type(value) is float and math.isfinite(value)) else None
 
 
 def _text(value: Any) -> str | None:

@@ -16,7 +16,8 @@ from dataclasses import dataclass, field
 
 from kvnode.core.path import Path
 
-from .kinds import DeviceType, device_types
+from ._devices.functions import named_parts, typed_paths
+from .kinds import DeviceType
 from .points import Point
 
 
@@ -35,34 +36,11 @@ class Device:
 
 
 def devices_of(points: Mapping[Path, Point]) -> dict[Path, Device]:
-    """Find the devices among these points, by path."""
-    types = device_types()
-    devices: dict[Path, Device] = {}
-    others = []
-    for point in points.values():
-        declared = point.source.device if point.source else None
-        if declared is not None and declared.type is not None and declared.type in types:
-            devices.setdefault(declared.path, Device(declared.path, types[declared.type]))
-        elif point.kind is not None and point.kind.name in types:
-            others.append(point)
-    for point in others:
-        if point.path[:-1] not in devices and point.kind is not None:
-            devices.setdefault(point.path, Device(point.path, types[point.kind.name]))
-    for path, device in devices.items():
-        if path in points:
-            device.parts[device.type.main] = points[path]
-    below = [(devices[path.parent], point) for path, point in points.items() if path and path[:-1] in devices]
-    for device, point in below:
-        name = str(point.path[-1])
-        if name in device.type.parts and (device.type.parts[name] or not _part_of_kind(device.type, point)):
-            device.parts.setdefault(name, point)
-    for device, point in below:
-        if (found := _part_of_kind(device.type, point)) is not None and point not in device.parts.values():
-            device.parts.setdefault(found, point)
-    return devices
-
-
-def _part_of_kind(type: DeviceType, point: Point) -> str | None:
-    if point.kind is None:
-        return None
-    return next((name for name, kind in type.parts.items() if kind == point.kind.name), None)
+    """Find the lights, covers, thermostats, fans, meters and chargers among these points, by path."""
+    below: dict[Path, list[Point]] = {}
+    for path, point in points.items():
+        below.setdefault(path, []).append(point)
+        if path:
+            below.setdefault(path.parent, []).append(point)
+    typed = typed_paths(points.values(), {})
+    return {path: Device(path, type, named_parts(type, path, below.get(path, ()))) for path, type in typed.items()}

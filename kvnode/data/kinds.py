@@ -15,7 +15,7 @@ import cmath
 import json
 import math
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from difflib import get_close_matches
 from functools import cache
 from operator import mul
@@ -94,6 +94,16 @@ class DeviceType:
     name: str
     main: str
     parts: Mapping[str, str | None]
+    title: str = ""
+    coupled: Sequence[str] = ()
+    """The parts that act on the same thing as the main one, and so share its holds."""
+    aliases: Mapping[str, str] = field(default_factory=dict)
+    """The names of parts by the path elements that agents use for them, where these differ."""
+    classes: Sequence[str] = ()
+    """The device classes with which it is announced."""
+    words: Sequence[str] = ()
+    """Its other names in rules."""
+    is_entrance: bool = False
 
 
 @cache

@@ -19,9 +19,10 @@ from typing import Any, Final, TypeVar
 from kvnode.core.path import Path, PathError, Pattern
 from kvnode.data.text.spelling import did_you_mean
 
+from ._devices.lookup import DeviceLookup
 from .about import ABOUT, About
 from .errors import ERRORS, ErrorRecord
-from .kinds import DeviceType, Kind, device_types, kinds
+from .kinds import DeviceType, Kind, kinds
 from .outcomes import COMMANDS, Command, Last, Result, record_of, result_of, unmarked
 from .quality import AgentStatus, Verdict, Version, down_of, judge, next_change
 from .sources import SOURCES, STATUS, Source, Withdrawn, agent_path, number_in, state_of
@@ -68,6 +69,11 @@ class Point:
         return self.kind.digits if self.about.digits is None and self.kind else self.about.digits
 
     @property
+    def step(self) -> float | None:
+        """The distance between the numbers that it takes, counted from `min`."""
+        return self.about.step
+
+    @property
     def options(self) -> tuple[str, ...]:
         """The allowed texts, if the value is a choice."""
         return self.about.options or (self.source.options if self.source else ())
@@ -90,7 +96,9 @@ def describe(path: Path, source: Source | None, about: About = _NO_ABOUT, types:
     """Join a source with a user's annotations, which take precedence, and with the limits of matching types."""
     kind = kinds().get(about.kind or (source.kind if source else None) or "")
     unit = unit_in_force(kind.unit if kind else None, about.unit or (source.unit if source else None))
-    limits = [*types, (source.min, source.max)] if source else [*types]
+    limits = [*types, (about.min, about.max)]
+    if source is not None:
+        limits.append((source.min, source.max))
     if kind is not None and (kind.min, kind.max) == _PERCENT and unit == "%":
         limits.append(_PERCENT)
     low = max((low for low, _ in limits if low is not None), default=None)
@@ -106,8 +114,9 @@ class Points:
         self.abouts: Final[dict[Path, About]] = {}
         self.statuses: Final[dict[str, AgentStatus]] = {}
         """By the agent's name, ``KIND/NAME``."""
-        self._parts: Final[dict[Path, set[Path]]] = {}
-        """The points of each device that an agent has declared."""
+        self.revision = 0
+        """Grows whenever the description of a point changes."""
+        self._lookup: Final = DeviceLookup(self)
         self._withdrawn: Final[dict[Path, Withdrawn]] = {}
         self._errors: Final[dict[str, dict[Path, ErrorRecord]]] = {}
         self._completed: Final[dict[str, AgentStatus]] = {}
@@ -119,16 +128,12 @@ class Points:
         """Index an entry; anything but a map counts as deleted. If it describes a single point, return that path."""
         top, rest = path[:2], Path(path[2:])
         if top == SOURCES:
-            if (old := self.sources.get(rest)) is not None and old.device is not None:
-                self._parts[old.device.path].discard(rest)
-            _set_or_drop(self.sources, rest, source := Source.from_value(value))
-            if source is not None and source.device is not None:
-                self._parts.setdefault(source.device.path, set()).add(rest)
+            _set_or_drop(self.sources, rest, Source.from_value(value))
             _set_or_drop(self._withdrawn, rest, Withdrawn.from_value(value))
-            return rest
+            return self._described(rest)
         if top == ABOUT:
             _set_or_drop(self.abouts, rest, About.from_value(value) if isinstance(value, Mapping) else None)
-            return rest
+            return self._described(rest)
         if path.is_below(STATUS):
             agent = _agent_name(rest[1:])
             _set_or_drop(self.statuses, agent, AgentStatus.from_value(value))
@@ -139,9 +144,15 @@ class Points:
             self._completed.pop(agent, None)
         elif top == TYPES:
             _set_or_drop(self._types, path, _pattern_and_limits(value))
+            self.revision += 1
         elif top == COMMANDS:
             _set_or_drop(self._last, path, Last.from_record(value))
         return None
+
+    def _described(self, path: Path) -> Path:
+        self.revision += 1
+        self._lookup.note(path)
+        return path
 
     def is_renewal(self, path: Path, value: Any, now: datetime) -> bool:
         """Return True if an entry is only the heartbeat of a running agent. Call it before :meth:`take`."""
@@ -158,30 +169,34 @@ class Points:
         """Return the limits of the types that apply to `path`."""
         return [limits for pattern, limits in self._types.values() if pattern.matches(path)]
 
-    def commanded(self, path: Path) -> Path:
-        """Return the point that a command for `path` is meant for: itself, or the main part of a device."""
-        type = None if path in self.sources else self._type_of(path)
-        return path / (type.main,) if type is not None and path / (type.main,) in self.sources else path
+    def is_point(self, path: Path) -> bool:
+        """Return True if an agent provides the value at `path`, or an annotation describes it."""
+        return path in self.sources or self.abouts.get(path, _NO_ABOUT).describes_a_value
+
+    def main_of(self, path: Path) -> Path:
+        """Return the point that `path` stands for: itself, a device's main part, or the part that it names."""
+        part = self._lookup.part_at(path)
+        return path if part is None else part.path
+
+    def commanded(self, path: Path, value: Any = None) -> Path:
+        """Return the point that a command for `path` is meant for; see :meth:`main_of`.
+
+        A thermostat takes a number as its setpoint, and any other `value` as its mode.
+        """
+        return self._lookup.commanded(path, value)
 
     def misdirected(self, path: Path) -> str | None:
         """Describe the mistake if a command for `path` is meant for a device, but would only be written."""
-        is_helper = self.abouts.get(path, _NO_ABOUT).kind is not None and path not in self._parts
-        if path in self.sources or not path or is_helper:
+        if not path or path in self.sources:
             return None
-        if parts := self._parts.get(path):
-            settable = sorted(str(part) for part in parts if self.sources[part].set is not None)
+        if parts := self._lookup.declared_parts(path):
+            settable = [str(part.path) for part in parts if part.point.command is not None]
             return f"{path} is a device: set one of {', '.join(settable)}" if settable else f"{path} takes no commands"
-        type = self._type_of(path.parent)
-        if type is None or not may_be_part(path, [type]):
+        device = None if self.is_point(path) else self._lookup.device_above(path)
+        if device is None or not may_be_part(path, [device.type]):
             return None
-        present = [name for name in type.parts if path.parent / (name,) in self.sources]
+        present = [part.name for part in device.parts if part.name in device.type.parts]
         return f"{path.parent} has no {path[-1]}{did_you_mean(str(path[-1]), present)}"
-
-    def _type_of(self, device: Path) -> DeviceType | None:
-        """A light, a fan or a cover may also be a value of that kind."""
-        declared = (self.sources[part].device for part in self._parts.get(device, ()))
-        kind = self.sources[device].kind if device in self.sources else None
-        return device_types().get(next((one.type for one in declared if one and one.type), kind or ""))
 
     def is_declared(self, path: Path) -> bool:
         """Return True if an agent provides the value at `path`, or has withdrawn it."""

@@ -53,18 +53,25 @@ class PartOf:
     model: str | None = None
     id: str | None = None
     """The ``adopt_device`` of the entry that asks for it."""
+    whole: Path | None = None
+    """The path of the hardware, if this is one of its functions, such as a light."""
+    members: tuple[Path, ...] = ()
+    """For a group, the points that it commands."""
 
     def value(self) -> dict[str, Any]:
         """Return the device as a part of an entry."""
         texts = {"type": self.type, "name": self.name, "maker": self.maker, "model": self.model, "id": self.id}
-        return {"path": self.path} | {key: text for key, text in texts.items() if text is not None}
+        more = {**texts, "whole": self.whole, "members": list(self.members) or None}
+        return {"path": self.path} | {key: known for key, known in more.items() if known is not None}
 
     @classmethod
     def from_value(cls, value: Any) -> Self | None:
         """Parse the output of :meth:`value`. Return None for anything else."""
         if not isinstance(value, dict) or not isinstance(value.get("path"), Path):
             return None
-        return cls(value["path"], *(_field(value, key, str) for key in ("type", "name", "maker", "model", "id")))
+        texts = {key: _field(value, key, str) for key in ("type", "name", "maker", "model", "id")}
+        members = tuple(member for member in _field(value, "members", list) or () if isinstance(member, Path))
+        return cls(value["path"], whole=_field(value, "whole", Path), members=members, **texts)
 
 
 @dataclass(frozen=True, slots=True)

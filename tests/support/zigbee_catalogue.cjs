@@ -7,12 +7,16 @@ const { HomeAssistant } = require("zigbee2mqtt/dist/extension/homeassistant");
 
 const ADDRESS = "0x00158d0000000001";
 
+function exposesOf(definition) {
+  return typeof definition.exposes === "function" ? definition.exposes({ isDummyDevice: true }, {}) : definition.exposes;
+}
+
 async function announcements(definition) {
   const messages = {};
   const mqtt = { publish: async (topic, payload) => (messages[`homeassistant/${topic}`] = payload) };
   const extension = new HomeAssistant({}, mqtt);
   extension.discoveryOrigin = { name: "Zigbee2MQTT" };
-  const exposes = typeof definition.exposes === "function" ? definition.exposes({ isDummyDevice: true }, {}) : definition.exposes;
+  const exposes = exposesOf(definition);
   await extension.discover({
     ID: ADDRESS,
     ieeeAddr: ADDRESS,
@@ -31,7 +35,8 @@ async function announcements(definition) {
 
 async function main() {
   for (const definition of definitions.map((one) => prepareDefinition(one))) {
-    const line = { model: definition.model, messages: await announcements(definition) };
+    const actions = exposesOf(definition).filter((one) => one.property === "action"); // as in bridge/devices
+    const line = { model: definition.model, actions, messages: await announcements(definition) };
     fs.appendFileSync(process.argv[2], `${JSON.stringify(line)}\n`);
   }
 }

@@ -14,6 +14,8 @@ from kvnode.core.path import ROOT
 
 JITTER: Final = 0.25
 """Times between wake-ups count as equal if they differ by at most this fraction."""
+_WITH_CLASS: Final = ("cover", "switch", "button", "binary_sensor")
+"""The platforms whose device class says more than the kind of their values."""
 _PLATFORM_OF: Final = {info: platform for platform, info in api.COMPONENT_TYPE_TO_INFO.items()}
 
 
@@ -38,7 +40,7 @@ class Listed(NamedTuple):
         part, info = self.part, self.info
         found = {"platform": self.platform, "kind": part.kind, "min": part.min, "max": part.max}
         found["unit"] = read_meaning({"kind": part.kind, "unit": part.unit})[1]
-        found["device_class"] = getattr(info, "device_class", "") if self.platform == "cover" else None
+        found["device_class"] = getattr(info, "device_class", "") if self.platform in _WITH_CLASS else None
         if info.entity_category or info.disabled_by_default:
             found["category"] = "setting" if part.write else "diagnostic"
         flows = {"src": part.write is not None, "action": part.read is None, "options": list(part.options)}

@@ -10,6 +10,7 @@ from typing import Any, Final, Literal
 from kvagents.framework import (
     AttributeProblem,
     Config,
+    Details,
     Input,
     Output,
     attribute_errors,
@@ -25,6 +26,7 @@ from kvagents.mqtt.discovery import checksum, command_topic_keys, map_in, path_i
 from kvagents.mqtt.platforms import STATE, AnnouncedPart, NotUnderstood, parts_of
 from kvagents.mqtt.platforms.availability import availability_readers
 from kvagents.mqtt.platforms.parts import EntitySettings, TopicReader
+from kvagents.mqtt.platforms.purpose import device_class_of, is_option
 from kvagents.mqtt.ports import PORT, TLS_PORT
 from kvagents.mqtt.session.topics import FilterError, before_wildcard, fits, parse_filter
 from kvagents.mqtt.tree.paths import EXACT, TYPED, TopicError, path_of, topic_of
@@ -223,8 +225,7 @@ def _adopted(config: Config, path: Path, own: Mapping[str, Any]) -> Adopted:
     part = parts[name]
     refresh += tuple(questions(entity, own.get("device", {}).get("id", ""), [one.filter for one in availability]))
     device = _device(own, read_path(config, path, "dest"), name)
-    classes = {"cover": settings.text("device_class") or None, "scene": "scene", "lock": "lock"}
-    input, output = _flows(config, path, part, device, classes.get(settings.text("platform")))
+    input, output = _flows(config, path, part, _details(config, own, part, device))
     commanded = command_topic_keys(entity)
     sent = [topic for topic, _ in refresh] + [topic for key in commanded if output for topic in settings.texts(key)]
     heard = [reader.filter for reader in (*availability, *part.notes, *part.readers)]
@@ -260,22 +261,37 @@ def _pattern(topic: str) -> Pattern:
     return exact if fixed == levels else Pattern(f"{exact.text}.#")
 
 
-def _flows(
-    config: Config, path: Path, part: AnnouncedPart, device: PartOf | None, device_class: str | None
-) -> tuple[Input | None, Output | None]:
+def _flows(config: Config, path: Path, part: AnnouncedPart, announced: Details) -> tuple[Input | None, Output | None]:
     """Return a part's input and output. One that the device does not report shows its last command."""
     input, output = read_input(config, path, speaks=True), read_output(config, path, is_action=part.is_action)
     if input is None:
         raise AttributeProblem("entity", "a dest is required")
     if output is not None and part.write is None:
         raise AttributeProblem("src", "this part takes no commands")
-    details = replace(input.details, min=part.min, max=part.max, device=device, device_class=device_class)
+    details = replace(announced, category=input.details.category or announced.category)
     converter = input.converter
     if part.options and not converter.pairs:
         converter = replace(converter, pairs=tuple((option, option) for option in part.options))
     if part.readers:
         return replace(input, converter=converter, is_event=part.is_event, details=details), output
     return None, output and replace(output, state=input.dest, converter=converter, details=details)
+
+
+def _details(config: Config, own: Mapping[str, Any], part: AnnouncedPart, device: PartOf | None) -> Details:
+    entity = own["entity"]
+    if device is not None and (members := EntitySettings(entity).texts("group")):
+        points = config.read_once(_points_by_entity, config.root)
+        known = (points.get(f"{entity['platform']} {member}") for member in members)
+        device = replace(device, members=tuple(point for point in known if point is not None))
+    category = "setting" if is_option(entity, str(own.get("device", {}).get("id"))) else None
+    return Details(part.min, part.max, device, category, device_class_of(entity))
+
+
+def _points_by_entity(config: Config, root: Path) -> dict[str, Path | None]:
+    """Return the main value of each adopted entity, by its id."""
+    entries = (config.own(path) for path in config.below(root))
+    mains = (entry for entry in entries if entry.get("part") == STATE)
+    return {str(map_in(entry, "announced").get("id")): path_in(entry, "dest") for entry in mains}
 
 
 def _device(own: Mapping[str, Any], dest: Path | None, part: str) -> PartOf | None:

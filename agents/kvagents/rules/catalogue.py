@@ -11,6 +11,7 @@ from typing import Any, Final
 from kvagents.framework import Config, FullKv, values_below
 from kvagents.framework.planning.fade import FADE
 from kvnode.core.path import Path, Pattern
+from kvnode.data._devices.functions import FUNCTIONS
 from kvnode.data.about import ABOUT
 from kvnode.data.kinds import device_types, kind
 from kvnode.data.points import Point, Points
@@ -18,7 +19,9 @@ from kvnode.data.sources import ACTION, SOURCES
 from kvnode.data.text.spelling import did_you_mean
 
 _KIND_IN_PLACE: Final = re.compile(r"(?P<kind>\w+) in (?P<place>.+)")
-_PARTS: Final = frozenset({FADE, *(part for device in device_types().values() for part in device.parts)})
+_PARTS: Final = frozenset(
+    {FADE, *(part for name in (*FUNCTIONS, "meter", "charger") for part in device_types()[name].parts)}
+)
 
 
 @dataclass(frozen=True, slots=True)

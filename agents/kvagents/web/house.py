@@ -88,7 +88,8 @@ async def kinds(request: web.Request, visitor: Visitor) -> web.Response:
 
 async def device_types(request: web.Request, visitor: Visitor) -> web.Response:
     """``GET device-types``."""
-    return answer(catalogue()["devices"])
+    drawn = ("light", "cover", "climate", "fan", "meter", "charger")
+    return answer({name: entry for name, entry in catalogue()["devices"].items() if name in drawn})
 
 
 async def schemas(request: web.Request, visitor: Visitor) -> web.Response:

@@ -177,7 +177,7 @@ def test_an_adopted_board_has_its_points_while_it_is_away():
     found = points({"porch": PORCH}, RELAY, RGB, FAHRENHEIT, signal, bell, api.ButtonInfo(name="Ring"))
     assert (found["home.porch.sensor"].kind, found["home.porch.sensor"].set) == ("temperature", None)
     assert found["home.porch.relay"].set == P("home.porch.relay.set")
-    lamp = PartOf(P("home.porch.light"), "light", "Porch", "", "esp32dev", "porch")
+    lamp = PartOf(P("home.porch.light"), "light", "Porch", "", "esp32dev", "porch", P("home.porch"))
     assert found["home.porch.light.colour"].device == lamp == PartOf.from_value(lamp.value())
     assert found["home.porch.wi_fi"].category == "diagnostic"
     assert (found["home.porch.bell"].event, found["home.porch.bell"].options) == (True, ("single",))

@@ -365,6 +365,7 @@ async def test_the_agent_discovers_adopts_and_serves(node: NodeProcess, anyio_ba
             "name": "bulb",
             "maker": "Maker",
             "model": "M1",
+            "whole": HOME / "bulb",
         }
         assert (await kv.get("@.about.home.bulb")).value["area"] == "Hall"
         async with kv.events("mqtt.things.bulb.set") as commands:

@@ -11,7 +11,7 @@ from kvagents.framework.errors import Failed, shown
 from kvagents.framework.planning.deadband import is_number
 from kvagents.framework.planning.fade import FADE, Fade
 from kvnode.core.path import Path
-from kvnode.data.kinds import device_types
+from kvnode.data._devices.functions import coupled_type
 from kvnode.data.outcomes import Outcome, Result
 from kvnode.data.sources import PartOf
 
@@ -25,19 +25,6 @@ PATIENCE_S: Final = {"lock": 12.0, "cover": TRAVEL_S, "setpoint": 30.0, "climate
 ASLEEP_S: Final = 3600.0
 """The time for which a device such as a radiator valve may sleep. Its silence is not a failure until then."""
 
-_COUPLED: Final = {
-    "light": ("brightness", "colour_temp", "colour", "effect", FADE),
-    "fan": ("speed", "preset"),
-    "cover": ("tilt", "move", STOP),
-    "climate": ("setpoint", "preset"),
-}
-"""The parts that act on the same thing as the main one. The outputs of a charger, say, are independent."""
-_UNMISTAKABLE: Final = {
-    **{(name, name): name for name in ("brightness", "colour_temp", "move")},
-    ("switch", "light"): MAIN,
-    ("position", "cover"): MAIN,
-}
-"""The names and kinds of points that are parts of the path above them, even if no agent says so."""
 _DIMMERS: Final = ("brightness", "speed")
 _TOLERANCES: Final = {"brightness": 1, "speed": 1, "percent": 1, "cover": 2, "colour": 5}
 _ONE_MIRED: Final = 0.01
@@ -46,14 +33,10 @@ _ONE_MIRED: Final = 0.01
 
 def place_of(point: Path, kind: str | None, device: PartOf | None) -> tuple[Path, str]:
     """Return the device that shares its holds and choices with a point, and the name of the point in it."""
-    name = str(point[-1])
-    if device is not None and device.type in _COUPLED and point.parent == device.path:
-        if name == device_types()[device.type].main:
-            return device.path, MAIN
-        if name in _COUPLED[device.type]:
-            return device.path, name
-    found = _UNMISTAKABLE.get((name, kind or ""))
-    return (point, MAIN) if found is None else (point.parent, found)
+    type = coupled_type(point, kind, device)
+    if type is None:
+        return point, MAIN
+    return point.parent, MAIN if point[-1] == type.main else str(point[-1])
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
-from kvnode.data.kinds import device_types
+from kvnode.data._devices.functions import FUNCTIONS
 from kvnode.data.sources import PartOf
 
 if TYPE_CHECKING:
@@ -53,11 +53,12 @@ def expiry_of_sleeper(period_s: object) -> int:
 def device_of(whole: PartOf, platform: str | None, dest: Path, part: str) -> PartOf | None:
     """Return a point's device. A light, cover, thermostat or fan is one of its own. Its main `part` has no name."""
     type_ = "climate" if platform == "water_heater" else platform
-    if type_ in device_types() and (not part or (len(dest) > 1 and dest[-1] == part)):
+    if type_ in FUNCTIONS and (not part or (len(dest) > 1 and dest[-1] == part)):
         path, name = dest.parent if part else dest, whole.name
         if name and str(path[-1]) != platform:
             name = f"{name} {str(path[-1]).replace('_', ' ')}"
-        return replace(whole, path=path, type=type_, name=name)
+        is_inside = bool(whole.path) and path.is_below(whole.path)
+        return replace(whole, path=path, type=type_, name=name, whole=whole.path if is_inside else None)
     return whole if whole.path and dest.is_below(whole.path) else None
 
 

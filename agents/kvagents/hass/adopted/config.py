@@ -10,6 +10,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from fnmatch import fnmatchcase
 from typing import Any, Final
@@ -28,7 +29,7 @@ from kvagents.framework import (
     read_input,
     read_output,
 )
-from kvagents.hass.adopted.parts import PARTS, AdoptedPart
+from kvagents.hass.adopted.parts import PARTS, STATE, AdoptedPart
 from kvnode.core.path import Path
 from kvnode.data.sources import PartOf
 
@@ -41,6 +42,8 @@ CALLS: Final = Path(("home", "hass", "call"))
 EVENTS: Final = Path(("home", "hass", "event"))
 TRIGGERS: Final = EVENTS / ("device",)
 """A device trigger sends an event at its name below this path."""
+_CLASSES: Final = {"scene": "scene", "lock": "lock", "valve": "valve", "person": "person", "device_tracker": "person"}
+"""The domains that say more than any device class of theirs."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -102,7 +105,7 @@ def _read(config: Config, path: Path) -> Adopted | ServiceCalls | None:
         raise AttributeProblem("entity", f"expected an entity of one of these domains: {', '.join(sorted(PARTS))}")
     if name not in parts:
         raise AttributeProblem("part", f"{entity} has the parts {', '.join(parts)}")
-    part, details = parts[name], _details(attributes)
+    part, details = parts[name], _details(config, attributes)
     input, output = read_input(config, path, speaks=True), read_output(config, path, is_action=part.is_action)
     if output is not None and part.call is None:
         raise AttributeProblem("src", f"the {name} of {entity} cannot be set")
@@ -120,7 +123,22 @@ def _read(config: Config, path: Path) -> Adopted | ServiceCalls | None:
     )
 
 
-def _details(attributes: dict[str, Any]) -> Details:
+def _details(config: Config, attributes: dict[str, Any]) -> Details:
     given = attributes.get("device")
     device = None if given is None else PartOf.from_value({**given, "path": attribute_path("device", given["path"])})
-    return Details(attributes.get("min"), attributes.get("max"), device, attributes.get("category"))
+    if device is not None and "members" in attributes:
+        points = config.read_once(_points_by_entity, config.root)
+        device = replace(device, members=tuple(points[name] for name in attributes["members"] if name in points))
+    device_class = _CLASSES.get(attributes["entity"].partition(".")[0], attributes.get("device_class"))
+    return Details(attributes.get("min"), attributes.get("max"), device, attributes.get("category"), device_class)
+
+
+def _points_by_entity(config: Config, root: Path) -> dict[str, Path]:
+    """Return the main value of each adopted entity."""
+    points = {}
+    for path in config.below(root):
+        own = config.own(path)
+        if own.get("part") == STATE and "dest" in own:
+            with suppress(AttributeProblem):  # that entry reports it
+                points[config.inherited(path).get("entity", "")] = attribute_path("dest", own["dest"])
+    return points

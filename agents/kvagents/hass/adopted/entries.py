@@ -16,13 +16,16 @@ from kvagents.framework.toolbox.adoption import free_path
 from kvagents.hass.adopted.parts import PARTS, STATE, AdoptedPart, EntityState, is_numeric, to_unit, unit_of
 from kvagents.hass.adopted.states import is_exported
 from kvnode.core.path import Path
+from kvnode.data._devices.functions import FUNCTIONS
 from kvnode.data.about import ABOUT
 from kvnode.data.device_classes import BINARY_KINDS, meaning_of
-from kvnode.data.kinds import device_types, kind
+from kvnode.data.kinds import kind
 
 _MAIN_BELOW: Final = {"cover": "position", "climate": "mode"}
-_PLACES: Final = ("area_id", "device_id")
-_SHARED: Final = ("entity", "id", "hass_name", "device", "category", "enabled")
+_RENEWED: Final = ("area_id", "device_id", "device_class", "members")
+"""The attributes that go when Home Assistant no longer gives them."""
+_WITH_CLASS: Final = ("cover", "switch", "button", "binary_sensor")
+_SHARED: Final = ("entity", "id", "hass_name", "device", "category", "device_class", "members", "enabled")
 """The attributes that an entity's entry holds for all its parts."""
 _CATEGORIES: Final = {"config": "setting", "diagnostic": "diagnostic"}
 _COLOURS: Final = {"hs", "xy", "rgb", "rgbw", "rgbww"}
@@ -151,7 +154,7 @@ class Adoption:
 
     def _keep(self, entity: Entity, entry: Path) -> None:
         """Renew an entity's identity, and add the parts that it has gained."""
-        old = {key: value for key, value in self._old[entry].items() if key not in _PLACES}
+        old = {key: value for key, value in self._old[entry].items() if key not in _RENEWED}
         self.entries[entry] = old | _identity(entity)
         main = self._old.get(entry / STATE, old)
         if "dest" not in main:
@@ -177,12 +180,14 @@ class Adoption:
     def _add(self, entity: Entity) -> None:
         parts = _parts(entity)
         place, path = self._path(entity)
-        type = entity.domain if entity.domain in device_types() else None
+        type = entity.domain if entity.domain in FUNCTIONS else None
         shared = _identity(entity)
-        if type or entity.device:
+        if type or entity.device or "members" in shared:
             names = {"name": entity.device_name if path == place or not type else entity.title, "type": type}
             about = {**names, "maker": entity.device.get("manufacturer"), "model": entity.device.get("model")}
-            shared["device"] = {"path": str(path if type else place)} | {k: str(v) for k, v in about.items() if v}
+            shared["device"] = {"path": str(path if type or not entity.device else place)} | {
+                k: str(v) for k, v in about.items() if v
+            }
         if category := _CATEGORIES.get(entity.registered.get("entity_category", "")):
             shared["category"] = category
         entry = free_path(self._root / entity.domain, entity.name.partition(".")[2], self._old.keys())
@@ -247,7 +252,13 @@ def _identity(entity: Entity) -> dict[str, Any]:
     }
     if not registered.get("entity_category") and not registered.get("hidden_by"):
         found |= {"area_id": entity.area.get("area_id"), "device_id": entity.device.get("id")}
-    return {key: str(value) for key, value in found.items() if value}
+    if entity.domain in _WITH_CLASS:
+        found["device_class"] = registered.get("device_class") or entity.state.attributes.get("device_class")
+    identity: dict[str, Any] = {key: str(value) for key, value in found.items() if value}
+    members = entity.state.attributes.get("group_entities") or entity.state.attributes.get("entity_id")
+    if isinstance(members, list) and entity.domain != "scene":
+        identity["members"] = [str(member) for member in members]
+    return identity
 
 
 def _parts(entity: Entity) -> dict[str, AdoptedPart]:

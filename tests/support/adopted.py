@@ -1,0 +1,39 @@
+"""The points and devices that result when the MQTT agent adopts some announcements. Nothing runs."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from kvagents.framework import Config
+from kvagents.framework.planning.declare import sources_of
+from kvagents.mqtt.adoption.devices import devices_in
+from kvagents.mqtt.adoption.entries import Adoption, area_of
+from kvagents.mqtt.agent import Mqtt
+from kvnode.core.path import Path
+from kvnode.data.points import Points
+from kvnode.data.sources import SOURCES
+
+ROOT = Path(("agent", "mqtt", "house"))
+
+
+def declarations(messages: Mapping[str, str]) -> dict[Path, Any]:
+    """Return the entries below ``@.sources`` and ``@.about`` for devices that are adopted into ``home``."""
+    adoption, entries, declared = Adoption(ROOT, {}), {}, {}
+    for device in devices_in(messages, "homeassistant")[0]:
+        dest = adoption.dest(device, Path(("home",)))
+        entries |= {row.path: row.entry for row in adoption.rows(device, device.entities, dest) if row.entry}
+        declared |= area_of(device, dest)
+    agent = Mqtt()
+    for spec in agent.plan(Config(ROOT, entries)).bindings.values():
+        sources = sources_of("mqtt/house", agent.flows(spec))
+        declared |= {SOURCES / path: source.value() for path, source in sources.items()}
+    return declared
+
+
+def points_of(entries: Mapping[Path, Any]) -> Points:
+    """Return an index of these entries."""
+    points = Points()
+    for path, value in entries.items():
+        points.take(path, value)
+    return points
