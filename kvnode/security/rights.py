@@ -24,6 +24,8 @@ READ: Final = "read"
 WRITE: Final = "write"
 PROGRAM: Final = "program"
 """The mode of a rule that grants nothing, but marks its user as a program. See :mod:`.authors`."""
+FAMILY: Final = "family"
+"""The group whose grant covers the everyday use of devices, but not their settings."""
 MAX_REMEMBERED: Final = 4096
 _SYSTEM: Final = "@"
 _SAID_OF: Final = frozenset({"sources", "about"})
@@ -54,7 +56,11 @@ class Rule(NamedTuple):
 class Rights:
     """One user's rights according to the current trust set. An operator may do everything."""
 
-    def __init__(self, rules: Iterable[Rule], *, operator: bool = False, is_program: bool = False) -> None:
+    def __init__(
+        self, rules: Iterable[Rule], *, operator: bool = False, is_program: bool = False, of_family: Iterable[Rule] = ()
+    ) -> None:
+        self.of_family: Final = tuple(of_family)
+        """The rules that the user has only as a member of the family."""
         self.is_program: Final = is_program
         self.rules: Final = tuple(rules)
         self.operator: Final = operator
@@ -124,7 +130,9 @@ def rights_of(trust: TrustSet, user: str) -> Rights:
     grants = [trust.value(GRANT, name) or {} for name in names]
     rules = [rule for grant in grants for rule in rules_in(grant)]
     is_program = any(row[2] == PROGRAM for grant in grants for row in _rows(grant))
-    return Rights(rules, operator=value.get("operator") is True, is_program=is_program)
+    others = [rule for name, grant in zip(names, grants, strict=True) if name != FAMILY for rule in rules_in(grant)]
+    of_family = [rule for rule in rules if rule not in others]
+    return Rights(rules, operator=value.get("operator") is True, is_program=is_program, of_family=of_family)
 
 
 def _rows(grant: Mapping[str, Any]) -> list[Sequence[Any]]:

@@ -11,13 +11,13 @@ from kvnode.cli.rows import check_names
 from kvnode.data.clock import SYSTEM
 from kvnode.data.sources import STATUS, state_of
 from kvnode.security.logins import new_token
+from kvnode.security.rights import FAMILY as FAMILY
 from kvnode.security.statements import GRANT, LOGIN, USER
 
 if TYPE_CHECKING:
     from kvnode.cli.admin import Admin
     from kvnode.client import Client
 
-FAMILY: Final = "family"
 FAMILY_RULES: Final = ([["home.#", "web.rooms"], [], "read"], [["home.#"], [], "write"])
 DEVICE: Final = "phone"
 

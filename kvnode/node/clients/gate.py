@@ -17,9 +17,11 @@ from kvnode.codec import trust_messages as t
 from kvnode.codec.follow_messages import Changes, Follow
 from kvnode.codec.values import ValueCodecError, unpack
 from kvnode.core.path import Path, PathError
+from kvnode.core.tree import Tree
 from kvnode.data.hosts import HOSTS
 from kvnode.security.rights import MAX_REMEMBERED, READ, WRITE, Rights
 
+from .device_guard import forbidden
 from .rows import View
 from .validation import RequestError, checked_path
 
@@ -34,7 +36,8 @@ _STATUS: Final = ("@", "status", "agent")
 class Gate:
     """The access check for a user with the given `rights`."""
 
-    def __init__(self, rights: Rights, user: str | None = None) -> None:
+    def __init__(self, rights: Rights, user: str | None = None, tree: Tree | None = None) -> None:
+        self._tree: Final = Tree() if tree is None else tree
         self.rights = rights
         self._user: Final = user
 
@@ -62,6 +65,14 @@ class Gate:
         if rule is None:
             raise denied("make this request")
         rule(self.rights, request)
+        if isinstance(request, p.Batch) and (self.rights.of_family or any(op.path[:1] == ("@",) for op in request.ops)):
+            self._check_devices({op.path: op.value for op in request.ops})
+        elif isinstance(request, p.SendEvent) and self.rights.of_family and request.path[:1] != ("@",):
+            self._check_devices({request.path: None})
+
+    def _check_devices(self, writes: Mapping[tuple[str | int, ...], bytes | None]) -> None:
+        if (what := forbidden(self._tree, self.rights, writes)) is not None:
+            raise denied(what)
 
 
 def denied(what: str) -> RequestError:

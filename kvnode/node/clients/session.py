@@ -56,7 +56,7 @@ class ClientSession:
         self._caller: Final = caller
         self._author: Final = hello.author
         self._signed: Final = lru_cache(AUTHORS_KEPT)(partial(shared.membership.signed, caller))
-        self._gate: Final = Gate(shared.membership.rights(caller), caller.user)
+        self._gate: Final = Gate(shared.membership.rights(caller), caller.user, shared.driver.replica.tree)
         self._trust: Final = TrustCalls(shared.membership, caller)
         self._shared: Final = shared
         self._driver: Final = shared.driver
