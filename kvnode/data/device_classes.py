@@ -14,6 +14,8 @@ BINARY_KINDS: Final = {
     "heat": "problem", "problem": "problem", "safety": "problem", "tamper": "problem",
 }  # fmt: skip
 """The kinds of binary sensors. Their ``battery`` is true when the battery is low."""
+HALF_OPEN: Final = 50
+"""The position of a cover that reports none, while it moves or after it has stopped on its way. It is not closed."""
 _MORE_KINDS: Final[dict[str, tuple[str, ...]]] = {"moisture": ("percent",), "volume": ("volume",)}
 _AIR_UNITS: Final = frozenset({"hPa", "mbar", "inHg"})
 _SPELLINGS: Final = {"lux": "lx", "ºC": "°C"}

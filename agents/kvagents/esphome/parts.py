@@ -16,7 +16,7 @@ from aioesphomeapi import ClimateFeature, LightColorCapability
 
 from kvagents.framework.planning.habits import MAIN
 from kvagents.framework.toolbox.checks import CHANNELS, one_of, rgb_of, truth, within
-from kvnode.data.device_classes import BINARY_KINDS, Meaning, meaning_of
+from kvnode.data.device_classes import BINARY_KINDS, HALF_OPEN, Meaning, meaning_of
 
 UNCHANGED: Final = object()
 """The reading of a part that has nothing to report, such as a lock that is still turning."""
@@ -112,7 +112,11 @@ def _cover(info: api.CoverInfo) -> Iterator[Part]:
     def status(state: Any) -> str:
         return _MOVING.get(state.current_operation, "open" if state.position else "closed")
 
-    yield Part(MAIN, "cover", percent("position"), move)
+    def position(state: Any) -> Any:
+        is_between = not info.supports_position and state.current_operation in _MOVING
+        return HALF_OPEN if is_between else percent("position")(state)
+
+    yield Part(MAIN, "cover", position, move)
     yield Part("move", "move", None, lambda value: {"position": 0.0 if truth(value) else 1.0})
     yield Part("status", "text", status)
     if info.supports_stop:

@@ -166,6 +166,8 @@ def test_a_garage_door_obeys_by_its_own_path(renderer: Renderer) -> None:
     assert house.command("home.yard.door", 0) == [("set", "CLOSE")]
     assert house.command("home.yard.door", 100) == [("set", "OPEN")]
     assert house.read("z/Yard", "closed")["home.yard.door"] == 0
+    for status in ("opening", "stopped", "closing"):
+        assert house.read("z/Yard", status)["home.yard.door"] == 50, "only a closed door reads 0"
     with pytest.raises(Failed, match="100 or 0"):
         house.command("home.yard.door", 40)
 

@@ -13,7 +13,7 @@ from typing import Any, Final
 from kvagents.framework import Failed, shown
 from kvagents.framework.planning.fade import FADE, Fade
 from kvagents.framework.toolbox.checks import CHANNELS, rgb_of, truth, within
-from kvnode.data.device_classes import spelled
+from kvnode.data.device_classes import HALF_OPEN, spelled
 from kvnode.data.text.times import aware_time
 from kvnode.data.units import conversion
 
@@ -153,7 +153,7 @@ def _colour(state: EntityState) -> Any:
 def _position(state: EntityState) -> Any:
     if state.attributes.get("current_position") is not None:
         return _as_number(state.attributes["current_position"])
-    return _words(open=100, closed=0, opening=UNCHANGED, closing=UNCHANGED)(state)
+    return _words(open=100, closed=0, opening=HALF_OPEN, closing=HALF_OPEN, stopped=HALF_OPEN)(state)
 
 
 # -- commands ------------------------------------------------------------------------------------------------------

@@ -8,6 +8,7 @@ from typing import Any, Final, NamedTuple
 from kvagents.framework import Failed
 from kvagents.framework.toolbox.checks import truth, within
 from kvagents.mqtt.fields import NOTHING
+from kvnode.data.device_classes import HALF_OPEN
 
 from .parts import (
     STATE,
@@ -100,7 +101,7 @@ def cover(settings: EntitySettings) -> Iterator[AnnouncedPart]:
     position = ("position_topic", "position_template")
     readers = settings.readers(*position, in_field("position", numbers(span.percent)), **limits)
     write = _positioner(settings.sender("set_position_topic", "set_position_template"), span, "position", limits)
-    ends = {word: _ENDS[status] for word, status in _status(settings).items() if status in _ENDS}
+    ends = {word: _ENDS.get(status, HALF_OPEN) for word, status in _status(settings).items()}
     readers = readers or settings.readers(*_STATE, words(ends))
     write = write or _opener(settings)
     yield AnnouncedPart(STATE, readers, write, "cover", travels=True)
