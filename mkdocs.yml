@@ -51,6 +51,7 @@ nav:
           - Replace mosquitto: how-to/replace-mosquitto.md
       - Devices and automation:
           - Try real hardware: how-to/real-hardware.md
+          - Name and correct devices: how-to/devices.md
           - Automate a house: how-to/automate.md
           - Describe a Modbus device: how-to/describe-a-modbus-device.md
           - Connect an ESP32: how-to/connect-an-esp32.md

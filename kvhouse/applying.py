@@ -207,6 +207,8 @@ def entry_writes(plan: ApplyPlan, *, again: bool = False) -> list[Put | Del]:
             value = {PAUSED: old.value[PAUSED]} | value
         writes.append(Put(path, value, old or ABSENT))
     record, old_record = record_of(entries) | {"hosts": roster.placement(plan.checked.house)}, plan.tree.record
+    if plan.checked.house.zone:
+        record["zone"] = plan.checked.house.zone
     if again or old_record is None or old_record.conflict or old_record.value != record:
         writes.append(Put(RECORD, record, old_record or ABSENT))
     return writes

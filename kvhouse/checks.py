@@ -20,10 +20,12 @@ from kvhouse.errors import Invalid
 from kvhouse.options import check_options
 from kvhouse.placing import hosts_of
 from kvnode.core.path import Path
+from kvnode.data._devices import Device, find_devices
 from kvnode.data.about import ABOUT
 from kvnode.data.holds import far_rules
 from kvnode.data.kinds import kinds
 from kvnode.data.literals import FORMULA, UNMATCHED, word_of
+from kvnode.data.points import Points
 from kvnode.data.sources import SOURCES
 from kvnode.data.units import conversion
 
@@ -38,6 +40,25 @@ class Checked:
     survey: Survey
     foreign: Mapping[Path, Any]
     warnings: list[str]
+
+    def guesses(self) -> dict[Path, str]:
+        """Return a sentence for each device of which something was concluded from its names alone."""
+        points = Points()
+        for path, source in self.survey.points.items():
+            points.take(SOURCES / path, source.value())
+        for path, value in {**self.house.entries, **self.foreign}.items():
+            if path.is_below(ABOUT):
+                points.take(path, value)
+        guessed = (device for device in find_devices(points).values() if device.guesses)
+        return {device.path: _guess(device) for device in guessed}
+
+
+def _guess(device: Device) -> str:
+    if device.type.is_entrance:
+        return "a door, and so a way into the house; to settle it, give it a type under values, such as door or switch"
+    if device.is_entrance:
+        return "a way into the house; to settle it, give it entrance: true or entrance: false under values"
+    return f"{device.guesses[0]}; to settle it, give it a type under values"
 
 
 def check(

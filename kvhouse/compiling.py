@@ -11,6 +11,7 @@ from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
 from functools import cache
 from ipaddress import IPv4Address
+from numbers import Real
 from typing import Any, Final
 from zoneinfo import ZoneInfo, available_timezones
 
@@ -24,9 +25,10 @@ from kvhouse.model import Origin
 from kvhouse.placing import HOUSE_RULES, place_agents
 from kvnode.codec.values import ValueCodecError, from_json
 from kvnode.core.path import Path, PathError
+from kvnode.data._devices import PartRole
 from kvnode.data.about import ABOUT, About
 from kvnode.data.applied import RECORD
-from kvnode.data.kinds import KindError
+from kvnode.data.kinds import KindError, device_types, kinds
 from kvnode.data.kinds import kind as find_kind
 from kvnode.data.literals import Domain, Misfit, word_of
 from kvnode.data.points import describe
@@ -36,10 +38,14 @@ from kvnode.data.units import conversion
 
 DEFAULT_NAME: Final = "house"
 SERVERS: Final = ("node", "broker", "web")
-LABELS: Final[Mapping[str, type]] = {"name": str, "area": str, "options": list, "hass": bool, "id": str}
+LABELS: Final[Mapping[str, type]] = {
+    "name": str, "area": str, "options": list, "hass": bool, "id": str, "min": Real, "max": Real, "step": Real,
+    "type": str, "entrance": bool, "members": list, "role": str,
+}  # fmt: skip
 """The keys of a value that go to ``@.about``, with their types."""
 _OWN: Final[Mapping[str, type]] = {**LABELS, "kind": str, "unit": str, "initial": object}
-_EXPECTED: Final = {str: "text", list: "a list", bool: "true or false"}
+_EXPECTED: Final = {str: "text", list: "a list", bool: "true or false", Real: "a number"}
+_CHOICES: Final[Mapping[str, Collection[str]]] = {"type": device_types(), "role": tuple(PartRole)}
 _DERIVED: Final = ("dest", "src", "state")
 NAME: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9_-]{0,39}")
 _NAME_RULE: Final = "use up to 40 letters, digits, '_' and '-'"
@@ -167,7 +173,9 @@ class _Compiler:
 
     def _value(self, text: str, item: Item) -> None:
         path, given = _path(text), _attributes(item.value)
-        given = given | {key: word for key in ("set", "hass") if (word := word_of(given.get(key))) is not None}
+        given = given | {
+            key: word for key in ("set", "hass", "entrance") if (word := word_of(given.get(key))) is not None
+        }
         if "set" in path:
             raise Mistake("a value cannot have an element 'set', which is for commands")
         if path[0] in ("@", "agent"):
@@ -261,6 +269,7 @@ class _Compiler:
             hint = did_you_mean(str(zone.value), available_timezones())
             self._problems.append(zone.where.says(f"expected a time zone, such as Europe/Berlin{hint}"))
             return
+        self._house.zone = zone.value
         for root in self._house.agents:
             own = self._house.entries.get(root, {})
             if isinstance(own, dict) and _has_zone(self._kind(str(root[1]))):
@@ -283,8 +292,13 @@ def _has_zone(kind: AgentKind[Any] | None) -> bool:
 
 def _check_own(given: Mapping[str, Any]) -> None:
     for key, value in given.items():
-        if key in _OWN and not isinstance(value, _OWN[key]):
+        if key in _OWN and (not isinstance(value, _OWN[key]) or (_OWN[key] is Real and isinstance(value, bool))):
             raise Mistake(f"expected {_EXPECTED[_OWN[key]]}", key)
+        if key in _CHOICES and value not in _CHOICES[key]:
+            raise Mistake(f"expected one of {', '.join(_CHOICES[key])}{did_you_mean(value, _CHOICES[key])}", key)
+    _check_limits(given)
+    if not all(isinstance(member, str) for member in given.get("members", ())):
+        raise Mistake("expected a list of paths", "members")
     if not isinstance(given.get("set", False), (bool, str)):
         raise Mistake("expected true, or the path that takes the commands", "set")
     if "kind" not in given:
@@ -298,9 +312,20 @@ def _check_own(given: Mapping[str, Any]) -> None:
         raise Mistake(f"{unit} is not a unit of {given['kind']}, such as {usual}", "unit")
 
 
+def _check_limits(given: Mapping[str, Any]) -> None:
+    if given.get("step", 1) <= 0:
+        raise Mistake("expected a number above 0", "step")
+    if "min" in given and given.get("max", given["min"]) < given["min"]:
+        raise Mistake(f"it is below min, which is {given['min']}", "max")
+    kind = kinds().get(given.get("kind", ""))
+    for key in ("min", "max", "step"):
+        if key in given and kind is not None and kind.type != "number":
+            raise Mistake(f"a value of the kind {kind.name} is not a number", key)
+
+
 def _initial(path: Path, about: Mapping[str, Any]) -> Any:
     try:
-        return Domain.of(describe(path, None, About.from_value(about))).fit(about["initial"])
+        return Domain.for_writing(describe(path, None, About.from_value(about))).fit(about["initial"])
     except Misfit as error:
         raise Mistake(str(error), "initial") from None
 

@@ -43,6 +43,7 @@ class House:
     agents: dict[Path, Where] = field(default_factory=dict)
     hosts: dict[str, Host] = field(default_factory=dict)
     address: str = ""
+    zone: str = ""
     reworded: dict[Path, dict[str, Any]] = field(default_factory=dict)
     """The attributes of each entry that were typed as texts, with the booleans and numbers that they stand for."""
 

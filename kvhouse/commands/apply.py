@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from pathlib import Path as FilePath
-from typing import Final
+from typing import Any, Final
 
 import asyncclick as click
 
@@ -25,6 +25,7 @@ async def plan(console: Console, folder: FilePath, since: float | None) -> Exit:
 
     Each difference has a sign: + to add, ~ to change, - to delete, ! changed outside the files, and ? only in the tree.
     The exit code is 0 if files and tree agree, 1 if not, and 2 if the files have mistakes, which needs no node.
+    A line that begins with "guess" shows what was concluded about a device from its name alone.
     """
     if since is not None and not 1 <= since <= MAX_SINCE_S:
         raise usage("--since must be between a second and ten years")
@@ -35,7 +36,13 @@ async def plan(console: Console, folder: FilePath, since: float | None) -> Exit:
             from kvhouse.replay import replay
 
             replayed = await replay(link, found, since)
-    show_plan(out, found, None if replayed is None else {"replay": replayed.as_data()})
+    more: dict[str, Any] = {} if replayed is None else {"replay": replayed.as_data()}
+    if guesses := found.checked.guesses():
+        more["guesses"] = {str(path): guess for path, guess in guesses.items()}
+    if out.human:
+        for path, guess in guesses.items():
+            out.line(printable(f"guess: by its name, {path} is {guess}"))
+    show_plan(out, found, more)
     if replayed is not None and out.human:
         for line in replayed.lines():
             out.line(printable(line))

@@ -14,6 +14,15 @@ if TYPE_CHECKING:
     from kvnode.data.points import Points
 
 
+def typed_for(points: Points, path: Path, parsed: Any, text: str) -> Any:
+    """Return the value for a point from the `text` on a command line. Raises Refused if it does not fit."""
+    from kvnode.client.points import fitted
+
+    point = points.point(path)
+    is_text = point.kind_name == "text" and point.source is None and isinstance(parsed, (int, float)) and text != "-"
+    return fitted(points, path, text if is_text else parsed)
+
+
 async def command_point(
     link: CommandSession, out: Output, points: Points, path: Path, value: Any, **options: Any
 ) -> None:

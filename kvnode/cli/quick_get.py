@@ -15,7 +15,17 @@ from typing import Any, Final, TypeVar
 import msgspec
 
 from kvnode.client.items import Reading, Undecodable, reading_of
-from kvnode.codec.client_messages import PROTOCOL_MAX, PROTOCOL_MIN, ClientHello, Get, Got, Message, ServerHello
+from kvnode.codec.client_messages import (
+    PROTOCOL_MAX,
+    PROTOCOL_MIN,
+    ClientHello,
+    Done,
+    Get,
+    Got,
+    Message,
+    ServerHello,
+    Tree,
+)
 from kvnode.codec.framing import FrameDecoder, frame
 from kvnode.core.path import Path
 from kvnode.data.quality import AgentStatus, judge
@@ -33,7 +43,7 @@ PATIENCE_S: Final = 0.5
 """A node that is slower is left to the full command, with its own timeout."""
 _OPTIONS: Final = ("--node", "--format")
 _FORMATS: Final = ("human", "json")
-_Answer = TypeVar("_Answer", ServerHello, Got)
+_Answer = TypeVar("_Answer", ServerHello, Got, Done)
 
 
 def quick_get(arguments: Sequence[str]) -> str | None:
@@ -94,6 +104,8 @@ def _trusted(node: str, path: Path) -> Reading | None:
         source = Source.from_value(entry) or Withdrawn.from_value(entry)
         reported = get(STATUS / agent_path(source.agent)) if isinstance(source, Source) else None
         reading = get(path)
+        if source is None and path[:1] != ("@",):  # any row raises MsgspecError: the path may stand for a device
+            _ask(connection, Tree(next(numbers), SOURCES / path, None, 2, 1, keys=True), Done)
     status = None if reported is None else AgentStatus.from_value(reported.value)
     if reading is None or reading.expired or (status is not None and status.down is None):
         return None  # the last is an agent of release 0.2, whose error records count too

@@ -38,7 +38,7 @@ from .holds import Hold
 from .inspection import Inspection
 from .items import ABSENT, Del, Put, Reading, Sibling, Written, reading_of, written_of
 from .mirror import LiveMirror
-from .points import PointState, command_path, load_commanded, outcomes, read_point
+from .points import PointState, command_path, fitted, load_commanded, outcomes, read_point
 from .posted import PostedBatch
 from .session import LinkChanges, Session
 from .streams import RESUME_WAIT_S, BackupStream, DumpStream, EventStream, TreeStream, WatchStream
@@ -299,7 +299,10 @@ class Client:
     # -- points ----------------------------------------------------------------------------------------------
 
     async def point(self, path: Path | str) -> PointState:
-        """Read a value with its meaning and quality, and its last command. The path need not have a value."""
+        """Read a value with its meaning and quality, and its last command. The path need not have a value.
+
+        The path of a device stands for its main part.
+        """
         return await read_point(self, path_of(path))
 
     async def command(
@@ -313,10 +316,12 @@ class Client:
     ) -> Result:
         """Ask the device behind `path` to take `value`, and wait up to `timeout` seconds for the outcome.
 
-        The reading at `path` is left to the device's agent. A value that no agent provides is simply written. With
-        `ttl`, the command is a lease. Raises Refused (``read_only``) and the errors of :meth:`set`.
+        The reading at `path` is left to the device's agent. A value that no agent provides is written as its kind
+        requires. With `ttl`, the command is a lease. Raises Refused (``read_only``, ``bad_value``) and the errors of
+        :meth:`set`.
         """
-        points, where = await load_commanded(self, path_of(path))
+        points, where = await load_commanded(self, path_of(path), value)
+        value = fitted(points, where, value)
         written = await self.set(command_path(where, points.sources.get(where)), value, ttl=ttl, author=author)
         return (await outcomes(self, points, {where: written.dot}, timeout))[where]
 

@@ -21,7 +21,17 @@ from kvnode.data.text.value_text import to_data
 from .entries import Entries
 from .errors import Refused, refused
 from .items import Del
-from .points import command_path, load_commanded, load_points, load_subtree, outcomes, read_point, visible
+from .points import (
+    command_path,
+    fitted,
+    load_commanded,
+    load_points,
+    load_subtree,
+    main_part,
+    outcomes,
+    read_point,
+    visible,
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,8 +57,9 @@ async def hold(client: Entries, path: Path, value: Any, seconds: float, wait_s: 
     """See :meth:`Client.hold`."""
     if not 0 < seconds <= MAX_HOLD_S:
         raise refused("bad_request", f"a hold lasts from 1 s to {MAX_HOLD_S // 86_400} days")
-    points, path = await load_commanded(client, path)
+    points, path = await load_commanded(client, path, value)
     src = _holdable_command_path(points, path)
+    value = fitted(points, path, value)
     written = await client.set(src, value, author=Mark(Intent.HOLD, hold_s=math.ceil(seconds)).on(author))
     return (await outcomes(client, points, {path: written.dot}, wait_s))[path]
 
@@ -77,6 +88,7 @@ async def release(client: Entries, path: Path, wait_s: float, author: str) -> Re
 
 async def lift(client: Entries, path: Path) -> Result:
     """Delete the safety holds of a point, or of a command path."""
+    path = await main_part(client, path)
     source = (await load_points(client, [path])).sources.get(path)
     src = path if source is None or source.set is None else source.set
     found = [hold for hold in await _safety_holds(client, HOLDS / src) if hold.src == src]

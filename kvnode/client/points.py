@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import Final
+from typing import Any, Final
 
 import anyio
 
@@ -16,6 +16,7 @@ from kvnode.data.clock import SYSTEM
 from kvnode.data.errors import ERRORS
 from kvnode.data.holds import HOLDS, Decision
 from kvnode.data.kinds import device_types
+from kvnode.data.literals import Misfit, as_written
 from kvnode.data.outcomes import ON_ITS_WAY, Outcome, Result, record_of, unmarked
 from kvnode.data.points import TYPES, Point, Points, may_be_part
 from kvnode.data.quality import Verdict
@@ -29,6 +30,9 @@ GRACE_S: Final = 2.0
 """The wait for an agent to contradict a likely outcome: a lost device may be back, and a lease's renewal may fail."""
 LOCK_GRACE_S: Final = 4.0
 """The same for a lock, whose agent takes three seconds to report that it is on its way."""
+_DEVICE_DEPTH: Final = 2
+"""The levels between a device and its parts, as in ``lamp.light.brightness``."""
+_NO_DEVICES: Final = (("@",), ("agent",), ("mqtt",), ())
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,21 +90,51 @@ async def load_points(client: Entries, paths: Iterable[Path]) -> Points:
     return points
 
 
-async def load_commanded(client: Entries, path: Path) -> tuple[Points, Path]:
+async def _load_device(client: Entries, points: Points, path: Path) -> None:
+    """Add the entries that say which part `path` stands for, unless it is a point of an agent."""
+    if path in points.sources or path[:1] in _NO_DEVICES:
+        return
+    is_part = len(path) > 1 and may_be_part(path, device_types().values())
+    top = path.parent if is_part else path
+    await load_subtree(client, points, SOURCES / top, _DEVICE_DEPTH)
+    await load_subtree(client, points, ABOUT / top, _DEVICE_DEPTH)
+
+
+async def main_part(client: Entries, path: Path) -> Path:
+    """Return the point that `path` stands for: itself, or a part of the device at that path.
+
+    A value at the path itself counts, unless an agent declares a device there. Then it is only a stray write.
+    """
+    points = await load_points(client, [path])
+    await _load_device(client, points, path)
+    meant = points.main_of(path)
+    is_own = meant != path and points.misdirected(path) is None and await visible(client, path) is not None
+    return path if is_own else meant
+
+
+async def load_commanded(client: Entries, path: Path, value: Any = None) -> tuple[Points, Path]:
     """Return an index, and the point that a command for `path` is meant for.
 
     Raises Refused (``read_only``) rather than let a command for a device turn into a plain write.
     """
     points = await load_points(client, [path])
-    if path in points.sources or path[:1] in (("@",), ("agent",), ()):
-        return points, path
-    is_part = len(path) > 1 and may_be_part(path, device_types().values())
-    await load_subtree(client, points, SOURCES / (path.parent if is_part else path), 2 if is_part else 1)
-    if (meant := points.commanded(path)) != path:
-        return await load_points(client, [meant]), meant
-    if (mistake := points.misdirected(path)) is not None:
+    await _load_device(client, points, path)
+    meant = points.commanded(path, value)
+    if meant != path:
+        points = await load_points(client, [meant])
+    elif (mistake := points.misdirected(path)) is not None:
         raise refused("read_only", mistake)
-    return points, path
+    if meant in points.sources or meant != path:
+        await load_subtree(client, points, ABOUT / meant, 0)
+    return points, meant
+
+
+def fitted(points: Points, path: Path, value: Any) -> Any:
+    """Return a value as the kind of the point at `path` needs it. Raises Refused (``bad_value``)."""
+    try:
+        return as_written(points.point(path), value)
+    except Misfit as error:
+        raise refused("bad_value", f"{path}: {error}") from None
 
 
 async def load_points_below(client: Entries, top: Path, depth: int | None = None) -> Points:
@@ -121,6 +155,8 @@ async def read_point(client: Entries, path: Path) -> PointState:
         reading = await client.get(path)
     except NotFound:
         reading = None
+        if (meant := await main_part(client, path)) != path:
+            return await read_point(client, meant)
     points = await load_points(client, [path])
     await load_subtree(client, points, ABOUT / path, 0)
     await load_subtree(client, points, TYPES)

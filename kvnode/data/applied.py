@@ -4,7 +4,8 @@ The hashes are grouped by parent path, which keeps the record of a large house w
 
     @.house    {"format": 1, "entries": {"agent.rules.house": {"hall": "5d41402abc4b"}}, "hosts": {...}}
 
-``hosts`` lists the agents of each host, such as ``rules/house``. Release 0.3 neither writes nor reads it.
+``hosts`` lists the agents of each host, such as ``rules/house``. Release 0.3 neither writes nor reads it. ``zone`` is
+the time zone, if the files have one.
 """
 
 from __future__ import annotations

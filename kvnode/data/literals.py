@@ -10,8 +10,9 @@ Rules, bindings and house files all use this check, both when they are planned a
 from __future__ import annotations
 
 import json
+import math
 import re
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import time
 from typing import Any, Final, Self
 
@@ -32,6 +33,8 @@ TIME_OF_DAY: Final = "time_of_day"
 _QUANTITY: Final = re.compile(r"([-+]?[0-9]{1,18})(?:(?:\.|,(?![0-9]{3}))([0-9]{1,18}))? *([^-+\s\d.,]\S*)?")
 """A comma before three digits is not read, because it may separate thousands."""
 _CLOCK: Final = re.compile(r"([01]?[0-9]|2[0-3]):([0-5][0-9])(?::([0-5][0-9]))?")
+_ENDS: Final = {"open": 100, "closed": 0, "close": 0}
+_ROUNDING: Final = 1e-6
 FORMULA: Final = re.compile(r"[a-z_]\w*\s*[-+*/(<>]|[-+*/<>]\s*[a-z_]|^(not |!)")
 
 
@@ -78,11 +81,21 @@ class Domain:
     kind: Kind | None = None
     unit: str | None = None
     options: tuple[str, ...] = ()
+    min: float | None = None
+    max: float | None = None
+    step: float | None = None
 
     @classmethod
     def of(cls, point: Point) -> Self:
         """The domain of a point."""
         return cls(point.kind, point.unit, point.options)
+
+    @classmethod
+    def for_writing(cls, point: Point) -> Self:
+        """The values that may be written to a point. The limits of a device are left to its agent."""
+        if point.source is not None:
+            return cls(point.kind, point.unit, point.options, point.about.min, point.about.max, point.step)
+        return cls(point.kind, point.unit, point.options, point.min, point.max, point.step)
 
     @property
     def type(self) -> str | None:
@@ -91,7 +104,7 @@ class Domain:
             return "choice"
         if self.kind is not None:
             return self.kind.type
-        return "number" if self.unit else None
+        return "number" if self.unit or (self.min, self.max, self.step) != (None, None, None) else None
 
     def fit(self, value: Any) -> Any:
         """Return the value in the form that the point stores. Raises :class:`Misfit`."""
@@ -102,7 +115,7 @@ class Domain:
         if self.type == "boolean":
             return self._boolean(value)
         if self.type == "number":
-            return self._number(value)
+            return self.within_limits(self._number(value))
         if self.type == "event" and word_of(value) is not None:
             return word_of(value)
         if self.kind is not None and self.kind.name == TIME_OF_DAY:
@@ -110,6 +123,19 @@ class Domain:
                 raise _misfit("a time of day such as 06:30", value)
             return found.isoformat("seconds" if found.second else "minutes")
         return value
+
+    def within_limits(self, number: float) -> float:
+        """Return a number unchanged. Raises :class:`Misfit` if it is out of range, or between two steps."""
+        if self.min is not None and not number >= self.min:
+            raise _misfit(f"at least {self.min:g}", number)
+        if self.max is not None and not number <= self.max:
+            raise _misfit(f"at most {self.max:g}", number)
+        if self.step is not None:
+            steps = (number - (self.min or 0)) / self.step
+            if not math.isfinite(steps) or abs(steps - round(steps)) > _ROUNDING:
+                start = f" from {self.min:g}" if self.min else ""
+                raise _misfit(f"steps of {self.step:g}{start}", number)
+        return number
 
     def _option(self, value: Any) -> Any:
         if str(value) in self.options:
@@ -135,6 +161,8 @@ class Domain:
         expected = f"a number in {self.unit}" if self.unit else "a number"
         if not isinstance(value, str):
             raise _misfit(expected, value)
+        if self.kind is not None and self.kind.name == "cover" and value.strip().lower() in _ENDS:
+            return _ENDS[value.strip().lower()]
         number, unit = quantity(value) or (None, None)
         if number is not None and unit in (None, self.unit):
             return number
@@ -151,6 +179,20 @@ class Domain:
 
 
 ANYTHING: Final = Domain()
+
+
+def as_written(point: Point, value: Any) -> Any:
+    """Return a command in the form that its point stores. Raises :class:`Misfit`.
+
+    A device may take more than its kind says, so its agent gets whatever cannot be read here, and answers for itself.
+    """
+    domain = Domain.for_writing(point)
+    if point.source is not None:
+        try:
+            value = replace(domain, min=None, max=None, step=None).fit(value)
+        except Misfit:
+            return value
+    return domain.fit(value)
 
 
 def _misfit(expected: str, value: Any, hint: str = "") -> Misfit:

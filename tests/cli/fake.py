@@ -14,6 +14,7 @@ from kvnode.client.items import ABSENT, OMITTED, Change, Del, EventItem, Gap, Pu
 from kvnode.core.hlc import stamp_of
 from kvnode.core.path import Path, Pattern, path_key
 from kvnode.core.ticks import Dot
+from kvnode.data.about import ABOUT
 from kvnode.data.sources import SOURCES
 
 INC = "a~0123456789abcdef"
@@ -120,7 +121,7 @@ class FakeClient:
     async def tree(
         self, path: Path, pattern: Pattern | None = None, depth: int | None = None, *, keys: bool = False
     ) -> AsyncIterator[Any]:
-        if not path.is_below(SOURCES):  # kv set looks for a device first
+        if not (path.is_below(SOURCES) or path.is_below(ABOUT)):  # kv set looks for a device first
             self._called("tree", path, pattern, depth)
 
         async def rows() -> AsyncIterator[Reading]:

@@ -90,7 +90,7 @@ def test_since_so_long_ago(kv: Kv, fake: FakeClient) -> None:
 def test_why_a_value_is_as_it_is(kv: Kv, fake: FakeClient) -> None:
     fake.recalled = history(NOW, past=(BEFORE, DELETED))
     lines = kv("why", "home.set").out.splitlines()
-    assert lines[0] == "home.set = 21"
+    assert lines[0].startswith("home.set = 21: kv set it at ")
     assert lines[1].startswith(f"  written   {TIME} (")
     assert lines[2:5] == ["  by        kv, at node a", f"  change    {INC}:7", "  after     a:6, b:3"]
     assert lines[5].startswith("  replaced  20  (")
@@ -120,7 +120,7 @@ def test_why_of_a_lease_and_of_a_delete(kv: Kv, fake: FakeClient) -> None:
     fake.recalled = history(NOW, reading=leased)
     assert ", held by b\n" in kv("why", "home.set").out
     fake.recalled = history(DELETED)
-    assert kv("why", "home.set").out.startswith("home.set deleted\n")
+    assert kv("why", "home.set").out.startswith("home.set deleted: kv deleted it at ")
     fake.recalled = history(reading=None)
     done = kv("why", "home.set")
     assert (done.code, done.out) == (1, "")

@@ -20,13 +20,16 @@ pytestmark = pytest.mark.integration
 VALUES = {"a.number": 21.5, "a.text": "é\x1b\n", "a.map": {"b": [None, b"\0"]}, "a.:3": True, "@.about.a": {}}
 ORPHAN = {"a.orphan": 1, "@.sources.a.orphan": {"agent": "knx/gone", "config": Path.parse("agent.knx.gone.a")}}
 """A value whose agent is not running."""
+PART = {"agent": "knx/gone", "config": Path.parse("agent.knx.gone.b"), "device": {"path": Path.parse("a.plug")}}
+STRAY = {"a.plug": "stray", "a.plug.switch": True, "@.sources.a.plug.switch": PART}
+"""A value at the path of a device, as a rule writes it before the device is adopted."""
 
 
 @pytest.fixture(scope="module")
 def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[NodeProcess]:
     folder = tmp_path_factory.mktemp("q")
     with NodeProcess("a", folder, socket=folder / "a.sock") as running:
-        for path, value in (VALUES | ORPHAN).items():
+        for path, value in (VALUES | ORPHAN | STRAY).items():
             put(running, path, value)
         yield running
 
@@ -55,6 +58,11 @@ def test_a_terminal_gets_no_control_characters(node: NodeProcess, monkeypatch: p
 )
 def test_all_else_is_left_to_the_full_command(node: NodeProcess, words: str) -> None:
     assert quick_get([*words.split(), "--node", node.address]) is None
+
+
+def test_a_stray_value_does_not_hide_a_device(node: NodeProcess, kv_here: Callable[..., Result]) -> None:
+    assert quick_get(["a.plug", "--node", node.address]) is None
+    assert kv_here("get", "a.plug", "--node", node.address).out == "true\n"
 
 
 def test_so_is_a_node_that_is_down() -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable
 from datetime import UTC, datetime
 from typing import Any
@@ -40,7 +41,8 @@ def tree(fake: FakeClient, author: str, *, has_device: bool = True) -> None:
 def test_from_the_lamp_to_the_rule(kv: Kv, fake: FakeClient) -> None:
     tree(fake, "rules/house.hall")
     lines = kv("why", LAMP).out.splitlines()
-    assert lines[0] == "home.hall.lamp = true"
+    assert lines[0].startswith("home.hall.lamp = true: the rule house.hall set it at ")
+    assert "(while motion and lux < 20)" in lines[0]
     command, outcome, rule, motion = lines[-4:]
     assert outcome.startswith("  outcome   sent")
     assert command.startswith("  command   home.hall.lamp.set = true  (by rules/house.hall, ")
@@ -70,3 +72,17 @@ def test_a_run_that_is_too_long_ago(kv: Kv, fake: FakeClient) -> None:
 def test_an_author_that_only_resembles_a_rule(kv: Kv, fake: FakeClient) -> None:
     tree(fake, "rules/")
     assert kv("why", LAMP).code == 0
+
+
+def test_the_answer_is_in_the_zone_of_the_house(kv: Kv, fake: FakeClient) -> None:
+    tree(fake, "eva")
+    fake.put(reading("@.house", {"format": 1, "entries": {}, "zone": "America/New_York"}))
+    first, written = kv("why", LAMP).out.splitlines()[:2]
+    assert first.startswith("home.hall.lamp = true: eva set it at 19:00:00 EST")
+    assert re.match(r"  written   2025-12-31T19:00:00\.\d+-05:00 ", written)
+
+
+def test_a_value_that_no_command_has_caused_is_a_report(kv: Kv, fake: FakeClient) -> None:
+    tree(fake, "rules/house.hall")
+    fake.put(msgspec.structs.replace(reading(f"{LAMP}.set", False), author="rules/house.hall"))
+    assert kv("why", LAMP).out.startswith("home.hall.lamp = true: knx/house reported it at ")

@@ -125,3 +125,32 @@ def test_a_rename_follows_a_path_into_expressions_and_templates():
     assert "while: ! home.nursery.window and home.officer.x == 'home.office.text'  # a comment" in rename.file(before)
     for name, entry in parse("", before)[0]["rules"].items():
         assert rename.value(entry) == parse("", after)[0]["rules"][name]
+
+
+@pytest.mark.parametrize(
+    ("attributes", "message"),
+    [
+        ("kind: setpoint, min: 15, max: 25, initial: 30", "expected at most 25"),
+        ("min: 15, step: 0.5, initial: 20.2", "expected steps of 0.5 from 15"),
+        ("min: 5, max: 1", "it is below min"),
+        ("step: 0", "expected a number above 0"),
+        ("kind: switch, max: 3", "is not a number"),
+        ("type: vavle", "did you mean valve?"),
+        ("role: option", "expected one of control"),
+    ],
+)
+def test_a_mistake_in_the_limits_or_the_type_of_a_value(attributes, message):
+    with pytest.raises(Invalid) as raised:
+        checked(f"values:\n  home.x: {{{attributes}}}\n")
+    assert message in str(raised.value)
+
+
+def test_a_rule_keeps_to_the_limits_of_a_helper():
+    with pytest.raises(Invalid, match="expected at most 25"):
+        checked("zone: UTC\nvalues: {home.goal: {max: 25}}\nrules: {warm: {at: '07:00', do: {home.goal: 30}}}")
+
+
+def test_a_guess_from_a_name_is_shown_until_it_is_settled():
+    text = HOUSE.replace("values:", "values:\n  home.yard.gate: {kind: switch, set: yes, modbus: {register: 3}%s}")
+    assert list(checked(text % "").guesses()) == [P("home.yard.gate")]
+    assert checked(text % ", type: door").guesses() == checked(text % ", type: switch, entrance: no").guesses() == {}

@@ -137,6 +137,8 @@ def _switch(value: Value, parts: Mapping[str, Value]) -> Config:
 def _number(value: Value, parts: Mapping[str, Value]) -> Config:
     """Home Assistant enforces a range, so that of the kind, which is only a hint, is not announced."""
     config = {**_set(value), **_classes(value), **_unit(value), "step": 10.0 ** -min(value.digits or 0, 3)}
+    if value.point.step is not None:
+        config["step"] = max(value.point.step, 0.001)  # Home Assistant refuses a smaller one
     low, high = value.point.min, value.point.max
     config |= {"min": -WIDEST if low is None else low, "max": WIDEST if high is None else high}
     return config | ({"mode": "box"} if low is None or high is None else {})

@@ -17,6 +17,7 @@ from kvagents.hass.components import Config, component_of, platform_of
 from kvagents.hass.naming import device_names, entity_names, slug
 from kvagents.hass.values import Abouts, Hidden, Value
 from kvnode.core.path import ROOT, Path
+from kvnode.data._devices.roles import role_of
 from kvnode.data.about import About
 from kvnode.data.devices import devices_of as find_devices
 from kvnode.data.kinds import kind
@@ -78,7 +79,7 @@ def devices_of(
         config |= _make(own)
         if area := _area(place, abouts):
             config["sa"] = area
-        entities = tuple(_entities(place, own, parts, identities, is_old=is_old))
+        entities = tuple(_entities(place, own, parts, identities, abouts, is_old=is_old))
         made.append(HassDevice(place, f"kv_{slug(identity)}" if identity else "kv", config, entities))
     return tuple(made), hidden
 
@@ -112,6 +113,7 @@ def _entities(
     values: Sequence[Value],
     parts: Mapping[Path, Mapping[str, Value]],
     identities: Mapping[Path, Path],
+    abouts: Abouts,
     *,
     is_old: bool,
 ) -> Iterable[Entity]:
@@ -125,19 +127,19 @@ def _entities(
         component = component_of(value, parts.get(value.path, {}), is_old=is_old)
         is_main = value.path in parts and _declared_device(value) == place
         name = value.about.name if is_main else names[value.path]
-        more = {"uniq_id": f"kv_{own}", "name": name, **availability(value), **_extras(value, component["p"])}
+        more = {"uniq_id": f"kv_{own}", "name": name, **availability(value), **_extras(value, component["p"], abouts)}
         yield Entity(value, key, {**component, **more})
 
 
-def _extras(value: Value, platform: str) -> Config:
+def _extras(value: Value, platform: str, abouts: Abouts) -> Config:
     """The entity's category, and the attributes in which brokers report its quality and the outcome of commands."""
     source = value.source
     if source is None or value.is_whole:
         return {}
     extras: Config = {} if source.accepts is None else {"json_attr_t": f"${value_topic(value.path)}"}
-    if source.category in _CATEGORIES:  # Home Assistant refuses a setting that cannot be set
+    if (role := role_of(value.point, abouts)) in _CATEGORIES:  # Home Assistant refuses a setting that cannot be set
         is_sensor = platform in ("sensor", "binary_sensor")
-        extras["ent_cat"] = "diagnostic" if is_sensor else _CATEGORIES[source.category]
+        extras["ent_cat"] = "diagnostic" if is_sensor else _CATEGORIES[role]
     return extras
 
 

@@ -11,14 +11,14 @@ from typing import Any, Final
 from kvagents.framework import AttributeProblem
 from kvagents.framework.planning.expression import Expression
 from kvagents.framework.planning.time_attributes import read_seconds
-from kvagents.rules.catalogue import is_selection, takes_states
+from kvagents.rules.catalogue import is_selection
 from kvagents.rules.names import Names
 from kvagents.rules.rule import TIME_NAMES, Earlier, Send, Step, Write
 from kvagents.rules.values import expressions_in, read_value
 from kvnode.client import Refused
 from kvnode.client.points import command_path
 from kvnode.core.path import Path
-from kvnode.data.literals import UNMATCHED, Misfit, word_of
+from kvnode.data.literals import UNMATCHED, Domain, Misfit, word_of
 from kvnode.data.points import Point
 from kvnode.data.sources import ACTION
 
@@ -100,7 +100,7 @@ class Actions:
                 self._names.report(self._key, f"YAML ends a value at the comma before {name}: write a decimal point")
             else:
                 parsed = self._value(value)
-                for point in self._targets(name):
+                for point in self._targets(name, value=None if any(expressions_in(parsed)) else parsed):
                     yield from self._set(point, parsed)
 
     def _names_devices(self, value: Any) -> bool:
@@ -116,19 +116,20 @@ class Actions:
         for name, payload in given.items():
             yield Send(self._names.target(self._key, name), self._value(payload))
 
-    def _targets(self, name: Any, *, whole: bool = False) -> list[Point]:
+    def _targets(self, name: Any, *, value: Any = None, whole: bool = False) -> list[Point]:
         """Resolve a name, a path or a selection. A device stands for its main part, unless it is wanted `whole`."""
         names = self._names
         if not isinstance(name, str) or not is_selection(name):
+            if (outputs := names.outputs(self._key, name, value)) is not None:
+                return [names.catalogue.point(path) for path in outputs]
             path = names.target(self._key, name)
-            main = names.catalogue.commanded(path)
+            main = names.catalogue.commanded(path, value)
             is_device = whole and bool(names.catalogue.parts(path))
             if not is_device and (mistake := names.catalogue.missing_part(main)):
                 names.report(self._key, mistake)
-            path = path if whole else main
-            return [names.catalogue.point(path)]
+            return [names.catalogue.point(path if is_device else main)]
         selection = names.select(self._key, name)
-        points = list(filter(takes_states, selection.points))
+        points = list(filter(names.catalogue.takes_states, selection.points))
         kinds = sorted({point.kind_name or "no kind" for point in points})
         if not points:
             names.report(self._key, f"{name} matches no value that can be set", UNMATCHED)
@@ -164,7 +165,7 @@ class Actions:
         for point in self._targets(name, whole=True):
             is_main = point.path[-1] == "switch" and point.kind_name in _SWITCHES
             parts = catalogue.parts(point.path.parent if is_main else point.path)
-            states = [part for part in parts if takes_states(part) and part.kind_name != "move"]
+            states = [part for part in parts if catalogue.takes_states(part) and part.kind_name != "move"]
             if point not in states and (point.path in catalogue or not states):
                 states.insert(0, point)
             switch = next((one.path for one in states if one.kind_name in _SWITCHES), None)
@@ -177,4 +178,4 @@ class Actions:
         except Refused as error:
             raise AttributeProblem(self._key, error.message) from None
         is_action = point.source is not None and point.source.accepts == ACTION
-        return Write(point.path, command, value, is_action, self._names.domain(point.path))
+        return Write(point.path, command, value, is_action, Domain.for_writing(point))

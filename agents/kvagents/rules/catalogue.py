@@ -4,14 +4,18 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
+from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from typing import Any, Final
 
 from kvagents.framework import Config, FullKv, values_below
 from kvagents.framework.planning.fade import FADE
-from kvnode.core.path import Path, Pattern
+from kvagents.rules.rooms import Room
+from kvnode.core.path import Element, Path, Pattern
+from kvnode.data._devices import Devices, find_devices
 from kvnode.data._devices.functions import FUNCTIONS
+from kvnode.data._devices.roles import role_of
 from kvnode.data.about import ABOUT
 from kvnode.data.kinds import device_types, kind
 from kvnode.data.points import Point, Points
@@ -19,7 +23,7 @@ from kvnode.data.sources import ACTION, SOURCES
 from kvnode.data.text.spelling import did_you_mean
 
 _KIND_IN_PLACE: Final = re.compile(r"(?P<kind>\w+) in (?P<place>.+)")
-_PARTS: Final = frozenset(
+PARTS: Final = frozenset(
     {FADE, *(part for name in (*FUNCTIONS, "meter", "charger") for part in device_types()[name].parts)}
 )
 
@@ -36,14 +40,6 @@ class Selection:
 def is_selection(text: str) -> bool:
     """Return True for a pattern with wildcards, and for ``KIND in PLACE``."""
     return _KIND_IN_PLACE.fullmatch(text) is not None or not {"+", "#"}.isdisjoint(text.split("."))
-
-
-def takes_states(point: Point) -> bool:
-    """Return True for a point in everyday use that can be set, and is not an action such as a press."""
-    source = point.source
-    if source is None:
-        return not point.is_event
-    return source.set is not None and source.accepts != ACTION and source.category is None
 
 
 async def declarations(kv: FullKv) -> dict[Path, Any]:
@@ -63,27 +59,53 @@ class Catalogue:
         """Describe the value at any path."""
         return self._index.point(path)
 
-    def commanded(self, path: Path) -> Path:
-        """Return the point that a command for a path is meant for: itself, or the main part of a device."""
-        return self._index.commanded(path)
+    @cached_property
+    def _devices(self) -> Devices:
+        return find_devices(self._index)
+
+    def main_of(self, path: Path) -> Path:
+        """Return the point that a path stands for: itself, or a part of a device."""
+        return self._index.main_of(path)
+
+    def commanded(self, path: Path, value: Any = None) -> Path:
+        """Return the point that a command for a path is meant for: itself, or a part of a device."""
+        return self._index.commanded(path, value)
+
+    def takes_states(self, point: Point) -> bool:
+        """Return True for a point in everyday use that can be set, and is not an action such as a press."""
+        source = point.source
+        if source is None:
+            return not point.is_event
+        return source.set is not None and source.accepts != ACTION and role_of(point, self._index.abouts).is_everyday
+
+    def is_top(self, name: Element) -> bool:
+        """Return True for the first element of the paths of some points, such as ``home``."""
+        return bool(self._below.get((name,)))
+
+    def room(self, text: str) -> Room | None:
+        """Return the room that the attribute ``in`` names, or None if it is a path.
+
+        A room need not have a device yet, if its name begins with a capital letter.
+        """
+        is_path = "." in text.replace(". ", "")
+        if is_path or self.is_top(text):
+            return None
+        devices = self._devices.in_room(text)
+        return Room(text, devices) if devices or text[:1].isupper() else None
 
     def __contains__(self, path: Path) -> bool:
         """Return True if the value has an agent, a kind or options. The name of a room does not make it a point."""
-        about = self._index.abouts.get(path)
-        return path in self._index.sources or (about is not None and bool(about.kind or about.unit or about.options))
+        return self._index.is_point(path)
 
     @cached_property
     def _below(self) -> dict[tuple[Any, ...], list[Point]]:
-        """The points at and below each path, and under ``("@", AREA)`` those of each area."""
+        """The points at and below each path."""
         below: dict[tuple[Any, ...], list[Point]] = defaultdict(list)
         paths = filter(self.__contains__, self._index.sources.keys() | self._index.abouts.keys())
         for path in sorted(paths, key=lambda path: path.key):
             point = self.point(path)
-            places = [path[:size] for size in range(len(path), -1, -1)]
-            abouts = (self._index.abouts.get(Path(place)) for place in places)
-            area = next((about.area.lower() for about in abouts if about is not None and about.area), None)
-            for place in (*places, ("@", area)):
-                below[place].append(point)
+            for size in range(len(path) + 1):
+                below[path[:size]].append(point)
         return below
 
     def select(self, text: str) -> Selection:
@@ -93,28 +115,34 @@ class Catalogue:
         points = [point for point in self._below[pattern.prefix] if pattern.matches(point.path)]
         if found is None:
             return Selection(pattern, tuple(points), is_open=True)
-        if not points and (points := self._below["@", found["place"].lower()]):
-            pattern = Pattern.below(_shared_start(points))
+        if not points:
+            points = [part.point for device in self._devices.in_room(found["place"]) for part in device.parts]
+            points.sort(key=lambda point: point.path.key)
+            pattern = pattern_of(points) if points else pattern
         wanted = kind(found["kind"])
-        return Selection(pattern, tuple(point for point in points if point.kind is wanted), is_open=False)
+        chosen = (point for point in points if point.kind is wanted or self._stands_for(point, wanted.name))
+        return Selection(pattern, tuple(chosen), is_open=False)
+
+    def _stands_for(self, point: Point, kind: str) -> bool:
+        """Return True for a switch that a person has declared to be a light or a fan."""
+        device = self._devices.owner(point.path) if point.kind_name == "switch" and kind in FUNCTIONS else None
+        return device is not None and device.type.name == kind and device.parts[0].path == point.path
 
     def label(self, point: Point) -> str:
         """Name a point in a message: by its own name, its device's, or its path."""
         if point.about.name:
             return point.about.name
-        device = point.source.device if point.source else None
-        if device is not None and (name := self.point(device.path).about.name or device.name):
-            return name
-        return label_of(point.path)
+        device = self._devices.owner(point.path) if point.source and point.source.device else None
+        return label_of(point.path) if device is None else device.name
 
     def parts(self, device: Path) -> list[Point]:
         """Return the points directly below a path that are named like the parts of a device."""
-        return [point for point in self._below[device] if point.path[:-1] == device and point.path[-1] in _PARTS]
+        return [point for point in self._below[device] if point.path[:-1] == device and point.path[-1] in PARTS]
 
     def missing_part(self, path: Path) -> str | None:
         """Describe the mistake if `path` is meant as a part of an agent's device, which does not have it."""
         device, name = Path(path[:-1]), str(path[-1])
-        if path in self or not (name in _PARTS or did_you_mean(name, _PARTS)):
+        if path in self or not (name in PARTS or did_you_mean(name, PARTS)):
             return self._index.misdirected(path)
         parts = self.parts(device)
         sources = [one.source for one in parts if one.source and one.source.device]
@@ -123,11 +151,12 @@ class Catalogue:
         return f"{device} has no {name}{did_you_mean(name, [part.path[-1] for part in parts])}"
 
 
-def _shared_start(points: list[Point]) -> Path:
+def pattern_of(points: Sequence[Point]) -> Pattern:
+    """Return the smallest subtree that has all these points."""
     start = points[0].path
     while not all(point.path.is_below(start) for point in points):
         start = start.parent
-    return start
+    return Pattern.below(start)
 
 
 def label_of(path: Path) -> str:

@@ -202,7 +202,7 @@ class _Reader:
         found = _NAMED_TIME.fullmatch(text)
         if found is None or not ("." in found["name"] or self._names.is_known(found["name"])):
             return None
-        path = self._names.inputs[found["name"]] = self._names.target("at", found["name"])
+        path = self._names.inputs[found["name"]] = self._names.reading("at", found["name"])
         if self._names.domain(path).type not in (None, "text", "time"):
             raise AttributeProblem("at", f"{path} is not a time: give it the kind time_of_day")
         offset_s = read_seconds({"at": found["offset"] or 0}, "at")

@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 from typing import Any, Final
 
 from kvagents.framework import AttributeProblem, Config, Problem, as_path, attribute_errors, attribute_path, read_path
 from kvagents.framework.planning.expression import Expression, names_in
 from kvagents.framework.planning.moments import DAYS
-from kvagents.rules.catalogue import Catalogue, Selection
+from kvagents.rules.catalogue import PARTS, Catalogue, Selection, pattern_of
+from kvagents.rules.rooms import HOME, Match
 from kvagents.rules.rule import AGGREGATES, FIELD, MAX_MEMBERS, OWN_NAMES, Aggregate
 from kvnode.core.path import Path
+from kvnode.data._devices.lookup import commanded_part
 from kvnode.data.literals import ANYTHING, MISFIT, UNMATCHED, WORDS, Domain
 
 _OWN_DOMAINS: Final = {"hour": Domain(unit="h"), "sun": Domain(unit="°"), "day_of_week": Domain(options=DAYS)}
@@ -27,9 +29,11 @@ class Names:
         self.inputs: Final[dict[str, Path | Aggregate]] = {}
         self.problems: Final[list[Problem]] = []
         self._path: Final = path
-        self._base: Final = read_path(config, path, "in")
+        place = config.attribute(path, "in") if config.above(path, "in") is not None else None
+        self._room: Final = self.catalogue.room(place) if isinstance(place, str) else None
+        self._base: Final = read_path(config, path, "in") if self._room is None else self._room.path
         self.use: Final = {str(name): self._used(str(name), text) for name, text in own.get("use", {}).items()}
-        self.when: Final = self.target("when", own["when"]) if "when" in own else None
+        self.when: Final = self.reading("when", own["when"]) if "when" in own else None
 
     def report(self, key: str, message: str, code: str = MISFIT) -> None:
         """Note a problem below the rule's entry, because one at the entry would mean that the rule does not run."""
@@ -42,8 +46,10 @@ class Names:
         return what.domain if what.how in ("min", "max", "mean") else ANYTHING
 
     def is_known(self, name: str) -> bool:
-        """Return True if a name without dots is in ``use``, or is a declared point below ``in``."""
-        return name in self.use or (self._base is not None and self._base / (name,) in self.catalogue)
+        """Return True if a name without dots is in ``use``, or is a declared point or a device of ``in``."""
+        if name in self.use or self._in_room(name):
+            return True
+        return self._base is not None and self.catalogue.main_of(self._base / (name,)) in self.catalogue
 
     def select(self, key: str, text: str) -> Selection:
         """Resolve a pattern, or ``KIND in PLACE``."""
@@ -82,28 +88,86 @@ class Names:
             text=f"{how} {text}",
         )
 
+    def _in_room(self, name: str, *, to_set: bool = False) -> list[Match]:
+        first, dot, _ = name.partition(".")
+        if self._room is None or first in self.use or (dot and self.catalogue.is_top(first)):
+            return []
+        return self._room.find(name, to_set=to_set)
+
+    def _ambiguous(self, key: str, name: str, matches: Sequence[Match]) -> AttributeProblem:
+        assert self._room is not None
+        paths = ", ".join(str(match.device.path if match.is_whole else match.part.path) for match in matches)
+        return AttributeProblem(key, f"{name} could be several things in {self._room.name}: name one of {paths}")
+
     def _find(self, key: str, name: str) -> Path | Aggregate:
+        """Resolve a name that is read. Several sensors or lamps of a room count as ``any``."""
+        matches = self._in_room(name)
+        if not matches:
+            found = self._written_as(key, name)
+            return self.catalogue.main_of(found) if isinstance(found, Path) else found
+        points = [match.part.point for match in matches]
+        if len(points) == 1:
+            return points[0].path
+        can_combine = all(match.device.type.name == "light" or match.part.point.command is None for match in matches)
+        if not can_combine or any(Domain.of(point).type != "boolean" for point in points):
+            raise self._ambiguous(key, name, matches)
+        paths = [point.path for point in points]
+        text = f"any of {', '.join(map(str, paths))}"
+        return Aggregate("any", pattern_of(points), frozenset(paths), domain=Domain.of(points[0]), text=text)
+
+    def _written_as(self, key: str, name: str) -> Path | Aggregate:
         """Resolve a name through ``use``, or else as a child of ``in``. One with a dot is a full path."""
         if "." in name:
-            return attribute_path(key, name)
+            path = attribute_path(key, name)
+            is_part = len(path) == 2 and path[1] in PARTS and not (path[0] == HOME or self.catalogue.is_top(path[0]))
+            return self._plain(key, name, self._room.path / path) if self._room is not None and is_part else path
         if name in self.use:
             return self.use[name]
         if self._base is None:
-            raise AttributeProblem(key, f"unknown name {name}: set `in` to its parent path, or define it in `use`")
-        return self._base / (name,)
+            raise AttributeProblem(
+                key, f"unknown name {name}: set `in` to its room or parent path, or define it in `use`"
+            )
+        return self._plain(key, name, self._base / (name,))
+
+    def _plain(self, key: str, name: str, path: Path) -> Path:
+        """Return the path for a name that finds no device. In a room of adopted devices, that is likely a mistake."""
+        if self._room is not None and self._room.has_hardware and path not in self.catalogue:
+            self.report(key, self._room.lacks(name), UNMATCHED)
+        return path
+
+    def reading(self, key: str, name: Any) -> Path:
+        """Resolve a name to the one value that it stands for."""
+        return self.catalogue.main_of(self.target(key, name))
 
     def target(self, key: str, name: Any) -> Path:
         """Resolve a name to a single path. Text with a dot is a full path."""
         text = str(name)
+        if matches := self._in_room(text):
+            if len(matches) > 1:
+                raise self._ambiguous(key, text, matches)
+            return matches[0].part.path
         path = attribute_path(key, name)
-        if len(path) > 1:
+        if len(path) > 1 and self._room is None:
             return path
-        if "." in text and self._base is not None:  # a single element with an escaped dot
+        if "." in text and len(path) == 1 and self._base is not None:  # a single element with an escaped dot
             return self._base / path
-        found = self._find(key, text if text in self.use or not path else str(path[0]))
+        found = self._written_as(key, text if text in self.use or len(path) != 1 else str(path[0]))
         if isinstance(found, Aggregate):
             raise AttributeProblem(key, f"{text} combines several values ({found}); expected a single path")
         return found
+
+    def outputs(self, key: str, name: Any, value: Any) -> list[Path] | None:
+        """Resolve a name that is set to parts of the room's devices. Return None if it is not for the room to say.
+
+        Several lamps are all set. `value` is None unless it is a literal.
+        """
+        matches = self._in_room(str(name), to_set=True)
+        if not matches:
+            return None
+        if len(matches) > 1 and any(match.device.type.name != "light" for match in matches):
+            raise self._ambiguous(key, str(name), matches)
+        parts = (commanded_part(match.device, value) if match.is_whole else match.part for match in matches)
+        return [part.path for part in parts if part is not None]
 
     def expression(self, key: str, given: Any) -> Expression:
         """Parse an expression, and add its names to `inputs`."""

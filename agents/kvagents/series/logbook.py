@@ -24,6 +24,7 @@ from kvagents.series.sampling import TimedValue
 from kvagents.series.union import MS
 from kvnode.client import Change
 from kvnode.core.path import Path, PathError
+from kvnode.data._devices.roles import role_of
 from kvnode.data.holds import DEVICE, HOLDS, Intent, Mark, SafetyHold, is_automatic
 from kvnode.data.outcomes import unmarked
 from kvnode.data.points import Point
@@ -145,7 +146,8 @@ class Logbook:
         """Measurements have plots, and the intermediate results of programs interest nobody."""
         is_state = isinstance(item.value, (bool, str))
         if point.source is not None:
-            is_wanted = (is_state or point.source.set is not None) and point.source.category is None
+            is_everyday = role_of(point, self._catalogue.points.abouts).is_everyday
+            is_wanted = (is_state or point.source.set is not None) and is_everyday
         else:
             is_wanted = not is_automatic(item.author) or point.kind is not None
             is_wanted &= is_state or (point.kind is not None and point.kind.name in ("setpoint", "brightness", "cover"))

@@ -36,7 +36,7 @@ if TYPE_CHECKING:
 @click.option("--details", is_flag=True, help="Also print dot, time, author, and all concurrent versions.")
 @template_option
 async def get(console: Console, path: tuple[Path, ...], details: bool, template: str | None) -> None:
-    """Print the value at PATH.
+    """Print the value at PATH, or the main part of the device at PATH.
 
     Text is printed unchanged, and other values as JSON. --format json always prints JSON. If there is no value, the
     exit code is 1. A value that cannot be trusted, because its device is lost or its lease has expired, is still
@@ -64,10 +64,12 @@ async def get(console: Console, path: tuple[Path, ...], details: bool, template:
 async def _read(link: CommandSession, path: Path) -> tuple[Reading, Verdict | None]:
     """Read a value, and warn if it cannot be trusted. The verdict is None unless an agent provides it."""
     from kvnode.client import NotFound
-    from kvnode.client.points import load_points
+    from kvnode.client.points import load_points, main_part
 
     with link.limit():
         points = await load_points(link.client, [path])
+        if path not in points.sources and (meant := await main_part(link.client, path)) != path:
+            path, points = meant, await load_points(link.client, [meant])
         try:
             reading = await existing(link, path)
         except (NotFound, CliError):

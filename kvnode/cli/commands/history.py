@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import UTC, datetime
+from datetime import UTC, datetime, tzinfo
 from typing import TYPE_CHECKING, Final
 
 import asyncclick as click
@@ -28,15 +28,16 @@ if not TYPE_CHECKING:
 LIMIT: Final = 20
 
 
-def _time(text: str) -> datetime:
+def time_in(text: str, zone: tzinfo | None = None) -> datetime:
+    """Parse a time that was typed in `zone`, or else in the machine's. Raises ValueError."""
     try:
-        return typed_time(text, datetime.now(UTC)).astimezone(UTC)
+        return typed_time(text, datetime.now(UTC), zone).astimezone(UTC)
     except (ValueError, OverflowError):
         forms = "write how long ago (2h, 7d), or 2026-01-31 or 2026-01-31T12:30"
         raise ValueError(f"{text!r} is not a time; {forms}") from None
 
 
-TIME: Final = ParsedParam("time", _time)
+TIME: Final = ParsedParam("time", time_in)
 """A point in time: a duration ago, or a date and time."""
 
 

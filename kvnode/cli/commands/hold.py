@@ -34,8 +34,13 @@ async def hold(console: Console, path: Path, value: str, as_text: bool, length_s
     The device's agent counts the time. Another person's command, a wall switch and kv release end the hold early, and a
     safety rule overrules it. The exit code is 1 unless the command was carried out.
     """
+    from kvnode.client.points import fitted, load_commanded
+
     parsed = await value_of(value, as_text)
     async with console.session() as link:
+        with link.limit():
+            points, path = await load_commanded(link.client, path, parsed)
+        parsed = fitted(points, path, parsed)
         result = await link.client.hold(path, parsed, length_s, timeout=link.timeout_s)
     _print(console, path, f"{path} = {short_value(parsed)} for {time_left(length_s)}", result)
 

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import asyncclick as click
 
 from kvnode.cli.command import command
-from kvnode.cli.commanding import command_point
+from kvnode.cli.commanding import command_point, typed_for
 from kvnode.cli.console import Console
 from kvnode.cli.durations import DURATION
 from kvnode.cli.errors import complain
@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     "set",
     examples=(
         "kv set home.attic.temp 21.5",
+        "kv set home.hall_lamp on",
         'kv set home.hall.light \'{"on": true, "level": 40}\'',
         "kv set home.note --string 'back at 12:30'",
         "kv set home.attic.temp -5 --ack all --timeout 10",
@@ -58,7 +59,8 @@ async def set_(
     """Write VALUE at PATH, or command the device that PATH stands for.
 
     VALUE is parsed as JSON, or else as a plain YAML 1.2 scalar: 21.5 is a number, true is a boolean, on and 12:30 are
-    text. An empty VALUE is null. --string always treats it as text. Use - to read it from standard input.
+    text. An empty VALUE is null. --string always treats it as text. Use - to read it from standard input. If PATH has a
+    kind, VALUE is read as that kind requires, so on is true for a switch, and a VALUE that does not fit is refused.
 
     If an agent takes commands for PATH, kv set waits for the outcome, and fails unless the command was carried out.
     --raw writes the value itself instead, and so do --expect and --if-absent. An entry below agent or @ that its reader
@@ -68,8 +70,8 @@ async def set_(
     reach that node then show the value as stale. --if-changed skips the write if the value is unchanged, and prints the
     existing version.
     """
-    from kvnode.client.points import load_commanded
-    from kvnode.data.literals import Domain, word_of
+    from kvnode.client.points import load_commanded, load_subtree
+    from kvnode.data.about import ABOUT
     from kvnode.data.points import Points
 
     wanted = expected(expect, if_absent)
@@ -77,23 +79,25 @@ async def set_(
 
     async def write(link: CommandSession) -> Written:
         return await link.client.set(
-            path, parsed, ack=ack, timeout=link.timeout_s, expect=wanted, ttl=ttl, if_changed=if_changed
+            point, parsed, ack=ack, timeout=link.timeout_s, expect=wanted, ttl=ttl, if_changed=if_changed
         )
 
     out = console.output()
     async with console.session() as link:
         with link.limit():
             is_plain = raw or wanted is not None
-            points, point = (Points(), path) if is_plain else await load_commanded(link.client, path)
+            points, point = (Points(), path) if is_plain else await load_commanded(link.client, path, parsed)
+            if is_plain and not raw and path[:1] != ("@",):
+                await load_subtree(link.client, points, ABOUT / path, 0)
+        if not as_text:
+            parsed = typed_for(points, point, parsed, value)
         source = points.sources.get(point)
         if source is not None and (point != path or source.set not in (None, path)):
-            if not as_text and word_of(parsed) is not None and Domain.of(points.point(point)).type == "boolean":
-                parsed = word_of(parsed)
             await command_point(link, out, points, point, parsed, ack=ack, ttl=ttl, if_changed=if_changed)
             return
-        may_be_typo = out.human and not is_plain and source is None and len(path) > 1
+        may_be_typo = out.human and not is_plain and source is None and point == path and len(path) > 1
         meant = await similar_output(link, path) if may_be_typo else None
-        await write_and_print(link, out, path, write, f"{path} = {short_value(parsed)}")
+        await write_and_print(link, out, point, write, f"{point} = {short_value(parsed)}")
         if meant is not None:
             complain(f"{path} is a new value, not a device; did you mean {meant}?")
         if source is not None and source.set is None:

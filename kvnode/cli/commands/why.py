@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime, timedelta, tzinfo
 from typing import TYPE_CHECKING, Any, Final
 
 import asyncclick as click
@@ -10,6 +10,7 @@ import asyncclick as click
 from kvnode.cli.command import command
 from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit
+from kvnode.cli.parsed import ParsedParam
 from kvnode.cli.render import short_value
 from kvnode.cli.rows import lease_text, path_argument
 from kvnode.core.path import Path
@@ -17,11 +18,12 @@ from kvnode.data.holds import DEVICE
 from kvnode.data.text.times import age, rfc3339
 from kvnode.data.text.value_text import to_data
 
-from .history import TIME, no_past, shown
+from .history import no_past, shown, time_in
+from .why_answer import answer, clock, house_zone, writer_of
 from .why_cause import cause_of
 
 if TYPE_CHECKING:
-    from kvnode.client import History, Recorded, Sibling
+    from kvnode.client import Client, History, Recorded
 
 LIMIT: Final = 100
 """The number of earlier versions to search for those that were replaced."""
@@ -37,14 +39,27 @@ REASONS: Final = {
 }
 
 
+def _checked_time(text: str) -> str:
+    """Keep the text of a time until the house's zone is known."""
+    time_in(text)
+    return text
+
+
 @command(
     "why",
     examples=("kv why home.heating.set", "kv why home.hall.lamp --at 03:00", "kv why home.heating.set --format json"),
 )
 @path_argument
-@click.option("--at", type=TIME, metavar="TIME", help="Explain an earlier time: 03:00, yesterday 23:15, 2h.")
-async def why(console: Console, path: Path, at: datetime | None) -> None:
+@click.option(
+    "--at",
+    type=ParsedParam("time", _checked_time),
+    metavar="TIME",
+    help="Explain an earlier time: 03:00, yesterday 23:15, 2h.",
+)
+async def why(console: Console, path: Path, at: str | None) -> None:
     """Show why PATH has its value: who wrote it, on which node, when, and after which other changes.
+
+    The first line is the answer. Times are in the house's zone, and the path of a device stands for its main part.
 
     "after" lists the changes to this path that the writer knew of, by node and number, until all members have them.
     Replaced versions are shown if the node kept them (see kv history). If there are concurrent versions, the policy
@@ -55,12 +70,16 @@ async def why(console: Console, path: Path, at: datetime | None) -> None:
 
     With --at, the answer comes from the logbook of the series agent: the value at that time, and its cause.
     """
+    from kvnode.client.points import main_part
+
     out = console.output()
-    if at is not None:
-        line = await _logged(console, path, at)
-        out.one(line, lambda: "\n".join(_past_lines(line)))
-        return
     async with console.client() as client:
+        zone = await house_zone(client)
+        path = await main_part(client, path)
+        if at is not None:
+            line = await _logged(client, path, time_in(at, zone))
+            out.one(line, lambda: "\n".join(_past_lines(line, zone)))
+            return
         found = await client.history(path, limit=LIMIT)
         cause = await cause_of(client, path, found.current[0].version.author if found.current else "")
     if not found.current and cause.verdict is None:
@@ -69,17 +88,18 @@ async def why(console: Console, path: Path, at: datetime | None) -> None:
     row = why_row(found) | ({"cause": cause_row} if cause_row else {})
     if cause.verdict is not None:
         row |= cause.verdict.row()
-    lines = _lines(found) if found.current else [f"{path} has no value"]
-    out.one(row, lambda: "\n".join([*lines, *cause.lines(datetime.now(UTC))]))
+    now = datetime.now(UTC)
+    state = _value(found.current[0]) if found.current else "has no value"
+    first = f"{path} {state}: {answer(found.current[0].version if found.current else None, cause, now, zone)}"
+    out.one(row, lambda: "\n".join([first, *_lines(found, now, zone), *cause.lines(now)]))
 
 
-async def _logged(console: Console, path: Path, at: datetime) -> dict[str, Any]:
+async def _logged(client: Client, path: Path, at: datetime) -> dict[str, Any]:
     from .why_agents import logbook_of
 
     if at > datetime.now(UTC):
         raise CliError("--at: that time has not come yet; for last night, write: yesterday 23:15", Exit.USAGE)
-    async with console.session() as link:
-        lines = await logbook_of(link.client, path, at + timedelta(milliseconds=1), 1, below=False)
+    lines = await logbook_of(client, path, at + timedelta(milliseconds=1), 1, below=False)
     if not lines:
         raise CliError(
             f"the logbook has nothing on {path} up to then; for readings, see kv series query", Exit.NOT_FOUND
@@ -87,12 +107,14 @@ async def _logged(console: Console, path: Path, at: datetime) -> dict[str, Any]:
     return lines[0]
 
 
-def _past_lines(line: dict[str, Any]) -> list[str]:
+def _past_lines(line: dict[str, Any], zone: tzinfo | None) -> list[str]:
     time = datetime.fromisoformat(line["time"])
     by = {"": "unknown", DEVICE: "no command: it was changed at the device, or by another controller"}
+    who = {"": "it changed", DEVICE: "it was changed at the device"}.get(line["by"], f"{line['by']} set it")
+    reason = f" ({line['why']})" if line["why"] else ""
     lines = [
-        f"{line['path']} = {short_value(line['value'])}",
-        f"  since     {time.astimezone():%Y-%m-%d %H:%M:%S} ({age(time, datetime.now(UTC))})",
+        f"{line['path']} = {short_value(line['value'])}: {who} {clock(time, datetime.now(UTC), zone)}{reason}",
+        f"  since     {time.astimezone(zone):%Y-%m-%d %H:%M:%S} ({age(time, datetime.now(UTC))})",
         f"  by        {by.get(line['by'], line['by'])}",
     ]
     if line["why"]:
@@ -123,11 +145,10 @@ def replaced(found: History, recorded: Recorded) -> list[Recorded]:
     return [other for other in found.past if other.replaced_by == recorded.version.dot]
 
 
-def _lines(found: History) -> list[str]:
-    now = datetime.now(UTC)
-    lines = [f"{found.path} {_value(found.current[0])}"]
+def _lines(found: History, now: datetime, zone: tzinfo | None) -> list[str]:
+    lines = []
     for recorded in found.current:
-        lines += _version_lines(found, recorded, now)
+        lines += _version_lines(found, recorded, now, zone)
     if found.reading is not None and found.reading.lease is not None:
         lines.append(f"  lease     {lease_text(found.reading, now)}")
     if len(found.current) > 1:
@@ -140,20 +161,15 @@ def _value(recorded: Recorded) -> str:
     return "deleted" if recorded.version.deleted else f"= {shown(recorded)}"
 
 
-def _writer(version: Sibling) -> str:
-    """Name the writer: the user that the node has authenticated, if the author's own label does not say it."""
-    label = version.author or "an unnamed client"
-    if version.principal is None or label.replace("/", "-").startswith(version.principal):
-        return label
-    return f"{version.principal} ({label})"
-
-
-def _version_lines(found: History, recorded: Recorded, now: datetime) -> list[str]:
+def _version_lines(found: History, recorded: Recorded, now: datetime, zone: tzinfo | None) -> list[str]:
     version = recorded.version
+    written = (
+        rfc3339(version.time) if zone is None else version.time.astimezone(zone).isoformat(timespec="milliseconds")
+    )
     lines = [] if recorded is found.current[0] else [f"concurrent version: {shown(recorded)}"]
     lines += [
-        f"  written   {rfc3339(version.time)} ({age(version.time, now)})",
-        f"  by        {_writer(version)}, at node {version.node}",
+        f"  written   {written} ({age(version.time, now)})",
+        f"  by        {writer_of(version)}, at node {version.node}",
         f"  change    {version.dot}",
     ]
     if recorded.knowing:

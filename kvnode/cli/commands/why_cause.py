@@ -56,7 +56,7 @@ class Cause:
             since = "" if self.verdict.since is None else f"  ({age(self.verdict.since, now)})"
             yield f"  quality   {self.verdict}{since}"
         if self.decision:
-            yield f"  decides   {_decider(self.decision, now)}"
+            yield f"  decides   {decider(self.decision, now)}"
         if self.command is not None:
             by = f"by {unmarked(self.command.author) or 'an unnamed client'}, {age(self.command.time, now)}"
             yield f"  command   {self.command.path} = {short_value(self.command.value)}  ({by})"
@@ -76,7 +76,8 @@ class Cause:
                 yield f"    {name} = {short_value(found.get('value'))}  {_origin(found, now)}".rstrip()
 
 
-def _decider(decision: Mapping[str, Any], now: datetime) -> str:
+def decider(decision: Mapping[str, Any], now: datetime) -> str:
+    """Describe the hold or the choice in force."""
     who, value = decision["who"] or "an unnamed client", short_value(decision["value"])
     since = f"  ({age(datetime.fromisoformat(decision['since']), now)})" if "since" in decision else ""
     if decision["level"] == "safety":

@@ -43,7 +43,7 @@ class DeviceLookup:
         if not path or path in self._points.sources:
             return None
         if (device := self._below(path).get(path)) is not None:
-            return device.main
+            return None if _is_own_switch(device) else shown_part(device)
         above = None if self._points.is_point(path) else self.device_above(path)
         return None if above is None or path[-1] not in above.type.parts else above.part(str(path[-1]))
 
@@ -97,6 +97,18 @@ class DeviceLookup:
             found.append(path := waiting.pop())
             waiting += self._children.get(path, ())
         return [path for path in found if self._points.is_point(path)]
+
+
+def _is_own_switch(device: Device) -> bool:
+    """Return True for a light or a fan whose switch can only be the plain value at its path."""
+    is_declared = any(part.point.source and part.point.source.device for part in device.parts)
+    return device.type.name in ("light", "fan") and device.part("switch") is None and not is_declared
+
+
+def shown_part(device: Device) -> Part | None:
+    """Return the part that says what a device does. The relay of a door does not say whether it is open."""
+    is_trigger = device.main is not None and device.main.name == "trigger"
+    return (device.part("contact") if is_trigger else None) or device.main
 
 
 def commanded_part(device: Device, value: Any) -> Part | None:

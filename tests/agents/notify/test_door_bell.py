@@ -22,8 +22,8 @@ def test_the_bell_rings_the_phone_and_opens_the_door(secured: SecuredHouse):
             "agent.notify.house.other": {"webhook": other.url},
             "agent.rules.house.bell": RULES["bell"],
             "agent.rules.house.guest": RULES["guest"],
-            "home.door.bell": False,
-            "home.door.expected": True,
+            "home.entrance.bell": False,
+            "home.entrance.expected": True,
         }.items():
             kv("set", path, json.dumps(value))
         assert "the agent is not running" in kv("notify", "test", "phone", code=3).err
@@ -32,20 +32,20 @@ def test_the_bell_rings_the_phone_and_opens_the_door(secured: SecuredHouse):
         for path in ("notify.house.phone", "notify.house.other", "rules.house.bell", "rules.house.guest"):
             secured.wait_for(f"@.{path}")
 
-        kv("set", "home.door.bell", "true")
+        kv("set", "home.entrance.bell", "true")
         secured.wait_for("@.notify.house.phone", lambda state: state["sent"] == 1)
         kv("notify", "test", "phone")
         assert f"--allow {other.host}" in kv("notify", "test", "other", code=3).err
         kv("notify", "send", "Dinner", "is", "ready")
         secured.wait_for("@.notify.house.phone", lambda state: state["sent"] == 2)
-        secured.wait_for("home.door.opener", lambda value: value is False)
+        secured.wait_for("home.entrance.opener", lambda value: value is False)
 
     texts = [request.body.decode() for request in phone.requests]
     assert texts == ["Somebody is at the door", "The channel house.phone works.", "Dinner is ready"]
     assert not other.requests
     rows = kv("notify", "list", "--format", "jsonl").lines
     assert [(row["sent"], row["problem"] is None) for row in rows] == [(0, False), (2, True)]
-    cause = kv("why", "home.door.opener", "--format", "json").json["cause"]["rule"]
+    cause = kv("why", "home.entrance.opener", "--format", "json").json["cause"]["rule"]
     assert (cause["name"], cause["run"]["inputs"]["expected"]["value"]) == ("house.guest", True)
     assert "value and expected is true" in kv("rules", "trace", "guest").out
     kv("grant", "guest", "read", "agent.rules.#")

@@ -31,8 +31,10 @@ def house(*names: str, now: str = "00:00", **values: Any) -> House:
 
 
 def test_all_of_them_go_together():
-    lamps = {f"home.{room}.lamp": "light" for room in ("hall", "stairs", "porch", "living", "bed", "den", "desk")}
-    others = {"home.bed.alarm": "time_of_day", "home.bed.window": "open", "home.door.battery": "battery"}
+    lamps = {
+        f"home.{room}.lamp": "light" for room in ("hall", "stairs", "porch", "living_room", "bedroom", "den", "office")
+    }
+    others = {"home.bedroom.alarm": "time_of_day", "home.bedroom.window": "open", "home.entrance.battery": "battery"}
     assert len(RULES) == 30
     assert problems(RULES, about={**lamps, **others, "home.den.lamp.brightness": "brightness"}) == []
 
@@ -65,12 +67,12 @@ def test_the_porch_light():
 
 
 def test_shade_against_the_heat():
-    home = house("shade", living__sunlight=0, living__temp=25, living__blind=100)
+    home = house("shade", living_room__sunlight=0, living_room__temp=25, living_room__blind=100)
     for clock, light in {"12:00": 60000, "12:05": 30000, "12:06": 60000, "13:00": 10000, "13:10": 50000}.items():
-        home.set(clock, "home.living.sunlight", light)
-    home.set("18:00", "home.living.sunlight", 5000)
+        home.set(clock, "home.living_room.sunlight", light)
+    home.set("18:00", "home.living_room.sunlight", 5000)
     home.until("20:00")
-    assert home.log() == ["12:16:00 home.living.blind = 20", "18:20:00 home.living.blind = 100"]
+    assert home.log() == ["12:16:00 home.living_room.blind = 20", "18:20:00 home.living_room.blind = 100"]
 
 
 def test_nobody_at_home():
@@ -92,18 +94,18 @@ def test_the_fridge_is_open():
 
 
 def test_the_washing_is_done():
-    home = house("washing", cellar__washer=0, cellar__energy=5)
+    home = house("washing", cellar__washer__power=0, cellar__washer__energy=5)
     for clock, power in {"09:00": 2000, "09:30": 2, "09:31": 300, "10:00": 1}.items():
-        home.set(clock, "home.cellar.washer", power)
+        home.set(clock, "home.cellar.washer.power", power)
     home.until("12:00")
     assert home.log() == ["09:00:00 home.cellar.start = 5", "10:03:00 home.notify ! Washing done, 0.0 kWh"]
 
 
 def test_blinds_up_in_the_morning():
-    home = house("blinds", bed__blind=0)
+    home = house("blinds", bedroom__blind=0)
     home.until("23:00")
     home.advance(home.now.replace(day=8))  # Friday, a weekend, and Monday morning is still to come
-    assert home.log() == ["07:00:00 home.bed.blind = 100"] * 3
+    assert home.log() == ["07:00:00 home.bedroom.blind = 100"] * 3
 
 
 def test_water_the_garden():
@@ -116,24 +118,24 @@ def test_water_the_garden():
 
 
 def test_a_button_for_a_lamp():
-    home = house("button", desk__button=False, desk__lamp=False)
+    home = house("button", office__button=False, office__lamp=False)
     for clock, pressed in {"08:00": True, "08:00:01": False, "09:00": True, "09:00:01": False}.items():
-        home.set(clock, "home.desk.button", pressed)
-    assert home.log() == ["08:00:00 home.desk.lamp = True", "09:00:00 home.desk.lamp = False"]
+        home.set(clock, "home.office.button", pressed)
+    assert home.log() == ["08:00:00 home.office.lamp = True", "09:00:00 home.office.lamp = False"]
 
 
 def test_the_door_bell():
-    home = house("bell", "guest", door__bell=False, door__expected=False)
-    home.set("10:00", "home.door.bell", True)
+    home = house("bell", "guest", entrance__bell=False, entrance__expected=False)
+    home.set("10:00", "home.entrance.bell", True)
     assert home.log() == ["10:00:00 home.notify ! Somebody is at the door"]
-    home.set("11:00", "home.door.bell", False)
-    home.set("15:00", "home.door.expected", True)
-    home.set("15:10", "home.door.bell", True)
+    home.set("11:00", "home.entrance.bell", False)
+    home.set("15:00", "home.entrance.expected", True)
+    home.set("15:10", "home.entrance.bell", True)
     home.until("16:00")
     assert home.log() == [
         "15:10:00 home.notify ! Somebody is at the door",
-        "15:10:00 home.door.opener = True",
-        "15:10:03 home.door.opener = False",
+        "15:10:00 home.entrance.opener = True",
+        "15:10:03 home.entrance.opener = False",
     ]
 
 

@@ -141,6 +141,11 @@ def test_the_members_of_a_group_are_devices():
     assert devices[P("home.all")].row()["members"] == ["home.a", "home.b"]
 
 
+def test_a_plain_value_with_a_brightness_below_it_stays_the_switch():
+    points = house({"home.lamp.brightness": "brightness"}, {"home.lamp": {"kind": "light"}})
+    assert points.commanded(P("home.lamp"), True) == points.main_of(P("home.lamp")) == P("home.lamp")
+
+
 def test_a_device_that_is_gone_no_longer_answers():
     points = house({"home.plug.switch": "switch"}, path="home.plug")
     assert points.main_of(P("home.plug")) == P("home.plug.switch")

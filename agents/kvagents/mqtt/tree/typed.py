@@ -20,6 +20,7 @@ from kvagents.mqtt.tree.retained import RetainedIndex
 from kvnode.client import Change
 from kvnode.core.path import Path
 from kvnode.data.errors import ERRORS
+from kvnode.data.literals import Domain
 from kvnode.data.outcomes import COMMANDS
 from kvnode.data.points import Points
 from kvnode.data.quality import LONGEST_VERDICT
@@ -110,7 +111,11 @@ class TypedValues:
         if path in self._commanded and (type_ := self._type(self._commanded[path])) is not None:
             with suppress(ValueError):
                 return typed_value(payload, type_)
-        return typed_value(payload, self._type(path) or self._types.get(path))
+        value = typed_value(payload, self._type(path) or self._types.get(path))
+        is_helper = path in self._points.abouts and path not in self._points.sources
+        if is_helper and type(value) in (int, float):
+            Domain.for_writing(self._points.point(path)).within_limits(value)
+        return value
 
     def message(self, topic: str, change: Change, now: float) -> Message:
         """Convert a value to a retained message that expires when the value becomes stale."""

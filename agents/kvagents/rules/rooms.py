@@ -1,0 +1,140 @@
+"""Finds the values that a name stands for in a room, such as ``lamp`` or ``window`` with ``in: Hall``. Pure."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from typing import Final, NamedTuple
+
+from kvnode.core.path import Path
+from kvnode.data._devices import Device, Part
+from kvnode.data._devices.lookup import shown_part
+from kvnode.data.kinds import device_types, kinds
+from kvnode.data.text.spelling import did_you_mean
+
+HOME: Final = "home"
+_KINDS: Final = {
+    "motion": ("motion", "presence"),
+    "presence": ("motion", "presence"),
+    "window": ("open",),
+    "door": ("open",),
+    "temp": ("temperature",),
+    "lux": ("illuminance",),
+    "sunlight": ("illuminance",),
+    "wind": ("wind_speed",),
+}
+"""The names that find other kinds than their own."""
+_COLLECTIVE: Final = ("motion", "presence", "window", "door", "leak", "smoke")
+"""These find all such sensors, even if one of them has that name."""
+_OPENINGS: Final = {
+    "window": re.compile(r"\bwindows?\b|fenster"),
+    "door": re.compile(r"\b(door|gate)s?\b|tür|tuer|tor\b"),
+    "": re.compile(r"\b(fridge|freezer|cupboard|cabinet|drawer|mailbox|letterbox)\b|schrank|briefkasten"),
+}
+"""Contact sensors do not say what they are fixed to, so their names decide."""
+
+
+class Match(NamedTuple):
+    """A device, with the part that a name finds. With `is_whole`, the name means the device as such."""
+
+    device: Device
+    part: Part
+    is_whole: bool = False
+
+    @property
+    def takes_commands(self) -> bool:
+        """True if the name can be set."""
+        part = self.device.main if self.is_whole else self.part
+        return part is not None and part.point.command is not None
+
+
+class Room:
+    """The `devices` of the room `name`."""
+
+    def __init__(self, name: str, devices: Sequence[Device]) -> None:
+        self.name: Final = name
+        self._devices: Final = [device for device in devices if device.is_everyday]
+        self.path: Final = Path((HOME, _slug(name)) if name[:1].isupper() else (name,))
+        """The parent of the plain values for which a name stands if it finds no device."""
+        sources = (part.point.source for device in devices for part in device.parts)
+        self.has_hardware: Final = any(source is not None and source.device is not None for source in sources)
+
+    def find(self, name: str, *, to_set: bool = False) -> list[Match]:
+        """Resolve a type, a device's name, a kind, or a word of a name. ``NAME.PART`` finds a part of the result."""
+        first, _, part_name = name.casefold().partition(".")
+        for search in (self._by_type, self._by_name, self._by_kind, self._by_word):
+            matches = search(first)
+            if part_name:
+                parts = ((match.device, match.device.part(part_name)) for match in matches)
+                matches = [Match(device, part) for device, part in parts if part is not None]
+            if to_set:
+                matches = [match for match in matches if match.takes_commands]
+            if matches:
+                return [match for match in matches if not match.device.members] or matches
+        return []
+
+    def lacks(self, name: str) -> str:
+        """Say that a name finds nothing."""
+        names = sorted({self._own_name(device) for device in self._devices})
+        return f"{self.name} has no {name}{did_you_mean(name, names) or f'; it has {_listed(names)}'}"
+
+    def _by_type(self, name: str) -> list[Match]:
+        types = {type.name for type in device_types().values() if name == type.name or name in type.words}
+        # A blind that is a way into the house opens only for its own name.
+        devices = (one for one in self._devices if one.type.name in types and one.is_entrance <= one.type.is_entrance)
+        matches = _wholes(list(devices))
+        named = [match for match in matches if name in self._names(match.device)]
+        return named if named and "light" not in types else matches
+
+    def _by_name(self, name: str) -> list[Match]:
+        if name in _COLLECTIVE and self._by_kind(name):
+            return []
+        return _wholes([device for device in self._devices if name in self._names(device)])
+
+    def _by_kind(self, name: str) -> list[Match]:
+        wanted = _KINDS.get(name, (name,) if name in kinds() else ())
+        matches = [
+            Match(device, part)
+            for device in self._devices
+            for part in device.parts
+            if part.point.kind_name in wanted and part.role.is_everyday
+            if device.type.name != "person" and (part.point.command is None or not device.is_entrance)
+        ]
+        if name in _OPENINGS:
+            return [match for match in matches if _opening_of(match.device) in (name, None)]
+        if all(match.part.point.kind and match.part.point.kind.type == "boolean" for match in matches):
+            return matches
+        return [match for match in matches if match.part is match.device.main] or matches  # a thermometer comes first
+
+    def _by_word(self, name: str) -> list[Match]:
+        if name in _KINDS:  # "Window blind" is not a window
+            return []
+        words = {name, "doorbell"} if name == "bell" else {name}
+        return _wholes([device for device in self._devices if words & set(_slug(device.name).split("_"))])
+
+    def _names(self, device: Device) -> set[str]:
+        return {str(device.path[-1]).casefold(), _slug(device.name), self._own_name(device)}
+
+    def _own_name(self, device: Device) -> str:
+        return _slug(device.name).removeprefix(f"{_slug(self.name)}_")
+
+
+def _wholes(devices: Sequence[Device]) -> list[Match]:
+    parts = ((device, shown_part(device)) for device in devices)
+    return [Match(device, part, is_whole=True) for device, part in parts if part is not None]
+
+
+def _opening_of(device: Device) -> str | None:
+    """Return what a contact is fixed to: a window, a door, something else (empty), or None if nothing says so."""
+    if device.is_entrance:
+        return "door"
+    words = _slug(f"{device.name} {device.path[-1]}").replace("_", " ")
+    return next((opening for opening in ("", "window", "door") if _OPENINGS[opening].search(words)), None)
+
+
+def _slug(text: str) -> str:
+    return re.sub(r"[\W_]+", "_", text.casefold()).strip("_")
+
+
+def _listed(names: Sequence[str], most: int = 12) -> str:
+    return ", ".join(names[:most]) + (", ..." if len(names) > most else "") or "no device for everyday use"

@@ -1,0 +1,94 @@
+"""Words the first line of ``kv why``, with times in the house's zone."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from datetime import datetime, tzinfo
+from typing import TYPE_CHECKING, Any, Final
+from zoneinfo import ZoneInfo
+
+from kvnode.cli.render import short_value
+from kvnode.core.path import Path
+from kvnode.data.holds import DEVICE
+from kvnode.data.outcomes import Outcome, unmarked
+
+from .why_cause import Cause, decider
+
+if TYPE_CHECKING:
+    from kvnode.client import Client, Sibling
+
+_AGENTS: Final = Path(("agent",))
+
+
+async def house_zone(client: Client) -> tzinfo | None:
+    """Return the zone in the house's files, or else that of an agent. None stands for the machine's."""
+    from kvnode.client import Refused
+    from kvnode.client.points import visible
+    from kvnode.data.applied import RECORD
+
+    record = await visible(client, RECORD)
+    if zone := _zone_in(record and record.value):
+        return zone
+    with suppress(Refused):
+        async with client.tree(_AGENTS, depth=2) as rows:
+            return next(filter(None, [_zone_in(row.value) async for row in rows]), None)
+    return None
+
+
+def _zone_in(entry: Any) -> tzinfo | None:
+    with suppress(KeyError, ValueError, TypeError, OSError):
+        return ZoneInfo(entry["zone"])
+    return None
+
+
+def clock(time: datetime, now: datetime, zone: tzinfo | None) -> str:
+    """Format a time in `zone`, with its date unless that is today."""
+    local = time.astimezone(zone)
+    day = "" if local.date() == now.astimezone(zone).date() else f" on {local:%Y-%m-%d}"
+    return f"at {local:%H:%M:%S %Z}{day}"
+
+
+def writer_of(version: Sibling) -> str:
+    """Name the writer: the user that the node has authenticated, if the author's own label does not say it."""
+    return _who(version.author, version.principal)
+
+
+def _who(author: str, principal: str | None) -> str:
+    label = author or "an unnamed client"
+    if principal is None or label.replace("/", "-").startswith(principal):
+        return label
+    return f"{principal} ({label})"
+
+
+def answer(version: Sibling | None, cause: Cause, now: datetime, zone: tzinfo | None) -> str:
+    """Say in one sentence who or what has caused a value, when, and what is wrong with it, if anything."""
+    clauses = [] if version is None else [_origin(version, cause, now, zone)]
+    if cause.command is not None and cause.result is not None and not cause.result.is_carried_out:
+        clauses.append(f"the command {short_value(cause.command.value)} is not carried out ({cause.result})")
+    if cause.verdict is not None and not cause.verdict.is_fresh:
+        clauses.append(f"it is {cause.verdict}")
+    return "; ".join(clauses)
+
+
+def _origin(version: Sibling, cause: Cause, now: datetime, zone: tzinfo | None) -> str:
+    decision, command = cause.decision, cause.command
+    if decision.get("level") == "safety" or "until" in decision:
+        return decider(decision, now)
+    written = clock(version.time, now, zone)
+    if decision.get("who") == DEVICE:
+        since = clock(datetime.fromisoformat(decision["since"]), now, zone) if "since" in decision else written
+        return f"it was changed at the device {since}"
+    if command is not None:
+        is_adjusted = cause.result is not None and cause.result.outcome is Outcome.ADJUSTED
+        took = cause.result.took if cause.result is not None and is_adjusted else command.value
+        if took != version.value:
+            return f"{writer_of(version)} reported it {written}"
+        return _deed(cause, _who(unmarked(command.author), command.principal), "set", clock(command.time, now, zone))
+    verb = "deleted" if version.deleted else "set" if cause.verdict is None else "reported"
+    return _deed(cause, _who(unmarked(version.author), version.principal), verb, written)
+
+
+def _deed(cause: Cause, who: str, verb: str, time: str) -> str:
+    reason = cause.run.get("why") if cause.rule is not None else next(iter(cause.reasons), None)
+    deed = f"{who if cause.rule is None else f'the rule {cause.rule}'} {verb} it {time}"
+    return f"{deed} ({reason})" if reason else deed
