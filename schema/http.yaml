@@ -411,6 +411,7 @@ paths:
         - $ref: "#/components/parameters/pattern"
         - $ref: "#/components/parameters/depth"
         - {name: system, in: query, description: "Include the entries below @.", schema: {type: boolean}}
+        - {name: points, in: query, description: "Add the quality of each value.", schema: {type: boolean}}
       responses:
         "200":
           description: The events row (a StreamRow), uptodate, gap, problem and node.
@@ -841,6 +842,10 @@ components:
         cut: {type: boolean}
         conflict: {type: boolean}
         expired: {type: boolean}
+        quality: {type: string, enum: [fresh, stale, fault, lost, missing, unknown]}
+        reason: {type: string}
+        since: {$ref: "#/components/schemas/Time"}
+        status: {type: object, description: "For an agent's status: its plain fields, with the state as of now."}
     StreamMessage:
       type: object
       properties:

@@ -1,8 +1,7 @@
 """The judge: how far a value can be trusted, why, and since when. Pure.
 
 It weighs the value's age, its source, and the status of the source's agent. The status lists under ``down`` the
-configuration entries whose readings cannot be trusted. ``values.js`` of the web interface has a port; both pass
-``tests/agents/web/examples.json``.
+configuration entries whose readings cannot be trusted.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The examples of tests/agents/web/examples.json as entries, for the judge in Python and its port in JavaScript."""
+"""The examples of tests/agents/web/examples.json as entries, for the judge."""
 
 from __future__ import annotations
 

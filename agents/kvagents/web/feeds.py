@@ -7,7 +7,6 @@ viewer skips values instead of falling behind, so its memory use is bounded by t
 
 from __future__ import annotations
 
-import logging
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from itertools import islice
@@ -15,15 +14,12 @@ from typing import Any, Final, NamedTuple
 
 import anyio
 import msgspec
-from anyio.abc import TaskGroup
 
-from kvagents.web.problem import Problem, problem_of
-from kvnode.client import MISSING, Change, Client, FollowStream, Gap, KvError, Uptodate, WatchStream
+from kvagents.web.problem import Problem
+from kvnode.client import MISSING, Change, Client, FollowStream, Gap, Uptodate, WatchStream
 from kvnode.core.path import Path, Pattern
 from kvnode.data.text.times import rfc3339
 from kvnode.data.text.value_text import to_data
-
-log: Final = logging.getLogger(__name__)
 
 MAX_ROWS: Final = 20_000
 """Maximum number of rows in one watch. Beyond it, the watch fails with ``too_many``."""
@@ -36,6 +32,7 @@ EVERY_S: Final = 0.1
 ROWS_AT_ONCE: Final = 1_000
 """Maximum number of rows per batch and per message, so that pages can draw while the rest arrives."""
 SYSTEM: Final = "@"
+_NOTHING: Final[Mapping[str, Any]] = {}
 _encode: Final = msgspec.json.Encoder().encode
 
 
@@ -47,7 +44,9 @@ class Scope(NamedTuple):
     depth: int | None = None
     system: bool = False
     patterns: tuple[str, ...] = ()
-    """If given, watch the paths that match any of these, and ignore the other fields."""
+    """If given, watch the paths that match any of these, and ignore the fields above."""
+    points: bool = False
+    """True to add the quality of each value."""
 
 
 class Watching:
@@ -98,6 +97,11 @@ class Feed:
     _changes: dict[Path, Change] = field(default_factory=dict)
     _changed: anyio.Event = field(default_factory=anyio.Event)
 
+    @property
+    def size(self) -> int:
+        """The number of entries in the scope."""
+        return len(self.rows)
+
     def take(self, item: Change | Uptodate | Gap) -> None:
         """Process an item from the node. Raises Problem if the watch has too many rows."""
         if isinstance(item, Change):
@@ -115,13 +119,20 @@ class Feed:
         if not self._changes:
             self._changed.set()
         self._changes[change.path] = change
-        if len(self._changes) >= ROWS_AT_ONCE or len(self.rows) + len(self._changes) > MAX_ROWS:
+        if len(self._changes) >= ROWS_AT_ONCE or self.size + len(self._changes) > MAX_ROWS:
             self.flush()
-            if len(self.rows) > MAX_ROWS:
+            if self.size > MAX_ROWS:
                 raise Problem("too_many", f"{self.scope.path} has more than {MAX_ROWS} entries: watch a part of it")
 
     def flush(self) -> None:
         """Encode the collected changes and pass them to the listeners."""
+        batch = self._next_batch()
+        if batch and self.size <= MAX_ROWS:
+            for listener in self.listeners:
+                listener.update(batch)
+
+    def _next_batch(self) -> dict[str, bytes]:
+        """Apply the collected changes to `rows`, and return them encoded."""
         batch: dict[str, bytes] = {}
         for change in self._changes.values():
             path = str(change.path)
@@ -131,9 +142,7 @@ class Feed:
             else:
                 self.rows[path] = batch[path]
         self._changes.clear()
-        if batch and len(self.rows) <= MAX_ROWS:
-            for listener in self.listeners:
-                listener.update(batch)
+        return batch
 
     async def publish(self) -> None:
         """Flush changes, at most every :data:`EVERY_S`, until cancelled."""
@@ -143,75 +152,25 @@ class Feed:
             self.flush()
             await anyio.sleep(EVERY_S)
 
+    async def follow(self, kv: Client) -> None:
+        """Take the changes of the scope from the node, until cancelled. Raises KvError or Problem."""
+        async with self._open(kv) as items:
+            async for item in items:
+                if isinstance(item, Change | Uptodate | Gap):
+                    self.take(item)
 
-class Feeds:
-    """The feeds of one connection to a node."""
-
-    def __init__(self, kv: Client, tasks: TaskGroup) -> None:
-        self._kv: Final = kv
-        self._tasks: Final = tasks
-        self._feeds: Final[dict[Scope, Feed]] = {}
-
-    def join(self, scope: Scope, listener: Watching) -> Callable[[], None]:
-        """Send `listener` all current rows, then changes. Returns a function that unsubscribes."""
-        feed = self._feeds.get(scope)
-        if feed is None:
-            feed = self._feeds[scope] = Feed(scope)
-            self._tasks.start_soon(self._run, feed)
-        feed.flush()
-        listener.update(feed.rows)
-        if feed.is_complete:
-            listener.mark("uptodate", True)
-        feed.listeners[listener] = None
-
-        def leave() -> None:
-            feed.listeners.pop(listener, None)
-            if not feed.listeners:
-                self._drop(feed)
-
-        return leave
-
-    def _drop(self, feed: Feed) -> None:
-        if self._feeds.get(feed.scope) is feed:
-            del self._feeds[feed.scope]
-        feed.stop()
-
-    async def _run(self, feed: Feed) -> None:
-        if not feed.listeners:
-            return
-        async with anyio.create_task_group() as tasks:
-            feed.stop = tasks.cancel_scope.cancel
-            tasks.start_soon(feed.publish)
-            try:
-                async with self._open(feed.scope) as items:
-                    async for item in items:
-                        if isinstance(item, Change | Uptodate | Gap):
-                            feed.take(item)
-            except KvError as error:
-                self._fail(feed, problem_of(error))
-            except Problem as problem:
-                self._fail(feed, problem)
-            feed.stop()
-
-    def _open(self, scope: Scope) -> FollowStream | WatchStream:
+    def _open(self, kv: Client) -> FollowStream | WatchStream:
+        scope = self.scope
         if scope.patterns:
-            return self._kv.follow([Pattern(text) for text in scope.patterns], latest=True, events=False)
+            return kv.follow([Pattern(text) for text in scope.patterns], latest=True, events=False)
         pattern = None if scope.pattern is None else Pattern(scope.pattern)
-        return self._kv.watch(scope.path, pattern, scope.depth, latest=True)
-
-    def _fail(self, feed: Feed, problem: Problem) -> None:
-        log.debug("a watch ended: %s", problem, extra={"path": str(feed.scope.path)})
-        listeners = list(feed.listeners)
-        feed.listeners.clear()
-        self._drop(feed)
-        for listener in listeners:
-            listener.mark("problem", problem.body())
+        return kv.watch(scope.path, pattern, scope.depth, latest=True)
 
 
-def stream_row(path: str, change: Change) -> bytes:
-    """Encode an entry for streams, which carry fewer fields than ``GET entries``."""
-    if change.value is MISSING:
-        return _encode({"path": path, "deleted": True})
+def stream_row(path: str, change: Change | None, more: Mapping[str, Any] = _NOTHING) -> bytes:
+    """Encode an entry for streams, which carry fewer fields than ``GET entries``. `more` has additional fields."""
+    if change is None or change.value is MISSING:
+        return _encode({"path": path, "deleted": True, **more})
     value = to_data(change.value)
     row: dict[str, Any] = {
         "path": path,
@@ -220,6 +179,7 @@ def stream_row(path: str, change: Change) -> bytes:
         "author": change.author,
         "node": change.node,
         "dots": sorted(map(str, change.dots)),
+        **more,
     }
     if change.conflict:
         row["conflict"] = True

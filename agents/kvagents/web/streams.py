@@ -12,7 +12,8 @@ import msgspec
 from aiohttp import WSMsgType, web
 
 from kvagents.web.arguments import flag_of, number_of, path_errors
-from kvagents.web.feeds import Feeds, Scope, Watching
+from kvagents.web.feed_pool import Feeds
+from kvagents.web.feeds import Scope, Watching
 from kvagents.web.problem import Problem
 from kvagents.web.visitors import Visitor
 from kvnode.core.path import ROOT, Path, Pattern, typed
@@ -83,8 +84,9 @@ class Outbox:
 def scope_of(given: Any) -> Scope:
     """Parse a watch request. Raises Problem."""
     path, pattern, depth = given.get("path", ":"), given.get("pattern"), given.get("depth")
-    if "patterns" in given:
-        return Scope(ROOT, depth=0, patterns=_patterns(given["patterns"]))  # an empty list must not watch everything
+    points = given.get("points") is True
+    if "patterns" in given:  # the depth keeps an empty list from watching everything
+        return Scope(ROOT, depth=0, patterns=_patterns(given["patterns"]), points=points)
     if not isinstance(path, str) or not isinstance(pattern, str | None):
         raise Problem("bad_path", "path and pattern must be strings")
     with path_errors():
@@ -92,7 +94,7 @@ def scope_of(given: Any) -> Scope:
         text = None if pattern is None else Pattern(typed(pattern)).text
     if depth is not None and (type(depth) is not int or not 0 <= depth < 2**16):
         raise Problem("bad_request", "depth must be a number of levels")
-    return Scope(found, text, depth, given.get("system") is True)
+    return Scope(found, text, depth, given.get("system") is True, points=points)
 
 
 def _patterns(given: Any) -> tuple[str, ...]:
@@ -175,8 +177,8 @@ def _handle(text: str, outbox: Outbox, visitor: Visitor) -> None:
 
 async def events(request: web.Request, visitor: Visitor) -> web.StreamResponse:
     """``GET watch``: one watch as server-sent events. Sends the current rows, ``uptodate``, then changes."""
-    given = {"system": flag_of(request, "system"), "depth": number_of(request, "depth", None)}
-    scope = scope_of({**request.query, **given})
+    flags = {name: flag_of(request, name) for name in ("system", "points")}
+    scope = scope_of({**request.query, **flags, "depth": number_of(request, "depth", None)})
     headers = {"Content-Type": "text/event-stream; charset=utf-8", "X-Accel-Buffering": "no"}  # the latter for nginx
     stream = web.StreamResponse(headers=headers)
     await stream.prepare(request)

@@ -20,7 +20,7 @@ import anyio
 from aiohttp import web
 from anyio.abc import TaskGroup
 
-from kvagents.web.feeds import Feeds
+from kvagents.web.feed_pool import Feeds
 from kvagents.web.problem import Problem, problem_of
 from kvagents.web.remembered import Remembered
 from kvnode.client import Client, KvError, Options, connect

@@ -1,20 +1,20 @@
 """Each page's main task, by keyboard, in Chromium. test_browser_proof.py has the rarer cases."""
 
 import json
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime
 from pathlib import Path as FilePath
 
 import pytest
 
-from kvnode.core.path import ROOT, Path, Pattern
-from kvnode.data.sources import PartOf, Source, freshness
+from kvnode.core.path import Path, Pattern
+from kvnode.data.sources import PartOf, Source
 from kvnode.data.text.value_text import to_data
 from kvnode.security.rights import Rights, Rule
 from kvnode.testing.processes import NodeProcess
 from tests.agents.web.house import HOUSE, MARKUP, button, fill
 from tests.agents.web.users import at_node
 from tests.support.browser import expect, new_tab
-from tests.support.point_examples import NOW, SOURCE, entries_of
+from tests.support.point_examples import SOURCE
 
 pytestmark = [pytest.mark.integration, pytest.mark.needs("chromium")]
 
@@ -186,32 +186,6 @@ def test_paths_and_rights_agree_with_python(tab):
     assert order == sorted(order, key=lambda element: Path((element,)).key)
     rights = [Rights([Rule(Pattern(text), (Pattern("a.b"),), "read")]) for text in EXAMPLES["patterns"]]
     assert allowed == [[one.reads(path) for path in paths] for one in rights]
-
-
-def test_freshness_agrees_with_python(tab):
-    page, now = tab.open("#/inbox"), datetime(2026, 1, 1, tzinfo=UTC)
-    for case in EXAMPLES["freshness"]:
-        written, seen = (now - timedelta(seconds=case[key]) for key in ("age", "seen"))
-        status, source = {"state": case["state"], "every": 60, "seen": seen}, Source("a/b", ROOT, case["stale_after"])
-        expired, down = "expired" in case, "down" in case
-        assert freshness(written, source, status, now, expired=expired, connection_is_down=down) == case["is"]
-        row = {"time": written.isoformat(), "expired": expired}
-        given = [row, case, status | {"seen": {"$time": seen.isoformat()}}, now.timestamp() * 1000, down]
-        assert page.evaluate("given => kvnode.kv.values.freshness(...given)", given) == case["is"]
-
-
-def test_verdicts_and_results_agree_with_python(tab):
-    page = tab.open("#/inbox")
-    for case in EXAMPLES["verdicts"]:
-        source, written, status = entries_of(case)
-        row = written and {"time": written.time.isoformat(), "author": written.author, "expired": written.expired}
-        given = [to_data(source), row, to_data(status), NOW.timestamp() * 1000]
-        found = page.evaluate("given => kvnode.kv.values.verdictOf(...given)", given)
-        assert found == {"quality": case["is"], "reason": case.get("reason", "")}, case
-    for case in EXAMPLES["results"]:
-        command = {"dots": ["n~1:7"], "author": case.get("lease", "kv"), "until": "lease" in case}
-        given = [{"accepts": case.get("accepts", "level")}, command, case["last"], {"quality": case.get("quality")}]
-        assert page.evaluate("given => kvnode.kv.values.resultOf(...given).outcome", given) == case["is"], case
 
 
 def test_units_and_limits_agree_with_python(tab, web):

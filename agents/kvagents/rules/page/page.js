@@ -72,11 +72,11 @@ export default function rules(kv) {
     for (let path = row.path; path.startsWith(PREFIX); path = paths.parent(path) ?? "") chain.push(path.slice(PREFIX.length));
     const error = chain.map((one) => live.get(`@.errors.rules.${one}`)?.value).find((one) => one && !one.resolved);
     const enabled = chain.map((one) => live.get(PREFIX + one)?.value?.enabled).find((one) => one !== undefined);
-    const status = live.get(`@.status.agent.rules.${chain.at(-1)}`)?.value;
+    const status = live.get(`@.status.agent.rules.${chain.at(-1)}`)?.status;
     let word = "when" in row.value || "at" in row.value || "compute" in row.value ? "ready" : state?.active ? "active" : "waiting";
     if (enabled === false) word = "disabled";
     else if (Date.parse(text(row.value.paused)) > live.now()) word = "paused";
-    else if (live.house.isComplete && values.stateOf(status, live.now()) !== "running") word = "not running";
+    else if (live.house.isComplete && status?.state !== "running") word = "not running";
     else if (error) word = "error";
     else if (!state && !row.value.compute) word = "new";
     const base = chain.map((one) => live.get(PREFIX + one)?.value?.in).find(Boolean);

@@ -63,6 +63,20 @@ function described(device, part, isMain) {
   return isMain ? { ...what, name: device.name, area: device.room } : { ...what, name: labelOf(part), area: device.name };
 }
 
+/** @param {import("./values.js").About} what */
+const isAction = (what) => what.source?.accepts === "action" || what.kind?.type === "event";
+
+/**
+ * The verdict to draw for a part. It is normal for an action or a helper to have no value.
+ * @param {Part} part
+ * @param {boolean} isLoaded false while its value is still on its way
+ */
+function verdictOn(part, isLoaded) {
+  const given = verdict(part.path);
+  const isNormal = given.quality === "missing" && (!isLoaded || !!live.preview.size || isAction(about(part.path)) || isHelper(part));
+  return isNormal ? { quality: "fresh", reason: "" } : given;
+}
+
 /**
  * Up, stop and down, with whichever parts the blind has.
  * @param {Device} device
@@ -88,7 +102,7 @@ function line(device, part) {
   const isSlider = !!what.writes && (what.kind?.part_of === "light" || (part.kind === "percent" && isNumber));
   const isReading = part.source ? isNumber && !isSlider : MEASURED.includes(part.kind);
   const given = isReading ? nothing : control(part.path, what, { isWide: isSlider });
-  const state = live.house.isComplete && row ? verdict(part.path).quality : "fresh";
+  const state = row?.quality ?? "fresh";
   return html`<div class="line ${state === "fresh" ? "" : "doubtful"}">
     <span class="quiet">${part.kind === "colour_temp" ? t("Warmth") : what.name}</span>
     ${given === nothing || isSlider || isNumber ? html`<b>${withUnit(row, what)}${state === "fresh" ? nothing : html` <span class="small">(${trouble(state, row)})</span>`}</b>` : nothing}${given}
@@ -103,15 +117,13 @@ export function card(device, isLoaded) {
   const [main, ...others] = shownParts(device);
   const [row, what] = [live.get(main.path), described(device, main, true)];
   const isBlind = device.type === "cover";
-  const isAction = what.source?.accepts === "action" || what.kind?.type === "event";
-  const { quality, reason } = isLoaded && live.house.isComplete ? verdict(main.path) : { quality: "fresh", reason: "" };
-  const state = quality === "missing" && (isAction || isHelper(main)) ? "fresh" : quality;
+  const { quality: state, reason } = verdictOn(main, isLoaded);
   const isWaiting = [main, ...others].some((part) => part.source && awaited(part.path));
   const note = isWaiting ? t("waiting") : row?.conflict ? t("conflict") : state === "fresh" ? "" : trouble(state, row);
   const isList = !device.type && isHelper(main) && others.length > 0; // the card's name is that of none of them
   const look = lookOf(main.kind);
-  const hasValue = !isAction && !(what.writes && (what.options.length || ["text", "time", "time_of_day"].includes(main.kind) || (!row && isHelper(main))));
-  return html`<li class="tile device ${state} ${row?.value === true && !isList ? "on" : ""}" data-colour=${look.colour}>
+  const hasValue = !isAction(what) && !(what.writes && (what.options.length || ["text", "time", "time_of_day"].includes(main.kind) || (!row && isHelper(main))));
+  return html`<li class="tile device ${state} ${row?.value === true && !isList ? "on" : ""}" data-colour=${look.colour} data-device=${device.path} data-quality=${live.judged(main.path) || isLoaded && !live.preview.size ? state : nothing}>
     <div class="label">
       <span class="symbol">${icon(look.icon)}</span>
       <a class="name" href=${href(main.path)}>${device.name}</a>
@@ -130,13 +142,13 @@ export function card(device, isLoaded) {
 export function readingsCard(devices, isLoaded) {
   const reading = (/** @type {Part} */ part) => {
     const row = live.get(part.path);
-    const { quality, reason } = isLoaded(part.path) && live.house.isComplete ? verdict(part.path) : { quality: "fresh", reason: "" };
+    const { quality, reason } = verdictOn(part, isLoaded(part.path));
     const note = quality === "fresh" || !row ? nothing : html` <span class="small">(${trouble(quality, row)})</span>`;
     const shown = row || quality === "fresh" ? withUnit(row, about(part.path)) : trouble(quality, row);
     return html`<b class="${quality === "fresh" ? "" : "doubtful"} ${row?.value === true ? "active" : ""}" title=${reason || labelOf(part)}>${shown}${note}</b>`;
   };
   const sensor = (/** @type {Device} */ device, /** @type {number} */ _, /** @type {unknown} */ __, shown = shownParts(device)) =>
-    html`<a href=${href(shown[0].path)} data-colour=${lookOf(shown[0].kind).colour}>${icon(lookOf(shown[0].kind).icon)}<span class="fill">${device.name}</span>${shown.map(reading)}</a>`;
+    html`<a href=${href(shown[0].path)} data-colour=${lookOf(shown[0].kind).colour} data-device=${device.path} data-quality=${live.judged(shown[0].path)?.quality ?? nothing}>${icon(lookOf(shown[0].kind).icon)}<span class="fill">${device.name}</span>${shown.map(reading)}</a>`;
   return html`<li class="tile readings">${devices.map(sensor)}</li>`;
 }
 

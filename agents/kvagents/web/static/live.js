@@ -2,7 +2,8 @@
 
 /**
  * @typedef {{path: string, value?: any, time?: string, author?: string, node?: string, dots?: string[],
- *   conflict?: boolean, expired?: boolean, until?: string, cut?: boolean, deleted?: boolean}} Row
+ *   conflict?: boolean, expired?: boolean, until?: string, cut?: boolean, deleted?: boolean,
+ *   quality?: import("./values.js").Quality, reason?: string, status?: Record<string, any>}} Row
  * @typedef {{path?: string, pattern?: string, depth?: number, system?: boolean, patterns?: string[]}} Scope
  * @typedef {(row: Row, before: Row | undefined) => void} Hear
  */
@@ -62,6 +63,8 @@ export class Watch {
     this.number = number;
     /** @type {Map<string, Row>} */
     this.rows = new Map();
+    /** @type {Map<string, Row>} The rows of points that are declared, but have no value. */
+    this.vacant = new Map();
     this.isComplete = false;
     /** @type {{code: string, detail: string} | null} */
     this.problem = null;
@@ -76,13 +79,18 @@ export class Watch {
     this.unseen = null;
   }
 
+  /** The paths that the server has sent a row for. */
+  paths() {
+    return [...this.rows.keys(), ...this.vacant.keys()];
+  }
+
   /** @param {any} message */
   take(message) {
     this.version++;
     for (const row of message.rows ?? []) this.#put(row);
     if (message.problem) {
       this.problem = message.problem;
-      for (const path of [...this.rows.keys()]) this.#put({ path, deleted: true }); // they would never change again
+      for (const path of this.paths()) this.#put({ path, deleted: true }); // they would never change again
     }
     if (message.uptodate) {
       for (const path of this.unseen ?? []) this.#put({ path, deleted: true });
@@ -98,7 +106,10 @@ export class Watch {
     const before = this.rows.get(row.path);
     if (row.deleted) this.rows.delete(row.path);
     else this.rows.set(row.path, row);
+    if (row.deleted && row.quality) this.vacant.set(row.path, row);
+    else this.vacant.delete(row.path);
     this.unseen?.delete(row.path);
+    if (row.deleted && !before) return;
     for (const hear of this.hearers) hear(row, before);
   }
 }
@@ -166,6 +177,19 @@ class Live {
   }
 
   /**
+   * Return the row that carries the quality of a path. A point has one even without a value.
+   * @param {string} path
+   * @returns {Row | undefined}
+   */
+  judged(path) {
+    for (const watch of this.watches.values()) {
+      const row = watch.rows.get(path) ?? watch.vacant.get(path);
+      if (row) return row;
+    }
+    return undefined;
+  }
+
+  /**
    * Watch a part of the tree. Equal scopes share one watch. Release it with {@link drop}.
    * @param {Scope} scope
    * @param {Hear} [hear] is called with each row, now and when it changes
@@ -208,7 +232,7 @@ class Live {
       this.failures = 0;
       this.#endDoubt();
       for (const watch of this.watches.values()) {
-        watch.unseen = new Set(watch.rows.keys());
+        watch.unseen = new Set(watch.paths());
         watch.problem = null;
         this.#ask(watch);
       }
@@ -251,7 +275,7 @@ class Live {
 
   /** @param {Watch} watch */
   #ask(watch) {
-    this.#send({ watch: watch.number, ...watch.scope });
+    this.#send({ watch: watch.number, ...watch.scope, points: true });
   }
 
   /**

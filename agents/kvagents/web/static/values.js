@@ -1,5 +1,4 @@
-// The meaning, quality and formatting of values. A port of kvnode/data/points.py, quality.py and outcomes.py;
-// both pass tests/agents/web/examples.json.
+// The meaning and formatting of values. Their quality comes from the server.
 
 import { parseExact } from "./api.js";
 import { colourName, isColour } from "./colours.js";
@@ -18,14 +17,9 @@ import { locale, numberOf, t } from "./words.js";
  *   options: string[], source: Source | null, writes: string | null, min?: number, max?: number}} About
  * @typedef {"fresh" | "stale" | "fault" | "lost" | "missing" | "unknown"} Quality
  * @typedef {{quality: Quality, reason: string}} Verdict
- * @typedef {{outcome: string, message?: string, took?: any}} Result
  */
 
-const MISSED = 2.5;
-const STARTING_MS = 10_000;
 const DIGITS = 3;
-/** The error codes of a device that answers, for agents of release 0.2. */
-const FAULTS = ["bad_message", "bad_reading", "conversion", "power_on_value", "type", "no_data", "no_value"];
 
 const catalogue = JSON.parse(document.body.dataset.catalogue ?? "{}");
 
@@ -259,147 +253,61 @@ export function when(time) {
   return today ? clock(date, true) : `${date.toLocaleDateString(locale, { day: "numeric", month: "short", year: "numeric" })}, ${clock(date, true)}`;
 }
 
-// -- freshness -------------------------------------------------------------------------------------------------
+// -- quality ---------------------------------------------------------------------------------------------------
 
 /**
- * Derive an agent's current state from its status entry.
- * @param {any} status
- * @param {number} now in milliseconds
+ * Translate a reason that the server has given. One from a device or an agent stays as it is.
+ * @param {string} reason
  */
-export function stateOf(status, now) {
-  if (typeof status?.state !== "string") return "unknown";
-  const seen = Date.parse(plain(status.seen));
-  if (status.state === "stopped" || Number.isNaN(seen) || typeof status.every !== "number") return status.state;
-  return now - seen > status.every * MISSED * 1000 ? "lost" : status.state;
+export function explained(reason) {
+  const translated = (/** @type {string} */ clause) => {
+    const [, agent] = /\bthe agent (\S+)/.exec(clause) ?? [];
+    const [, seconds] = /\b(\S+) s$/.exec(clause) ?? [];
+    if (agent) return t(clause.replace(agent, "{agent}")).replace("{agent}", () => agent);
+    return seconds ? t(clause.replace(seconds, "{seconds}")).replace("{seconds}", () => seconds) : t(clause);
+  };
+  return reason.split(": ").map(translated).join(": ");
 }
 
 /**
- * Rate a value.
- * @param {any} entry its entry in `@.sources`, if any
- * @param {Row | undefined} row
- * @param {any} status of its agent, if that can be read
- * @param {number} now in milliseconds
+ * Return the server's verdict on a path that a watch covers.
+ * @param {string} path
  * @returns {Verdict}
  */
-export function verdictOf(entry, row, status, now) {
-  const is = (/** @type {Quality} */ quality, reason = "") => ({ quality, reason });
-  const source = sourceOf(entry);
-  const isKnown = typeof status?.state === "string";
-  const written = Date.parse(row?.time ?? "");
-  const isOld = typeof source?.stale_after === "number" && now - written > source.stale_after * 1000;
-  const old = row?.expired ? t("its lease has run out") : isOld ? t("no reading for more than {seconds} s", { seconds: source?.stale_after }) : "";
-  const lost = (/** @type {string} */ why) => (old ? is("stale", `${old}: ${why}`) : is("lost", why));
-  if (source && isKnown) {
-    const state = stateOf(status, now);
-    if (state !== "running") return lost(state === "lost" ? t("the agent {agent} has stopped reporting", source) : t("the agent {agent} is not running", source));
-    const cause = covering(status.down, source.config);
-    const why = String(cause?.reason ?? "");
-    if (cause && (cause.quality !== "unknown" || (row && !old))) return ["fault", "missing", "unknown"].includes(cause.quality) ? is(cause.quality, why) : lost(why);
-    const started = Date.parse(plain(status.since));
-    const isUnconfirmed = !row || (written < started && (typeof source.stale_after !== "number" || isOld));
-    if (Math.abs(now - started) < STARTING_MS && isUnconfirmed) return is("unknown", t("the agent {agent} is starting", source));
-  }
-  if (!row) return is("missing", source ? t("the device has not reported it yet") : t("it has no value"));
-  if (!source && entry?.withdrawn && row.author === entry.withdrawn) return is("missing", t("the agent {agent} no longer provides it", { agent: entry.withdrawn }));
-  if (old) return is("stale", old);
-  if (!source) return is("fresh");
-  if (!isKnown) return is("unknown", t("the status of the agent {agent} cannot be read", source));
-  return !Array.isArray(status.down) && status.errors ? is("unknown", t("the agent {agent} has errors that cannot be read", source)) : is("fresh");
-}
-
-/** @type {WeakMap<object, Map<string, any>>} */
-const downByPath = new WeakMap();
-
-/**
- * The topmost item of a status's `down` at or above a configuration entry.
- * @param {any} down
- * @param {string} config
- */
-function covering(down, config) {
-  if (!Array.isArray(down) || !down.length) return undefined;
-  if (!downByPath.has(down)) downByPath.set(down, new Map(down.map((one) => [plain(one?.path), one])));
-  return split(config).map((_, at, parts) => downByPath.get(down)?.get(parts.slice(0, at + 1).join("."))).find(Boolean);
+export function verdict(path) {
+  const row = live.judged(path);
+  return row?.quality ? { quality: row.quality, reason: row.reason ? explained(row.reason) : "" } : { quality: "missing", reason: t("it has no value") };
 }
 
 /**
- * For pages written against release 0.2. New code uses {@link verdictOf}.
- * @param {Row | undefined} row
- * @param {Source | null} source
- * @param {any} status
- * @param {number} now
- */
-export function freshness(row, source, status, now, isDown = false) {
-  const { quality } = verdictOf(source && Object.assign({ agent: "", config: "" }, source), row, { state: "running" }, now);
-  return quality === "fresh" && source && (isDown || stateOf(status, now) !== "running") ? "lost" : quality;
-}
-
-/** @param {string} agent */
-const agentPath = (agent) => agent.split(/\/(.*)/s, 2).map(escape).join(".");
-
-/**
- * Rate a path of the live tree.
- * @param {string} path
- * @param {Row | null | undefined} row null asks only whether the device can be reached
- */
-export function verdict(path, row = live.get(path)) {
-  const entry = live.get(`@.sources.${path}`)?.value;
-  const agent = sourceOf(entry)?.agent;
-  const status = agent ? live.get(`@.status.agent.${agentPath(agent)}`)?.value : undefined;
-  const down = agent && status && !status.down ? house().down.get(agent) : undefined;
-  return verdictOf(entry, row ?? undefined, down ? { ...status, down } : status, live.now());
-}
-
-/**
- * Return the quality of a path in the live tree.
+ * Return the quality of a path that a watch covers.
  * @param {string} path
  */
 export const judge = (path) => verdict(path).quality;
 
 /**
- * Return the entries that {@link result} needs: a point's command, and the record of its outcome.
+ * For pages written against release 0.2. New code uses {@link verdict}.
+ * @param {Row | undefined} row
+ */
+export const freshness = (row) => row?.quality ?? "missing";
+
+/** @param {string} agent */
+const agentPath = (agent) => agent.split(/\/(.*)/s, 2).map(escape).join(".");
+
+/**
+ * Return the paths of a point's command, and of the record of its outcome.
  * @param {Source | null} source
  */
 export const commandPaths = (source) => (source?.set ? [source.set, `@.commands.${agentPath(source.agent)}.${source.set}`] : []);
 
-/**
- * Return what has become of the last command for a point, or null if there is none.
- * @param {string} path
- * @param {Source | null} source
- * @returns {Result | null}
- */
-export function result(path, source) {
-  const [command, record] = commandPaths(source).map((one) => live.get(one));
-  return source && command ? resultOf(source, command, record?.value?.last, verdict(path, null)) : null;
-}
+/** @type {{version: number, types: any[]}} */
+let derived = { version: -1, types: [] };
 
-/**
- * @param {Source} source
- * @param {Row} command
- * @param {any} last of the agent's record
- * @param {Verdict} found the present quality of the point
- * @returns {Result}
- */
-export function resultOf(source, command, last, found) {
-  const holder = command.until ? command.author?.split(" [")[0] : undefined;
-  if (last?.outcome && (command.dots?.includes(last.dot) || (holder !== undefined && last.holder === holder))) return { outcome: last.outcome, message: last.message ?? "", took: last.took };
-  if (found.quality === "lost") return { outcome: "failed", message: found.reason };
-  if (!source.accepts) return { outcome: "sent", message: t("the agent {agent} is too old to report outcomes", source) };
-  return { outcome: "pending", message: t("the agent {agent} has not answered yet", source) };
-}
-
-/** @type {{version: number, types: any[], down: Map<string, any[]>}} */
-let derived = { version: -1, types: [], down: new Map() };
-
-/** The types, and for agents of release 0.2 the `down` that their errors imply. */
+/** The entries of `@.types`. */
 function house() {
   if (derived.version === live.house.version) return derived;
   const types = [...live.house.rows.values()].filter((row) => row.path.startsWith("@.types.") && typeof row.value?.pattern === "string");
-  derived = { version: live.house.version, types: types.map((row) => row.value), down: new Map() };
-  for (const { value } of openErrors()) {
-    const down = derived.down.get(value.subsystem) ?? [];
-    derived.down.set(value.subsystem, down);
-    if (["error", "critical"].includes(value.severity)) down.push({ path: value.path, quality: FAULTS.includes(value.code) ? "fault" : "lost", reason: value.message });
-  }
+  derived = { version: live.house.version, types: types.map((row) => row.value) };
   return derived;
 }
 

@@ -84,7 +84,7 @@ export default function agents(kv) {
       const [, kind, name] = paths.split(path);
       if (name) found.set(`${paths.shown(kind)}/${paths.shown(name)}`, null);
     }
-    for (const row of live.house.rows.values()) if (row.path.startsWith(STATUS) && typeof row.value?.agent === "string") found.set(row.value.agent, row.value);
+    for (const row of live.house.rows.values()) if (row.path.startsWith(STATUS) && typeof (row.status ?? row.value)?.agent === "string") found.set((row.status ?? row.value).agent, { ...row.value, ...row.status });
     for (const [agent, status] of found) if (!status && [...found.keys()].some((other) => other.startsWith(`${agent}/`))) found.delete(agent);
     return [...found].sort(([a], [b]) => (a < b ? -1 : 1));
   }
@@ -195,7 +195,7 @@ export default function agents(kv) {
     if (!found.length) return parts.empty("agents", t("No agents yet"), html`<p>${t("An agent connects devices. This command starts one:")} <code>kv agent run onewire house</code></p>`);
     return html`<nav aria-label=${t("Agents")}><ul class="list">
       ${found.map(([agent, status]) => {
-        const state = values.stateOf(status, live.now());
+        const state = status?.state ?? "unknown";
         return html`<li><a href="#/agents/${encodeURIComponent(agent)}" aria-current=${agent === chosen ? "true" : nothing}>
           <span class="dot ${state}"></span><span class="fill">${agent}</span>
           ${status?.errors ? html`<span class="badge">${status.errors}<span class="hidden-text"> ${t("Errors")}</span></span>` : html`<span class="quiet small">${status ? t(state) : t("not running")}</span>`}
@@ -209,7 +209,7 @@ export default function agents(kv) {
     const status = all().find(([name]) => name === agent || name.startsWith(`${agent}/`))?.[1];
     const errors = values.openErrors().filter((error) => error.value.subsystem === agent);
     const facts = [
-      [t("State"), status ? t(values.stateOf(status, live.now())) : t("not running")],
+      [t("State"), status ? t(status.state ?? "unknown") : t("not running")],
       [t("Since"), status?.since && values.when(values.plain(status.since))],
       [t("Host"), status?.host],
       [t("Package"), status?.package && `${status.package} ${status.version ?? ""}`],
@@ -217,7 +217,7 @@ export default function agents(kv) {
     const written = [...(watches[1]?.rows.values() ?? [])].filter((row) => row.value?.agent === agent);
     const listed = written.slice(0, LISTED).map((row) => row.path.slice("@.sources.".length));
     follow(listed);
-    const answers = values.stateOf(status, live.now()) === "running" && status.session && kv.may("write", rootOf(agent));
+    const answers = status?.state === "running" && status.session && kv.may("write", rootOf(agent));
     followLog(answers ? status.agent : "");
     return html`<div class="stack">
       <section class="card"><h2>${agent}</h2><dl class="figures">${facts.map(([name, fact]) => (fact ? html`<div><dt>${name}</dt><dd>${fact}</dd></div>` : nothing))}</dl>

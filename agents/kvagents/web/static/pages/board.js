@@ -159,7 +159,7 @@ export default function board(kv) {
   function draw(tile, at) {
     const row = live.get(tile.path);
     const what = values.about(tile.path);
-    const { quality: state, reason } = watch?.isComplete && live.house.isComplete ? values.verdict(tile.path) : { quality: "fresh", reason: "" };
+    const { quality: state, reason } = watch?.isComplete ? values.verdict(tile.path) : { quality: "fresh", reason: "" };
     const look = parts.lookOf(what.kindName);
     const note = what.source && parts.awaited(tile.path) ? t("waiting") : row?.conflict ? t("conflict") : state === "fresh" ? "" : parts.trouble(state, row);
     const [width, height] = (SIZES.find((size) => size === tile.size) ?? "1x1").split("x");

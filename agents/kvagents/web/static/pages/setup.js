@@ -61,10 +61,10 @@ export default function setup(kv) {
   /** @param {Device} device */
   const batteryOf = (device) => device.parts.find((part) => part.kind === "battery" && (!part.isEveryday || !part.path.endsWith(".soc")));
 
-  /** Only a value that can turn stale is needed to judge a device. The agents' statuses tell the rest. */
+  /** Watch the main part and the battery of each device. */
   function follow(/** @type {Device[]} */ devices) {
     if (devices === followed.devices) return;
-    const wanted = new Set(devices.flatMap((device) => [batteryOf(device)?.path, device.main.source?.stale_after ? device.main.path : undefined]).filter((path) => path !== undefined));
+    const wanted = new Set(devices.flatMap((device) => [batteryOf(device)?.path, device.main.path]).filter((path) => path !== undefined));
     const exact = [...wanted].map(paths.pattern);
     const byName = [...new Set(exact.map((path) => paths.split(path).map((part, at, all) => (at && at < all.length - 1 ? "+" : part)).join(".")))];
     const patterns = exact.length <= MOST_PATTERNS ? exact : byName.length <= MOST_PATTERNS ? byName : [...new Set(exact.map((path) => `${paths.split(path)[0]}.#`))];
@@ -99,8 +99,8 @@ export default function setup(kv) {
   async function invite(user) {
     const title = user ? t("Invite {name}", { name: user }) : t("Invite someone");
     const isLocal = LOCAL.test(location.origin);
-    const served = [...live.house.rows.values()].filter((row) => row.path.startsWith("@.status.agent.web.") && values.stateOf(row.value, live.now()) === "running");
-    const url = (isLocal && served.map((row) => values.words(row.value.url)).find((one) => one && !LOCAL.test(one))) || location.origin + location.pathname;
+    const served = [...live.house.rows.values()].filter((row) => row.path.startsWith("@.status.agent.web.") && row.status?.state === "running");
+    const url = (isLocal && served.map((row) => values.words(row.status?.url)).find((one) => one && !LOCAL.test(one))) || location.origin + location.pathname;
     if (!canInvite) {
       const words = ["kv web invite", user ?? "NAME", ...(isLocal ? [] : ["--url", url])];
       const how = html`<p>${t("Run this on the computer that has the cluster's admin key. It shows the QR code:")}</p>

@@ -34,6 +34,8 @@ export default function value(kv) {
   let next = null;
   /** The uses of the device at `path`. @type {{path: string, rows: {entry: string, mode: string, pattern: string}[]} | null} */
   let uses = null;
+  /** The server's answer about the last command, and the entries that it was asked for. @type {{key: string, command?: {outcome: string, message?: string}}} */
+  let outcome = { key: "" };
   let story = new Story();
   let wrong = "";
   let isEditing = false;
@@ -50,6 +52,7 @@ export default function value(kv) {
     story = new Story();
     path = rest || ":";
     history = null;
+    outcome = { key: "" };
     if (hasSeries) span = DEFAULT_SPAN;
     hasSeries = false;
     isEditing = false;
@@ -128,6 +131,21 @@ export default function value(kv) {
       return html`<li><a href=${href}>${parts.icon(icon)}<span class="fill">${title}</span><span class="quiet small">${isWriter ? t("sets it") : t("reads it")}</span></a></li>`;
     };
     return html`<section class="card"><h2>${t("Used by")}</h2><ul class="list">${[...new Set(rows.map((row) => row.entry))].map(item)}</ul></section>`;
+  }
+
+  /**
+   * Return what has become of the point's last command. The server is asked again when that may have changed.
+   * @param {import("../values.js").About} what
+   */
+  function lastCommand(what) {
+    const [command, record] = values.commandPaths(what.source).map((one) => live.get(one));
+    if (!command) return undefined;
+    const key = `${command.dots} ${record?.dots} ${values.judge(path)}`;
+    if (key !== outcome.key && live.node) {
+      const mine = (outcome = { key, command: outcome.command });
+      api.ask(`points/${api.place(path)}`).then((point) => ((mine.command = point.command), changed()), () => {});
+    }
+    return outcome.command;
   }
 
   /** Reload the history when the value has changed. */
@@ -225,7 +243,7 @@ export default function value(kv) {
   function hero(what, device) {
     const row = live.get(path);
     const { quality: state, reason } = values.verdict(path);
-    const last = values.result(path, what.source);
+    const last = lastCommand(what);
     const asked = parts.awaited(path);
     const look = parts.lookOf(what.kindName);
     return html`<section class="card hero" data-colour=${look.colour}>
@@ -237,7 +255,7 @@ export default function value(kv) {
           ${asked && what.source ? html`<span class="tag warn">${t("waiting for the device")}</span>` : nothing}
         </p>
         ${what.source && reason ? html`<p class="quiet small reason">${reason}</p>` : nothing}
-        ${last ? html`<p class="quiet small outcome">${t("Last command")}: ${t(last.outcome)}${last.message ? `: ${last.message}` : ""}</p>` : nothing}
+        ${last ? html`<p class="quiet small outcome">${t("Last command")}: ${t(last.outcome)}${last.message ? `: ${values.explained(last.message)}` : ""}</p>` : nothing}
       </div>
       ${what.writes === null ? html`<p class="quiet small">${what.source && !what.source.set ? nothing : t("You may not change this value")}</p>` : html`<div class="control">${parts.control(path, what, { isWide: true })}</div>`}
       ${device?.type === "cover" ? blindButtons(device) : nothing} ${holder(path, what)}

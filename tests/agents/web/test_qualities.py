@@ -1,0 +1,82 @@
+"""Watches carry the verdicts of the one judge, and pages draw them."""
+
+from datetime import UTC, datetime, timedelta
+
+import pytest
+
+from kvnode.data.text.value_text import to_data
+from tests.agents.web.adopted import device
+from tests.agents.web.viewer import viewer
+from tests.support.browser import PHONE, expect, new_tab
+
+pytestmark = pytest.mark.integration
+
+
+def status(agent, *down, **fields):
+    """The status of a gateway's agent. It is far too large for a stream, as with many unread settings."""
+    unread = [{"path": {"$path": f"agent.bus.{agent}.n{n}"}, "quality": "fault", "reason": "null"} for n in range(200)]
+    lost = [{"path": {"$path": path}, "quality": "lost", "reason": "the gateway is offline"} for path in down]
+    entry = {"agent": f"bus/{agent}", "state": "running", "down": unread + lost, **fields}
+    return {f"@.status.agent.bus.{agent}": entry}
+
+
+def source(agent, **fields):
+    return {"agent": f"bus/{agent}", "config": {"$path": f"agent.bus.{agent}.x"}, **fields}
+
+
+def test_a_row_is_sent_again_when_its_source_or_its_agent_changes_its_quality(web):
+    web.write(status("a") | {"@.sources.a.read": source("a"), "@.sources.a.unread": source("a"), "a.read": 1})
+    with viewer(web) as seen:
+
+        def await_quality(path, quality):
+            seen.until(lambda _: seen.rows.get(path, {}).get("quality") == quality)
+            return seen.rows[path]
+
+        seen.watch(path="a", points=True)
+        assert (seen.rows["a.read"]["value"], seen.rows["a.read"]["quality"]) == (1, "fresh")
+        assert (seen.rows["a.unread"]["deleted"], seen.rows["a.unread"]["quality"]) == (True, "missing")
+        web.write(status("a", "agent.bus.a"))
+        assert await_quality("a.unread", "lost")["reason"] == "the gateway is offline"
+        assert (seen.rows["a.read"]["value"], seen.rows["a.read"]["quality"]) == (1, "lost")
+        web.write({"@.sources.a.new": source("a"), "@.sources.elsewhere": source("a")})
+        await_quality("a.new", "lost")
+        web.ask("DELETE", "entries/@.sources.a.new")
+        assert await_quality("a.new", None) == {"path": "a.new", "deleted": True}
+        assert "elsewhere" not in seen.rows
+
+
+@pytest.mark.slow
+def test_values_and_statuses_age_although_nothing_is_written(web):
+    seen_at = to_data(datetime.now(UTC) - timedelta(seconds=149))
+    web.write(status("b") | status("c", seen=seen_at, every=60))
+    web.write({"@.sources.b.temp": source("b", stale_after=1), "b.temp": 20})
+    with viewer(web) as seen:
+        seen.send({"watch": 1, "patterns": ["b.temp", "@.status.agent.bus.c"], "points": True})
+        seen.until(
+            lambda _: (
+                seen.rows.get("b.temp", {}).get("quality") == "stale"
+                and seen.rows["@.status.agent.bus.c"]["status"]["state"] == "lost"
+            )
+        )
+
+
+def test_a_plain_watch_has_only_entries(web):
+    web.write({"@.sources.d.unread": source("d"), "d.note": "x"})
+    with viewer(web) as seen:
+        seen.watch(path="d")
+        assert list(seen.rows) == ["d.note"]
+        assert "quality" not in seen.rows["d.note"]
+
+
+@pytest.mark.slow
+@pytest.mark.needs("chromium")
+def test_a_card_tells_a_sound_gateway_from_a_dead_one(chromium, web):
+    web.write(status("house") | device("home.kettle", {"switch": ("switch", True, "set")}, name="Kettle"))
+    with new_tab(chromium, web.url, viewport=PHONE, locale="de-DE") as tab:
+        card = tab.open("#/").locator('[data-device="home.kettle"]')
+        expect(card).to_have_attribute("data-quality", "fresh")
+        web.write(status("house", "agent.bus.house"))
+        expect(card).to_have_attribute("data-quality", "lost")
+        expect(card.locator(".note")).to_have_attribute("title", "the gateway is offline")
+        web.write(status("house", state="stopped"))
+        expect(card.locator(".note")).to_have_attribute("title", "der Agent bus/house läuft nicht")
