@@ -25,18 +25,21 @@ import asyncclick as click
 
 from kvnode.cli.command import command
 from kvnode.cli.console import Console
-from kvnode.cli.errors import usage
+from kvnode.cli.errors import complain, usage
 from kvnode.cli.progress import Progress
 from kvnode.cli.render import Output, canonical_json
 from kvnode.cli.rows import below_argument
+from kvnode.cli.secret_entries import holds_secret
 from kvnode.cli.session import CommandSession
 from kvnode.codec.values import ValueCodecError, unpack
 from kvnode.core.entry import Siblings, Version, decode_record
 from kvnode.core.path import Path
 from kvnode.core.ticks import Known
+from kvnode.data.text.plural import counted
 from kvnode.data.text.value_text import to_data
 
 _SPOOL_BYTES: Final = 8 << 20
+_NAMED_SECRETS: Final = 3
 
 Sink = Callable[[dict[str, Any]], None]
 
@@ -89,34 +92,77 @@ def _ranges(bounds: tuple[int, ...]) -> list[list[int]]:
     examples=(
         "kv dump > backup.jsonl",
         "kv dump home --format jsonl",
+        "kv dump --no-secrets > to-share.jsonl",
         "kv dump --known --records > store.jsonl",
     ),
 )
 @below_argument
 @click.option("--known", "with_known", is_flag=True, help="Start with a line of all known changes.")
 @click.option("--records", is_flag=True, help="Add the stored records, for kv load --versions.")
-async def dump(console: Console, path: Path, with_known: bool, records: bool) -> None:
+@click.option("--no-secrets", is_flag=True, help="Leave out the entries that hold keys, passwords or tokens.")
+async def dump(console: Console, path: Path, with_known: bool, records: bool, no_secrets: bool) -> None:
     """Print the values at and below PATH (default: all) in canonical form: equal stores print equal bytes.
 
     Each line is one path with its versions, in JSON. --known starts with a line of all changes that the node knows.
     --records adds the stored records, including deletes, for kv load --versions.
+
+    A dump can hold secrets, such as the private key of the Apple Home bridge. If so, a warning names them. Use
+    --no-secrets for a dump that you share.
     """
     if console.format == "csv":
         raise usage("a dump cannot be written as CSV; use kv list --format csv")
+    if no_secrets and (with_known or records):
+        raise usage("--known and --records are for complete backups, and cannot be combined with --no-secrets")
     out = Output("jsonl" if console.format == "human" else console.format)
+    secrets = _Secrets(are_left_out=no_secrets)
     async with console.session() as link:
-        if not with_known:
+        if with_known:
+            await _print_with_known(link, out, path, records, secrets)
+        else:
             with _items(out) as write, _counted(out, write) as sink:
-                await _each(link, path, records, sink)
+                await _each(link, path, records, secrets, sink)
+    secrets.report()
+
+
+class _Secrets:
+    """The entries of a dump that hold secrets."""
+
+    def __init__(self, *, are_left_out: bool) -> None:
+        self._are_left_out: Final = are_left_out
+        self._count = 0
+        self._first: Final[list[str]] = []
+
+    def admit(self, path: Path, row: dict[str, Any]) -> bool:
+        """Note whether a row holds a secret, and return True if it is to be printed."""
+        if not any(holds_secret(path, version["value"]) for version in row["versions"]):
+            return True
+        self._count += 1
+        if len(self._first) < _NAMED_SECRETS:
+            self._first.append(row["path"])
+        return not self._are_left_out
+
+    def report(self) -> None:
+        """Name the entries on standard error, if there were any."""
+        if not self._count:
             return
-        with tempfile.SpooledTemporaryFile(_SPOOL_BYTES, "w+", encoding="utf-8", newline="\n") as spool:
-            with _counted(out, lambda row: _spool(spool, row)) as sink:
-                known = await _each(link, path, records, sink)
-            spool.seek(0)
-            with _items(out) as write:
-                write(known_row(known))
-                for line in spool:
-                    write(json.loads(line))
+        names = ", ".join(self._first) + (", ..." if self._count > len(self._first) else "")
+        entries = f"{counted(self._count, 'path')} ({names})"
+        if self._are_left_out:
+            complain(f"left out the secrets at {entries}")
+        else:
+            complain(f"this dump holds secrets, such as private keys, at {entries}; to share it, use --no-secrets")
+
+
+async def _print_with_known(link: CommandSession, out: Output, path: Path, records: bool, secrets: _Secrets) -> None:
+    """Print the known ticks first. The node sends them last, so the rows wait in a file."""
+    with tempfile.SpooledTemporaryFile(_SPOOL_BYTES, "w+", encoding="utf-8", newline="\n") as spool:
+        with _counted(out, lambda row: _spool(spool, row)) as sink:
+            known = await _each(link, path, records, secrets, sink)
+        spool.seek(0)
+        with _items(out) as write:
+            write(known_row(known))
+            for line in spool:
+                write(json.loads(line))
 
 
 @contextmanager
@@ -151,13 +197,13 @@ def _spool(spool: IO[str], row: dict[str, Any]) -> None:
     spool.write(f"{canonical_json(row)}\n")
 
 
-async def _each(link: CommandSession, path: Path, with_record: bool, sink: Sink) -> Known:
+async def _each(link: CommandSession, path: Path, with_record: bool, secrets: _Secrets, sink: Sink) -> Known:
     """Pass each line to `sink`, and return the node's final known ticks."""
     now_ms = time.time_ns() // 1_000_000
     rows = link.client.dump(path)
     async with rows:
         async for found in link.each(rows):
             row = dump_row(found.key, found.record, now_ms, with_record=with_record)
-            if row is not None:
+            if row is not None and secrets.admit(Path.from_key(found.key), row):
                 sink(row)
         return rows.known
