@@ -411,7 +411,8 @@ paths:
         - $ref: "#/components/parameters/pattern"
         - $ref: "#/components/parameters/depth"
         - {name: system, in: query, description: "Include the entries below @.", schema: {type: boolean}}
-        - {name: points, in: query, description: "Add the quality of each value.", schema: {type: boolean}}
+        - {name: points, in: query, description: "Add the quality and the description of each value.", schema: {type: boolean}}
+        - {name: devices, in: query, description: "Watch devices instead: all, or the one at path.", schema: {type: boolean}}
       responses:
         "200":
           description: The events row (a StreamRow), uptodate, gap, problem and node.
@@ -680,6 +681,7 @@ components:
       required: [rows]
       properties:
         rows: {type: array, items: {type: object, required: [path]}}
+        devices: {type: array, items: {$ref: "#/components/schemas/StreamRow"}}
     Invitation:
       type: object
       required: [user, login, link, rows]
@@ -845,6 +847,15 @@ components:
         quality: {type: string, enum: [fresh, stale, fault, lost, missing, unknown]}
         reason: {type: string}
         since: {$ref: "#/components/schemas/Time"}
+        point: {type: object, description: "The meaning of the value, and its place in its device."}
+        type: {type: string, description: "This and the fields up to parts are those of a device."}
+        name: {type: string}
+        room: {type: [string, "null"]}
+        main: {type: [string, "null"]}
+        entrance: {type: boolean}
+        members: {type: array, items: {$ref: "#/components/schemas/Path"}}
+        whole: {type: [string, "null"]}
+        parts: {type: array, items: {type: object, required: [path, name, label, role, point]}}
         status: {type: object, description: "For an agent's status: its plain fields, with the state as of now."}
     StreamMessage:
       type: object

@@ -8,12 +8,13 @@ from pathlib import Path
 from typing import Any, Final
 
 import anyio.to_thread
+import msgspec
 from aiohttp import web
 
 from kvagents.web import calls, entries, house, past, people, points, streams, uses
 from kvagents.web.arguments import MAX_BODY_BYTES, object_in
 from kvagents.web.assets import MANIFEST, Assets
-from kvagents.web.first_view import first_rows
+from kvagents.web.first_view import first_view
 from kvagents.web.guard import Guard, add_headers, guarding
 from kvagents.web.problem import Problem, answer
 from kvagents.web.remembered import KEPT_S
@@ -152,10 +153,11 @@ async def _rights(visitor: Visitor) -> dict[str, Any]:
 async def _first_view(visitors: Visitors, request: web.Request) -> web.Response:
     """``GET first-view``. The index page requests it before anyone has logged in, so a refusal is an empty answer."""
     try:
-        rows = await first_rows((await visitors.of(request)).kv)
+        view = await first_view((await visitors.of(request)).kv)
     except (Problem, KvError):
-        rows = []
-    return web.Response(body=b'{"rows":[%s]}' % b",".join(rows), content_type="application/json")
+        return answer({"rows": []})
+    body = b'{"rows":[%s],"devices":%s}' % (b",".join(view.rows), msgspec.json.encode(view.devices))
+    return web.Response(body=body, content_type="application/json")
 
 
 async def _openapi(request: web.Request) -> web.Response:

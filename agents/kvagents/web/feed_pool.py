@@ -9,6 +9,7 @@ from typing import Final
 import anyio
 from anyio.abc import TaskGroup
 
+from kvagents.web.device_feed import DeviceFeed
 from kvagents.web.feeds import Feed, Scope, Watching
 from kvagents.web.index import Index
 from kvagents.web.point_feed import PointFeed
@@ -38,7 +39,7 @@ class Feeds:
         """Send `listener` all current rows, then changes. Returns a function that unsubscribes."""
         feed = self._feeds.get(scope)
         if feed is None:
-            feed = self._feeds[scope] = PointFeed(scope, self.index()) if scope.points else Feed(scope)
+            feed = self._feeds[scope] = self._make(scope)
             self._tasks.start_soon(self._run, feed)
         feed.flush()
         listener.update(feed.rows)
@@ -52,6 +53,11 @@ class Feeds:
                 self._drop(feed)
 
         return leave
+
+    def _make(self, scope: Scope) -> Feed:
+        if scope.devices:
+            return DeviceFeed(scope, self.index())
+        return PointFeed(scope, self.index()) if scope.points else Feed(scope)
 
     def _drop(self, feed: Feed) -> None:
         if self._feeds.get(feed.scope) is feed:

@@ -46,7 +46,11 @@ class Scope(NamedTuple):
     patterns: tuple[str, ...] = ()
     """If given, watch the paths that match any of these, and ignore the fields above."""
     points: bool = False
-    """True to add the quality of each value."""
+    """True to add the quality and the description of each value."""
+    devices: bool = False
+    """True to watch devices instead of entries: all, or the one at `path`."""
+    others: tuple[Path, ...] = ()
+    """Values without a description that count as devices too."""
 
 
 class Watching:

@@ -8,13 +8,17 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Mapping, Sequence
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
+from kvagents.web.descriptions import device_row
 from kvagents.web.feeds import MAX_ROWS, stream_row
 from kvnode.client import MISSING, Change, Client, Uptodate
 from kvnode.core.path import Path, Pattern
+from kvnode.data._devices import find_devices
 from kvnode.data.about import ABOUT
-from kvnode.data.sources import SOURCES
+from kvnode.data.clock import SYSTEM
+from kvnode.data.points import TYPES, Points
+from kvnode.data.sources import SOURCES, STATUS
 
 MAX_PLACES: Final = 30
 MAX_POINTS: Final = 150
@@ -22,17 +26,24 @@ FIRST_BOARD: Final = Path(("web", "board", "home"))
 ROOM_ORDER: Final = Path(("web", "rooms"))
 
 
-async def first_rows(kv: Client) -> list[bytes]:
-    """Return the points of the first rooms with their values and descriptions, as rows of a stream. Raises KvError."""
+class FirstView(NamedTuple):
+    """The points of the first rooms with their values, as rows of a stream, and the devices that they form."""
+
+    rows: list[bytes]
+    devices: list[dict[str, Any]]
+
+
+async def first_view(kv: Client) -> FirstView:
+    """Read the first rooms. Raises KvError."""
     about = await _current(kv, [Pattern.below(ABOUT)], MAX_ROWS)
     order = await _current(kv, [Pattern.exact(ROOM_ORDER)], 1)
     rooms = [name for change in order.values() if isinstance(change.value, list) for name in change.value]
     places = first_places({path: change.value for path, change in about.items()}, rooms)
     sources = await _current(kv, [Pattern.below(Path(SOURCES + place)) for place in places], MAX_POINTS)
     if len(sources) < MAX_POINTS:
-        async with kv.tree(SOURCES, keys=True) as rows:
+        async with kv.tree(SOURCES, keys=True) as declared:
             others = []
-            async for row in rows:
+            async for row in declared:
                 others.append(row.path)
                 if len(others) >= MAX_POINTS:
                     break
@@ -41,13 +52,15 @@ async def first_rows(kv: Client) -> list[bytes]:
     points = [Path(path[len(SOURCES) :]) for path in sources]
     values = await _current(kv, map(Pattern.exact, [FIRST_BOARD, *points]), MAX_POINTS + 1)
     described = {(*ABOUT, *point[:size]) for point in points for size in range(1, len(point) + 1)}
-    changes = [
-        *(about[path] for path in about if path in described),
-        *sources.values(),
-        *values.values(),
-        *order.values(),
-    ]
-    return [stream_row(str(change.path), change) for change in changes]
+    entries = [*(about[path] for path in about if path in described), *sources.values()]
+    index = Points()
+    for change in (*entries, *(await _current(kv, map(Pattern.below, (STATUS, TYPES)), MAX_ROWS)).values()):
+        index.take(change.path, change.value)
+    now = SYSTEM.now()
+    rows = [stream_row(str(change.path), change) for change in entries]
+    for path, change in (values | order).items():
+        rows.append(stream_row(str(path), change, index.judge(path, change, now).row()))
+    return FirstView(rows, [device_row(device) for device in find_devices(index).values()])
 
 
 def first_places(about: Mapping[Path, Any], rooms: Sequence[Any] = ()) -> list[Path]:

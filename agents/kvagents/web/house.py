@@ -88,8 +88,7 @@ async def kinds(request: web.Request, visitor: Visitor) -> web.Response:
 
 async def device_types(request: web.Request, visitor: Visitor) -> web.Response:
     """``GET device-types``."""
-    drawn = ("light", "cover", "climate", "fan", "meter", "charger")
-    return answer({name: entry for name, entry in catalogue()["devices"].items() if name in drawn})
+    return answer(catalogue()["devices"])
 
 
 async def schemas(request: web.Request, visitor: Visitor) -> web.Response:

@@ -1,8 +1,9 @@
-"""The server's copy of the entries that describe points. All feeds of a session share it."""
+"""The server's copy of the entries that describe points, and the devices among them. A session's feeds share it."""
 
 from __future__ import annotations
 
 import math
+import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Final
@@ -12,14 +13,19 @@ import anyio
 from kvagents.web.problem import Problem, problem_of
 from kvnode.client import Change, Client, KvError, Uptodate
 from kvnode.core.path import Path, Pattern
+from kvnode.data._devices import find_devices
 from kvnode.data.clock import SYSTEM
 from kvnode.data.points import SUBTREES, TYPES, Points
 
 LINGER_S: Final = 60.0
 """An index is kept this long after its last use, so that the next page need not wait for it."""
+GATHER_S: Final = 0.1
+"""Changes of descriptions are gathered for this long before the devices are found again."""
+REST_FACTOR: Final = 4
+"""After finding the devices of a large house, the index rests this many times as long as that took."""
 
-OnChange = Callable[[Path, Path | None], None]
-"""Called with the path of an entry that has changed, and with the point that it describes, if it describes only one."""
+OnEntry = Callable[[Path | None], None]
+"""Called when an entry has changed, with the point that it describes, or with None if it may concern any."""
 
 
 class Index:
@@ -27,7 +33,10 @@ class Index:
 
     def __init__(self) -> None:
         self.points: Final = Points()
-        self._users: Final[list[OnChange]] = []
+        self.devices = find_devices(self.points)
+        """They follow `points` after a moment."""
+        self._users: Final[list[tuple[OnEntry, Callable[[], None]]]] = []
+        self._is_described_anew = anyio.Event()
         self._scope: Final = anyio.CancelScope(deadline=anyio.current_time() + LINGER_S)
         self._loaded: Final = anyio.Event()
         self._ended: Final = anyio.Event()
@@ -39,14 +48,14 @@ class Index:
         return not (self._scope.cancel_called or self._ended.is_set())
 
     @contextmanager
-    def used(self, on_change: OnChange = lambda entry, point: None) -> Iterator[None]:
+    def used(self, on_entry: OnEntry = lambda _: None, on_devices: Callable[[], None] = lambda: None) -> Iterator[None]:
         """Keep the index open during a block."""
         self._scope.deadline = math.inf
-        self._users.append(on_change)
+        self._users.append((on_entry, on_devices))
         try:
             yield
         finally:
-            self._users.remove(on_change)
+            self._users.remove((on_entry, on_devices))
             if not self._users:
                 self._scope.deadline = anyio.current_time() + LINGER_S
 
@@ -63,24 +72,47 @@ class Index:
 
     async def follow(self, kv: Client) -> None:
         """Keep the index current, for as long as it is open."""
-        patterns = [Pattern.below(top) for top in (*SUBTREES, TYPES)]
         try:
             with self._scope:
-                async with kv.follow(patterns, latest=True, events=False) as items:
-                    async for item in items:
-                        if isinstance(item, Change):
-                            self._take(item)
-                        elif isinstance(item, Uptodate):
-                            self._loaded.set()
-        except KvError as error:
-            self._problem = problem_of(error)
+                async with anyio.create_task_group() as tasks:
+                    tasks.start_soon(self._keep_finding_devices)
+                    await self._take_changes(kv)
+                    tasks.cancel_scope.cancel()
         finally:
             self._ended.set()
             self._loaded.set()
 
+    async def _take_changes(self, kv: Client) -> None:
+        patterns = [Pattern.below(top) for top in (*SUBTREES, TYPES)]
+        try:
+            async with kv.follow(patterns, latest=True, events=False) as items:
+                async for item in items:
+                    if isinstance(item, Change):
+                        self._take(item)
+                    elif isinstance(item, Uptodate) and not self._loaded.is_set():
+                        self.devices = find_devices(self.points)
+                        self._loaded.set()
+        except KvError as error:
+            self._problem = problem_of(error)
+
     def _take(self, change: Change) -> None:
         is_heartbeat = self.points.is_renewal(change.path, change.value, SYSTEM.now())
+        revision = self.points.revision
         point = self.points.take(change.path, change.value)
-        if self._loaded.is_set() and not is_heartbeat:
-            for on_change in self._users:
-                on_change(change.path, point)
+        if not self._loaded.is_set() or is_heartbeat:
+            return
+        if self.points.revision != revision:
+            self._is_described_anew.set()
+        for on_entry, _ in self._users:
+            on_entry(point)
+
+    async def _keep_finding_devices(self) -> None:
+        while True:
+            await self._is_described_anew.wait()
+            await anyio.sleep(GATHER_S)
+            self._is_described_anew = anyio.Event()
+            began = time.process_time()
+            self.devices = find_devices(self.points)
+            for _, on_devices in self._users:
+                on_devices()
+            await anyio.sleep(REST_FACTOR * (time.process_time() - began))

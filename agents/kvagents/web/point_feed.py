@@ -1,7 +1,7 @@
-"""A feed whose rows carry their quality, so that pages only draw it.
+"""A feed whose rows carry their quality and their description, so that pages only draw them.
 
 A quality depends on the value, on the entries in the index, and on the time. A row is sent again when any of them
-changes its verdict. A point that is declared but has no value has a row too: ``deleted``, with a quality.
+changes its verdict. A point without a value has a row too: ``deleted``, with a quality.
 """
 
 from __future__ import annotations
@@ -12,6 +12,7 @@ from typing import Any, Final
 
 import anyio
 
+from kvagents.web.descriptions import describe
 from kvagents.web.feeds import Feed, Scope, stream_row
 from kvagents.web.index import Index
 from kvnode.client import MISSING, Change, Client, Gap, Uptodate
@@ -47,7 +48,7 @@ class PointFeed(Feed):
 
     async def follow(self, kv: Client) -> None:
         """Follow the values once the index is loaded, until cancelled. Raises KvError or Problem."""
-        with self._index.used(self._on_index_change):
+        with self._index.used(self._on_entry, self._on_devices):
             await self._index.loaded()
             async with anyio.create_task_group() as tasks:
                 tasks.start_soon(self._watch_the_clock)
@@ -58,16 +59,20 @@ class PointFeed(Feed):
         """Process an item from the node. Points without a value are judged once all values have arrived."""
         if isinstance(item, Uptodate) and not self._has_snapshot:
             self._has_snapshot = True
-            self._due.update(filter(self._covers, self._index.points.sources))
+            points = self._index.points
+            self._due.update(filter(self._covers, points.sources.keys() | points.abouts.keys()))
         super().take(item)
 
-    def _on_index_change(self, entry: Path, point: Path | None) -> None:
+    def _on_entry(self, point: Path | None) -> None:
         if point is None:
             self._due.update(self._judged)
         elif point in self._judged or (self._has_snapshot and self._covers(point)):
             self._due.add(point)
         if self._due:
             self._changed.set()
+
+    def _on_devices(self) -> None:
+        self._on_entry(None)
 
     async def _watch_the_clock(self) -> None:
         before = SYSTEM.now()
@@ -104,11 +109,13 @@ class PointFeed(Feed):
     def _judge(self, path: Path, now: datetime) -> dict[str, Any]:
         """Return the fields for a row, and note when they may change. A path that is no longer in use has none."""
         points, written = self._index.points, self._values.get(path)
-        if written is None and path not in points.sources:
+        if written is None and not points.is_point(path):
             self._judged.pop(path, None)
             self._deadlines.pop(path, None)
             return {}
         fields = points.judge(path, written, now).row()
+        if (description := describe(points, self._index.devices, path)) is not None:
+            fields["point"] = description
         self._deadlines[path] = points.next_change(path, written, now)
         if written is not None and path.is_below(STATUS) and (status := AgentStatus.from_value(written.value)):
             fields["status"] = _summary(status, now)

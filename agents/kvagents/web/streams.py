@@ -85,6 +85,8 @@ def scope_of(given: Any) -> Scope:
     """Parse a watch request. Raises Problem."""
     path, pattern, depth = given.get("path", ":"), given.get("pattern"), given.get("depth")
     points = given.get("points") is True
+    if given.get("devices") is True:
+        return _device_scope(path, given.get("others", []))
     if "patterns" in given:  # the depth keeps an empty list from watching everything
         return Scope(ROOT, depth=0, patterns=_patterns(given["patterns"]), points=points)
     if not isinstance(path, str) or not isinstance(pattern, str | None):
@@ -95,6 +97,15 @@ def scope_of(given: Any) -> Scope:
     if depth is not None and (type(depth) is not int or not 0 <= depth < 2**16):
         raise Problem("bad_request", "depth must be a number of levels")
     return Scope(found, text, depth, given.get("system") is True, points=points)
+
+
+def _device_scope(path: Any, others: Any) -> Scope:
+    if not isinstance(others, list) or not all(isinstance(text, str) for text in (path, *others)):
+        raise Problem("bad_request", "path must be a string, and others a list of strings")
+    if len(others) > MAX_PATTERNS:
+        raise Problem("too_many", f"a watch may have at most {MAX_PATTERNS} others")
+    with path_errors():
+        return Scope(Path.parse(typed(path)), devices=True, others=tuple(Path.parse(typed(text)) for text in others))
 
 
 def _patterns(given: Any) -> tuple[str, ...]:
@@ -177,7 +188,7 @@ def _handle(text: str, outbox: Outbox, visitor: Visitor) -> None:
 
 async def events(request: web.Request, visitor: Visitor) -> web.StreamResponse:
     """``GET watch``: one watch as server-sent events. Sends the current rows, ``uptodate``, then changes."""
-    flags = {name: flag_of(request, name) for name in ("system", "points")}
+    flags = {name: flag_of(request, name) for name in ("system", "points", "devices")}
     scope = scope_of({**request.query, **flags, "depth": number_of(request, "depth", None)})
     headers = {"Content-Type": "text/event-stream; charset=utf-8", "X-Accel-Buffering": "no"}  # the latter for nginx
     stream = web.StreamResponse(headers=headers)

@@ -46,13 +46,13 @@ def test_the_board_fills_itself_sends_commands_and_is_arranged(tab, web):
     tab.press(button(page, "Arrange"), "Enter")
     tab.type(page.get_by_label("Path of a value"), "home.note")
     page.keyboard.press("Enter")
-    expect(page.locator(".tile")).to_have_count(3)
+    expect(page.locator(".tile")).to_have_count(4)
     # Both happen within one frame, as on a slow phone. The moved tile must not take the focus back.
     controls = [button(light, "Move left").element_handle(), button(page, "Save").element_handle()]
     page.evaluate("([move, save]) => { move.click(); save.focus(); }", controls)
     tab.settle()
     page.keyboard.press("Enter")
-    expect(page.locator(".tile .name")).to_have_text(["Hall", "Attic", "Note"])
+    expect(page.locator(".tile .name")).to_have_text(["Hall", "Attic", "Target", "Note"])
     expect(page.locator(".tile").last).to_contain_text(MARKUP)
     assert web.read("web.board.home")["tiles"][0]["path"] == "home.hall.light"
 
@@ -188,7 +188,7 @@ def test_paths_and_rights_agree_with_python(tab):
     assert allowed == [[one.reads(path) for path in paths] for one in rights]
 
 
-def test_units_and_limits_agree_with_python(tab, web):
+def test_units_and_limits_reach_the_page(tab, web):
     for number, case in enumerate(EXAMPLES["points"]):
         path = f"limits.x{number}"
         entries = {f"@.sources.{path}": to_data(SOURCE | case["source"]), f"@.about.{path}": case.get("about", {})}

@@ -1,4 +1,4 @@
-"""Watches carry the verdicts of the one judge, and pages draw them."""
+"""Watches carry the verdicts of the one judge and the devices of the house, and pages draw them."""
 
 from datetime import UTC, datetime, timedelta
 
@@ -80,3 +80,38 @@ def test_a_card_tells_a_sound_gateway_from_a_dead_one(chromium, web):
         expect(card.locator(".note")).to_have_attribute("title", "the gateway is offline")
         web.write(status("house", state="stopped"))
         expect(card.locator(".note")).to_have_attribute("title", "der Agent bus/house läuft nicht")
+
+
+def test_a_watch_of_devices_follows_their_parts_names_and_removal(web):
+    parts = {"switch": ("switch", None, "set"), "rssi": ("signal", None, "diagnostic")}
+    entries = device("shed.pump", parts, name="Pump")
+    web.write(entries)
+    with viewer(web) as seen, viewer(web) as single:
+        seen.send({"watch": 1, "devices": True})
+        seen.until(lambda _: len(seen.rows.get("shed.pump", {}).get("parts", ())) == 2)
+        single.watch(devices=True, path="shed.pump.rssi")
+        assert list(single.rows) == ["shed.pump"]
+        row = seen.rows["shed.pump"]
+        assert (row["name"], row["main"]) == ("Pump", "shed.pump.switch")
+        assert [part["point"]["role"] for part in row["parts"]] == ["control", "diagnostic"]
+        web.write({"@.about.shed.pump": {"name": "Well", "area": "Garden"}})
+        seen.until(lambda _: seen.rows["shed.pump"]["room"] == "Garden")
+        web.ask("POST", "batch", {"writes": [{"path": path, "delete": True} for path in entries]})
+        seen.until(lambda _: "deleted" in seen.rows["shed.pump"])
+        assert seen.watch(2, devices=True, others=[1])["problem"]["code"] == "bad_request"
+
+
+@pytest.mark.slow
+@pytest.mark.needs("chromium")
+def test_cards_show_main_parts_and_leave_out_options_and_gateways(tab, web):
+    switch = ("switch", False, "set")
+    gateway = device("home.hub", {"permit_join": switch}, name="Hub")
+    gateway["@.sources.home.hub.permit_join"]["device"]["model"] = "Bridge"
+    valve = device("home.garden", {"auto_close": switch, "switch": switch}, name="Water valve")
+    remote = device("home.knob", {"press": ("button", True)}, name="Knob")
+    web.write(status("house") | gateway | valve | remote)
+    page = tab.open("#/")
+    page.locator('[data-device="home.garden"]').get_by_role("switch").click()
+    web.wait_for("home.garden.switch.set", True)
+    expect(page.locator('[data-device="home.knob"]:not(.on)')).to_contain_text("pressed")
+    expect(page.locator("main")).not_to_contain_text("Hub")

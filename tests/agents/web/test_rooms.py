@@ -90,7 +90,7 @@ def test_unlocking_and_opening_a_gate_ask_first(tab, web, commands):
 
 def test_a_room_has_lamps_scenes_readings_and_a_summary(tab, web, commands):
     page, den = tab.page, tab.page.locator(".room", has_text="Den")
-    expect(den.locator("header")).to_contain_text("2 lights on, 1 window open")
+    expect(den.locator("header")).to_contain_text("2 lights on, Window open")
     expect(den.locator(".readings a")).to_have_text(["Windowopen", f"{MARKUP}21.5 °C"])
     tab.check("den")
     den.get_by_label("Colour, Sofa lamp").fill("#0080ff")

@@ -86,7 +86,7 @@ export function ruleFields(kv, entry, points, edited, base) {
 
   /** A list of points. `chosen` is a name or a path, and stays in the list even if the house has no such point. */
   function picker(label, chosen, give, isOutput = false) {
-    const others = [...points()].filter(([path, point]) => path !== pathOf(chosen) && (point.isOutput || !isOutput));
+    const others = [...points()].filter(([path, point]) => path !== pathOf(chosen) && point.isOffered && (point.isOutput || !isOutput));
     const options = [[chosen, points().get(pathOf(chosen)) ?? { name: chosen }], ...others];
     return html`<select aria-label=${label} @change=${on(give)}>
       ${repeat(options, ([path]) => path, ([path, point]) => html`<option value=${path} .selected=${kv.bound(path === chosen)}>${point.name}</option>`)}
@@ -110,7 +110,7 @@ export function ruleFields(kv, entry, points, edited, base) {
       ${repeat(Object.entries(rule.use ?? {}), ([name]) => name, row)}
       <select aria-label=${t("Add a value")} @change=${on((path, list) => (addName(path), (list.value = "")))}>
         <option value="">${t("Add a value")} …</option>
-        ${repeat([...points()], ([path]) => path, ([path, point]) => html`<option value=${path}>${point.name}</option>`)}
+        ${repeat([...points()].filter(([, point]) => point.isOffered), ([path]) => path, ([path, point]) => html`<option value=${path}>${point.name}</option>`)}
       </select>
     </fieldset>`;
   }
@@ -164,7 +164,7 @@ export function ruleFields(kv, entry, points, edited, base) {
   }
 
   function actions([key, title]) {
-    const [first] = [...points()].find(([, point]) => point.isOutput) ?? [];
+    const [first] = [...points()].find(([, point]) => point.isOutput && point.isOffered) ?? [];
     const adder = (label, line) => html`<button type="button" @click=${on(() => (touched.add(key), lines[key].push(line)))}>${parts.icon("add")}${label}</button>`;
     return html`<fieldset>
       <legend>${t(title)}</legend>

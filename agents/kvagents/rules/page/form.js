@@ -4,7 +4,7 @@ import { ruleFields } from "./editor.js";
 import { RECIPES, recipeFields, recognise } from "./recipes.js";
 import { explain } from "./sentences.js";
 
-/** @typedef {{kind: string, name: string, isOutput: boolean}} Point */
+/** @typedef {{kind: string, name: string, isOutput: boolean, isOffered: boolean}} Point */
 
 const LISTED = 10;
 

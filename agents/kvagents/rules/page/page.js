@@ -1,6 +1,6 @@
 // All rules, each as a sentence, with its state, its last runs, and buttons to pause and edit it.
 
-import { House, byName, labelOf } from "../../devices.js"; // web/static; this file is served below pages/NAME
+import { House, byName, fullName } from "../../devices.js"; // web/static; this file is served below pages/NAME
 import { Follower } from "../../follower.js";
 import { ruleForm } from "./form.js";
 import { explain } from "./sentences.js";
@@ -32,12 +32,10 @@ export default function rules(kv) {
   /** The points of the house, by path, with names for sentences and lists. */
   function points() {
     if (known.devices === house.devices) return known.points;
-    const found = house.devices.flatMap((device) =>
-      device.parts.map((part) => {
-        const name = [device.room, device.name, part === device.main ? "" : labelOf(part)].filter((word, at, all) => word && !all[at + 1]?.toLowerCase().startsWith(word.toLowerCase()));
-        return [part.path, { kind: part.kind, name: name.join(" "), isOutput: !part.source || !!part.source.set }];
-      }),
-    );
+    const pointOf = (device, part) => ({ kind: part.kind, name: fullName(device, part, " "), isOutput: !part.source || !!part.source.set, isOffered: part.isEveryday });
+    // A rule may also name a main part by the path of its device. Pickers offer it only once.
+    const aliases = house.devices.filter((device) => device.isEveryday).map((device) => [device.path, { ...pointOf(device, device.main), isOffered: false }]);
+    const found = [...new Map([...aliases, ...house.devices.flatMap((device) => device.parts.map((part) => [part.path, pointOf(device, part)]))])];
     known = { devices: house.devices, points: new Map(found.sort(([, a], [, b]) => byName(a.name, b.name))) };
     return known.points;
   }

@@ -1,29 +1,36 @@
 // One card for each device, with the controls of its type.
 
-import { labelOf, partOf } from "./devices.js";
+import { partOf } from "./devices.js";
 import { live } from "./live.js";
 import { awaited, big, command, control, href, icon, lookOf, trouble } from "./parts.js";
 import { split } from "./paths.js";
-import { about, plain, title, verdict, withUnit } from "./values.js";
+import { about, ago, plain, title, verdict, withUnit } from "./values.js";
 import { html, nothing } from "./vendor/lit.js";
 import { t } from "./words.js";
 
 /** @typedef {import("./devices.js").Device} Device */
 /** @typedef {import("./devices.js").Part} Part */
 
-/** The parts that a card of each type shows. The device's page has the others. */
+/** The parts that a card of each type shows beside the main one. The device's page has the others. */
 const SHOWN = /** @type {Record<string, string[]>} */ ({
-  light: ["switch", "brightness", "colour_temp", "colour"],
-  fan: ["switch", "speed"],
-  cover: ["position", "move", "stop"],
-  climate: ["setpoint", "temperature", "mode"],
+  light: ["brightness", "colour_temp", "colour"],
+  fan: ["speed"],
+  cover: ["move", "stop", "movement"],
+  door: ["move", "stop", "movement", "contact"],
+  climate: ["setpoint", "temperature", "mode", "action"],
   meter: ["power", "energy"],
-  charger: ["power", "state", "enabled", "soc"],
+  charger: ["power", "enabled", "soc"],
+  switch: ["power"],
+  plug: ["power"],
+  valve: ["position"],
+  lock: [],
+  remote: [],
 });
 const MOST_PARTS = 4;
 /** Kinds of numbers that are measured or computed, so a card does not offer to raise or lower them. */
 const MEASURED = ["temperature", "humidity", "power", "energy", "voltage", "illuminance", "co2", "battery"];
 const MOST_READINGS = 2;
+const MOST_NAMED = 2;
 
 /** A value that people set, and no device has. @param {Part} part */
 const isHelper = (part) => !part.source && !!part.kind && !MEASURED.includes(part.kind);
@@ -35,8 +42,11 @@ export const isScene = (part) =>
 /** A sensor that needs no card of its own. @param {Device} device */
 export function isSmall(device) {
   const shown = shownParts(device);
-  return !device.type && shown.length <= MOST_READINGS && shown.every((part) => (part.source ? !part.source.set && part.kind !== "text" : MEASURED.includes(part.kind)));
+  return !SHOWN[device.type] && shown.length <= MOST_READINGS && shown.every((part) => (part.source ? !part.source.set && part.kind !== "text" : MEASURED.includes(part.kind)));
 }
+
+/** A blind or a door with a motor. @param {Device} device */
+export const isMovable = (device) => ["cover", "door"].includes(device.type) && ["cover", "move"].includes(device.main.kind);
 
 /**
  * The parts on a device's card, the main one first.
@@ -45,12 +55,9 @@ export function isSmall(device) {
  */
 export function shownParts(device) {
   const everyday = device.parts.filter((part) => part.isEveryday && !isScene(part));
-  const typed = (SHOWN[device.type] ?? []).flatMap((name) => partOf(device, name) ?? []);
-  // A plug that measures is a switch first, and a lamp with two channels has both switches.
-  const switches = everyday.filter((part) => part.source?.set && ["light", "switch"].includes(part.kind) && device.type !== "charger");
-  const isControlled = ["light", "fan", "cover", "climate"].includes(device.type);
-  const chosen = !typed.length ? everyday : isControlled ? [...typed, ...switches.filter((part) => part.kind === typed[0].kind)] : [...switches, ...typed];
-  return [...new Set([...[...new Set(chosen)].slice(0, MOST_PARTS), ...(device.type ? [] : everyday.filter(isHelper))])];
+  if (!SHOWN[device.type]) return [...new Set([...everyday.slice(0, MOST_PARTS), ...everyday.filter(isHelper)])];
+  const typed = [device.main, ...SHOWN[device.type].flatMap((name) => partOf(device, name) ?? [])];
+  return [...new Set(typed.filter((part) => everyday.includes(part)))];
 }
 
 /**
@@ -60,11 +67,11 @@ export function shownParts(device) {
  */
 function described(device, part, isMain) {
   const what = about(part.path);
-  return isMain ? { ...what, name: device.name, area: device.room } : { ...what, name: labelOf(part), area: device.name };
+  return isMain ? { ...what, name: device.name, area: device.room } : { ...what, name: part.label, area: device.name };
 }
 
 /** @param {import("./values.js").About} what */
-const isAction = (what) => what.source?.accepts === "action" || what.kind?.type === "event";
+const isAction = (what) => what.source?.accepts === "action" || what.isEvent;
 
 /**
  * The verdict to draw for a part. It is normal for an action or a helper to have no value.
@@ -109,6 +116,19 @@ function line(device, part) {
   </div>`;
 }
 
+/** The words that say that a blind or a door is on its way, if it is. @param {Device} device */
+function movementOf(device) {
+  const movement = live.get(partOf(device, "movement")?.path ?? "")?.value;
+  return movement === "opening" ? `, ${t("opening")}` : movement === "closing" ? `, ${t("closing")}` : "";
+}
+
+/** A remote has no state, so its card says when it was last used. @param {Device} device */
+function lastPress(device) {
+  const row = live.get(device.main.path);
+  if (!row) return nothing;
+  return html`<span class="quiet">${typeof row.value === "string" ? row.value.replaceAll("_", " ") : t("pressed")}, ${ago(row.time)}</span>`;
+}
+
 /**
  * @param {Device} device
  * @param {boolean} isLoaded false while its values are still on their way
@@ -116,20 +136,20 @@ function line(device, part) {
 export function card(device, isLoaded) {
   const [main, ...others] = shownParts(device);
   const [row, what] = [live.get(main.path), described(device, main, true)];
-  const isBlind = device.type === "cover";
+  const isBlind = isMovable(device);
   const { quality: state, reason } = verdictOn(main, isLoaded);
   const isWaiting = [main, ...others].some((part) => part.source && awaited(part.path));
   const note = isWaiting ? t("waiting") : row?.conflict ? t("conflict") : state === "fresh" ? "" : trouble(state, row);
-  const isList = !device.type && isHelper(main) && others.length > 0; // the card's name is that of none of them
+  const isList = !SHOWN[device.type] && isHelper(main) && others.length > 0; // the card's name is that of none of them
   const look = lookOf(main.kind);
   const hasValue = !isAction(what) && !(what.writes && (what.options.length || ["text", "time", "time_of_day"].includes(main.kind) || (!row && isHelper(main))));
-  return html`<li class="tile device ${state} ${row?.value === true && !isList ? "on" : ""}" data-colour=${look.colour} data-device=${device.path} data-quality=${live.judged(main.path) || isLoaded && !live.preview.size ? state : nothing}>
+  return html`<li class="tile device ${state} ${row?.value === true && !isList && !what.isEvent ? "on" : ""}" data-colour=${look.colour} data-device=${device.path} data-quality=${live.judged(main.path) || isLoaded && !live.preview.size ? state : nothing}>
     <div class="label">
       <span class="symbol">${icon(look.icon)}</span>
       <a class="name" href=${href(main.path)}>${device.name}</a>
       ${note ? html`<span class="area note" title=${reason || nothing}>${note}</span>` : nothing}
     </div>
-    ${isList ? line(device, main) : html`<div class="bottom">${hasValue ? big(row, isBlind ? { ...what, unit: `% ${t("open")}` } : what) : nothing}${isBlind || !isLoaded || (!main.source && MEASURED.includes(main.kind)) ? nothing : control(main.path, what)}</div>`}
+    ${isList ? line(device, main) : html`<div class="bottom">${hasValue ? big(row, isBlind ? { ...what, unit: `% ${t("open")}${movementOf(device)}` } : what) : device.type === "remote" ? lastPress(device) : nothing}${isBlind || !isLoaded || (!main.source && MEASURED.includes(main.kind)) ? nothing : control(main.path, what)}</div>`}
     ${isBlind ? blindButtons(device) : others.map((part) => line(device, part))}
   </li>`;
 }
@@ -145,7 +165,7 @@ export function readingsCard(devices, isLoaded) {
     const { quality, reason } = verdictOn(part, isLoaded(part.path));
     const note = quality === "fresh" || !row ? nothing : html` <span class="small">(${trouble(quality, row)})</span>`;
     const shown = row || quality === "fresh" ? withUnit(row, about(part.path)) : trouble(quality, row);
-    return html`<b class="${quality === "fresh" ? "" : "doubtful"} ${row?.value === true ? "active" : ""}" title=${reason || labelOf(part)}>${shown}${note}</b>`;
+    return html`<b class="${quality === "fresh" ? "" : "doubtful"} ${row?.value === true ? "active" : ""}" title=${reason || part.label}>${shown}${note}</b>`;
   };
   const sensor = (/** @type {Device} */ device, /** @type {number} */ _, /** @type {unknown} */ __, shown = shownParts(device)) =>
     html`<a href=${href(shown[0].path)} data-colour=${lookOf(shown[0].kind).colour} data-device=${device.path} data-quality=${live.judged(shown[0].path)?.quality ?? nothing}>${icon(lookOf(shown[0].kind).icon)}<span class="fill">${device.name}</span>${shown.map(reading)}</a>`;
@@ -158,7 +178,7 @@ export function readingsCard(devices, isLoaded) {
  */
 export function sceneButtons(device) {
   return device.parts.filter(isScene).map((part) => {
-    const what = { ...about(part.path), name: part.path === device.path ? device.name : labelOf(part), area: device.room };
+    const what = { ...about(part.path), name: part.path === device.path ? device.name : part.label, area: device.room };
     const button = (/** @type {string} */ label, /** @type {any} */ value) =>
       html`<button ?disabled=${!what.writes} aria-pressed=${value === true ? nothing : value === live.get(part.path)?.value} @click=${() => command(part.path, what, value)}>${icon("play")}${label}</button>`;
     return part.kind === "choice" ? what.options.map((option) => button(title([option]), option)) : button(what.name, true);
@@ -166,10 +186,14 @@ export function sceneButtons(device) {
 }
 
 /**
- * The lamps, windows and doors among some devices.
+ * The lamps, windows and doors among some devices. A group is left out, since its members count.
  * @param {Device[]} devices
  */
-export const summarised = (devices) => devices.flatMap((device) => device.parts.filter((part) => part.isEveryday && ["light", "open"].includes(part.kind)).map((part) => ({ device, ...part })));
+export function summarised(devices) {
+  const counts = (/** @type {Device} */ device, /** @type {Part} */ part) => part.isEveryday && (["light", "open"].includes(part.kind) || (device.type === "door" && part.kind === "cover"));
+  const isRepeated = (/** @type {Device} */ device) => device.members.length > 0 && device.members.every((member) => devices.some((one) => one.path === member));
+  return devices.filter((device) => !isRepeated(device)).flatMap((device) => device.parts.filter((part) => counts(device, part)).map((part) => ({ device, ...part })));
+}
 
 /**
  * What is on or open in a room, and the button that switches its lamps off. Plugs stay on: one may feed the freezer.
@@ -177,14 +201,13 @@ export const summarised = (devices) => devices.flatMap((device) => device.parts.
  * @param {ReturnType<typeof summarised>} parts
  */
 export function summary(room, parts) {
-  const active = parts.filter((part) => live.get(part.path)?.value === true);
-  const lamps = active.filter((part) => part.kind === "light");
-  // Zigbee2MQTT calls every contact a door, so the device's name decides.
-  const isDoor = (/** @type {(typeof parts)[0]} */ { device }) => /door|gate|tür|tor\b/i.test(device.name.replace(/detector/gi, ""));
-  const doors = active.filter((part) => part.kind === "open" && isDoor(part)).length;
-  const windows = active.length - lamps.length - doors;
-  const counted = (/** @type {number} */ count, /** @type {string} */ one, /** @type {string} */ many) => (count ? [t(count === 1 ? one : many, { count })] : []);
-  const said = [...counted(lamps.length, "1 light on", "{count} lights on"), ...counted(windows, "1 window open", "{count} windows open"), ...counted(doors, "1 door open", "{count} doors open")];
+  const active = parts.filter((part) => Number(live.get(part.path)?.value) > 0);
+  const lamps = active.filter((part) => part.kind === "light").length;
+  const open = [...new Set(active.filter((part) => part.kind !== "light").map((part) => part.device))];
+  const said = [
+    ...(lamps ? [lamps === 1 ? t("1 light on") : t("{count} lights on", { count: lamps })] : []),
+    ...(open.length > MOST_NAMED ? [t("{count} windows and doors open", { count: open.length })] : open.map((device) => t("{name} open", device))),
+  ];
   const switchable = parts.filter((part) => part.kind === "light" && about(part.path).writes);
   const allOff = () => switchable.filter((part) => live.get(part.path)?.value !== false).forEach((part) => command(part.path, described(part.device, part, true), false));
   return html`<span class="quiet small fill">${said.join(", ")}</span>

@@ -1,133 +1,49 @@
-// Groups points into devices, and devices into rooms, from what agents declare and from `@.about`.
+// The devices of the house, as the server finds them, and the order of their rooms.
 
 import { ask } from "./api.js";
 import { changed, live } from "./live.js";
-import { parent, split } from "./paths.js";
-import { about, deviceOf, deviceTypes, kinds, plain, sourceOf, title, words } from "./values.js";
+import { about, inLanguage, sourceOf } from "./values.js";
 import { locale, t } from "./words.js";
 
 /**
- * @typedef {{path: string, kind: string, source: import("./values.js").Source | null, isEveryday: boolean}} Part
- * @typedef {{type: string, base: string, parts: Part[]}} Group The parts of its type lie below `base`.
- * @typedef {{path: string, type: string, base: string, name: string, room: string, parts: Part[], main: Part}} Device
- *   `parts` is sorted by importance. `type` is empty for a device of no known type, and for a single value.
+ * @typedef {{path: string, name: string, label: string, kind: string, source: import("./values.js").Source | null, isEveryday: boolean, isEvent: boolean}} Part
+ *   `name` is the one that the device's type gives it, and `label` the one for people.
+ * @typedef {{path: string, type: string, name: string, room: string, parts: Part[], main: Part, members: string[], isEveryday: boolean}} Device
+ *   `parts` is sorted by importance, and `main` is the first. A device that is not for everyday use has only settings and diagnostics.
  * @typedef {{name: string, devices: Device[]}} Room
  */
 
 export const ROOM_ORDER = "web.rooms";
-/** Imported rules keep their intermediate results here. */
-const SCRATCH = "home.automation.";
-const [SOURCES, ABOUT] = ["@.sources.", "@.about."];
-/** The kinds that people look for first. */
+/** The order of cards within a room, by the kind of their main part. */
 const WANTED = ["light", "switch", "lock", "fan", "cover", "setpoint", "climate", "smoke", "leak", "open", "motion", "presence", "temperature", "power", "humidity", "co2"];
-const rankOf = (/** @type {Part} */ part) => (part.isEveryday ? WANTED.indexOf(part.kind) + 1 || WANTED.length + 1 : WANTED.length + 2);
+const rankOf = (/** @type {Part} */ part) => WANTED.indexOf(part.kind) + 1 || WANTED.length + 1;
 export const byName = new Intl.Collator(locale, { numeric: true }).compare;
-const said = (/** @type {string} */ path) => live.get(ABOUT + path)?.value ?? {};
+
+/** @type {WeakMap<object, Device>} */
+const parsed = new WeakMap();
 
 /**
- * Collect the points that these entries of `@.sources` and `@.about` describe, and the `others`.
- * @param {Iterable<string>} entries
- * @param {string[]} [others]
- */
-export function partsOf(entries, others = []) {
-  /** @type {Map<string, Part>} */
-  const found = new Map();
-  const add = (/** @type {string} */ path, isValue = false) => {
-    if (found.has(path)) return;
-    const entry = live.get(SOURCES + path)?.value;
-    const source = sourceOf(entry);
-    const kind = words(said(path).kind) ?? words(source?.kind) ?? (Array.isArray(said(path).options) ? "choice" : "");
-    const isBookkeeping = !kind && !!source?.agent.startsWith("ems/"); // the Energy page has these totals
-    const isScratch = !source && path.startsWith(SCRATCH) && !said(path).area;
-    if (source || isValue || (Object.hasOwn(kinds, kind) && !entry)) found.set(path, { path, kind, source, isEveryday: !source?.category && kind !== "signal" && !isBookkeeping && !isScratch });
-  };
-  for (const entry of entries) {
-    if (entry.startsWith(SOURCES)) add(entry.slice(SOURCES.length));
-    else if (entry.startsWith(ABOUT)) add(entry.slice(ABOUT.length));
-  }
-  for (const path of others) add(path, true);
-  return found;
-}
-
-/**
- * @param {Map<string, Part>} parts
- * @returns {Device[]}
- */
-export function devicesOf(parts) {
-  // Only a device has diagnostics, or stands in a room, so the values beside them are its parts.
-  const withDiagnostics = new Set([...parts.values()].filter((part) => !part.isEveryday && !part.source?.device).map((part) => parent(part.path)));
-  const isDevice = (/** @type {string} */ path) => split(path).length > 1 && (withDiagnostics.has(path) || !!words(said(path).area));
-  const sourceAt = (/** @type {string} */ path) => ({ device: parts.get(path)?.source?.device, kind: parts.get(path)?.kind ?? words(said(path).kind) });
-  /** @type {Map<string, Group>} */
-  const groups = new Map();
-  for (const part of parts.values()) {
-    const typed = deviceOf(part.path, sourceAt);
-    const above = parent(part.path) ?? ":";
-    const path = typed?.path ?? words(plain(part.source?.device?.path)) ?? (isDevice(above) ? above : part.path);
-    const group = groups.get(path) ?? { type: "", base: path, parts: [] };
-    groups.set(path, group);
-    group.type ||= typed?.type ?? "";
-    group.parts.push(part);
-  }
-  mergeFunctions(groups);
-  return [...groups].map(([path, group]) => describe(path, group, groups.get(parent(path) ?? ":")));
-}
-
-/**
- * A lamp at `home.lamp.light` and the diagnostics in `home.lamp` are one device. Two lamps there keep a card each.
- * @param {Map<string, Group>} groups
- */
-function mergeFunctions(groups) {
-  /** @type {Map<string, string[]>} */
-  const typedBelow = new Map();
-  for (const [path, { type }] of groups) {
-    const above = parent(path) ?? ":";
-    if (type && groups.get(above)?.type === "") typedBelow.set(above, [...(typedBelow.get(above) ?? []), path]);
-  }
-  for (const [above, [path, ...others]] of typedBelow) {
-    const [whole, typed] = [groups.get(above), groups.get(path)];
-    if (others.length || !whole || !typed) continue;
-    groups.set(above, { ...typed, parts: [...typed.parts, ...whole.parts] });
-    groups.delete(path);
-  }
-}
-
-/**
- * @param {string} path
- * @param {Group} group
- * @param {Group} [whole] the device one level above it, such as the switch that it is a channel of
+ * Read a row of a watch of devices.
+ * @param {any} row
  * @returns {Device}
  */
-function describe(path, { type, base, parts: all }, whole) {
-  const isGroup = all.length > 1 && !all[0].source && all[0].path === path && !live.get(path); // a kind that only groups values
-  const parts = all.filter((part) => !(isGroup && part.path === path)).sort((a, b) => rankOf(a) - rankOf(b) || byName(a.path, b.path));
-  const main = parts[0];
-  const elements = split(path);
-  const kind = Object.hasOwn(kinds, main.kind) && main.path === path ? kinds[main.kind] : null;
-  const plainName = title(elements);
-  // `home.attic.temp` is the temperature in the attic.
-  const ownName = kind && plainName.length > 2 && main.kind.startsWith(plainName.toLowerCase()) ? t(kind.title) : plainName;
-  const above = parent(path) ?? ":";
-  const isOnlyFunction = !!type && plainName.toLowerCase() === type && !!main.source?.device?.name;
-  const name = words(said(path).name) ?? (isOnlyFunction ? words(said(above).name) : undefined) ?? words(main.source?.device?.name) ?? ownName;
-  const isChannel = !isOnlyFunction && !!main.source?.device?.name && whole?.parts[0].source?.device?.name === main.source.device.name;
-  const channelName = isChannel ? (words(said(path).name) ?? `${words(said(above).name) ?? name} ${plainName}`) : name;
-  return { path, type, base, name: channelName, room: roomOf(isOnlyFunction || isChannel ? above : path, main.path), parts, main };
-}
-
-/**
- * The nearest `area` at or above a device. Without one, the level above it names the room, as in `home.hall.lamp`.
- * @param {string} path
- * @param {string} main
- */
-function roomOf(path, main) {
-  const elements = split(path);
-  const places = [path, main, ...elements.map((_, at) => elements.slice(0, elements.length - 1 - at).join("."))];
-  for (const place of places) {
-    const area = words(said(place).area);
-    if (area) return area;
-  }
-  return elements.length > 2 ? (words(said(elements.slice(0, -1).join(".")).name) ?? title(elements.slice(0, -1))) : "";
+export function deviceOf(row) {
+  const known = parsed.get(row);
+  if (known) return known;
+  /** @type {Part[]} */
+  const parts = row.parts.map((/** @type {any} */ { path, name, label, role, kind, point }) => ({
+    path,
+    name,
+    label: t(label),
+    kind: kind ?? "",
+    source: sourceOf(point.source),
+    isEveryday: ["control", "reading"].includes(role),
+    isEvent: !!point.event,
+  }));
+  const { path, type, members } = row;
+  const device = { path, type, name: inLanguage(row.name, parts[0].kind), room: row.room ?? "", parts, main: parts[0], members, isEveryday: row.main !== null };
+  parsed.set(row, device);
+  return device;
 }
 
 /**
@@ -150,82 +66,99 @@ export function roomsOf(devices) {
 }
 
 /**
- * Find a part of a device by its name in the device's type, or else by that part's kind.
+ * Find a part of a device by its name in the device's type.
  * @param {Device} device
  * @param {string} name
  */
-export function partOf(device, name) {
-  const kind = deviceTypes[device.type]?.parts[name];
-  return device.parts.find((part) => part.path === `${device.base}.${name}`) ?? device.parts.find((part) => part.isEveryday && part.kind === kind);
-}
+export const partOf = (device, name) => device.parts.find((part) => part.name === name);
 
 /**
- * The name of a part, within its device.
- * @param {{path: string, kind: string}} part
+ * The name of a part with that of its device, and with its room unless the device's name begins with that.
+ * @param {Device} device
+ * @param {Part} part
  */
-export function labelOf({ path, kind }) {
-  const name = title(split(path));
-  return words(said(path).name) ?? t(Object.hasOwn(kinds, kind) && name.length > 2 && kind.startsWith(name.toLowerCase()) ? kinds[kind].title : name);
+export function fullName(device, part, separator = ", ") {
+  const words = [device.room, device.name, part === device.main ? "" : part.label];
+  return words.filter((word, at) => word && !words[at + 1]?.toLowerCase().startsWith(word.toLowerCase())).join(separator);
 }
 
 /**
- * The name of a single point with its device or room. A watch must cover the entries `around` it.
+ * The name of a single value that a watch covers, with its device or room.
  * @param {string} path
  */
 export function nameOf(path) {
-  const { source, kindName, area } = about(path);
-  const device = words(said(parent(path) ?? ":").name) ?? words(source?.device?.name) ?? area;
-  return [device, labelOf({ path, kind: kindName })].filter(Boolean).join(", ");
+  const { area, name } = about(path);
+  return [area, name].filter(Boolean).join(", ");
 }
+
+/** @typedef {{rows: import("./live.js").Row[], devices?: any[]}} FirstView */
+
+/** @returns {Promise<FirstView>} */
+const askFirstView = () => ask("first-view").catch(() => ({ rows: [] }));
 
 /** The index page has requested the first view already. */
-let early = { rows: firstRows(), at: Date.now() };
+let early = { view: askFirstView(), at: Date.now() };
 const EARLY_MS = 3000;
 
-/** @returns {Promise<import("./live.js").Row[]>} */
-function firstRows() {
-  return ask("first-view").then(({ rows }) => rows, () => []);
-}
-
-/** The rows for the first screen of the rooms. With `isNew`, those from before a login are not used. */
+/** The first screen of the rooms. With `isNew`, one from before a login is not used. */
 export function firstView(isNew = false) {
-  if (isNew || Date.now() - early.at > EARLY_MS) early = { rows: firstRows(), at: Date.now() };
-  return early.rows;
+  if (isNew || Date.now() - early.at > EARLY_MS) early = { view: askFirstView(), at: Date.now() };
+  return early.view;
 }
 
 /** The devices of the whole house, kept up to date. */
 export class House {
-  /** @type {import("./live.js").Watch[]} */
+  /** The watch in use, and the one that will replace it once it is complete. @type {import("./live.js").Watch[]} */
   #watches = [];
   #isClosed = false;
   #version = "";
   /** @type {Device[]} */
   #devices = [];
-  /** Values that have no description, but belong on the page. @type {string[]} */
-  others = [];
   isPreviewed = false;
 
   /** With `hasPreview`, only the first rooms are loaded until {@link loadAll} is called. */
   constructor({ hasPreview = false } = {}) {
-    if (hasPreview) void firstView().then((rows) => this.#preview(rows));
+    if (hasPreview) void firstView().then((view) => this.#preview(view));
     else this.loadAll();
   }
 
-  /** @param {import("./live.js").Row[]} rows */
-  #preview(rows) {
+  /** @param {FirstView} view */
+  #preview({ rows, devices = [] }) {
     if (this.#isClosed) return;
     live.preview = new Map(rows.map((row) => [row.path, row]));
-    this.#devices = devicesOf(partsOf(live.preview.keys()));
+    live.previewPoints = new Map(devices.flatMap((row) => row.parts.map((/** @type {any} */ part) => [part.path, part.point])));
+    this.#devices = devices.map(deviceOf);
     this.isPreviewed = true;
     changed();
   }
 
+  endPreview() {
+    if (!this.isPreviewed) return;
+    live.preview.clear();
+    live.previewPoints.clear();
+  }
+
   loadAll() {
-    if (!this.#isClosed && !this.#watches.length) this.#watches = [live.watch({ path: "@.about" }), live.watch({ path: "@.sources" })];
+    if (!this.#isClosed && !this.#watches.length) this.#watches = [live.watch({ devices: true, others: [] })];
+  }
+
+  /**
+   * Count these values as devices too, although nothing describes them.
+   * @param {string[]} others
+   */
+  include(others) {
+    if (this.#isClosed || String(this.#watches.at(-1)?.scope.others) === String(others)) return;
+    for (const pending of this.#watches.splice(1)) live.drop(pending);
+    this.#watches.push(live.watch({ devices: true, others }));
   }
 
   get isComplete() {
-    return this.#watches.length > 0 && this.#watches.every((watch) => watch.isComplete);
+    return this.#watches[0]?.isComplete ?? false;
+  }
+
+  /** True while the devices that {@link include} has asked for are on their way. */
+  get isChanging() {
+    return this.#watches.length > 1;
   }
 
   get problem() {
@@ -234,16 +167,17 @@ export class House {
 
   /** The list is the same object for as long as nothing changes. */
   get devices() {
+    if (this.#watches[1]?.isComplete) this.#watches.splice(0, 1).forEach((former) => live.drop(former));
     if (!this.isComplete) return this.#devices;
-    const version = [...this.#watches.map((watch) => watch.version), this.others.length].join();
-    if (version !== this.#version) this.#devices = devicesOf(partsOf(this.#watches.flatMap((watch) => [...watch.rows.keys()]), this.others));
-    this.#version = version;
+    const [{ number, version, rows }] = this.#watches;
+    if (`${number} ${version}` !== this.#version) this.#devices = [...rows.values()].map(deviceOf);
+    this.#version = `${number} ${version}`;
     return this.#devices;
   }
 
   close() {
     this.#isClosed = true;
-    if (this.isPreviewed) live.preview.clear();
+    this.endPreview();
     for (const watch of this.#watches) live.drop(watch);
   }
 }

@@ -84,8 +84,8 @@ export const GERMAN = {
   // Scenes, colours and the life of a device
   "all clear": "in Ordnung", "alert": "Warnung", "Colour": "Farbe", "Warmth": "Farbton", "red": "rot", "orange": "orange", "yellow": "gelb", "green": "grün", "turquoise": "türkis",
   "blue": "blau", "violet": "violett", "pink": "rosa", "white": "weiß", "Unlock": "Entriegeln", "Open": "Öffnen", "This may let someone into the house.": "Damit kann jemand ins Haus gelangen.",
-  "All off": "Alles aus", "1 light on": "1 Licht an", "{count} lights on": "{count} Lichter an", "1 window open": "1 Fenster offen", "{count} windows open": "{count} Fenster offen",
-  "1 door open": "1 Tür offen", "{count} doors open": "{count} Türen offen", "Order of rooms": "Reihenfolge der Räume", "No room yet": "Noch ohne Raum", "Name and place": "Benennen und zuordnen",
+  "All off": "Alles aus", "1 light on": "1 Licht an", "{count} lights on": "{count} Lichter an", "{name} open": "{name} offen", "{count} windows and doors open": "{count} Fenster und Türen offen",
+  "opening": "öffnet", "closing": "schließt", "Order of rooms": "Reihenfolge der Räume", "No room yet": "Noch ohne Raum", "Name and place": "Benennen und zuordnen",
   "Device {number} of {count}": "Gerät {number} von {count}", "Replace": "Ersetzen", "Remove": "Entfernen", "Replace {name}": "{name} ersetzen", "Replaced {name}.": "{name} wurde ersetzt.",
   "New device": "Neues Gerät", "Pair the new device first.": "Bitte zuerst das neue Gerät anlernen.",
   "The new device takes over its name, room, rules and history.": "Das neue Gerät übernimmt Name, Raum, Regeln und Verlauf.",

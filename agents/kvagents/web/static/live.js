@@ -3,13 +3,15 @@
 /**
  * @typedef {{path: string, value?: any, time?: string, author?: string, node?: string, dots?: string[],
  *   conflict?: boolean, expired?: boolean, until?: string, cut?: boolean, deleted?: boolean,
- *   quality?: import("./values.js").Quality, reason?: string, status?: Record<string, any>}} Row
- * @typedef {{path?: string, pattern?: string, depth?: number, system?: boolean, patterns?: string[]}} Scope
+ *   quality?: import("./values.js").Quality, reason?: string, status?: Record<string, any>, point?: Description, parts?: {path: string, point: Description}[]}} Row
+ * @typedef {{device: string, name: string, area?: string, part: string, role: string, entrance?: boolean, kind?: string, unit?: string,
+ *   min?: number, max?: number, step?: number, digits?: number, options?: string[], event?: boolean, source?: any}} Description
+ * @typedef {{path?: string, pattern?: string, depth?: number, system?: boolean, patterns?: string[], devices?: boolean, others?: string[]}} Scope
  * @typedef {(row: Row, before: Row | undefined) => void} Hear
  */
 
-/** The entries that every page needs: statuses, errors and types. */
-const HOUSE = { patterns: ["@.status.#", "@.errors.#", "@.acknowledged.#", "@.types.#"] };
+/** The entries that every page needs: statuses and errors. */
+const HOUSE = { patterns: ["@.status.#", "@.errors.#", "@.acknowledged.#"] };
 const AGAIN_MS = [200, 300, 300, 500, 1000, 1000, 2000, 2000, 5000];
 const pause = (/** @type {number} */ failures) => AGAIN_MS[Math.min(failures, AGAIN_MS.length - 1)];
 /** Two missed heartbeats. A pulled cable does not close the socket. */
@@ -65,6 +67,8 @@ export class Watch {
     this.rows = new Map();
     /** @type {Map<string, Row>} The rows of points that are declared, but have no value. */
     this.vacant = new Map();
+    /** @type {Map<string, Description>} The descriptions of its values, or of the parts of its devices. */
+    this.points = new Map();
     this.isComplete = false;
     /** @type {{code: string, detail: string} | null} */
     this.problem = null;
@@ -108,9 +112,20 @@ export class Watch {
     else this.rows.set(row.path, row);
     if (row.deleted && row.quality) this.vacant.set(row.path, row);
     else this.vacant.delete(row.path);
+    this.#describe(row, before);
     this.unseen?.delete(row.path);
     if (row.deleted && !before) return;
     for (const hear of this.hearers) hear(row, before);
+  }
+
+  /** @type {(row: Row, before: Row | undefined) => void} */
+  #describe(row, before) {
+    if (this.scope.devices) {
+      // A part that has moved to another device may have arrived with that one already.
+      for (const { path } of before?.parts ?? []) if (this.points.get(path)?.device === row.path) this.points.delete(path);
+      for (const { path, point } of row.parts ?? []) this.points.set(path, point);
+    } else if (row.point) this.points.set(row.path, row.point);
+    else this.points.delete(row.path);
   }
 }
 
@@ -137,6 +152,8 @@ class Live {
     this.house = this.watch(HOUSE);
     /** @type {Map<string, Row>} Rows that were read once. They stand in for those of watches that are still loading. */
     this.preview = new Map();
+    /** @type {Map<string, Description>} The descriptions that came with them. */
+    this.previewPoints = new Map();
   }
 
   /** False while the rows may be behind: without a node, after a sleep, and until a new connection has caught up. */
@@ -170,7 +187,7 @@ class Live {
    */
   get(path) {
     for (const watch of this.watches.values()) {
-      const row = watch.rows.get(path);
+      const row = !watch.scope.devices && watch.rows.get(path);
       if (row) return row;
     }
     return this.preview.get(path);
@@ -183,10 +200,22 @@ class Live {
    */
   judged(path) {
     for (const watch of this.watches.values()) {
-      const row = watch.rows.get(path) ?? watch.vacant.get(path);
+      const row = !watch.scope.devices && (watch.rows.get(path) ?? watch.vacant.get(path));
       if (row) return row;
     }
-    return undefined;
+    return this.preview.get(path);
+  }
+
+  /**
+   * Return the description of a value, if any watch covers it or its device.
+   * @param {string} path
+   */
+  described(path) {
+    for (const watch of this.watches.values()) {
+      const point = watch.points.get(path);
+      if (point) return point;
+    }
+    return this.previewPoints.get(path);
   }
 
   /**
@@ -195,7 +224,7 @@ class Live {
    * @param {Hear} [hear] is called with each row, now and when it changes
    */
   watch(scope, hear) {
-    const key = JSON.stringify([scope.path, scope.pattern, scope.depth, scope.system, scope.patterns]);
+    const key = JSON.stringify([scope.path, scope.pattern, scope.depth, scope.system, scope.patterns, scope.devices, scope.others]);
     let found = this.watches.get(key);
     if (!found) {
       found = new Watch(scope, ++this.numbers);

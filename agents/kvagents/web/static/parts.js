@@ -4,7 +4,6 @@ import { ApiError, ask, place, set } from "./api.js";
 import { colourOf, hexOf, isColour } from "./colours.js";
 import { icon, lookOf } from "./icons.js";
 import { changed, live } from "./live.js";
-import { split } from "./paths.js";
 import { may } from "./session.js";
 import { age, number, plain, text, withUnit } from "./values.js";
 import { html, live as bound, nothing, repeat, svg } from "./vendor/lit.js";
@@ -177,24 +176,17 @@ export const onNumber = (give) => (/** @type {any} */ event) => {
 const commands = new Map();
 const WAIT_MS = 15000;
 
-const DOOR = /(^|[^a-z])(gate|door|opener)([^a-z]|$)|(^|[^a-z]|garagen|hof|schiebe|roll|garten|einfahrts?)tor([^a-z]|$)|tür|öffner/i;
-
 /**
- * Return the verb for a command that unlocks or opens a way into the house. Buses such as KNX do not say what a
- * cover or a relay moves, so there the name decides.
+ * Return the verb for a command that unlocks or opens a way into the house.
  * @param {string} path
  * @param {About} what
  * @param {any} value
  */
-function opening(path, { source, kindName, name, area }, value) {
+function opening(path, { letsIn, kindName, part }, value) {
+  if (!letsIn || ["stop", "close"].includes(part)) return undefined;
   if (kindName === "lock") return value === false ? t("Unlock") : undefined;
-  const last = split(path).at(-1) ?? "";
-  if (source?.category || ["stop", "close"].includes(last) || !["cover", "move", "switch", "button", "open", ""].includes(kindName)) return undefined;
-  const called = `${split(path).slice(-3).join(" ")} ${name} ${source?.device?.name ?? ""}`;
-  const isCover = ["cover", "move"].includes(kindName);
-  const isDoor = source?.device_class ? ["garage", "gate", "door", "lock"].includes(source.device_class) : DOOR.test(called) || (isCover && /garage/i.test(`${called} ${area}`));
-  const opens = kindName === "move" ? value === false : typeof value === "number" ? isCover && value > Number(live.get(path)?.value ?? 0) : value === true;
-  return isDoor && opens ? t("Open") : undefined;
+  const opens = kindName === "move" ? value === false : typeof value === "number" ? kindName === "cover" && value > Number(live.get(path)?.value ?? 0) : value === true;
+  return opens ? t("Open") : undefined;
 }
 
 /**
@@ -298,7 +290,7 @@ export function control(path, what, { isWide = false } = {}) {
   }
   const field = (/** @type {string} */ type, /** @type {string} */ shown, /** @type {(typed: string) => any} */ read) =>
     html`<input type=${type} aria-label=${label} .value=${shown} @change=${(/** @type {any} */ event) => (event.target.value || type === "text") && give(read(event.target.value))} />`;
-  if (isColour(value) || (!row && what.source?.device?.type === "light" && path.endsWith(".colour"))) return field("color", hexOf(value), colourOf);
+  if (isColour(value) || (!row && what.part === "colour")) return field("color", hexOf(value), colourOf);
   if (what.kindName === "time_of_day") return field("time", value ?? "", String);
   if (what.kindName === "time") return field("datetime-local", localTime(value?.$time ?? value), (typed) => ({ $time: new Date(typed).toISOString() }));
   if (what.kindName === "text") return field("text", value ?? "", String);
@@ -326,7 +318,7 @@ function localTime(time) {
 function numberControl(value, what, label, give, isWide) {
   // A slider needs ends. Those of the kind are a hint, so they are used only while they enclose the value.
   const [min, max] = [what.min ?? what.kind?.min, what.max ?? what.kind?.max];
-  const step = what.unit === "°C" ? 0.5 : what.digits ? 10 ** -what.digits : 1;
+  const step = what.step ?? (what.unit === "°C" ? 0.5 : what.digits ? 10 ** -what.digits : 1);
   if (isWide && min !== undefined && max !== undefined && ((min <= value && value <= max) || what.kindName === "colour_temp")) {
     const slid = async (/** @type {any} */ { target }) => (await give(Number(target.value))) === false && (target.value = String(value));
     return html`<input type="range" class=${what.kindName === "colour_temp" ? "warmth" : ""} aria-label=${label} min=${min} max=${max} step=${step} .value=${String(value)} aria-valuetext=${withUnit({ path: "", value }, what)} @change=${slid} />`;

@@ -23,6 +23,9 @@ async function rowsBelow(path) {
   return rows;
 }
 
+/** The entry at a path, if it has one. @param {string} path @returns {Promise<import("./live.js").Row | undefined>} */
+export const entryAt = async (path) => (await ask("entries", { query: { path, depth: 0 } }).catch(() => null))?.rows[0];
+
 /**
  * Ask for a name and a room. Resolves to undefined if the user cancels.
  * @param {string} title
@@ -46,7 +49,7 @@ export const mayPlace = (device) => may("write", `@.about.${device.path}`);
 /** Name a device and put it into a room. Resolves to true once that is saved. @param {Device} device */
 export async function placeDevice(device, title = t("Name and room")) {
   const entry = `@.about.${device.path}`;
-  const own = live.get(entry);
+  const own = await entryAt(entry);
   const given = await askPlace(title, { ...device, model: device.main.source?.device?.model }, t("Save"));
   return !!given && !!(await attempt(() => set(entry, { ...own?.value, ...given }, own?.dots ?? [])));
 }

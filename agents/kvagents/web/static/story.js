@@ -1,12 +1,12 @@
 // The sections of a device's page that explain it: who holds it, why it is so, and what happened.
 
 import { ask, place } from "./api.js";
-import { labelOf, nameOf } from "./devices.js";
+import { fullName, nameOf } from "./devices.js";
 import { changed, live } from "./live.js";
 import { attempt, awaited, href, icon } from "./parts.js";
 import { shown, split } from "./paths.js";
 import { may } from "./session.js";
-import { about, ago, around, clock, commandPaths, plain, weekday, when, withUnit } from "./values.js";
+import { about, ago, clock, commandPaths, plain, weekday, when, withUnit } from "./values.js";
 import { html, nothing } from "./vendor/lit.js";
 import { locale, t } from "./words.js";
 
@@ -40,7 +40,7 @@ const namesByHouse = new WeakMap();
 /** @param {import("./devices.js").Device[]} devices */
 function namesOf(devices) {
   const named = (/** @type {import("./devices.js").Device} */ device) =>
-    device.parts.map((part) => /** @type {const} */ ([part.path, [device.room, device.name, part === device.main ? "" : labelOf(part)].filter(Boolean).join(", ")]));
+    device.parts.map((part) => /** @type {const} */ ([part.path, fullName(device, part)]));
   if (!namesByHouse.has(devices)) namesByHouse.set(devices, new Map(devices.flatMap(named)));
   return namesByHouse.get(devices);
 }
@@ -124,11 +124,11 @@ export class Story {
     changed();
   }
 
-  /** The entries that describe the inputs of the rule behind the value. */
+  /** The inputs of the rule behind the value. */
   related() {
     const inputs = Object.values(this.#cause?.rule?.run?.inputs ?? {}).map((/** @type {any} */ one) => String(one.of));
     inputs.push(...this.#logged.flatMap((line) => line.inputs.map((one) => one.of)));
-    return around(inputs.filter((path) => !path.includes(" ")));
+    return inputs.filter((path) => !path.includes(" "));
   }
 
   /**

@@ -1,9 +1,9 @@
-// The meaning and formatting of values. Their quality comes from the server.
+// Formats values. Their meaning and their quality come from the server.
 
 import { parseExact } from "./api.js";
 import { colourName, isColour } from "./colours.js";
 import { live } from "./live.js";
-import { escape, matches, shown, split } from "./paths.js";
+import { escape, shown, split } from "./paths.js";
 import { may } from "./session.js";
 import { locale, numberOf, t } from "./words.js";
 
@@ -14,7 +14,8 @@ import { locale, numberOf, t } from "./words.js";
  * @typedef {{agent: string, config: string, stale_after: number | null, kind?: string, unit?: string, set?: string, accepts?: string,
  *   min?: number, max?: number, options?: string[], category?: string, device_class?: string, device?: {path: any, type?: string, name?: string, model?: string, id?: string}}} Source
  * @typedef {{name: string, area: string, title: string, subtitle: string, kind: Kind | null, kindName: string, unit: string, digits: number | null,
- *   options: string[], source: Source | null, writes: string | null, min?: number, max?: number}} About
+ *   options: string[], source: Source | null, writes: string | null, min?: number, max?: number, step?: number,
+ *   part: string, isEvent: boolean, letsIn: boolean}} About
  * @typedef {"fresh" | "stale" | "fault" | "lost" | "missing" | "unknown"} Quality
  * @typedef {{quality: Quality, reason: string}} Verdict
  */
@@ -26,9 +27,6 @@ const catalogue = JSON.parse(document.body.dataset.catalogue ?? "{}");
 /** @type {Record<string, Kind>} */
 export const kinds = catalogue.kinds;
 if (kinds?.problem) kinds.problem.states = ["all clear", "alert"]; // "Storm warning: None" reads like a missing value
-
-/** @type {Record<string, {main: string, parts: Record<string, string | null>}>} */
-export const deviceTypes = catalogue.devices;
 
 /** For pages written against release 0.2. The kinds now come with the index page. */
 export async function loadKinds() {}
@@ -58,79 +56,47 @@ export function sourceOf(value) {
 }
 
 /**
- * Return the metadata of a path. A watch must cover its `@.sources` and `@.about` entries; see {@link around}.
+ * Return the metadata of a path that a watch covers. A value that nothing describes is named after its path.
  * @param {string} path
  * @returns {About}
  */
 export function about(path) {
-  const said = live.get(`@.about.${path}`)?.value ?? {};
-  const source = sourceOf(live.get(`@.sources.${path}`)?.value);
-  const kindName = words(said.kind) ?? words(source?.kind) ?? "";
+  const point = live.described(path);
+  const source = sourceOf(point?.source);
+  const kindName = point?.kind ?? "";
   const kind = Object.hasOwn(kinds, kindName) ? kinds[kindName] : null;
-  const parts = split(path);
-  const above = live.get(`@.about.${parts.slice(0, -1).join(".")}`)?.value;
-  // The main part of `home.hall.lamp` is the hall's lamp, not the lamp's switch.
-  const isMain = plain(source?.device?.path) === parts.slice(0, -1).join(".") && deviceTypes[source?.device?.type ?? ""]?.main === parts.at(-1) && parts.at(-1) !== "power";
-  const named = isMain ? parts.slice(0, -1) : parts;
-  const name = words(said.name) ?? (isMain ? words(above?.name) : undefined) ?? title(named);
-  const area = words(said.area) ?? words(isMain ? above?.area : above?.name) ?? title(named.slice(0, -1));
-  const given = words(said.unit) ?? words(source?.unit);
-  const unit = (kind?.unit && !(given && sameQuantity(given, kind.unit)) ? kind.unit : given) ?? "";
+  const name = point ? inLanguage(point.name, kindName) : title(split(path));
+  const area = point ? (point.area ?? "") : title(split(path).slice(0, -1));
   const target = source ? source.set : path;
-  // `home.attic.temp` is the attic's temperature, but `home.power.grid` is the grid.
-  const isPlace = !!kind && !said.name && !!area && kindName.startsWith(name.toLowerCase());
+  // A tile for `home.attic.temp` has the title "Attic", but one for `home.power.grid` has "Grid".
+  const isPlace = !!area && point?.name === kind?.title && !!kind;
   return {
     name,
     area,
     title: isPlace ? area : name,
-    subtitle: isPlace ? t(kind.title) : area,
+    subtitle: isPlace ? name : area,
     kind,
     kindName,
-    unit,
-    ...limitsOf(path, source, kind?.min === 0 && kind.max === 100 && unit === "%"),
-    digits: Number.isInteger(said.digits) && said.digits >= 0 && said.digits <= 12 ? said.digits : (kind?.digits ?? null),
-    options: Array.isArray(said.options) ? said.options.map(String) : (source?.options ?? []),
+    unit: point?.unit ?? "",
+    min: point?.min,
+    max: point?.max,
+    step: point?.step,
+    digits: point?.digits ?? null,
+    options: point?.options ?? [],
     source,
+    part: point?.part ?? "",
+    isEvent: !!point?.event,
+    letsIn: !!point?.entrance && point.role === "control",
     writes: target && may("write", target) ? target : null,
   };
 }
 
-/** Units that measure the same. */
-const QUANTITIES = ["mW W kW MW", "Wh kWh MWh MJ GJ", "°C °F", "mV V kV", "mA A", "Pa hPa mbar kPa bar psi inHg", "mL L l m³ ft³", "L/h l/h L/min l/min m³/h",
-  "mm cm m km in", "m/s km/h mph", "ms s min h"].map((units) => units.split(" "));
-
-/** @type {(one: string, other: string) => boolean} */
-const sameQuantity = (one, other) => QUANTITIES.some((units) => units.includes(one) && units.includes(other));
-
 /**
- * The limits for commands: those of the device and of `@.types`. The range of a kind is only a hint.
- * @param {string} path
- * @param {Source | null} source
- * @param {boolean} isPercent
+ * Translate a name that is only the title of its kind. Those that people or devices have given stay as they are.
+ * @param {string} name
+ * @param {string} kind
  */
-function limitsOf(path, source, isPercent) {
-  const types = house().types.filter((one) => matches(one.pattern, path));
-  const all = [source, ...types, isPercent ? { min: 0, max: 100 } : null];
-  const [lows, highs] = [all.map((one) => one?.min), all.map((one) => one?.max)].map((found) => found.filter((one) => typeof one === "number"));
-  return { min: lows.length ? Math.max(...lows) : undefined, max: highs.length ? Math.min(...highs) : undefined };
-}
-
-/**
- * Return the path and type of the device that a point belongs to, or null.
- * @param {string} path
- * @param {(path: string) => {kind?: string, device?: Source["device"]} | null | undefined} sourceAt
- */
-export function deviceOf(path, sourceAt = (at) => ({ ...sourceOf(live.get(`@.sources.${at}`)?.value), kind: about(at).kindName })) {
-  const parts = split(path);
-  const [own, above] = [sourceAt(path), parts.slice(0, -1).join(".")];
-  if (own?.device?.type && Object.hasOwn(deviceTypes, own.device.type)) return { path: String(plain(own.device.path)), type: own.device.type };
-  const whole = sourceAt(above)?.kind ?? "";
-  if (Object.hasOwn(deviceTypes, whole)) {
-    const known = deviceTypes[whole].parts;
-    if (Object.hasOwn(known, parts.at(-1) ?? "") || Object.values(known).includes(own?.kind ?? "")) return { path: above, type: whole };
-  }
-  return own?.kind && Object.hasOwn(deviceTypes, own.kind) ? { path, type: own.kind } : null;
-}
+export const inLanguage = (name, kind) => (Object.hasOwn(kinds, kind) && kinds[kind].title === name ? t(name) : name);
 
 /** @param {unknown} value */
 export const words = (value) => (typeof value === "string" && value.trim()) || undefined;
@@ -148,12 +114,10 @@ export function typed(text) {
 }
 
 /**
- * Return the paths that must be watched to use {@link about} and {@link judge} on these paths.
+ * Return the paths that must be watched to use {@link about} and {@link verdict} on these paths: no others.
  * @param {string[]} paths
  */
-export function around(paths) {
-  return paths.flatMap((path) => [path, `@.sources.${path}`, `@.about.${path}`, ["@.about", ...split(path).slice(0, -1)].join(".")]);
-}
+export const around = (paths) => paths;
 
 /** @param {string[]} parts */
 export function title(parts) {
@@ -299,17 +263,6 @@ const agentPath = (agent) => agent.split(/\/(.*)/s, 2).map(escape).join(".");
  * @param {Source | null} source
  */
 export const commandPaths = (source) => (source?.set ? [source.set, `@.commands.${agentPath(source.agent)}.${source.set}`] : []);
-
-/** @type {{version: number, types: any[]}} */
-let derived = { version: -1, types: [] };
-
-/** The entries of `@.types`. */
-function house() {
-  if (derived.version === live.house.version) return derived;
-  const types = [...live.house.rows.values()].filter((row) => row.path.startsWith("@.types.") && typeof row.value?.pattern === "string");
-  derived = { version: live.house.version, types: types.map((row) => row.value) };
-  return derived;
-}
 
 /** Return the open error records, most severe first. */
 export function openErrors() {

@@ -77,7 +77,7 @@ export default function board(kv) {
     if (key === watched) return;
     const former = watch;
     watched = key;
-    watch = wanted.length ? live.watch({ patterns: values.around(wanted).map(paths.pattern) }) : null;
+    watch = wanted.length ? live.watch({ patterns: wanted.map(paths.pattern) }) : null;
     if (former) live.drop(former);
   }
 

@@ -31,7 +31,7 @@ export default function logbook(kv) {
   }
 
   function filters() {
-    const devices = [...(house?.devices ?? [])].filter((device) => device.main.isEveryday).sort((a, b) => byName(a.name, b.name));
+    const devices = [...(house?.devices ?? [])].filter((device) => device.isEveryday).sort((a, b) => byName(a.name, b.name));
     const option = (/** @type {import("../devices.js").Device} */ one) => html`<option value=${one.path} ?selected=${one.path === path}>${[one.name, one.room].filter(Boolean).join(", ")}</option>`;
     return html`<div class="filters">
       <div class="field"><label for="of">${t("Device")}</label>

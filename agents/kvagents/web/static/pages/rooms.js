@@ -68,7 +68,7 @@ export default function rooms(kv) {
   async function look() {
     const mine = house;
     if (!mine) return;
-    mine.others = mine.devices.some((device) => device.main.source) ? [] : await plainValues(kv, MOST_PLAIN);
+    mine.include(mine.devices.some((device) => device.main.source) ? [] : await plainValues(kv, MOST_PLAIN));
     hasLooked = true;
   }
 
@@ -78,7 +78,7 @@ export default function rooms(kv) {
     const order = live.get(ROOM_ORDER);
     if (devices === layout.devices && filter === layout.filter && order === layout.order) return;
     const fits = (/** @type {Device} */ device) => filter.split(/\s+/).every((word) => `${device.name} ${device.room} ${device.path}`.toLowerCase().includes(word));
-    const shown = devices.filter((device) => device.main.isEveryday && (!filter || fits(device)));
+    const shown = devices.filter((device) => device.isEveryday && (!filter || fits(device)));
     const found = roomsOf(shown);
     layout = { devices, filter, order, blocks: found.flatMap((room) => blocksOf(room, found.length)), count: shown.length };
   }
@@ -124,7 +124,7 @@ export default function rooms(kv) {
     changed();
   }
 
-  const isLoaded = (/** @type {string} */ path) => covered.has(paths.pattern(path)) || live.preview.has(`@.sources.${path}`);
+  const isLoaded = (/** @type {string} */ path) => covered.has(paths.pattern(path)) || live.previewPoints.has(path);
 
   /** @type {(block: Block, at: number) => any} */
   function drawBlock(block, at) {
@@ -160,10 +160,10 @@ export default function rooms(kv) {
     follow();
     // The values on the screen go live first, then the rest of the house loads.
     if (house.isPreviewed && watches.every((watch) => watch.isComplete || watch.problem)) house.loadAll();
-    if (house.isComplete) live.preview.clear();
+    if (house.isComplete) house.endPreview();
     const problem = house.problem ?? watches[0]?.problem;
     if (problem) return html`<p class="notice offline" role="alert">${problem.detail}</p>`;
-    if (layout.count || !house.isComplete || !hasLooked) return html`<div class="rooms">${repeat(layout.blocks, (/** @type {Block} */ block) => block.key, drawBlock)}</div>${orderer()}`;
+    if (layout.count || !house.isComplete || !hasLooked || house.isChanging) return html`<div class="rooms">${repeat(layout.blocks, (/** @type {Block} */ block) => block.key, drawBlock)}</div>${orderer()}`;
     if (layout.filter) return parts.empty("search", t("Nothing found"), html`<p><a href="#/tree">${t("Search all values")}</a></p>`);
     return parts.empty("board", t("Nothing to show yet"), html`<p>${t("Devices appear here as soon as an agent reports them.")}</p>`);
   }

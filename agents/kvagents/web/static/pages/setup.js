@@ -2,7 +2,7 @@
 
 import { House } from "../devices.js";
 import { Follower } from "../follower.js";
-import { askPlace } from "../placing.js";
+import { askPlace, entryAt } from "../placing.js";
 
 /** @typedef {import("../devices.js").Device} Device */
 
@@ -34,8 +34,8 @@ export default function setup(kv) {
     const given = await askPlace(t("Adopt {name}", { name: found.name }), { name: found.name, room: found.area, model: found.model }, t("Adopt"));
     if (!given) return;
     const place = `@.about.${found.adopt.value.dest}`;
-    const about = { ...live.get(place)?.value, ...given };
-    const removed = (await api.ask("entries", { query: { path: found.adopt.path, depth: 0 } }).catch(() => null))?.rows[0];
+    const about = { ...(await entryAt(place))?.value, ...given };
+    const removed = await entryAt(found.adopt.path);
     const expect = removed?.value?.enabled === false ? removed.dots : [];
     const writes = [{ path: found.adopt.path, value: found.adopt.value, expect }, { path: place, value: about }];
     if (await parts.attempt(() => api.batch(writes))) parts.say(t("Adopted {name}.", { name: about.name ?? found.name }));

@@ -14,8 +14,6 @@ export default function tree(kv) {
   const branches = new Branches();
   /** @type {import("../live.js").Watch | null} */
   let watch = null;
-  /** @type {import("../live.js").Watch[]} */
-  let facts = [];
   let hasSystem = false;
   /** @type {Rows | null} */
   let rows = null;
@@ -40,17 +38,13 @@ export default function tree(kv) {
     if (top) focus(top);
     if (watch) return;
     watch = live.watch({ system: hasSystem }, hear);
-    // Requested after the values, which the user is waiting for.
-    facts = [live.watch({ path: "@.sources" }), live.watch({ path: "@.about" })];
   }
 
   function end() {
     for (const level of levels.values()) live.drop(level, hear);
     levels.clear();
     if (watch) live.drop(watch, hear);
-    for (const one of facts) live.drop(one);
     watch = null;
-    facts = [];
     isLarge = false;
     branches.clear();
   }

@@ -1,7 +1,7 @@
 // One value and its device: state, controls, cause and past. Versions and other technical matters are under "Details".
 
-import { blindButtons, shownParts } from "../cards.js";
-import { devicesOf, labelOf, partOf, partsOf } from "../devices.js";
+import { blindButtons, isMovable } from "../cards.js";
+import { deviceOf, partOf } from "../devices.js";
 import { adopterOf, mayPlace, placeDevice, removeDevice, replaceDevice } from "../placing.js";
 import { Story, holder } from "../story.js";
 
@@ -23,6 +23,8 @@ export default function value(kv) {
   let path = "";
   /** @type {import("../live.js").Watch | null} */
   let watch = null;
+  /** The device that the path is, or belongs to. @type {import("../live.js").Watch | null} */
+  let owner = null;
   /** @type {any} */
   let history = null;
   let span = DEFAULT_SPAN;
@@ -59,12 +61,13 @@ export default function value(kv) {
     dots = "";
     loadedAt = -Infinity;
     limit = VERSIONS;
-    watch = live.watch({ patterns: values.around([path]).map(paths.pattern) });
+    watch = live.watch({ patterns: [paths.pattern(path)] });
+    owner = path === ":" ? null : live.watch({ devices: true, path });
   }
 
   function close() {
-    for (const one of [watch, related?.watch, next?.watch]) if (one) live.drop(one);
-    watch = uses = related = next = null;
+    for (const one of [watch, owner, related?.watch, next?.watch]) if (one) live.drop(one);
+    watch = owner = uses = related = next = null;
   }
 
   /**
@@ -72,18 +75,12 @@ export default function value(kv) {
    * @param {import("../values.js").About} what
    */
   function followRelated(what) {
-    const declared = values.words(values.plain(what.source?.device?.path));
-    // The device lies at most two levels above the point, and is never a whole top-level branch.
-    const elements = paths.split(declared ?? path);
-    const top = elements.slice(0, Math.max(2, elements.length - (declared ? 1 : 2))).join(".");
-    const around = elements.length > 1 || declared ? [`${paths.pattern(top)}.#`] : [];
-    const ancestors = paths.split(path).map((_, at, all) => paths.pattern(["@.about", ...all.slice(0, at + 1)].join(".")));
-    const entries = [...(watch?.rows.keys() ?? []), ...(related?.watch.rows.keys() ?? [])];
-    const found = devicesOf(partsOf(entries, live.get(path) ? [path] : []));
-    const device = found.find((one) => one.parts.some((part) => part.path === path)) ?? found.find((one) => one.path === path);
+    const [found] = [...(owner?.rows.values() ?? [])].map(deviceOf);
+    const isEmptyPath = found?.main.path === path && !live.judged(path); // the server takes any path for a value
+    const device = isEmptyPath ? undefined : found;
     const points = [...values.commandPaths(what.source), ...story.related(), ...(device?.parts.slice(0, MOST_PARTS).map((part) => part.path) ?? [])].map(paths.pattern);
-    const wanted = [...new Set([...around.flatMap((one) => [`@.sources.${one}`, `@.about.${one}`]), ...ancestors, ...points])];
-    // The former watch stays until the new one is complete, since the device is derived from its rows.
+    const wanted = [...new Set(points)];
+    // The former watch stays until the new one is complete, so that nothing flickers.
     if (next?.watch.isComplete || next?.watch.problem) {
       if (related) live.drop(related.watch);
       [related, next] = [next, null];
@@ -97,9 +94,9 @@ export default function value(kv) {
    * @param {boolean} isEveryday
    */
   function otherParts(device, isEveryday) {
-    const others = device?.parts.slice(0, MOST_PARTS).filter((part) => part.path !== path && !(device.type === "cover" && ["move", "stop"].some((name) => part === partOf(device, name)))) ?? [];
+    const others = device?.parts.slice(0, MOST_PARTS).filter((part) => part.path !== path && !(isMovable(device) && ["move", "stop"].some((name) => part === partOf(device, name)))) ?? [];
     const line = (/** @type {import("../devices.js").Part} */ part) => {
-      const [row, what] = [live.get(part.path), { ...values.about(part.path), name: labelOf(part), area: device?.name ?? "" }];
+      const [row, what] = [live.get(part.path), { ...values.about(part.path), name: part.label, area: device?.name ?? "" }];
       const { quality } = values.verdict(part.path);
       return html`<dt><a href=${parts.href(part.path)}>${what.name}</a></dt>
         <dd class="part"><span>${values.withUnit(row, what)}${row && quality !== "fresh" ? html` <span class="tag warn">${parts.trouble(quality, row)}</span>` : nothing}</span>${parts.control(part.path, what, { isWide: true })}</dd>`;
@@ -258,7 +255,7 @@ export default function value(kv) {
         ${last ? html`<p class="quiet small outcome">${t("Last command")}: ${t(last.outcome)}${last.message ? `: ${values.explained(last.message)}` : ""}</p>` : nothing}
       </div>
       ${what.writes === null ? html`<p class="quiet small">${what.source && !what.source.set ? nothing : t("You may not change this value")}</p>` : html`<div class="control">${parts.control(path, what, { isWide: true })}</div>`}
-      ${device?.type === "cover" ? blindButtons(device) : nothing} ${holder(path, what)}
+      ${device && isMovable(device) ? blindButtons(device) : nothing} ${holder(path, what)}
     </section>`;
   }
 
@@ -366,9 +363,9 @@ export default function value(kv) {
       const row = live.get(path);
       const what = values.about(path);
       const device = followRelated(what);
-      const isMain = !device || device.path === path || shownParts(device)[0]?.path === path;
+      const isMain = !device || device.path === path || (device.isEveryday && device.main.path === path);
       const part = device?.parts.find((one) => one.path === path);
-      const [name, place] = !device ? [what.title, what.subtitle] : isMain || !part ? [device.name, device.room] : [labelOf(part), device.name];
+      const [name, place] = !device ? [what.title, what.subtitle] : isMain || !part ? [device.name, device.room] : [part.label, device.name];
       // Deleting a device's value would not remove the device, and is for those who may configure it.
       const mayDelete = kv.may("write", path) && kv.may("write", what.source?.config ?? "agent.kind.name");
       const remover = mayDelete ? html`<button class="danger" @click=${remove}>${parts.icon("trash")}${t("Delete")}</button>` : nothing;

@@ -1,0 +1,59 @@
+"""Devices and points as pages get them. Pure."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from kvnode.core.path import Path
+from kvnode.data._devices import Device, Devices, Part
+from kvnode.data._devices.finding import devices_among
+from kvnode.data.points import Points
+from kvnode.data.text.value_text import to_data
+
+
+def device_row(device: Device) -> dict[str, Any]:
+    """Return the row of a device, with the description of each part."""
+    parts = [part.row() | {"point": _description(device, part)} for part in device.parts]
+    return device.row() | {"parts": parts}
+
+
+def describe(points: Points, devices: Devices, path: Path) -> dict[str, Any] | None:
+    """Return the meaning of a value and its place in its device, or None if nothing is known about it."""
+    device = devices.owner(path)
+    if device is None and _is_annotated(points, path):
+        device = lone_device(points, path)
+    if device is None:
+        return None
+    return next(_description(device, part) for part in device.parts if part.path == path)
+
+
+def lone_device(points: Points, path: Path) -> Device | None:
+    """Return the device that a value without a description would be."""
+    return devices_among(points, [path]).owner(path)
+
+
+def _is_annotated(points: Points, path: Path) -> bool:
+    return any(path[:size] in points.abouts for size in range(1, len(path) + 1)) or bool(points.limits(path))
+
+
+def _description(device: Device, part: Part) -> dict[str, Any]:
+    point = part.point
+    is_whole = part is device.main or len(device.parts) == 1
+    fields = {
+        "device": str(device.path),
+        "name": device.name if is_whole else part.label,
+        "area": device.room if is_whole else device.name,
+        "part": part.name,
+        "role": str(part.role),
+        "entrance": device.is_entrance or None,
+        "kind": point.kind_name,
+        "unit": point.unit,
+        "min": point.min,
+        "max": point.max,
+        "step": point.step,
+        "digits": point.digits,
+        "options": list(point.options) or None,
+        "event": point.is_event or None,
+        "source": None if point.source is None else to_data(point.source.value()),
+    }
+    return {key: value for key, value in fields.items() if value is not None}
