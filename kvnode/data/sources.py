@@ -101,6 +101,8 @@ class Source:
     """``diagnostic`` or ``setting``, for a point that is not in everyday use."""
     device_class: str | None = None
     """Home Assistant's word for what it is, such as ``garage`` for a cover, or ``scene`` or ``lock`` for a button."""
+    main: bool = False
+    """True if its device announces it as its main feature, although its path has a name."""
 
     def value(self) -> dict[str, Any]:
         """Return the source as the value of an entry."""
@@ -116,6 +118,7 @@ class Source:
             "device": None if self.device is None else self.device.value(),
             "category": self.category,
             "device_class": self.device_class,
+            "main": self.main or None,
         }
         known = {key: value for key, value in more.items() if value is not None}
         return {"agent": self.agent, "config": self.config, "stale_after": self.stale_after_s, **known}
@@ -145,6 +148,7 @@ class Source:
             device=PartOf.from_value(value.get("device")),
             category=_field(value, "category", str),
             device_class=_field(value, "device_class", str),
+            main=value.get("main") is True,
         )
 
     def is_stale(self, written: datetime, now: datetime) -> bool:

@@ -29,6 +29,7 @@ from kvagents.web.remembered import Remembered
 from kvnode.client import Reading, connect
 from kvnode.core.path import Path
 from kvnode.core.ticks import Dot
+from kvnode.data._devices import find_devices
 from kvnode.data.applied import hashes_in
 from kvnode.data.holds import Decision, Intent, Mark, SafetyHold
 from kvnode.data.hosts import Standing
@@ -37,6 +38,7 @@ from kvnode.data.sources import PartOf, Quality, Source
 from kvnode.data.text.value_text import parse_json
 from kvnode.testing.processes import NodeProcess
 from tests.agents.rules.house import House
+from tests.support.adopted import points_of
 
 P = Path.parse
 FOLDER = FilePath(__file__).parents[1] / "fixtures" / "house-entries"
@@ -145,6 +147,19 @@ def test_a_repeating_rule_and_a_device_class():
     assert (state.lost, state.earlier) == (at("12:05"), {P("home.lamp"): False})
     assert state.repeat == PendingSteps("do", (600,), at("12:10"))
     assert Source.from_value(values[P("@.sources.home.garage")]).device_class == "garage"
+
+
+def test_devices_and_their_corrections():
+    points = points_of(values_in("devices.jsonl"))
+    devices = find_devices(points)
+    assert devices[P("home.all")].members == (P("home.lamp"),)
+    assert [(part.name, part.role) for part in devices[P("home.tap")].parts] == [
+        ("switch", "control"),
+        ("auto", "setting"),
+    ]
+    assert (devices[P("home.tap")].type.name, devices[P("home.tap")].is_entrance) == ("valve", True)
+    goal = points.point(P("home.goal"))
+    assert (goal.min, goal.max, goal.step) == (15, 25, 0.5)
 
 
 def test_rules_with_compute_match_and_every():

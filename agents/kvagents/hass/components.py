@@ -12,6 +12,7 @@ from typing import Any, Final
 
 from kvagents.framework.toolbox.topics import value_topic
 from kvagents.hass.values import Value
+from kvnode.data.kinds import device_types
 
 Config = dict[str, Any]
 
@@ -162,6 +163,8 @@ def _lock(value: Value, parts: Mapping[str, Value]) -> Config:
 
 def _cover(value: Value, parts: Mapping[str, Value]) -> Config:
     config = {"pl_stop": None, **_classes(value)}
+    if value.source is not None and value.source.device_class in device_types()["door"].classes:
+        config["dev_cla"] = value.source.device_class
     if not value.is_whole:
         config["pos_t"] = value_topic(value.path)
     if _command(value):

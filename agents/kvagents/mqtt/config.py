@@ -284,7 +284,8 @@ def _details(config: Config, own: Mapping[str, Any], part: AnnouncedPart, device
         known = (points.get(f"{entity['platform']} {member}") for member in members)
         device = replace(device, members=tuple(point for point in known if point is not None))
     category = "setting" if is_option(entity, str(own.get("device", {}).get("id"))) else None
-    return Details(part.min, part.max, device, category, device_class_of(entity))
+    is_main = part.name == STATE and map_in(own, "announced").get("main") is True
+    return Details(part.min, part.max, device, category, device_class_of(entity), is_main)
 
 
 def _points_by_entity(config: Config, root: Path) -> dict[str, Path | None]:

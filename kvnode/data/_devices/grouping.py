@@ -34,6 +34,9 @@ _NUMBERED: Final = re.compile(
     r"([a-z]?\d+|((top|bottom|center)_)?(left|right)|center|middle|top|bottom|usb)"
 )
 _DETECTORS: Final = frozenset({"smoke", "leak", "open", "motion", "presence"})
+_METERING: Final = frozenset(
+    {"power", "energy", "voltage", "current", "frequency", "power_factor", "flow", "water", "battery"}
+)
 _NOTHING: Final = About()
 
 
@@ -44,11 +47,12 @@ class Function:
     path: Path
     type: DeviceType | None
     points: list[Point] = field(default_factory=list)
+    is_announced_main: bool = False
 
     @property
     def is_unnamed(self) -> bool:
-        """True if its path says no more than what it is."""
-        return _UNNAMED.fullmatch(str(self.path[-1])) is not None
+        """True if it is announced without a name, or its path says no more than what it is."""
+        return self.is_announced_main or _UNNAMED.fullmatch(str(self.path[-1])) is not None
 
     @property
     def is_numbered(self) -> bool:
@@ -148,6 +152,9 @@ class Grouping:
         for point in points:
             if point.path not in relays and point.path.parent in relays and point.path.parent != path:
                 relays[point.path.parent].points.append(point)
+        mains = [relays[point.path] for point in points if point.path in relays and point.source and point.source.main]
+        if len(mains) == 1:
+            mains[0].is_announced_main = True
         return list(relays.values())
 
     # -- hardware ----------------------------------------------------------------------------------------------
@@ -222,15 +229,19 @@ class Grouping:
             relays = [relay for relay in relays if not _is_option(relay, path)]
         unnamed = [relay for relay in relays if relay.path == path or relay.is_unnamed]
         if len(unnamed) > 1:
-            first = min(unnamed, key=lambda relay: (relay.path != path, relay.path[-1] not in ("lock", "switch")))
+            first = max(
+                unnamed, key=lambda one: (one.path == path, one.is_announced_main, one.path[-1] in ("lock", "switch"))
+            )
             relays = [relay for relay in relays if relay is first or relay not in unnamed]
         return [*everyday, *relays]
 
     def _is_main(self, function: Function, others: list[Point]) -> bool:
-        """Return False for a pump on a board that also detects leaks: neither stands for the other."""
+        """Return False for a pump on a board that also measures temperatures: neither stands for the other."""
         if function.is_unnamed or function.is_numbered:
             return True
-        return not any(point.kind_name in _DETECTORS and self._roles[point.path].is_everyday for point in others)
+        own = {point.path for point in function.points}
+        besides = (point for point in others if point.path not in own and self._roles[point.path].is_everyday)
+        return all(point.kind_name in _METERING or point.kind_name is None for point in besides)
 
 
 def _only_groups(point: Point, below: list[Point]) -> bool:

@@ -54,7 +54,7 @@ def default_name(group: Group, main: Point | None, abouts: Mapping[Path, About])
     if group.whole is None:
         hardware = announced or readable(group.path[-1:])
         is_named = not (function.is_unnamed or function.is_numbered) and own not in hardware.lower()
-        return f"{hardware} {own}" if is_named and announced is not None else hardware
+        return f"{hardware} {own}" if is_named else hardware
     hardware = abouts.get(group.whole, _NOTHING).name or announced or readable(group.whole[-1:])
     return f"{hardware} {own.upper() if _CODE.fullmatch(own) else own}"
 

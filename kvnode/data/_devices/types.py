@@ -27,7 +27,20 @@ _PLAIN_PRESS: Final = re.compile(r"(single|toggle|click|press|_on)(_[a-z0-9]+)?$
 _NEXT_IN_LINE: Final = ("setpoint", "cover", "brightness", "move", "percent")
 """The kinds of the controls that stand for a function without its usual main part."""
 _STATES: Final = ("smoke", "carbon_monoxide", "gas_leak", "leak", "open", "motion", "presence", "vibration")
-_MEASUREMENTS: Final = ("moisture", "co2", "dust", "temperature", "power", "energy", "humidity", "water", "gas")
+_MEASUREMENTS: Final = (
+    "moisture",
+    "co2",
+    "dust",
+    "pressure",
+    "temperature",
+    "power",
+    "energy",
+    "humidity",
+    "water",
+    "gas",
+)
+_MODES: Final = ("pilot_wire_mode", "system_mode")
+"""The choices with which a heater that has no thermostat is operated."""
 _AFTERTHOUGHTS: Final = ("illuminance", "battery", "voltage", "problem", "text", "time", None)
 _SENSED_CLASSES: Final = {"carbon_monoxide": "carbon_monoxide", "vibration": "vibration", "sound": "vibration"}
 
@@ -90,6 +103,8 @@ def importance(point: Point, roles: Mapping[Path, PartRole]) -> tuple[int, int, 
         rank = (1, _STATES.index(sensed))
     elif point.is_event and roles[point.path] is PartRole.READING:
         rank = (2, 0 if point.options else 1 if _PLAIN_PRESS.search(name) else 2)
+    elif name in _MODES and roles[point.path] is PartRole.CONTROL:
+        rank = (2, 3)
     elif sensed in _MEASUREMENTS:
         rank = (3, _MEASUREMENTS.index(sensed))
     elif sensed in _AFTERTHOUGHTS and not (sensed is None and point.unit):

@@ -107,6 +107,7 @@ RGB = api.LightInfo(supported_color_modes=[ColorMode.RGB])
         (api.LockInfo(), "lock", api.LockEntityState(state=api.LockState.JAMMED), None),
         (api.LockInfo(), "lock", api.LockEntityState(state=api.LockState.UNLOCKING), UNCHANGED),
         (COVER, "cover", api.CoverState(position=0.699999), 70),
+        (api.CoverInfo(), "cover", api.CoverState(position=0, current_operation=1), 50),
         (FAN, "fan.speed", api.FanState(state=True, speed_level=2), 66),
         (FAN, "fan.speed", api.FanState(state=False, speed_level=2), 0),
         (CLIMATE, "climate.mode", api.ClimateState(mode=3), "heat"),

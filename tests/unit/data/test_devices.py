@@ -70,6 +70,15 @@ def test_each_relay_of_several_is_a_device_with_its_own_meter():
     assert points.misdirected(P("home.sw")) == "home.sw is a device: set one of home.sw.l1, home.sw.l2"
 
 
+def test_a_named_switch_does_not_stand_for_an_appliance_with_sensors():
+    points = house({"home.heater.boost": "switch", "home.heater.supply": "temperature"}, path="home.heater")
+    assert summary(find_devices(points)) == [
+        "sensor Heater: home.heater.supply",
+        "switch Heater boost: home.heater.boost",
+    ]
+    assert points.commanded(P("home.heater")) == P("home.heater")
+
+
 def test_a_lamp_and_the_diagnostics_of_its_hardware_are_one_device():
     lamp = PartOf(P("home.lamp.light"), "light", "Lamp", whole=P("home.lamp"))
     values = {

@@ -54,6 +54,7 @@ class Details:
     device: PartOf | None = None
     category: str | None = None
     device_class: str | None = None
+    main: bool = False
 
 
 NO_DETAILS: Final = Details()

@@ -49,6 +49,7 @@ def _source(agent: str, flow: Input | Output, output: Output | None) -> Source:
         device=details.device,
         category=details.category,
         device_class=details.device_class,
+        main=details.main,
     )
 
 

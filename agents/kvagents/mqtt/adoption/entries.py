@@ -23,6 +23,7 @@ from kvagents.mqtt.discovery import (
     path_in,
 )
 from kvagents.mqtt.platforms import STATE, AnnouncedPart, left_out
+from kvagents.mqtt.platforms.purpose import is_main_feature
 from kvnode.core.path import Path
 from kvnode.data.about import ABOUT
 
@@ -167,6 +168,8 @@ class Adoption:
             announced = {"id": entity.id, "checksum": checksum(entry["entity"])}
             if self._times is None or entity.topic in self._times:
                 announced["topic"] = entity.topic
+            if is_main_feature(entity.component, entity.name, entity.settings):
+                announced["main"] = True
             entry |= {"device": about, "announced": announced}
             is_new = self._read_by(entity, part) is None if part.name == STATE else is_wanted
             if part.name in known:

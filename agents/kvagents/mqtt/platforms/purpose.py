@@ -28,6 +28,11 @@ def device_class_of(entity: Mapping[str, Any]) -> str | None:
     return given or None if platform in _WITH_CLASS or given == "moisture" else None
 
 
+def is_main_feature(platform: str, name: str, settings: Mapping[str, Any]) -> bool:
+    """Return True for a switch that is announced with the name null, but gets a `name` from its topic or its id."""
+    return platform in ("switch", "valve", "siren") and name != platform and settings.get("name", "") is None
+
+
 def is_option(entity: Mapping[str, Any], device_id: str) -> bool:
     """Return True for an option of a Zigbee2MQTT device, such as "Auto close". Most are announced without a category.
 
