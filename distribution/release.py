@@ -82,6 +82,8 @@ def _record_fixtures(clone: Path, version: str, work: Path) -> None:
     fixtures = clone / FIXTURES
     for program in ("make.py", "make_house.py"):
         run(sys.executable, fixtures / program, fixtures / version, PYTHONSAFEPATH="1", PYTHONPATH=str(work / "wheel"))
+    for superseded in fixtures.glob(f"{version.rpartition('.')[0]}.*/*.whl"):
+        superseded.unlink()
     shutil.copy(wheel, fixtures / version)
     run(sys.executable, clone / "tests/support/offered.py", "add", version, "HEAD", PYTHONSAFEPATH="1")
     commit = run("git", "rev-parse", "--short", "HEAD", cwd=clone)

@@ -25,7 +25,7 @@ from kvnode.store.migrations import SCHEMA_VERSION
 from kvnode.testing.processes import COMMAND_TIMEOUT_S, NodeProcess, environment, run_kv
 from tests.integration.test_secured_cluster import ADMIN_KEY, cluster
 from tests.support.nodes import Three, Writer, ask, dump_of, equal_dumps, put, status, values, wait_for
-from tests.support.releases import RELEASES, VERSIONS, copied_store, environment_of, unpacked
+from tests.support.releases import RELEASES, VERSIONS, WITH_WHEEL, copied_store, environment_of, unpacked
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
 
@@ -75,7 +75,7 @@ def test_the_release_is_what_runs(old: dict[str, str]) -> None:
 # -- node by node --------------------------------------------------------------------------------------------
 
 
-@pytest.fixture(params=[BEFORE, *(pytest.param(version, marks=pytest.mark.proof) for version in VERSIONS[1:])])
+@pytest.fixture(params=[BEFORE, *(pytest.param(version, marks=pytest.mark.proof) for version in WITH_WHEEL[1:])])
 def three(request: pytest.FixtureRequest, release: Path, tmp_path: Path) -> Iterator[Three]:
     old = environment_of(release if request.param == BEFORE else unpacked(request.param, tmp_path))
     with ExitStack() as stack:
@@ -179,7 +179,7 @@ def test_an_old_kv_gets_on_with_a_new_node(old: dict[str, str], tmp_path: Path) 
 
 
 @pytest.mark.proof
-@pytest.mark.parametrize("version", VERSIONS[1:])
+@pytest.mark.parametrize("version", WITH_WHEEL[1:])
 def test_clients_and_nodes_of_later_releases_work_with_ours(version: str, tmp_path: Path) -> None:
     old = environment_of(unpacked(version, tmp_path))
     with NodeProcess("a", tmp_path) as new_node, NodeProcess("b", tmp_path, env=old) as old_node:

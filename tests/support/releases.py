@@ -11,6 +11,8 @@ from typing import Final
 
 RELEASES: Final = Path(__file__).parents[1] / "fixtures" / "releases"
 VERSIONS: Final = sorted(folder.name for folder in RELEASES.iterdir() if folder.is_dir() and folder.name[0].isdigit())
+WITH_WHEEL: Final = [version for version in VERSIONS if any((RELEASES / version).glob("*.whl"))]
+"""The last release of each minor version."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -22,14 +22,17 @@ from kvnode.core.effects import Loaded, Now
 from kvnode.core.replica import Replica
 from kvnode.core.ticks import Known
 from kvnode.store.wal_store import WalStore
-from tests.support.releases import RELEASES, VERSIONS, Frame, copied_store, frames, wheel_of
+from tests.support.releases import RELEASES, VERSIONS, WITH_WHEEL, Frame, copied_store, frames, wheel_of
 
 pytestmark = pytest.mark.parametrize("version", VERSIONS)
 
 
-def test_the_wheel_is_the_one_that_the_readme_names(version: str) -> None:
+def test_the_last_release_of_a_minor_version_keeps_the_wheel_that_the_readme_names(version: str) -> None:
     text = (RELEASES / "README.md").read_text(encoding="utf-8")
-    assert sha256(wheel_of(version).read_bytes()).hexdigest() in text
+    minor = version.rpartition(".")[0]
+    last = [other for other in VERSIONS if other.rpartition(".")[0] == minor][-1]
+    assert sha256(wheel_of(last).read_bytes()).hexdigest() in text
+    assert (version in WITH_WHEEL) == (version == last)
 
 
 # -- stores --------------------------------------------------------------------------------------------------
